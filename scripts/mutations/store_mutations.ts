@@ -37,6 +37,13 @@ export const storeMutations: readonly Mutation[] = [
     replace: "watch.progress();",
   },
   {
+    name: "etcd_progress_before_start",
+    fault: "a node that lags tells a watch of etcd's API a revision before that of its start",
+    file: "src/node/gateways/etcd/services/watch.ts",
+    find: "return request.startRevision <= revision + 1;",
+    replace: "return request.startRevision <= Infinity || revision > 0;",
+  },
+  {
     name: "older_revision_too_new",
     fault: "what a key held as of an older revision is what it held before its last change",
     file: "src/state_machine/key_value/key_value_history.ts",

@@ -169,7 +169,7 @@ export class SimulatedEtcdWatcher {
     this.#checkProgress(revision);
     for (const watched of this.#byId.values()) {
       this.#checkTold(watched, revision);
-      watched.next = Math.max(watched.next, revision + 1);
+      watched.next = revision + 1;
     }
   }
 
@@ -178,7 +178,8 @@ export class SimulatedEtcdWatcher {
     this.#fail(`was told progress up to ${revision}, behind ${this.#heardRevision}`);
   }
 
-  #checkTold({ rule }: Watched, revision: Index): void {
+  #checkTold({ rule, next: from }: Watched, revision: Index): void {
+    if (revision + 1 < from) this.#fail(`was set back from ${from} to ${revision + 1}`);
     const { next } = rule!;
     if (next === null || next.revision > revision) return;
     this.#fail(`was told everything up to ${revision}, and not "${describeChange(next)}"`);

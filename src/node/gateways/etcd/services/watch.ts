@@ -8,6 +8,8 @@
  *   stream goes on behind it.
  * - Progress is told for all watches of a stream at once: each was told everything up to one
  *   revision, which is never less than one that was sent before.
+ * - A watch hears of no progress before its start. Its client may come from a node that is further
+ *   than this one: it would go on from there, and be told again what it knows.
  *
  * @module
  */
@@ -292,10 +294,17 @@ class WatchStream implements RequestStream<WatchRequest> {
         revision = Math.min(revision, watch.progress());
       }
       if (this.#responses.takesMore && revision >= this.#wantedProgress) {
-        return this.#send({ watchId: NO_WATCH }, revision);
+        return this.#sendProgress(revision);
       }
     }
     this.#progressTimer = clock.setTimer(() => this.#tellProgress(), PROGRESS_RETRY_MS);
+  }
+
+  /** To all watches in one message; or one by one, where the start of some is yet to come. */
+  #sendProgress(revision: Index): void {
+    const reached = [...this.#watches.values()].filter((watch) => isReached(watch, revision));
+    const ids = reached.length === this.#watches.size ? [NO_WATCH] : reached.map(({ id }) => id);
+    for (const watchId of ids) this.#send({ watchId }, revision);
   }
 
   /** From time to time tells those who want it, and hear of nothing else, how far they are. */
@@ -312,7 +321,8 @@ class WatchStream implements RequestStream<WatchRequest> {
         // Nobody knows the number of one that has not begun.
         if (!isQuiet || numbered === this.#beginning || !this.#responses.takesMore) continue;
         const revision = Math.min(watch.progress(), this.#client.node.lastChange);
-        if (revision >= this.#sentRevision) this.#send({ watchId }, revision);
+        if (revision < this.#sentRevision || !isReached(numbered, revision)) continue;
+        this.#send({ watchId }, revision);
       }
     }, watchProgressMs);
   }
@@ -323,6 +333,11 @@ class WatchStream implements RequestStream<WatchRequest> {
     this.#sentRevision = Math.max(this.#sentRevision, revision ?? this.#client.node.lastChange);
     this.#responses.send({ header, ...response }, events);
   }
+}
+
+/** Whether a client that goes on behind `revision` is told nothing before the start of a watch. */
+function isReached({ request }: NumberedWatch, revision: Index): boolean {
+  return request.startRevision <= revision + 1;
 }
 
 /** The keys that a client means, whose first key is a zero byte. */

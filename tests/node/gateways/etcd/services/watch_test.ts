@@ -381,7 +381,7 @@ describe("Watch", () => {
     assert.deepEqual(await world.askProgress(), ["-1 11"]);
     await world.create(A_TO_C);
     await world.create({ key: bytes("x") });
-    await world.create({ key: bytes("x"), startRevision: 99 });
+    await world.create({ key: bytes("x"), startRevision: 14 });
     await world.write(put("y"), put("y"));
     assert.deepEqual(await world.askProgress(), ["-1 13"]);
     world.responses.takesMore = false;
@@ -403,6 +403,19 @@ describe("Watch", () => {
     await world.write(put("y"));
     assert.deepEqual(await world.pass(10), [`-1 ${world.client.knownIndex}`]);
     assert.equal(world.client.clock.waiting, 0);
+  });
+
+  it("tells no watch of progress before its start, from where its client would go on", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("x"));
+    await world.create(A_TO_C);
+    // Its client has heard of revision 12 from a node that is further than this one.
+    await world.create({ ...A_TO_C, startRevision: 13, progressNotify: true });
+    assert.deepEqual(await world.pass(2_000), []);
+    assert.deepEqual(await world.askProgress(), ["0 11"]);
+    await world.write(put("x"));
+    assert.deepEqual(await world.pass(1_000), ["1 12"]);
+    assert.deepEqual(await world.askProgress(), ["-1 12"]);
   });
 
   it("tells silent watches from time to time how far they are", async () => {
