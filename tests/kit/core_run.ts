@@ -401,6 +401,8 @@ class CoreRun {
 
   /** One that was removed forgets everything; what it said may be under way still. */
   #startAnew(): void {
+    // A configuration that takes it in again is in a log once its effects are performed.
+    this.#perform();
     const gone = [...this.cluster.nodes.values()].filter((node) =>
       node.log.length > 0 && !this.cluster.isNeeded(node)
     );
