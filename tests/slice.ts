@@ -12,6 +12,9 @@ const given = process.env["TEST_SLICE"];
 /** The number of the slice, from 0; null where everything is tried. */
 const SLICE: number | null = given === undefined ? null : Number(given);
 
+/** What all chance in tests comes from. */
+export const SEED: number = (SLICE ?? 0) + 1;
+
 /**
  * Those of the cases that are tried here: in a slice one in `oneIn`, and at least one. With a prime
  * number slices come by all cases in as many commits, also where only every tenth is tested.
@@ -65,7 +68,5 @@ export function seedsOf({ whole, slice }: Runs): number[] {
 
 /** The settings of a property: how many values are tried, and the seed that they come from. */
 export function valuesOf(runs: Runs): { readonly numRuns: number; readonly seed: number } {
-  return SLICE === null
-    ? { numRuns: runs.whole, seed: 1 }
-    : { numRuns: runs.slice, seed: SLICE + 1 };
+  return { numRuns: SLICE === null ? runs.whole : runs.slice, seed: SEED };
 }

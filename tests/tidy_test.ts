@@ -40,6 +40,7 @@ import {
   checkCommandWords,
   checkMachinePaths,
   checkNoteOwners,
+  checkSeededProperties,
 } from "../scripts/tidy/text_rules.ts";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
@@ -58,6 +59,11 @@ const note = ["TO", "DO"].join("");
 const machineFolder = ["", "home", "somebody"].join("/");
 
 const rules: Rule[] = [
+  {
+    name: "properties have a seed",
+    check: checkSeededProperties,
+    brokenBy: { path: "tests/a_test.ts", text: 'import fc from "fast-check";' },
+  },
   {
     name: "functions have at most 70 lines of code",
     check: checkFunctionLength,

@@ -93,3 +93,15 @@ export function checkBareSort(source: SourceFile): Problem[] {
   });
   return problems;
 }
+
+/**
+ * Properties have the seed of the slice, or a gate that failed could not be repeated.
+ *
+ * @param source The file to check.
+ */
+export function checkSeededProperties(source: SourceFile): Problem[] {
+  if (source.path === "tests/fast_check.ts") return [];
+  const message = "Import fc from tests/fast_check.ts, which gives it a seed";
+  const isImport = (line: string): boolean => /^(?:import|\}).* from "fast-check"/.test(line);
+  return checkLines(source.path, source.text, (line) => isImport(line) ? message : undefined);
+}

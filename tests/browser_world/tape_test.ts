@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
 import { openTape, tapeFromText } from "../../src/browser/learn/tape.ts";
 import type { Action, Scenario, Tape } from "../../src/browser/learn/world.ts";
 import { figure8 } from "../../src/browser/learn/world_scenarios.ts";
 import { valuesOf } from "../slice.ts";
 import { sharedText } from "./shared_text.ts";
+import { fc } from "../fast_check.ts";
 
 const five: Scenario = { seed: 7, voters: 5, spares: 1, before: [], startMs: 0 };
 

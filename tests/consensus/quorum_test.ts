@@ -1,4 +1,3 @@
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -11,6 +10,7 @@ import {
 } from "../../src/consensus/quorum.ts";
 import type { Configuration, NodeId } from "../../src/types.ts";
 import { configurationOf } from "../../src/testing/cores/log.ts";
+import { fc } from "../fast_check.ts";
 
 const ids = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 7 });
 const someIds = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 7 });

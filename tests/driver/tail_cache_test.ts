@@ -1,4 +1,3 @@
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AssertionError } from "../../src/assert.ts";
@@ -7,6 +6,7 @@ import { TAIL_CACHE_BYTES_KEPT } from "../../src/limits.ts";
 import type { RecordBatch } from "../../src/storage/log/log.ts";
 import { recordHeader } from "../../src/storage/log/record.ts";
 import { createBatch, readBatch } from "../../src/testing/log_batches.ts";
+import { fc } from "../fast_check.ts";
 
 const RECORD_BYTES = 144;
 

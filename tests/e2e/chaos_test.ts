@@ -1,13 +1,12 @@
 /** Nothing is lost while members change, leadership moves and nodes crash, all at the same time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { valuesOf } from "../slice.ts";
+import { SEED as seed, valuesOf } from "../slice.ts";
 import { runChaos } from "./kit/chaos.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 
 /** How often something is done; `scripts/chaos.ts` does more of all of this. */
 const times = (whole: number, slice: number): number => valuesOf({ whole, slice }).numRuns;
-const { seed } = valuesOf({ whole: 1, slice: 1 });
 
 describe("chaos", () => {
   it("keeps every acknowledged write", { timeout: TEST_TIMEOUT_MS }, async () => {

@@ -1,7 +1,7 @@
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { DeadlineQueue, type QueuedDeadline } from "../../src/state_machine/deadline_queue.ts";
+import { fc } from "../fast_check.ts";
 
 interface Item extends QueuedDeadline {
   readonly name: number;

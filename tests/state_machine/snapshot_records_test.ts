@@ -1,5 +1,4 @@
 /** Frames and records of snapshots, and what well-summed frames with wrong records do. */
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../src/errors.ts";
@@ -12,6 +11,7 @@ import {
   SnapshotFrameWriter,
   SnapshotRecordReader,
 } from "../../src/state_machine/snapshot_frames.ts";
+import { fc } from "../fast_check.ts";
 
 const FORMAT: SnapshotFormat = { name: "test", kind: 9, version: 1 };
 const KEY_VALUE: SnapshotFormat = { name: "key-value store", kind: 2, version: 2 };

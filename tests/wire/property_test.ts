@@ -2,7 +2,6 @@
  * Messages of any content come back as they were, and a flipped bit is noticed. What else may come
  * in their place tests/fuzz tries.
  */
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ProtocolError } from "../../src/errors.ts";
@@ -25,6 +24,7 @@ import {
 } from "../../src/wire/messages/peer_codec.ts";
 import type { SignOfLife } from "../../src/wire/messages/peer_hot_codec.ts";
 import { appendEntries, bytesOf, clientMessages, peerMessages, records } from "./wire_samples.ts";
+import { fc } from "../fast_check.ts";
 
 /** Plain objects: deep equality tells those without a prototype apart. */
 function record<T>(model: { [Key in keyof T]: fc.Arbitrary<T[Key]> }): fc.Arbitrary<T> {

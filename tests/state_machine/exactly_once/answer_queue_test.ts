@@ -2,7 +2,6 @@
  * The queue of answers: what is pushed is there, whatever its length, and views keep it; and the
  * hash table of the ids against a plain map.
  */
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -12,6 +11,7 @@ import {
   placeOf,
   RequestIdIndex,
 } from "../../../src/state_machine/exactly_once/answer_queue.ts";
+import { fc } from "../../fast_check.ts";
 
 /** Every length around those that a record holds, and some that need a larger buffer. */
 const LENGTHS = [null, ...Array.from({ length: 28 }, (_, at) => at), 64, 65, 5000, 20_000];

@@ -1,4 +1,3 @@
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AssertionError } from "../../../src/assert.ts";
@@ -20,6 +19,7 @@ import {
   SESSION_SEQUENCE_MAX,
   userRequestId,
 } from "../../../src/state_machine/exactly_once/command_id.ts";
+import { fc } from "../../fast_check.ts";
 
 describe("command_id", () => {
   it("trap 56: reads back every session id that can be written", () => {

@@ -1,5 +1,4 @@
 /** The table of answers against a naive model, its bounds, and its snapshots. */
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../src/errors.ts";
@@ -22,6 +21,7 @@ import {
 import { readSnapshotFrames } from "../../../src/state_machine/snapshot_frames.ts";
 import { valuesOf } from "../../slice.ts";
 import { NaiveDeduplication } from "./naive_deduplication.ts";
+import { fc } from "../../fast_check.ts";
 
 const SMALL: DeduplicationLimits = {
   idsMax: 24,

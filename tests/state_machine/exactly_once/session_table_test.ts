@@ -1,5 +1,4 @@
 /** The table of sessions against a naive model, its bounds, and its snapshots. */
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../src/errors.ts";
@@ -15,6 +14,7 @@ import {
 } from "../../../src/state_machine/exactly_once/session_table.ts";
 import { valuesOf } from "../../slice.ts";
 import { NaiveSessionTable } from "./naive_session_table.ts";
+import { fc } from "../../fast_check.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 

@@ -1,5 +1,4 @@
 /** Leases and times to live: a naive model, jumps of log time, snapshots and bounds. */
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../src/errors.ts";
@@ -20,6 +19,7 @@ import {
 } from "../../../src/wire/messages/kv_messages.ts";
 import { valuesOf } from "../../slice.ts";
 import { INVALID, NaiveKeyValueStore } from "./naive_key_value_store.ts";
+import { fc } from "../../fast_check.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const NO_BYTES = new Uint8Array(0);

@@ -1,5 +1,4 @@
 /** The key-value store: the contract of machines, a naive model, and the faults of old. */
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../src/errors.ts";
@@ -33,6 +32,7 @@ import {
 } from "../../../src/wire/messages/kv_messages.ts";
 import { valuesOf } from "../../slice.ts";
 import { INVALID, NaiveKeyValueStore } from "./naive_key_value_store.ts";
+import { fc } from "../../fast_check.ts";
 
 function bytes(text: string): Uint8Array {
   return new TextEncoder().encode(text);

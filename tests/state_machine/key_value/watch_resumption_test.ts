@@ -2,7 +2,6 @@
  * Clients that watch one replica after another, while replicas lag, forget and restore snapshots,
  * and readers take now something and now nothing: they hear what happened.
  */
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { WATCH_ANSWER_BYTES } from "../../../src/limits.ts";
@@ -26,6 +25,7 @@ import {
   TestReader,
   textOf,
 } from "./watched_replica.ts";
+import { fc } from "../../fast_check.ts";
 
 const REPLICAS = 3;
 

@@ -1,5 +1,4 @@
 /** Linearizability: real executions pass, broken ones are caught and shown. */
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -14,6 +13,7 @@ import {
   type Operation,
 } from "../../../src/testing/checkers/linearizability.ts";
 import { valuesOf } from "../../slice.ts";
+import { fc } from "../../fast_check.ts";
 
 type KeyValueOperation = Operation<KeyValueInput, KeyValueOutput>;
 

@@ -1,10 +1,10 @@
-import fc from "fast-check";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ProtocolError } from "../../../src/errors.ts";
 import { ByteBuilder } from "../../../src/wire/format/byte_builder.ts";
 import { FrameDecoder, HELLO_FRAME_BYTES_MAX } from "../../../src/wire/format/frame.ts";
 import { bytesOf, countingBytes } from "../wire_samples.ts";
+import { fc } from "../../fast_check.ts";
 
 /** A frame whose segment has `words` words. */
 function frameOf(words: number): Uint8Array {
