@@ -102,8 +102,6 @@ export interface MembershipView {
   readonly latest: IndexedConfiguration;
   /** The latest one that is known to be committed, or null. */
   readonly committed: IndexedConfiguration | null;
-  /** Everybody to whom this node may have something to say. */
-  readonly peers: readonly Member[];
   /** The log has had a configuration with this node. */
   readonly hasJoined: boolean;
   /** This node was a member, and a committed configuration without it holds. */
@@ -197,7 +195,7 @@ export class Consensus {
     return this.#state.membership.latest.configuration;
   }
 
-  /** Changes whenever {@linkcode Consensus.membership} does. */
+  /** Changes whenever {@linkcode Consensus.membership} or {@linkcode Consensus.peers} does. */
   get membershipVersion(): number {
     return this.#state.membership.version;
   }
@@ -210,10 +208,14 @@ export class Consensus {
     return {
       latest,
       committed,
-      peers: knownPeers(state),
       hasJoined,
       isRemoved: hasJoined && !isChanging && !state.isIn(latest.configuration),
     };
+  }
+
+  /** Everybody to whom this node may have something to say. */
+  get peers(): Member[] {
+    return knownPeers(this.#state);
   }
 
   /** A node that was taken in, and not born, was told so again: its membership starts there. */

@@ -340,7 +340,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   changeMembership(request: MembershipRequest): Promise<Index> {
     if (this.#stopped) return Promise.reject(this.#shutdown());
     const { consensus, transport } = this.#options;
-    const unconnected = consensus.membership.peers.map(({ id }) => id).filter((id) =>
+    const unconnected = consensus.peers.map(({ id }) => id).filter((id) =>
       !transport.isConnected(id)
     );
     return this.leaderRequests.change(request, unconnected);

@@ -96,7 +96,9 @@ export class Dial {
   reachedAtMs: number | null = null;
   readonly #runtime: DialingRuntime;
   readonly #options: DialOptions;
-  readonly #abandoned = new AbortController();
+  /** Calls the attempt to connect off, which takes microseconds; null once that has ended. */
+  #connecting: AbortController | null = new AbortController();
+  #isAbandoned = false;
   readonly #decoder = new FrameDecoder();
   #stream: ByteStream | null = null;
   #timer: TimerHandle | null = null;
@@ -112,14 +114,13 @@ export class Dial {
     this.#runtime = runtime;
     this.#options = options;
     this.#decoder.frameBytesMax = HELLO_FRAME_BYTES_MAX;
-    const { signal } = this.#abandoned;
     this.answered = new Promise((resolve, reject) => {
       this.#answer = resolve;
       const fail = (error: unknown): void => {
-        if (!signal.aborted) reject(error);
+        if (!this.#isAbandoned) reject(error);
       };
-      this.#connect(signal).then((stream) => {
-        const greeting = signal.aborted ? null : options.greeting();
+      this.#connect().then((stream) => {
+        const greeting = this.#isAbandoned ? null : options.greeting();
         if (greeting === null) stream.destroy();
         else this.#greet(stream, greeting, fail);
       }).catch(fail);
@@ -128,20 +129,22 @@ export class Dial {
 
   /** Gives the dial up, and ends what it led to: nothing is heard of an answer any more. */
   abandon(how: "close" | "destroy" = "destroy"): void {
-    this.#abandoned.abort();
+    this.#isAbandoned = true;
+    this.#connecting?.abort();
     this.#stream?.[how]();
   }
 
-  async #connect(signal: AbortSignal): Promise<ByteStream> {
+  async #connect(): Promise<ByteStream> {
     const { address, timeoutMs } = this.#options;
     const target = splitAddress(address);
     if (target === null) throw new InvalidRequestError(`"${address}" is not HOST:PORT`);
-    return await this.#runtime.network.connect({
-      ...target,
-      timeoutMs,
-      signal,
-      refusal: writeTlsRefusal,
-    });
+    const { signal } = this.#connecting!;
+    try {
+      const { network } = this.#runtime;
+      return await network.connect({ ...target, timeoutMs, signal, refusal: writeTlsRefusal });
+    } finally {
+      this.#connecting = null;
+    }
   }
 
   #greet(stream: ByteStream, greeting: Uint8Array, fail: (error: unknown) => void): void {

@@ -248,7 +248,7 @@ describe("membership change", () => {
     cluster.cut(1, 3);
     cluster.change(1, [{ action: "remove", id: 3 }]);
     cluster.stabilize();
-    const peers = () => cluster.node(1).core.membership.peers.map(({ id }) => id);
+    const peers = () => cluster.node(1).core.peers.map(({ id }) => id);
     assert.deepEqual([seenBy(cluster, 1), peers()], ["1 2", [3, 2]]);
     assert.equal(cluster.node(3).core.membership.isRemoved, false);
     cluster.heal();
@@ -267,7 +267,7 @@ describe("membership change", () => {
     cluster.change(1, [{ action: "remove", id: 3 }]);
     cluster.stabilize();
     checkQuorums(cluster, 1);
-    assert.deepEqual(cluster.node(1).core.membership.peers.map(({ id }) => id), [2]);
+    assert.deepEqual(cluster.node(1).core.peers.map(({ id }) => id), [2]);
   });
 
   it("a learner is promoted once it has what there was an election timeout ago", () => {

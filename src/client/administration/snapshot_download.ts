@@ -232,7 +232,7 @@ class Link {
 }
 
 function refusal(answer: ErrorAnswer): RaftError {
-  const error = answerError(answer, {});
+  const error = answerError(answer, () => ({}));
   if (error !== null) return error;
   if (answer.code === "overloaded") return new OverloadedError(answer.message);
   if (answer.code === "shutdown") return new ShutdownError(answer.message);

@@ -9,6 +9,7 @@ import {
   InvalidRequestError,
   NotFoundError,
   type RaftError,
+  type RaftErrorOptions,
   RefusedError,
   SessionExpiredError,
   TooLargeError,
@@ -20,28 +21,32 @@ import type { ErrorAnswer } from "../../wire/messages/client_messages.ts";
  * later.
  *
  * @param answer What a node answered.
- * @param causedBy The cause to give the error.
+ * @param causedBy Gives the cause of the error. Most refusals are none, and need no report.
  */
-export function answerError(answer: ErrorAnswer, causedBy: ErrorOptions): RaftError | null {
+export function answerError(answer: ErrorAnswer, causedBy: () => ErrorOptions): RaftError | null {
   const { message, fix } = answer;
-  const options = { ...causedBy, fix };
+  const options = (): RaftErrorOptions => ({ ...causedBy(), fix });
   switch (answer.code) {
     case "tooLarge":
-      return new TooLargeError(message, options);
+      return new TooLargeError(message, options());
     case "invalidRequest":
-      return new InvalidRequestError(message, options);
+      return new InvalidRequestError(message, options());
     case "refused":
-      if (answer.isDenied) return new DeniedError(message, options);
+      if (answer.isDenied) return new DeniedError(message, options());
       return new RefusedError(message, answer.why, {
-        ...options,
+        ...options(),
         lacks: answer.lacks ?? "nothing",
       });
     case "notFound":
-      return new NotFoundError(message, options);
+      return new NotFoundError(message, options());
     case "sessionExpired":
-      return new SessionExpiredError(message, answer.applied === "no" ? "no" : "unknown", options);
+      return new SessionExpiredError(
+        message,
+        answer.applied === "no" ? "no" : "unknown",
+        options(),
+      );
     case "internal":
-      return new InternalError(message, answer.applied, options);
+      return new InternalError(message, answer.applied, options());
     case "changeInProgress":
     case "notLeader":
     case "overloaded":

@@ -178,7 +178,7 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderRequestAnswer>
   #refused(answer: ErrorAnswer): void {
     this.endpoint?.noteAnswer();
     if (answer.applied === "unknown") return this.#lost(answer.message);
-    const error = answerError(answer, this.causedBy());
+    const error = answerError(answer, () => this.causedBy());
     if (error !== null) this.fail(error);
     else this.goOn(answer);
   }

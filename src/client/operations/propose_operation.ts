@@ -142,7 +142,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
       return this.fail(new AnswerForgottenError(answer.message, this.causedBy()));
     }
     if (answer.applied === "unknown") this.#isUnknown = true;
-    const error = answerError(answer, this.causedBy());
+    const error = answerError(answer, () => this.causedBy());
     if (error !== null) this.fail(error);
     else this.goOn(answer);
   }

@@ -64,7 +64,7 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
 
   protected refused(answer: ErrorAnswer): void {
     this.endpoint?.noteAnswer();
-    const error = answerError(answer, this.causedBy());
+    const error = answerError(answer, () => this.causedBy());
     if (error !== null) return this.fail(error);
     this.refusal = answer.code;
     const isLeaderInDoubt = answer.code !== "overloaded" && answer.code !== "tooStale";

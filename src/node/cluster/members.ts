@@ -283,7 +283,7 @@ export class Members {
     const { options: { nodeId }, transport, owner } = this.#node;
     const peers = new Map<NodeId, PeerAddress>();
     // Whoever is at a place that no data directory has taken yet is not the member.
-    for (const { id, address, instanceId } of view.peers) {
+    for (const { id, address, instanceId } of this.#node.running!.consensus.peers) {
       if (instanceId === "" || id === nodeId) continue;
       peers.set(id, { id, address: this.addresses.of(id, address) });
     }

@@ -10,7 +10,7 @@ import { crc32 } from "../../runtime/checksum.ts";
 import type { Index } from "../../types.ts";
 import type { RecordBatch } from "./log.ts";
 import { RECORD_HEADER_BYTES, recordEnd, recordFault } from "./record.ts";
-import type { Point, Segment } from "./segment.ts";
+import { type Point, POINT_BYTES, type Segment } from "./segment.ts";
 import {
   decodeUnitHeader,
   UNIT_HEADER_BYTES,
@@ -164,7 +164,8 @@ export async function readFromSegment(
   assert(collector.nextIndex >= segment.firstIndex, () => `${collector.nextIndex} is before it`);
   assert(lastIndex <= segment.lastIndex, () => `${lastIndex} is behind ${segment.lastIndex}`);
   const expected = segment.index.bytesBetween(collector.nextIndex, lastIndex);
-  collector.expect(expected);
+  // It may be a stretch between two points too much, where a few entries are all that is wanted.
+  if (expected > 2 * POINT_BYTES) collector.expect(expected);
   const wanted = Math.min(collector.bytesLeft, expected) + RECORD_HEADER_BYTES;
   const windowBytes = Math.max(READ_BYTES_MIN, Math.min(READ_BYTES_MAX, wanted));
   const buffer = collector.window.take(windowBytes);

@@ -45,6 +45,7 @@ import { fillGreeting, readGreeting } from "./hello_codec.ts";
 import {
   type AppendEntriesFrame,
   checkedRequest,
+  encodeSignOfLife,
   readAccepted,
   readAppendEntries,
   readReadIndex,
@@ -53,7 +54,6 @@ import {
   writeAccepted,
   writeAppendEntries,
   writeReadIndex,
-  writeSignOfLife,
 } from "./peer_hot_codec.ts";
 
 /** Hashes of a state: integers from 0 to 2^32 − 1. */
@@ -238,7 +238,7 @@ const NO_RECORDS: readonly Uint8Array[] = [];
  */
 export function writePeerMessage(
   target: ByteBuilder,
-  message: PeerWord | Greeting | SignOfLife,
+  message: PeerWord | Greeting,
   records: readonly Uint8Array[] = NO_RECORDS,
 ): void {
   if (message.type === "appendEntriesRequest") {
@@ -251,7 +251,6 @@ export function writePeerMessage(
   if (message.type === "readIndexRequest" || message.type === "readIndexResponse") {
     return writeReadIndex(target, message);
   }
-  if (message.type === "signOfLife") return writeSignOfLife(target, message);
   const frame = buildFramed(layouts.peerPeerMessageLayout, (root) => {
     if (message.type === "hello" || message.type === "helloReply") fillGreeting(root, message);
     else MESSAGES.write(root, message);
@@ -265,6 +264,7 @@ export function encodePeerMessage(
   message: PeerWord | Greeting | SignOfLife,
   records: readonly Uint8Array[] = NO_RECORDS,
 ): Uint8Array {
+  if (message.type === "signOfLife") return encodeSignOfLife(message);
   const target = new ByteBuilder(256);
   writePeerMessage(target, message, records);
   return target.take();

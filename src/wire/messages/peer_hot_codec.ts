@@ -324,13 +324,14 @@ export function readReadIndex(frame: Uint8Array): ReadIndexRequest | ReadIndexRe
   return { type: "readIndexResponse", term, readId, readIndex: isUnavailable ? null : readIndex };
 }
 
-/** Appends a sign of life to what `target` holds. */
-export function writeSignOfLife(target: ByteBuilder, message: SignOfLife): void {
-  const offset = startFrame(target, SIGN_BYTES, SIGN, 0);
-  const bytes = target.bytes;
-  putInteger(bytes, offset + 40, message.receivedBytes);
-  putUint32(bytes, offset + 48, message.intervalMs);
-  sealFrame(bytes.subarray(offset, offset + SIGN_BYTES));
+/** Encodes a sign of life, which is sent alone. */
+export function encodeSignOfLife(message: SignOfLife): Uint8Array {
+  const frame = new Uint8Array(SIGN_BYTES);
+  putEnvelope(frame, 0, SIGN_BYTES, SIGN, 0);
+  putInteger(frame, 40, message.receivedBytes);
+  putUint32(frame, 48, message.intervalMs);
+  sealFrame(frame);
+  return frame;
 }
 
 /** Reads one in the hand-placed layout, or returns null. */

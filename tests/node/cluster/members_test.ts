@@ -40,7 +40,7 @@ function membersOf(changes: object): { readonly members: Members; readonly node:
 
 /** The node takes part from now on, and its log says this of the members. */
 function run(node: ThisNode, membership: MembershipView): void {
-  node.running = { consensus: { membership } } as unknown as ThisNode["running"];
+  node.running = { consensus: { membership, peers: [] } } as unknown as ThisNode["running"];
 }
 
 describe("members", () => {
@@ -57,7 +57,6 @@ describe("members", () => {
     const membership: MembershipView = {
       latest,
       committed: { index: 1, configuration: configurationOf([1, 2, 3]) },
-      peers: [],
       hasJoined: true,
       isRemoved: false,
     };
