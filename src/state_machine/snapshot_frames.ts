@@ -34,7 +34,7 @@ export const SNAPSHOT_FRAME_BYTES_MAX = 64 * 1024;
 export const SNAPSHOT_FRAME_HEADER_BYTES = 16;
 
 /** So few bytes are copied faster one by one than by calls into the engine. */
-const SHORT_BYTES = 256;
+const SHORT_BYTES = 64;
 
 const BODY_BYTES_MAX = SNAPSHOT_FRAME_BYTES_MAX - SNAPSHOT_FRAME_HEADER_BYTES;
 
@@ -90,8 +90,11 @@ export function withEnd(
   };
 }
 
+/** So many frames are kept from one snapshot for the next: those of its parts that are open. */
+const KEPT_FRAMES_MAX = 3;
+
 /**
- * The memory of the frames of one snapshot. Whoever is done with a frame may give it back, and need
+ * The memory of the frames of snapshots. Whoever is done with a frame may give it back, and need
  * not: else a snapshot takes as much fresh memory as it has bytes, which costs more than the rest.
  */
 export class SnapshotFrameMemory {
@@ -110,12 +113,15 @@ export class SnapshotFrameMemory {
   giveBack({ buffer }: Uint8Array): void {
     if (this.#lent.delete(buffer)) this.#free.push(new Uint8Array(buffer));
   }
+
+  /** A snapshot is over: lets go of what only its large values took. */
+  trim(): void {
+    this.#free.length = Math.min(this.#free.length, KEPT_FRAMES_MAX);
+  }
 }
 
 /** The first frame starts with so much memory: most parts of most snapshots are short. */
-const FIRST_FRAME_BYTES = 1024;
-/** A first frame that is full gets so many times as much. */
-const FIRST_FRAME_GROWTH = 8;
+const FIRST_FRAME_BYTES = 512;
 
 /** Fills frames with records. Draw the frames that are ready after every record. */
 export class SnapshotFrameWriter {
@@ -190,11 +196,10 @@ export class SnapshotFrameWriter {
     this.#end += 1;
   }
 
-  /** Goes on in the next frame; or in the first one, as long as that may grow. */
+  /** Goes on in the next frame; or in the first one, with room for all of it. */
   #makeRoom(): void {
     if (this.#end === SNAPSHOT_FRAME_BYTES_MAX) return this.#seal(false);
-    const bytes = Math.min(SNAPSHOT_FRAME_BYTES_MAX, FIRST_FRAME_GROWTH * this.#end);
-    const larger = new Uint8Array(bytes);
+    const larger = this.#memory.take();
     larger.set(this.#frame);
     this.#frame = larger;
   }

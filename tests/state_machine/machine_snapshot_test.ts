@@ -15,6 +15,8 @@ import {
   SnapshotFrameWriter,
 } from "../../src/state_machine/snapshot_frames.ts";
 import type { ApplyContext, StateMachine } from "../../src/state_machine/state_machine.ts";
+import { encodeKvCommand } from "../../src/wire/messages/kv_codec.ts";
+import type { KvCommand } from "../../src/wire/messages/kv_messages.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
@@ -109,6 +111,31 @@ describe("the snapshot of a state machine", () => {
     };
     assert.deepEqual(draw(true), draw(false));
     assert.equal(own[200], 200);
+  });
+
+  it("takes the memory that the one before has given back, and shows nothing of that", () => {
+    const store = new KeyValueStore();
+    const gate = new CommandGate(store);
+    const draw = (valueBytes: number) => {
+      const value = new Uint8Array(valueBytes).fill(valueBytes);
+      const put = { type: "put", key: Uint8Array.of(1), value, condition: { type: "none" } };
+      store.apply(encodeKvCommand(put as KvCommand), { index: valueBytes, term: 1, logTimeMs: 1 });
+      const wanted = Array.from(
+        { [Symbol.iterator]: () => new CommandGate(store).takeSnapshot() },
+        (chunk) => crc32(chunk),
+      );
+      const chunks = gate.takeSnapshot();
+      const buffers = new Set<ArrayBufferLike>();
+      for (const chunk of { [Symbol.iterator]: () => chunks }) {
+        assert.equal(crc32(chunk), wanted.shift());
+        if (chunk.length > 1_000) buffers.add(chunk.buffer);
+        chunks.giveBack(chunk);
+      }
+      return buffers;
+    };
+    const [first] = draw(2_001);
+    const [second] = draw(3_002);
+    assert.ok(first !== undefined && first === second);
   });
 
   it("is taken by a program that extends the key-value store to see to snapshots", async () => {

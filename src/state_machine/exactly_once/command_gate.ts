@@ -187,6 +187,7 @@ export class CommandGate {
   readonly #machine: HookedStateMachine;
   #table: Deduplication;
   #sessions: SessionTable;
+  readonly #frameMemory = new SnapshotFrameMemory();
   #format: Format = FORMAT_MIN;
   readonly #appliesInParts: boolean;
   /** A command was admitted, and is applied in part. */
@@ -478,7 +479,7 @@ export class CommandGate {
    * is done with a chunk may give it back: its memory is used again.
    */
   takeSnapshot(): Iterator<Uint8Array, void> & { giveBack(chunk: Uint8Array): void } {
-    const memory = new SnapshotFrameMemory();
+    const memory = this.#frameMemory;
     const parts = this.#machine.takeSnapshotInParts?.(memory);
     const machine = parts?.main ?? beginSnapshot(this.#machine);
     const sessions = encodeSessions(this.#sessions.view());
@@ -489,12 +490,15 @@ export class CommandGate {
         const first = sessions.next();
         if (first.done !== true) return first;
         const chunk = table.next();
-        return chunk.done === true ? machine.next() : chunk;
+        const next = chunk.done === true ? machine.next() : chunk;
+        if (next.done === true) memory.trim();
+        return next;
       },
       return: () => {
         sessions.return();
         table.return();
         machine.return?.();
+        memory.trim();
         return { done: true, value: undefined };
       },
       giveBack: (chunk) => memory.giveBack(chunk),
