@@ -120,8 +120,8 @@ describe("the work of a put", () => {
       fileBytes: 960,
       syncs: 2.95,
       timers: 0.22,
-      copies: 20.6,
-      copiedBytes: 2_345,
+      copies: 14.4,
+      copiedBytes: 1_220,
     });
   });
 

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { isSameBytes } from "../../bytes.ts";
 import { HISTORY_CHANGES_DEFAULT } from "../../limits.ts";
 import { comesBefore, toByteString } from "../../state_machine/byte_string.ts";
 import type { ApplyContext } from "../../state_machine/state_machine.ts";
@@ -106,8 +107,7 @@ export class KeyValueChronicle {
 
   /** What a key held as of a revision, or null. */
   entryAt(key: Uint8Array, revision: Index): KvEntry | null {
-    const change = this.#keys.get(toByteString(key))?.findLast((one) => one.revision <= revision);
-    return change?.op === "put" ? entryOf(change) : null;
+    return entryAmong(this.changesOf(key), revision);
   }
 
   /** What some keys held as of a revision, ascending. */
@@ -115,7 +115,7 @@ export class KeyValueChronicle {
     const entries: KvEntry[] = [];
     for (const changes of this.#keys.values()) {
       const { key } = changes[0]!;
-      const entry = holds(keys, key) ? this.entryAt(key, revision) : null;
+      const entry = holds(keys, key) ? entryAmong(changes, revision) : null;
       if (entry !== null) entries.push(entry);
     }
     return entries.sort((a, b) => (comesBefore(a.key, b.key) ? -1 : 1));
@@ -332,9 +332,15 @@ const NOTHING_THERE: KvEntry = { key: NO_BYTES, revision: 0, ...NOTHING };
 
 /** Whether a key is in a range. */
 export function holds({ key: first, end }: KvKeys, key: Uint8Array): boolean {
-  const [name, from, to] = [key, first, end].map(toByteString);
-  if (to === "") return name === from;
-  return name! >= from! && (to === "\0" || name! < to!);
+  if (end.length === 0) return isSameBytes(key, first);
+  const isOpen = end.length === 1 && end[0] === 0;
+  return !comesBefore(key, first) && (isOpen || comesBefore(key, end));
+}
+
+/** What the changes of one key have left as of a revision. */
+function entryAmong(changes: readonly KvChange[], revision: Index): KvEntry | null {
+  const change = changes.findLast((one) => one.revision <= revision);
+  return change?.op === "put" ? entryOf(change) : null;
 }
 
 function entryOf({ key, value, revision, createRevision, version, leaseId }: KvChange): KvEntry {

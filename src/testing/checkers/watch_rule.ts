@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { isSameBytes } from "../../bytes.ts";
 import type { Index } from "../../types.ts";
 import { toByteString } from "../../state_machine/byte_string.ts";
 import type { KvChange, KvEntry, KvKeys } from "../../wire/messages/kv_messages.ts";
@@ -58,7 +59,7 @@ export class WatchRule {
   /** It told a change. */
   told(change: KvChange): void {
     const { next } = this;
-    if (next === null || textOf(next) !== textOf(change)) this.#fail(change, next);
+    if (next === null || !isSameMessage(next, change)) this.#fail(change, next);
     if (this.#initialTold < this.#initial.length) this.#initialTold += 1;
     else this.#place += 1;
   }
@@ -75,7 +76,18 @@ export class WatchRule {
   }
 }
 
-/** A change, or another message of the store, as a text that is the same where it says the same. */
+/** Whether two changes, or other messages of the store, say the same; undefined is left out. */
+export function isSameMessage(one: unknown, other: unknown): boolean {
+  if (typeof one !== "object" || typeof other !== "object" || one === null || other === null) {
+    return one === other;
+  }
+  if (one instanceof Uint8Array) return other instanceof Uint8Array && isSameBytes(one, other);
+  const [ones, others] = [one, other] as [Record<string, unknown>, Record<string, unknown>];
+  return Object.keys(ones).every((name) => isSameMessage(ones[name], others[name])) &&
+    Object.keys(others).every((name) => name in ones || others[name] === undefined);
+}
+
+/** Such a message for people: two differ only where they say something else. */
 export function textOf(message: object): string {
   return JSON.stringify(message, (_, value) => {
     if (value instanceof Uint8Array) return toByteString(value);

@@ -16,7 +16,7 @@ import {
   PLAIN_RANGE,
 } from "../../wire/messages/kv_messages.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
-import { textOf } from "../checkers/watch_rule.ts";
+import { isSameMessage, textOf } from "../checkers/watch_rule.ts";
 import { isExpected } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
 import { hire, type PartyOptions, pause, proposeUntilKnown, type Worker } from "./workload.ts";
@@ -79,7 +79,7 @@ export class SimulatedTransactions {
     const answer = await this.#propose(drawTransaction(this.#worker.prng, [...KEYS], 0));
     if (answer === null) return;
     const wanted = this.#options.chronicle.answerAt(answer.index);
-    if (textOf(answer.result) === textOf(wanted!)) return;
+    if (isSameMessage(answer.result, wanted)) return;
     throw new PropertyViolation(
       "Transaction",
       `that of entry ${answer.index} was answered ${textOf(answer.result)}, and did ` +
@@ -146,7 +146,7 @@ export class SimulatedTransactions {
     const found = result.type === "range"
       ? { entries: result.entries, revision: result.revision }
       : result;
-    if (textOf(found) === textOf(wanted)) return;
+    if (isSameMessage(found, wanted)) return;
     throw new PropertyViolation(
       "Older revisions",
       `node ${servedBy} showed at index ${index} as of revision ${revision} ${textOf(found)}, ` +

@@ -146,6 +146,8 @@ export class SimulatedDisk {
       throw new FileError("EEXIST", path, `Cannot create "${path}": it exists`);
     }
     const inode = known ?? this.#names.create(path);
+    inode.openCount += 1;
+    let isOpen = true;
     const request = <Result>(kind: DiskCallKind, effect: () => Result) =>
       this.#request({ owner, kind, path, latency: this.faults.metadataLatency, effect });
     return {
@@ -175,7 +177,11 @@ export class SimulatedDisk {
       forget: () => {},
       // Neither a call that may fail nor one that takes time: a test counts on both.
       isInPlace: async () => this.#names.leadsTo(path, inode),
-      close: () => request("close", () => {}),
+      close: () =>
+        request("close", () => {
+          if (isOpen) inode.openCount -= 1;
+          isOpen = false;
+        }),
     };
   }
 

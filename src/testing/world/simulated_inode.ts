@@ -10,7 +10,8 @@
  *
  * Pages of zeros that were never anything else take no memory, so that zero-filling a segment is
  * free. A page is copied when it is changed for the first time after a sync: memory and disk share
- * what is equal.
+ * what is equal. The pages that a sync replaces, and those of a file that is gone, are used again:
+ * fresh memory costs several times as much.
  *
  * @module
  */
@@ -49,10 +50,16 @@ export class SimulatedInode {
   #batches: SyncBatch[] = [];
   /** Pages that differ from the disk and are taken for clean: the marks of a failed sync. */
   readonly #forsaken = new Set<number>();
+  /** Whether another file has the same pages: then none of them is used again. */
+  #isForked = false;
+  readonly #sparePages: Uint8Array[];
+  /** How often it was opened and not closed; a process that has died closes nothing. */
+  openCount = 0;
 
-  /** Creates an empty file. */
-  constructor(prng: Prng) {
+  /** Creates an empty file; those of one disk share their spare pages. */
+  constructor(prng: Prng, sparePages: Uint8Array[] = []) {
     this.#prng = prng;
+    this.#sparePages = sparePages;
   }
 
   /** The size as everybody sees it. */
@@ -94,6 +101,7 @@ export class SimulatedInode {
       const pageEnd = Math.min(end, (page + 1) * PAGE_BYTES);
       const bytes = this.#visible.get(page);
       if (bytes === undefined) target.fill(0, at - position, pageEnd - position);
+      else if (pageEnd - at === PAGE_BYTES) target.set(bytes, at - position);
       else {
         const offset = at - page * PAGE_BYTES;
         target.set(bytes.subarray(offset, offset + pageEnd - at), at - position);
@@ -135,7 +143,7 @@ export class SimulatedInode {
       for (const [page, change] of done.pages) {
         const whole = change.mask === ALL_SECTORS || !this.#forsaken.has(page);
         if (change.mask === ALL_SECTORS) this.#forsaken.delete(page);
-        if (whole) setPage(this.#durable, page, change.bytes);
+        if (whole) this.#replaceDurable(page, change.bytes);
         else mergePage(this.#durable, { page, ...change });
       }
       this.#durableSizeBytes = done.sizeBytes;
@@ -164,7 +172,10 @@ export class SimulatedInode {
     for (const [page, mask] of this.#dirty) {
       const chosen = mask & this.#prng.uint32() & ALL_SECTORS;
       if (chosen === 0) continue;
-      mergePage(this.#durable, { page, mask: chosen, bytes: this.#visible.get(page) ?? null });
+      const change = { mask: chosen, bytes: this.#visible.get(page) ?? null };
+      const own = this.#isForked ? undefined : this.#durable.get(page);
+      if (own === undefined) mergePage(this.#durable, { page, ...change });
+      else copySectors(own, change);
     }
   }
 
@@ -191,9 +202,18 @@ export class SimulatedInode {
     this.#settleSize(loss.size(sizes));
   }
 
+  /** No name leads to it any more, not even after a loss of power. */
+  removed(): void {
+    if (this.openCount > 0 || this.#isForked || this.#batches.length > 0) return;
+    for (const bytes of this.#visible.values()) this.#sparePages.push(bytes);
+    this.#visible.clear();
+    this.#durable.clear();
+  }
+
   /** A copy that goes its own way. */
   fork(prng: Prng): SimulatedInode {
     const copy = new SimulatedInode(prng);
+    this.#isForked = copy.#isForked = true;
     copy.#visible = new Map(this.#visible);
     for (const page of this.#dirty.keys()) {
       const bytes = this.#visible.get(page);
@@ -261,10 +281,10 @@ export class SimulatedInode {
     let target = this.#visible.get(page);
     const owned = this.#dirty.get(page);
     if (target === undefined) {
-      target = new Uint8Array(PAGE_BYTES);
+      target = this.#sparePages.pop()?.fill(0) ?? new Uint8Array(PAGE_BYTES);
       this.#visible.set(page, target);
     } else if (owned === undefined) {
-      target = target.slice();
+      target = this.#copyOf(target);
       this.#visible.set(page, target);
     }
     const offset = at - page * PAGE_BYTES;
@@ -276,6 +296,20 @@ export class SimulatedInode {
     const first = Math.floor(offset / SECTOR_BYTES);
     const last = Math.floor((offset + bytes.length - 1) / SECTOR_BYTES);
     this.#dirty.set(page, (owned ?? 0) | ((2 << last) - (1 << first)));
+  }
+
+  #copyOf(bytes: Uint8Array): Uint8Array {
+    const copy = this.#sparePages.pop() ?? new Uint8Array(PAGE_BYTES);
+    copy.set(bytes);
+    return copy;
+  }
+
+  /** What the disk held of a page that was changed is nobody else's: memory has a copy. */
+  #replaceDurable(page: number, bytes: Uint8Array | null): void {
+    const old = this.#durable.get(page);
+    if (old !== undefined && !this.#isForked) this.#sparePages.push(old);
+    if (bytes === null) this.#durable.delete(page);
+    else this.#durable.set(page, bytes);
   }
 
   /** Takes out the batches up to and with `batch`; none if a crash has taken them. */
@@ -324,25 +358,27 @@ function pageChecksum(bytes: Uint8Array | null): number {
   return bytes === null ? ZERO_PAGE_CHECKSUM : crc32(bytes);
 }
 
-function setPage(pages: Pages, page: number, bytes: Uint8Array | null): void {
-  if (bytes === null) pages.delete(page);
-  else pages.set(page, bytes);
-}
-
 /** Replaces some sectors of a page; `bytes` null stands for zeros. */
 function mergePage(
   pages: Pages,
   change: { page: number; mask: number; bytes: Uint8Array | null },
 ): void {
   const merged = pages.get(change.page)?.slice() ?? new Uint8Array(PAGE_BYTES);
+  copySectors(merged, change);
+  pages.set(change.page, merged);
+}
+
+function copySectors(
+  target: Uint8Array,
+  { mask, bytes }: { readonly mask: number; readonly bytes: Uint8Array | null },
+): void {
   for (let sector = 0; sector < SECTORS_PER_PAGE; sector++) {
-    if ((change.mask & (1 << sector)) === 0) continue;
+    if ((mask & (1 << sector)) === 0) continue;
     const start = sector * SECTOR_BYTES;
     const end = start + SECTOR_BYTES;
-    if (change.bytes === null) merged.fill(0, start, end);
-    else merged.set(change.bytes.subarray(start, end), start);
+    if (bytes === null) target.fill(0, start, end);
+    else target.set(bytes.subarray(start, end), start);
   }
-  pages.set(change.page, merged);
 }
 
 /** Whether all bytes are zero, four at a time where their place in memory allows it. */

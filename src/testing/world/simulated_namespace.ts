@@ -37,6 +37,8 @@ interface NameOperation {
   readonly changes: readonly NameChange[];
   /** The directories that were not yet synced since. */
   readonly unsynced: Set<SimulatedDirectory>;
+  /** The file whose one name it removes. */
+  readonly removed?: SimulatedInode | undefined;
 }
 
 /** Where a path leads. */
@@ -50,6 +52,7 @@ interface Place {
 export class SimulatedNamespace {
   readonly #prng: Prng;
   readonly #root = new SimulatedDirectory();
+  readonly #sparePages: Uint8Array[] = [];
   #operations: NameOperation[] = [];
 
   /** Creates an empty tree. */
@@ -78,7 +81,7 @@ export class SimulatedNamespace {
   create(path: string): SimulatedInode {
     const place = this.#parentOf(path);
     if (place.node !== null) throw failure("EEXIST", path);
-    const node = new SimulatedInode(this.#prng);
+    const node = new SimulatedInode(this.#prng, this.#sparePages);
     this.#change([{ directory: place.parent, name: place.name, node }]);
     return node;
   }
@@ -127,7 +130,7 @@ export class SimulatedNamespace {
     const place = this.#parentOf(path);
     if (place.node === null) throw failure("ENOENT", path);
     if (place.node instanceof SimulatedDirectory) throw failure("EISDIR", path);
-    this.#change([{ directory: place.parent, name: place.name, node: null }]);
+    this.#change([{ directory: place.parent, name: place.name, node: null }], place.node);
   }
 
   /** What a sync of this directory that starts now will make durable. */
@@ -224,11 +227,11 @@ export class SimulatedNamespace {
     return bytes;
   }
 
-  #change(changes: readonly NameChange[]): void {
+  #change(changes: readonly NameChange[], removed?: SimulatedInode): void {
     assert(changes.length > 0, "an operation changes a name");
     for (const change of changes) apply(change.directory.visible, change);
     const unsynced = new Set(changes.map((change) => change.directory));
-    this.#operations.push({ changes, unsynced });
+    this.#operations.push({ changes, unsynced, removed });
   }
 
   /** Makes operations durable, oldest first; one that builds upon a waiting one waits too. */
@@ -240,6 +243,7 @@ export class SimulatedNamespace {
       );
       if (isDurable(operation) && free) {
         for (const change of operation.changes) apply(change.directory.durable, change);
+        operation.removed?.removed();
         return false;
       }
       for (const { directory, name } of operation.changes) {

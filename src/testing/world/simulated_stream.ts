@@ -96,6 +96,8 @@ export class SimulatedStream implements ByteStream {
   readonly #splitter: FrameSplitter | null;
   readonly #frameFault: FrameFault | null;
   #frameCount = 0;
+  /** Whether it has ever sent a writer's own memory: the other side hands out copies of that. */
+  #hasBorrowed = false;
   readonly #packet: Packet = { arrive: () => this.#arriveNext(), hold: () => this.#holdNext() };
 
   // Receiving.
@@ -103,6 +105,7 @@ export class SimulatedStream implements ByteStream {
   #finReceived = false;
   #readPaused = false;
   #flushPending = false;
+  readonly #flushLater = (): void => this.#flush();
 
   /** Creates one side; {@linkcode pairStreams} joins it to the other. */
   constructor(options: SimulatedStreamOptions) {
@@ -152,6 +155,7 @@ export class SimulatedStream implements ByteStream {
     // As a kernel that has room: whoever writes may use the memory again.
     const isCopied = bytes.length <= COPIED_BYTES_MAX;
     const sent = isCopied ? bytes.slice() : bytes;
+    this.#hasBorrowed ||= !isCopied;
     if (this.#splitter === null) this.#enqueue(sent);
     else {
       for (const { bytes: part, isFrame } of this.#splitter.push(sent)) {
@@ -240,11 +244,13 @@ export class SimulatedStream implements ByteStream {
       return;
     }
     this.#enqueue(frame);
-    if (verdict.kind === "duplicate") this.#enqueue(frame);
+    if (verdict.kind === "duplicate") this.#enqueue(frame.slice());
   }
 
   #enqueue(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
+    const room = this.#options.faults.socketBufferBytes - this.#outstandingBytes;
+    if (this.#waiting.length === 0 && bytes.length <= room) return this.#send(bytes);
     this.#waiting.push(bytes);
     this.#waitingBytes += bytes.length;
     this.#pump();
@@ -258,8 +264,7 @@ export class SimulatedStream implements ByteStream {
     for (; taken < this.#waiting.length && room > 0; taken++) {
       const bytes = this.#waiting[taken] as Uint8Array;
       const part = bytes.length <= room ? bytes : bytes.subarray(0, room);
-      this.#transmit({ kind: "bytes", bytes: part });
-      this.#outstandingBytes += part.length;
+      this.#send(part);
       this.#waitingBytes -= part.length;
       room -= part.length;
       if (part === bytes) continue;
@@ -269,6 +274,11 @@ export class SimulatedStream implements ByteStream {
     this.#waiting.splice(0, taken);
     assert(this.#waitingBytes >= 0, () => `waitingBytes ${this.#waitingBytes} is not negative`);
     if (this.#waiting.length === 0 && this.#finWanted && !this.#finSent) this.#sendFin();
+  }
+
+  #send(bytes: Uint8Array): void {
+    this.#transmit({ kind: "bytes", bytes });
+    this.#outstandingBytes += bytes.length;
   }
 
   #sendFin(): void {
@@ -343,7 +353,7 @@ export class SimulatedStream implements ByteStream {
     else return this.break("ECONNRESET");
     if (this.#flushPending) return;
     this.#flushPending = true;
-    this.#options.owner.deliver(() => this.#flush());
+    this.#options.owner.deliver(this.#flushLater);
   }
 
   /** Answers with RST to a sender that talks to a connection that is no more. */
@@ -382,7 +392,7 @@ export class SimulatedStream implements ByteStream {
   #flushSoon(delayMs: number): void {
     if (this.#flushPending || this.#closed) return;
     this.#flushPending = true;
-    this.#options.owner.schedule(() => this.#flush(), delayMs);
+    this.#options.owner.schedule(this.#flushLater, delayMs);
   }
 
   /** Hands one chunk to the handler: the next one is another event, as in a real loop. */
@@ -404,7 +414,7 @@ export class SimulatedStream implements ByteStream {
     this.#handler.data(chunk);
   }
 
-  /** The bytes that one read returns: a fresh copy, cut anywhere. */
+  /** The bytes that one read returns: the reader's own, cut anywhere. */
   #takeChunk(): Uint8Array {
     const { prng, faults } = this.#options;
     const first = this.#received[0] as Uint8Array;
@@ -417,7 +427,7 @@ export class SimulatedStream implements ByteStream {
     if (length > 1 && prng.chance(faults.splitChance)) length = prng.range(1, length - 1);
     if (length === first.length) {
       this.#received.shift();
-      return first.slice();
+      return (this.#peer as SimulatedStream).#hasBorrowed ? first.slice() : first;
     }
     const chunk = new Uint8Array(length);
     let filled = 0;

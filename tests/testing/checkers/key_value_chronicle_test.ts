@@ -5,7 +5,7 @@ import { prefixRange } from "../../../src/state_machine/key_value/key_range.ts";
 import { KeyValueStore } from "../../../src/state_machine/key_value/key_value_store.ts";
 import { checkFencing } from "../../../src/testing/checkers/fencing_rule.ts";
 import { KeyValueChronicle } from "../../../src/testing/checkers/key_value_chronicle.ts";
-import { textOf, WatchRule } from "../../../src/testing/checkers/watch_rule.ts";
+import { isSameMessage, textOf, WatchRule } from "../../../src/testing/checkers/watch_rule.ts";
 import { encodeKvCommand } from "../../../src/wire/messages/kv_codec.ts";
 import {
   type KvChange,
@@ -111,5 +111,24 @@ describe("checkFencing", () => {
     assert.throws(() => checkFencing(early, "l", "k"), /bob wrote .* 3 of l, who did not hold it/);
     const both = worldOf([...places, put("k", "2 ann"), put("k", "2 bob")]).chronicle;
     assert.throws(() => checkFencing(both, "l", "k"), /bob wrote under the token 2 .* did ann/);
+  });
+});
+
+describe("isSameMessage", () => {
+  it("tells every difference, and none of order or of what is left out", () => {
+    const entry = { key: Uint8Array.of(1, 2), revision: 3, previous: null };
+    const message = { type: "range", entries: [entry] };
+    assert.ok(isSameMessage(message, { entries: [{ ...entry }], type: "range", more: undefined }));
+    const others = [
+      undefined,
+      { type: "range", entries: [] },
+      { type: "range", entries: [entry, entry] },
+      { type: "range", entries: [{ ...entry, key: Uint8Array.of(1, 3) }] },
+      { type: "range", entries: [{ ...entry, previous: entry }] },
+      { ...message, more: false },
+    ];
+    for (const other of others) {
+      assert.ok(!isSameMessage(message, other) && !isSameMessage(other, message));
+    }
   });
 });

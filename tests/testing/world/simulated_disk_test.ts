@@ -214,6 +214,21 @@ test("removed file that was not synced may come back", async () => {
   assert.deepEqual(seen, new Set(["x", null]));
 });
 
+test("removed file is read by who has it open, and shows in no other file", async () => {
+  const rig = new Rig(1);
+  await rig.do(async (files) => {
+    const open = await writeFile(files, "open", "still there");
+    await (await writeFile(files, "closed", "gone for good")).close();
+    for (const path of ["open", "closed"]) await files.remove(path);
+    await files.syncDirectory(".");
+    for (const path of ["a", "b"]) (await files.open(path, "create")).write([bytesOf("new")], 2);
+    const read = new Uint8Array(11);
+    await open.read(read, 0);
+    assert.deepEqual(read, bytesOf("still there"));
+  });
+  assert.deepEqual([rig.text("a"), rig.text("b")], ["\0\0new", "\0\0new"]);
+});
+
 test("kill of the process loses nothing that was written", async () => {
   const rig = new Rig(1);
   await rig.do(async (files) => void await writeFile(files, "a", "unsynced"));
