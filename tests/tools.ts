@@ -1,7 +1,6 @@
 /**
  * Programs that some tests need and not every machine has. They are looked for in the PATH alone,
- * so whoever changes it hides them; HIDDEN_TOOLS names more that count as missing, with commas
- * between them.
+ * so whoever changes it hides them.
  *
  * Each test that needs one is skipped by itself: of a group that is skipped Bun reports nothing.
  *
@@ -16,8 +15,6 @@ import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import process from "node:process";
 
-const hidden = new Set((process.env["HIDDEN_TOOLS"] ?? "").split(","));
-
 /** Whether this is a file that may be run. */
 function isProgram(path: string): boolean {
   try {
@@ -30,20 +27,18 @@ function isProgram(path: string): boolean {
 
 /** Where a program is; null where it is missing. */
 export function findTool(name: string): string | null {
-  if (hidden.has(name)) return null;
   const folders = (process.env["PATH"] ?? "").split(delimiter).filter((folder) => folder !== "");
   return folders.map((folder) => join(folder, name)).find(isProgram) ?? null;
 }
 
 /**
  * Where a browser of the Chromium family is, by RAFT_TEST_CHROMIUM or the names that systems give
- * it; null where it is missing, or hidden as `chromium`.
+ * it; null where it is missing.
  */
 export function findChromium(): string | null {
   const names = ["chromium", "chromium-browser", "google-chrome"];
-  const path = hidden.has("chromium")
-    ? undefined
-    : process.env["RAFT_TEST_CHROMIUM"] || names.map(findTool).find((found) => found !== null);
+  const path = process.env["RAFT_TEST_CHROMIUM"] ||
+    names.map(findTool).find((found) => found !== null);
   if (path === undefined) sayNeed("chromium");
   return path ?? null;
 }

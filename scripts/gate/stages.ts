@@ -1,4 +1,3 @@
-import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { bareStage } from "./bare_stage.ts";
 import { compareTraces } from "./compare_runtimes.ts";
@@ -6,7 +5,8 @@ import { endToEndStage, packageStage } from "./end_to_end_stage.ts";
 import { findFiles } from "./find_files.ts";
 import { runCommand } from "./run_command.ts";
 import { runTests, type RuntimeName, runtimes } from "./run_tests.ts";
-import { oneFailed, onePassed, oneSkipped, type Stage } from "./stage.ts";
+import { schemaStage } from "./schema_stage.ts";
+import { oneFailed, onePassed, type Stage } from "./stage.ts";
 import { sameTestsStage, unitStages } from "./unit_stages.ts";
 import { writeExamples } from "./write_examples.ts";
 
@@ -61,19 +61,6 @@ const docsStage: Stage = {
     const test = ["deno", "test", "-A", "--no-check", "tests/doc_examples/world.ts"];
     const ended = await runCommand(test, { cwd: root, env: { NO_COLOR: "1", EXAMPLES: folder } });
     return ended.code === 0 ? onePassed(ended.output) : oneFailed(ended.output);
-  },
-};
-
-/** The generated code must be what the schema says; needs Debian's `capnproto` to tell. */
-const schemaStage: Stage = {
-  name: "schema",
-  summary: "The generated code matches schema/*.capnp",
-  run(context) {
-    if (spawnSync("capnp", ["--version"]).status !== 0) {
-      return Promise.resolve(oneSkipped("schema", "the capnp tool is not installed"));
-    }
-    const command = ["bun", "scripts/generate_schema.ts", "--check"];
-    return commandStage("schema", this.summary, command).run(context);
   },
 };
 

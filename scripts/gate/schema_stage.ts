@@ -1,0 +1,25 @@
+/**
+ * The generated code must be what the schema says; it takes the `capnp` tool to tell.
+ *
+ * @module
+ */
+import { runCommand } from "./run_command.ts";
+import { oneFailed, onePassed, oneSkipped, type Stage, type StageResult } from "./stage.ts";
+
+/** Compares, with these variables besides those of the gate. */
+export async function checkSchema(
+  cwd: string,
+  env: Readonly<Record<string, string>> = {},
+): Promise<StageResult> {
+  const found = await runCommand(["capnp", "--version"], { cwd, env });
+  if (found.code !== 0) return oneSkipped("schema", "needs capnp");
+  const ended = await runCommand(["bun", "scripts/generate_schema.ts", "--check"], { cwd, env });
+  return ended.code === 0 ? onePassed() : oneFailed(`${ended.output}\nschema: ${ended.ending}`);
+}
+
+/** The stage of it. */
+export const schemaStage: Stage = {
+  name: "schema",
+  summary: "The generated code matches schema/*.capnp",
+  run: ({ root }) => checkSchema(root),
+};

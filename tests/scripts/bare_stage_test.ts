@@ -1,0 +1,27 @@
+/** The stage that stands for a machine with Node alone must really lack the other programs. */
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { delimiter, join } from "node:path";
+import { describe, it } from "node:test";
+import { linkOtherPrograms } from "../../scripts/gate/bare_stage.ts";
+
+describe("linkOtherPrograms", () => {
+  it("leaves out the tools, and finds the first of every other program", () => {
+    const scratch = mkdtempSync(join(tmpdir(), "raft-bare-"));
+    try {
+      const programs = { a: ["sh", "chromium-browser"], b: ["sh", "node", "strace"] };
+      for (const [folder, names] of Object.entries(programs)) {
+        mkdirSync(join(scratch, folder));
+        for (const name of names) writeFileSync(join(scratch, folder, name), folder);
+      }
+      const path = ["a", "missing", "b"].map((folder) => join(scratch, folder)).join(delimiter);
+      const bare = join(scratch, "bare");
+      linkOtherPrograms(path, bare);
+      assert.deepEqual(new Set(readdirSync(bare)), new Set(["node", "sh"]));
+      assert.equal(readFileSync(join(bare, "sh"), "utf8"), "a");
+    } finally {
+      rmSync(scratch, { recursive: true });
+    }
+  });
+});
