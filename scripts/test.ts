@@ -4,8 +4,8 @@
  * Usage: npm test [-- --list | --only STAGE[,STAGE…] | --slice NUMBER]
  *        npm run test:all
  *
- * Exhaustive tests run as a slice, another one with each commit. The gate prints its number, and
- * `--slice` repeats it; `npm run test:all`, which is `--slice all`, runs them whole: for an hour.
+ * Exhaustive tests run as a slice, another one with each commit. The gate prints its number and
+ * seeds, and `--slice` repeats them; `npm run test:all`, which is `--slice all`, runs them whole.
  *
  * The last line is always "N passed, N failed"; the exit code is 0 only if nothing failed.
  */
@@ -14,6 +14,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+import { CLUSTER_SEEDS, CORE_SEEDS, type Runs } from "../tests/slice.ts";
 import { readOptions, readWholeNumber, refuse } from "./command_line.ts";
 import { killRunningCommands } from "./gate/run_command.ts";
 import { runStages } from "./gate/scheduler.ts";
@@ -50,7 +51,9 @@ function readSlice(wanted: string | undefined): Slice {
 /** How to have the same tests again. */
 function describeSlice(slice: Slice): string {
   if (slice === "all") return "exhaustive tests: all of them";
-  return `exhaustive tests: slice ${slice}; again: npm test -- --slice ${slice}`;
+  const from = ({ slice: count }: Runs): string => `${slice * count + 1} to ${(slice + 1) * count}`;
+  return `exhaustive tests: slice ${slice}, seed ${slice + 1}, clusters ${from(CLUSTER_SEEDS)}, ` +
+    `cores ${from(CORE_SEEDS)}; again: npm test -- --slice ${slice}`;
 }
 
 /** Runs the stages and prints as they end. */

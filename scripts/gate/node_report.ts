@@ -9,6 +9,8 @@ interface ReportLine {
   name: string;
   nesting: number;
   skip?: string;
+  /** The message of what failed it. */
+  error?: string;
 }
 
 /** A line that waits for the suite around it, which is reported after its children. */
@@ -22,7 +24,8 @@ function toCase(line: Pending): TestCase {
   if (line.skip !== undefined && (line.ok || line.skip.startsWith("todo"))) {
     return { file, path, outcome: "skipped", ...(line.skip === "" ? {} : { reason: line.skip }) };
   }
-  return { file, path, outcome: line.ok ? "passed" : "failed" };
+  if (line.ok) return { file, path, outcome: "passed" };
+  return { file, path, outcome: "failed", reason: line.error ?? "" };
 }
 
 /**

@@ -23,6 +23,7 @@ export default async function* report(source) {
       name: data.name,
       nesting: data.nesting,
       skip: reasonOf(data),
+      error: data.details?.error?.message,
     };
     yield `${JSON.stringify(line)}\n`;
   }

@@ -65,6 +65,13 @@ function denoRanTestOf(file: string, output: string): boolean {
   return /^.+ \.\.\. (ok|FAILED|ignored)/m.test(own.slice(own.indexOf("\n") + 1));
 }
 
+/** The file whose mark stands before a test in Deno's output: its report names that of `it`. */
+function denoFileOf({ file, path }: TestCase, output: string): string {
+  const at = output.indexOf(`\n${path[0]} ...`, output.indexOf(FILE_MARK));
+  const from = at < 0 ? -1 : output.lastIndexOf(`\n${FILE_MARK}`, at);
+  return from < 0 ? file : output.slice(from + 1 + FILE_MARK.length, output.indexOf(" ...", from));
+}
+
 /**
  * The files that the report does not mention: their tests were lost with the process, or there are
  * none, or an early `process.exit(0)` ended it. The report of Deno names the file that registered a
@@ -133,8 +140,9 @@ export async function runTests(context: StageContext, run: TestRun): Promise<Sta
   const cases = all.filter(({ path }) => !path[0]?.startsWith(FILE_MARK));
   const output = stripVTControlCharacters(ended.output);
   const reasons = findSkipReasons(output);
-  for (const one of cases.filter(({ outcome }) => outcome === "skipped")) {
-    one.reason ??= reasons.get(one.file) ?? "";
+  for (const one of cases.filter(({ outcome }) => outcome !== "passed")) {
+    if (run.runtime === "deno") one.file = denoFileOf(one, output);
+    if (one.outcome === "skipped") one.reason ??= reasons.get(one.file) ?? "";
   }
   return countCases([...cases, ...findCrashes(run, ended, cases)], output);
 }

@@ -23,7 +23,7 @@ function mergeSkips(results: ReadonlyMap<string, StageResult>): MergedSkip[] {
 
 function describeSkip({ name, reason, stages }: MergedSkip): string {
   const where = stages.length === 1 && stages[0] === name ? "" : ` [${stages.join(", ")}]`;
-  return `skipped ${name}${where}: ${reason === "" ? "no reason given" : reason}`;
+  return `skipped ${name}${where}: ${reason === "" ? "see the test for why" : reason}`;
 }
 
 /** The most characters of a failure's message that go beside its name. */

@@ -1,15 +1,18 @@
 /** The gate must not take a crash for a success, so its readers are tested with real reports. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { fileURLToPath } from "node:url";
 import { countCases, leafCases, outermostNames } from "../../scripts/gate/count_cases.ts";
 import { parseJunit } from "../../scripts/gate/junit_report.ts";
 import { FILE_MARK, parseNodeReport } from "../../scripts/gate/node_report.ts";
-import { runTests, unreportedFiles } from "../../scripts/gate/run_tests.ts";
+import { runTests, runtimes, unreportedFiles } from "../../scripts/gate/run_tests.ts";
 import { mergeResults, oneFailed, type TestCase } from "../../scripts/gate/stage.ts";
 import { describeStage, describeTotals } from "../../scripts/gate/summary.ts";
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
 
 const bunReport = `<?xml version="1.0" encoding="UTF-8"?>
 <testsuites name="bun test" tests="4" failures="1" skipped="2">
@@ -163,19 +166,48 @@ describe("gate reports", () => {
   });
 
   it("runTests names the file of which nothing was reported", async () => {
-    const root = mkdtempSync(join(tmpdir(), "raft-gate-report-"));
+    const scratch = mkdtempSync(join(tmpdir(), "raft-gate-report-"));
     try {
       const file = "silent_test.ts";
-      writeFileSync(join(root, file), 'console.error("the last words");\nprocess.exit(3);\n');
-      const context = { root, scratch: root, slice: "all", results: new Map() } as const;
+      writeFileSync(join(scratch, file), 'console.error("the last words");\nprocess.exit(3);\n');
+      const context = { root: scratch, scratch, slice: "all", results: new Map() } as const;
       const result = await runTests(context, { runtime: "bun", files: [file], name: "a" });
       const [line] = describeTotals(new Map([["unit", result]])).split("\n");
       assert.match(line!, /^failed unit: silent_test\.ts: none of its tests was reported: /);
       assert.deepEqual([result.passed, result.failed], [0, 1]);
     } finally {
-      rmSync(root, { recursive: true });
+      rmSync(scratch, { recursive: true });
     }
   });
+
+  for (const runtime of runtimes) {
+    it(`describeTotals ends with the file, the test and the reason on ${runtime}`, async () => {
+      const scratch = mkdtempSync(join(tmpdir(), "raft-gate-report-"));
+      try {
+        for (const name of ["scripts", "node_modules"]) {
+          symlinkSync(join(root, name), join(scratch, name));
+        }
+        const files = ["good", "bad", "last"].map((name) => {
+          const file = `${name}_test.mjs`;
+          const body = name === "bad" ? 'throw new Error("the reason");' : "";
+          const test = `describe("${name}", () => { it("does", () => { ${body} }); });`;
+          writeFileSync(
+            join(scratch, file),
+            `import { describe, it } from "node:test";\n${test}\n`,
+          );
+          return file;
+        });
+        const context = { root: scratch, scratch, slice: "all", results: new Map() } as const;
+        const result = await runTests(context, { runtime, files, name: "a" });
+        assert.match(
+          describeTotals(new Map([["unit", result]])),
+          /^failed unit: bad_test\.mjs: bad > does: .*the reason.*\n2 passed, 1 failed$/s,
+        );
+      } finally {
+        rmSync(scratch, { recursive: true });
+      }
+    });
+  }
 
   it("leafCases keeps a suite that failed in a hook", () => {
     const cases: TestCase[] = [
