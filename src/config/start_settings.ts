@@ -241,6 +241,14 @@ export const startSettings = settings({
     summary: "Write this file when the node is ready",
     isConfigurable: true,
   })),
+  stopTimeoutMs: duration({
+    flag: "stop-timeout",
+    summary: "How long after SIGTERM the process ends at the latest, in good order or not",
+    min: 1_000,
+    max: 3_600_000,
+    defaultText: "5s",
+    isConfigurable: true,
+  }),
   logLevel: choice(["debug", "info", "warn", "error"], {
     summary: "The lowest level of log lines to show",
     defaultText: "info",

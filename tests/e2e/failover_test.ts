@@ -8,10 +8,10 @@ import { Buffer } from "node:buffer";
 import type { KeyValueClient } from "../../mod.ts";
 import { eventually } from "./kit/eventually.ts";
 import { KeyWriter } from "./kit/key_writer.ts";
-import type { Ending, OwnProcess } from "./kit/own_process.ts";
+import type { OwnProcess } from "./kit/own_process.ts";
 import { patientVariables, startRaft } from "./kit/run_raft.ts";
 import { describeCluster } from "./kit/test_cluster.ts";
-import type { TestNode } from "./kit/test_node.ts";
+import { assertStopped } from "./kit/test_node.ts";
 
 /** Enough to have some under way at any moment. */
 const WRITES = { count: 8, pauseMs: 20 };
@@ -29,12 +29,6 @@ async function growth(writer: KeyWriter, count: number): Promise<void> {
 function changesOf({ output }: OwnProcess): string[] {
   const lines = Buffer.concat(output.stdout).toString().trimEnd().split("\n");
   return lines.map((line) => JSON.parse(line)).map(({ revision, key }) => `${revision} ${key}`);
-}
-
-/** Fails unless a node has ended in good order; a machine that stands still may make it late. */
-function assertStopped(node: TestNode, ending: Ending): void {
-  const isLate = node.log.includes("The node did not stop in time");
-  assert.deepEqual(ending, { code: isLate ? 1 : 0, signal: null }, node.log);
 }
 
 describeCluster({ name: "failover" }, (clusterIt) => {
@@ -81,7 +75,7 @@ describeCluster({ name: "failover" }, (clusterIt) => {
     const { store } = await cluster.client();
     const writer = new KeyWriter(store, { prefix: "stop/", ...WRITES });
     await growth(writer, 50);
-    assertStopped(leader, await leader.stop());
+    assertStopped(await leader.stop(), leader.log);
     await growth(writer, 50);
     await writer.stop();
     await writer.assertKept(store);
@@ -94,7 +88,7 @@ describeCluster({ name: "failover" }, (clusterIt) => {
     async (cluster) => {
       const node = cluster.node(1);
       node.process.endInput();
-      assertStopped(node, await node.process.ended);
+      assertStopped(await node.process.ended, node.log);
       await cluster.start();
     },
   );

@@ -34,8 +34,8 @@ import { onStopSignals } from "../terminal.ts";
 import { tlsFilesOf } from "../tls_flags.ts";
 import { BUILT_IN, explainMachineFailure, noteMachine, openMachine } from "../user_machine.ts";
 
-/** How long a stop in good order may take before the process ends anyway, in milliseconds. */
-const STOP_TIMEOUT_MS = 4_500;
+/** So long before the end of --stop-timeout a stop in good order is given up, in milliseconds. */
+const GIVE_UP_AHEAD_MS = 500;
 
 /**
  * How long the process lives on once its node has stopped, in milliseconds: for last answers that
@@ -43,8 +43,8 @@ const STOP_TIMEOUT_MS = 4_500;
  */
 const LEFTOVERS_TIMEOUT_MS = 2_000;
 
-/** When the process ends after a signal at the latest, in milliseconds. */
-const END_TIMEOUT_MS = 4_700;
+/** So long before it the process ends, whatever is left, in milliseconds. */
+const END_AHEAD_MS = 300;
 
 /** Whether people read the log: then the next commands to type are printed between its lines. */
 function isTextLog(context: CommandContext, { logFormat }: StartValues): boolean {
@@ -156,14 +156,15 @@ async function reloadCertificate(node: Raft, logger: LogtapeLogger): Promise<voi
 /** Stops the node in good order, and the process anyway when that takes too long. */
 function stopInTime(
   context: CommandContext,
-  { node, logger }: { node: Raft; logger: LogtapeLogger },
+  { node, logger, values }: { node: Raft; logger: LogtapeLogger; values: StartValues },
 ): void {
-  context.host.endWithin(END_TIMEOUT_MS);
+  context.host.endWithin(values.stopTimeoutMs - END_AHEAD_MS);
+  const timeoutMs = values.stopTimeoutMs - GIVE_UP_AHEAD_MS;
   context.runtime().then(({ clock }) => {
     const timer = clock.setTimer(() => {
-      logger.error("The node did not stop in time", { timeoutMs: STOP_TIMEOUT_MS });
+      logger.error("The node did not stop in time", { timeoutMs });
       context.host.exitNow(1);
-    }, STOP_TIMEOUT_MS);
+    }, timeoutMs);
     return node.stop().finally(() => clock.clearTimer(timer));
   }).catch((error) => {
     const reason = error instanceof Error ? error.message : String(error);
@@ -245,13 +246,13 @@ async function runNode(
   const releaseSignals = onStopSignals(context, (signal) => {
     logger.info("Stopping", { signal });
     void host.notifyServiceManager("STOPPING=1");
-    stopInTime(context, { node, logger });
+    stopInTime(context, { node, logger, values });
   });
   const releaseReload = host.onSignal("SIGHUP", () => {
     void reloadLogLevel(context, logger);
     void reloadCertificate(node, logger);
   });
-  released?.then(() => stopInTime(context, { node, logger }));
+  released?.then(() => stopInTime(context, { node, logger, values }));
   const ready = node.ready(values.ready).then(() => {
     logger.info("READY", { node: node.nodeId, address: node.address, kind: values.ready });
     return announce(context, { node, values, http });

@@ -41,6 +41,27 @@ describe("raft start", () => {
     }
   }
 
+  const hangs = [["", 1, 4_500], [" --stop-timeout 2s", 1, 1_500], [
+    " --stop-timeout 1m",
+    0,
+    20_000,
+  ]];
+  for (const [flags, code, afterMs] of hangs as [string, number, number][]) {
+    it(`ends with ${code} after ${afterMs} ms where its disk hangs for 20 s${flags}`, async () => {
+      const world = new NodeLines(1);
+      const node = world.startNode(1, `--bootstrap${flags}`);
+      await world.document(`put key value -e ${nodeAddress(1)}`);
+      node.machine.disk.stall(20_000);
+      const stalledMs = world.nowMs;
+      await world.outcome(world.start(`put key other -t 100ms -e ${nodeAddress(1)}`));
+      const signalledMs = world.nowMs;
+      node.host.signal("SIGTERM");
+      assert.equal((await world.outcome(node)).exit, code);
+      const tookMs = world.nowMs - (code === 0 ? stalledMs : signalledMs);
+      assert.ok(tookMs >= afterMs && tookMs < afterMs + 100, `${tookMs} ms`);
+    });
+  }
+
   it("has another node lead once a leader stops, without an election timeout", async () => {
     const { world, nodes: [leader] } = await serving(2, " --election-timeout 10m");
     const { term } = await world.document("leader");

@@ -24,9 +24,10 @@ export const raftCommand: readonly string[] = process.env["E2E_RAFT_COMMAND"]?.s
 /**
  * Nodes wait so long before they replace a leader that they do not hear, unless a flag says less: a
  * machine that stands still for a moment elects nobody of whom the test does not know. Where the
- * process of a leader is gone, or it hands over, nobody waits for it.
+ * process of a leader is gone, or it hands over, nobody waits for it. And a stop takes the time
+ * that it needs.
  */
-const timing = { RAFT_ELECTION_TIMEOUT: "10s" };
+const timing = { RAFT_ELECTION_TIMEOUT: "10s", RAFT_STOP_TIMEOUT: `${PATIENCE_MS}ms` };
 
 /** The environment without what would change what the program does. */
 export function cleanEnvironment(): Record<string, string | undefined> {

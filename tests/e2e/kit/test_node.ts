@@ -6,13 +6,9 @@ import { type Ending, OwnProcess, type SignalName } from "./own_process.ts";
 import { cleanEnvironment, raftCommand } from "./run_raft.ts";
 import { tlsVariablesOf } from "./tls_everywhere.ts";
 
-/**
- * Fails unless a node has ended in good order, after SIGTERM or SIGINT. Where the machine stands
- * still for longer than a node takes to stop, it says that it is late, and ends with 1.
- */
+/** Fails unless a node has ended in good order, after SIGTERM or SIGINT. */
 export function assertStopped(ending: Ending, log: string): void {
-  const isLate = log.includes("The node did not stop in time");
-  assert.deepEqual(ending, { code: isLate ? 1 : 0, signal: null }, log);
+  assert.deepEqual(ending, { code: 0, signal: null }, log);
 }
 
 /** What a node is. */
