@@ -31,6 +31,8 @@ class Counter implements StateMachine {
   }
 }
 
+/** How long a request waits for the cluster. */
+const timeoutMs = Number(process.env["TIMEOUT_MS"] ?? 5_000);
 const [id = "1", ...nodes] = process.argv.slice(2);
 const raft = await Raft.start({
   nodeId: Number(id),
@@ -44,7 +46,7 @@ console.log("add:");
 const lines = createInterface({ input: process.stdin });
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => lines.close());
 for await (const line of lines) {
-  await raft.client.propose(encode(Number(line))).then(
+  await raft.client.propose(encode(Number(line)), { timeoutMs }).then(
     ({ result }) => console.log("total:", decode(result)),
     (error) => console.error(`${error.message} (applied: ${error.applied})`),
   );

@@ -17,6 +17,8 @@ import { InvalidRequestError, KeyValueClient, Raft, RaftError } from "raft";
 
 /** A value of the store has no more. */
 const BODY_BYTES_MAX = 8 * 1024 * 1024;
+/** How long a request waits for the cluster. */
+const timeoutMs = Number(process.env["TIMEOUT_MS"] ?? 5_000);
 
 const { values: options } = parseArgs({
   options: {
@@ -40,20 +42,21 @@ const store = new KeyValueClient(raft);
 /** Answers a request: `Deno.serve(handle)` and `Bun.serve({ fetch: handle })` would do as well. */
 async function handle(request: Request): Promise<Response> {
   const { method, signal } = request;
+  const limits = { signal, timeoutMs };
   const key = new URL(request.url).pathname.slice(1);
   try {
     if (method === "GET") {
-      const item = await store.getItem(key, { signal });
+      const item = await store.getItem(key, limits);
       return item === null
         ? new Response("No such key\n", { status: 404 })
         : new Response(item.value);
     }
     if (method === "PUT") {
-      await store.put(key, new Uint8Array(await request.arrayBuffer()), { signal });
+      await store.put(key, new Uint8Array(await request.arrayBuffer()), limits);
       return new Response(null, { status: 204 });
     }
     if (method === "DELETE") {
-      await store.delete(key, { signal });
+      await store.delete(key, limits);
       return new Response(null, { status: 204 });
     }
     return new Response("Want GET, PUT or DELETE\n", { status: 405 });

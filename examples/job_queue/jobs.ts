@@ -15,7 +15,9 @@ const { values: options, positionals: urls } = parseArgs({
     nodes: { type: "string", default: "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203" },
   },
 });
-const client = new RaftClient({ endpoints: options.nodes.split(",") });
+/** How long a request waits for the cluster. */
+const timeoutMs = Number(process.env["TIMEOUT_MS"] ?? 5_000);
+const client = new RaftClient({ endpoints: options.nodes.split(","), timeoutMs });
 const jobs = new JobClient(client);
 try {
   for (const url of urls) console.log(`job ${await jobs.add(url)}: ${url}`);

@@ -7,12 +7,13 @@ import { cpSync, readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { dirname, join } from "node:path";
+import process from "node:process";
 import { after, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
 import { sliceOf } from "../slice.ts";
-import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { compileForNode, createProject, runners } from "./kit/installed_package.ts";
 import { OwnProcess } from "./kit/own_process.ts";
@@ -40,7 +41,8 @@ class Program {
 
   constructor(command: readonly string[]) {
     const logPath = this.#logPath;
-    this.#process = new OwnProcess({ command, folder: project.path, logPath });
+    const environment = { ...process.env, TIMEOUT_MS: String(PATIENCE_MS) };
+    this.#process = new OwnProcess({ command, folder: project.path, logPath, environment });
   }
 
   /** Starts the process with this id. */
@@ -85,16 +87,6 @@ class Program {
     return this.ends();
   }
 
-  /**
-   * Waits until it ends; returns what it has printed, or null where the cluster did not answer it
-   * in time, so that it may be run again.
-   */
-  async answered(): Promise<string | null> {
-    if ((await this.#process.ended).code === 0) return this.printed;
-    assert.match(this.printed, /\(applied: (no|unknown)\)/);
-    return null;
-  }
-
   /** Waits until it ends well; returns what it has printed. */
   async ends(): Promise<string> {
     assert.deepEqual(await this.#process.ended, { code: 0, signal: null }, this.printed);
@@ -123,32 +115,6 @@ async function startSite() {
   return { url: `http://127.0.0.1:${port}`, answered, close: () => server.close() };
 }
 
-/** What `counter.ts` may say. */
-class Total {
-  #possible = [0];
-
-  /** Adds to it at a node, until that says the total, which has to be right. */
-  async add(amount: number, node: Program): Promise<void> {
-    const added = Number.isNaN(amount) ? 0 : amount;
-    await eventually({
-      what: `the total with ${amount}`,
-      look: async () => {
-        const answer = await node.answer(String(amount));
-        const after = this.#possible.map((total) => total + added);
-        const [, total] = /^total: (\S+)$/.exec(answer) ?? [];
-        if (total !== undefined) {
-          assert.ok(after.includes(Number(total)), `${answer}, want one of ${after}`);
-          this.#possible = [Number(total)];
-          return true;
-        }
-        const [, applied] = /\(applied: (no|unknown)\)$/.exec(answer) ?? assert.fail(answer);
-        if (applied === "unknown") this.#possible = [...new Set([...this.#possible, ...after])];
-        return null;
-      },
-    });
-  }
-}
-
 describe("the examples", () => {
   after(() => project.remove());
 
@@ -161,15 +127,14 @@ describe("the examples", () => {
         Program.start(id, ["counter.ts", String(id), ...nodes]);
       const [one, two, three] = [start(1), start(2), start(3)];
       for (const program of [one, two, three]) await program.prints(/add:\n/);
-      const total = new Total();
-      await total.add(5, one);
-      await total.add(NaN, two);
-      await total.add(-2, three);
+      assert.equal(await one.answer("5"), "total: 5");
+      assert.equal(await two.answer("no number"), "total: 5");
+      assert.equal(await three.answer("-2"), "total: 3");
       await one.kill();
-      await total.add(10, two);
+      assert.equal(await two.answer("10"), "total: 13");
       const again = start(1);
       await again.prints(/add:\n/);
-      await total.add(1, again);
+      assert.equal(await again.answer("1"), "total: 14");
       await Promise.all([again, two, three].map((program) => program.stop()));
     },
   );
@@ -179,12 +144,8 @@ describe("the examples", () => {
     const nodes = `--nodes=${(await chooseNodes()).join()}`;
     const start = (id: number): Program =>
       Program.start(id, ["job_queue/worker.ts", `--id=${id}`, nodes, "--job-ms=2000"]);
-    // Where a job is added again, it may be there twice.
     const jobs = (...urls: string[]): Promise<string> =>
-      eventually({
-        what: "the queue to answer",
-        look: () => Program.start(3, ["job_queue/jobs.ts", nodes, ...urls]).answered(),
-      });
+      Program.start(3, ["job_queue/jobs.ts", nodes, ...urls]).ends();
     const workers = [start(1), start(2), start(3)];
     for (const worker of workers) await worker.prints(/ready for jobs/);
     const urls = ["first", "second", "third"].map((name) => `${site.url}/${name}`);
@@ -226,16 +187,10 @@ describe("the examples", () => {
       const urls = await Promise.all(
         services.map(async (service) => (await service.prints(/http:\S+/))[0]),
       );
-      // What the service could not do in time is asked again: each of these may happen twice.
-      const request = (id: number, method: string, body?: string): Promise<string> =>
-        eventually({
-          what: `node ${id} to answer`,
-          look: async () => {
-            const response = await fetch(`${urls[id - 1]}greeting`, { method, body: body ?? null });
-            const text = await response.text();
-            return [503, 504].includes(response.status) ? null : `${response.status} ${text}`;
-          },
-        });
+      const request = async (id: number, method: string, body?: string): Promise<string> => {
+        const response = await fetch(`${urls[id - 1]}greeting`, { method, body: body ?? null });
+        return `${response.status} ${await response.text()}`;
+      };
       assert.equal(await request(1, "GET"), "404 No such key\n");
       assert.equal(await request(1, "PUT", "hello"), "204 ");
       for (const id of [1, 2, 3]) assert.equal(await request(id, "GET"), "200 hello");

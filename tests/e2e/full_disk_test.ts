@@ -135,7 +135,8 @@ describe("a full disk", () => {
     assert.match(refused.message, /node \d has no room/);
     assert.match(refused.why.join(), /ENOSPC/);
     assert.match(refused.fix.join(), /free room on the disk of node \d/);
-    const measured = await cluster.run(["bench", "put", "--count", "1", "--for", "2s"]);
+    // At a rate the first put counts however late it is answered.
+    const measured = await cluster.run(["bench", "put", "--rate", "1", "--for", "1s"]);
     assertExit(measured, 10);
     assert.ok(cluster.nodes.every((node) => node.isRunning), "nobody ends for it");
 

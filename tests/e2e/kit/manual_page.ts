@@ -28,6 +28,12 @@ esac
 exec ${raftCommand.join(" ")} "$@"
 `;
 
+/** `date` for pages that ask which day it is: midnight comes between no two commands. */
+const DATE = `#!/bin/sh
+[ "$*" = +%F ] && exec echo 2026-01-31
+PATH=\${PATH#*:} exec date "$@"
+`;
+
 /** What tells of the whole cluster at one moment: who stands still then is missed there. */
 const STATE = /^raft (?:health|status)\b/;
 
@@ -70,6 +76,7 @@ export async function followPage(page: string, options: PageOptions): Promise<vo
   const { folder, endpoints, elsewhere = async () => {}, ssh = "exit 1", variables } = options;
   const programs = join(folder, "bin");
   writeProgram(join(programs, "raft"), RAFT);
+  writeProgram(join(programs, "date"), DATE);
   writeProgram(join(programs, "ssh"), `#!/bin/sh\n${ssh}\n`);
   writeScripts(folder);
   const environment = {
