@@ -3,11 +3,12 @@
  * many seeds each was caught.
  *
  *     bun scripts/mutate.ts [--only NAME,…] [--gates 10] [--slice FIRST]
- *                           [--stop-at-first] [--timeout SECONDS] [--table]
+ *                           [--as-drawn] [--stop-at-first] [--timeout SECONDS] [--table]
  *
  * A mutation names what it is tried under: whole clusters, bare cores, or the inputs of decoders.
  * Each has the seeds that so many gates in a row have, from the slice of this commit on or from the
- * one that is named.
+ * one that is named. Some name the kinds of faults as well, in place of what a seed draws, unless
+ * `--as-drawn` is given. A seed that takes longer than the timeout hangs, which counts as caught.
  *
  * With `--table` it prints a table of them at the end: the number of the trap in tests/traps.ts,
  * what is wrong, how many seeds it took, by which checker it was caught; with the commit and the
@@ -41,8 +42,9 @@ const values = readOptions(import.meta.url, {
   only: { type: "string" },
   gates: { type: "string", default: "10" },
   slice: { type: "string" },
-  timeout: { type: "string", default: "600" },
+  timeout: { type: "string", default: "120" },
   "stop-at-first": { type: "boolean", default: false },
+  "as-drawn": { type: "boolean", default: false },
   table: { type: "boolean", default: false },
 });
 
@@ -125,9 +127,10 @@ const mutations = values.only === undefined
   ? catalogue
   : [...new Set(values.only.split(",").map(mutationOf))];
 const found: (readonly [Mutation, readonly SeedResult[]])[] = [];
+const drawn = values["as-drawn"] ? { kinds: [], cores: {} } : {};
 let missed = 0;
 for (const mutation of mutations) {
-  const results = await runMutant(root, mutation, run);
+  const results = await runMutant(root, { ...mutation, ...drawn }, run);
   if (results.every(({ fault }) => fault === null)) missed += 1;
   found.push([mutation, results]);
   console.log(`${mutation.name}: ${summary(results)}`);

@@ -32,12 +32,12 @@ export function findTool(name: string): string | null {
 }
 
 /**
- * Where a browser of the Chromium family is, by RAFT_TEST_CHROMIUM or the names that systems give
+ * Where a browser of the Chromium family is, by TEST_CHROMIUM or the names that systems give
  * it; null where it is missing.
  */
 export function findChromium(): string | null {
   const names = ["chromium", "chromium-browser", "google-chrome"];
-  const path = process.env["RAFT_TEST_CHROMIUM"] ||
+  const path = process.env["TEST_CHROMIUM"] ||
     names.map(findTool).find((found) => found !== null);
   if (path === undefined) sayNeed("chromium");
   return path ?? null;

@@ -55,7 +55,7 @@ export const bareStage: Stage = {
   after: ["build", "package"],
   isExhaustive: true,
   async run(context) {
-    const env = { PATH: join(context.scratch, "programs"), RAFT_TEST_CHROMIUM: "" };
+    const env = { PATH: join(context.scratch, "programs"), TEST_CHROMIUM: "" };
     linkOtherPrograms(process.env["PATH"] ?? "", env.PATH);
     const files = findConcerned(context.root);
     const endToEnd = new Set(findEndToEnd(context.root));

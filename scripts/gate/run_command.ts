@@ -27,10 +27,13 @@ const running = new Set<number>();
 
 /**
  * The environment of the children: ours, without variables that the `raft` binary would obey, so
- * that a developer's own cluster settings do not change what the tests see.
+ * that a developer's own cluster settings do not change what the tests see. The slice is the gate's
+ * to say.
  */
 function childEnvironment(extra: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
-  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("RAFT_"));
+  const inherited = Object.entries(process.env).filter(([name]) =>
+    !/^(?:RAFT_|TEST_SLICE$)/.test(name)
+  );
   return { ...Object.fromEntries(inherited), ...extra };
 }
 

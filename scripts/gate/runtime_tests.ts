@@ -18,9 +18,12 @@ const drain = "tests/microtask_drain.ts";
 const testsOfRuntimes =
   /^tests\/(?:toolchain_|runtime\/|transport\/|testing\/(?:world\/|determinism_|prng_))/;
 
+/** The command line of the npm package starts programs on Node. */
+const testsOfPrograms = /^tests\/cli\/child\//;
+
 /**
- * Tests of the command line, which is the binary, and of scripts; and some that load the library by
- * its name for what it computes.
+ * Other tests of the command line, which is the binary, and of scripts; and some that load the
+ * library by its name for what it computes.
  */
 const testsOfBun = /^tests\/(?:cli|scripts|fuzz|testing)\//;
 
@@ -33,7 +36,7 @@ const testsOfBun = /^tests\/(?:cli|scripts|fuzz|testing)\//;
 export function findRuntimeTests(files: readonly string[], read: ReadText): Set<string> {
   const importsOf = importsOfTests(read, drain);
   return new Set(files.filter((file) => {
-    if (testsOfRuntimes.test(file)) return true;
+    if (testsOfRuntimes.test(file) || testsOfPrograms.test(file)) return true;
     if (testsOfBun.test(file)) return false;
     return [...importsOf(file)].some((target) => runtimeModules.test(target));
   }));

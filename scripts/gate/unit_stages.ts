@@ -42,7 +42,7 @@ function isLeftToOthers(
   file: string,
 ): boolean {
   if (runtime === "bun") return false;
-  if (slice !== "all") return !findUnitTests(root).ofRuntimes.has(file);
+  if (slice !== "all" && !findUnitTests(root).ofRuntimes.has(file)) return true;
   return testsOfRepository.test(file) || runtime === "deno" && testsOfCommandLine.test(file);
 }
 

@@ -23,7 +23,7 @@ export interface MutantRun {
   readonly seconds: number;
   /** How many inputs each decoder gets of a seed. */
   readonly inputs: number;
-  /** How long all of it may take, in real milliseconds; what hangs was caught. */
+  /** How long one seed may take, in real milliseconds; what hangs was caught. */
   readonly timeoutMs: number;
   /** Ends with the first seed that finds it. */
   readonly stopsAtFirst: boolean;
@@ -90,6 +90,7 @@ function runSeeds(
     createInterface({ input: child.stdout }).on("line", (line) => {
       const result = JSON.parse(line) as SeedResult;
       results.push(result);
+      timer.refresh();
       if (result.fault !== null && run.stopsAtFirst) child.kill("SIGKILL");
     });
     child.on("error", reject);
