@@ -18,14 +18,12 @@ import { bundlePage, type PageName } from "../../../scripts/pages/bundle_page.ts
 import { PATIENCE_MS } from "../../e2e/kit/eventually.ts";
 import { findChromium } from "../../tools.ts";
 
-const chromiumPath = findChromium();
-
 /** Starts the browser. */
 export async function launchBrowser(): Promise<Browser> {
-  assert(chromiumPath !== null, "chromium is not installed: apt-get install chromium");
+  assert(findChromium() !== null, "chromium is not installed: apt-get install chromium");
   // Its own sandbox needs rights that root in a container does not have.
   return await chromium.launch({
-    executablePath: chromiumPath,
+    executablePath: findChromium(),
     args: ["--no-sandbox"],
     timeout: PATIENCE_MS,
   });
@@ -181,7 +179,7 @@ export function describeInBrowser(
   name: string,
   define: (test: (title: string, run: (browser: Browser) => Promise<void>) => void) => void,
 ): void {
-  const skip = chromiumPath === null && "needs chromium";
+  const skip = findChromium() === null && "needs chromium";
   // The tests are skipped one by one: of a group that is skipped as a whole Bun reports nothing.
   describe(name, () => {
     let browser: Browser | undefined;

@@ -45,6 +45,12 @@ async function directoryNames(path: string): Promise<string[]> {
   return names.sort((left, right) => left < right ? -1 : left > right ? 1 : 0);
 }
 
+/** The same without the socket that the holder keeps on Node where there is no `flock`. */
+async function namesWhileHeld(path: string, generation: number): Promise<string[]> {
+  const { socket } = parseLockRecord(await readFile(`${path}.${generation}`, "utf8"))!;
+  return (await directoryNames(path)).filter((name) => name !== socket);
+}
+
 /** A record as this process would write it, but for `changes`. */
 function record(changes: Partial<LockRecord>): string {
   const own = { ...ownIdentity(), kernelLock: false, socket: null, released: false };
@@ -176,7 +182,7 @@ test("lock counts the newest generation only, as a number", async () => {
     await writeFile(`${path}.x`, "not ours");
     await writeFile(`${path}.99.copy`, record({}));
     const lock = await files.lock(path);
-    const names = await directoryNames(path);
+    const names = await namesWhileHeld(path, 11);
     assert.deepEqual(names, ["LOCK.11", "LOCK.99.copy", "LOCK.x"]);
     const written = parseLockRecord(await readFile(`${path}.11`, "utf8"));
     assert.equal(written?.pid, process.pid);
@@ -192,7 +198,7 @@ test("lock removes what crashed starters left, and no more", noProc, async () =>
     await writeFile(`${path}.new-2-2`, record({}));
     await writeFile(`${path}.new-3-3`, "");
     const lock = await files.lock(path);
-    const names = await directoryNames(path);
+    const names = await namesWhileHeld(path, 1);
     assert.deepEqual(names, ["LOCK.1", "LOCK.new-2-2", "LOCK.new-3-3"]);
     await lock.release();
   });
