@@ -20,10 +20,11 @@ import { findChromium } from "../../tools.ts";
 
 /** Starts the browser. */
 export async function launchBrowser(): Promise<Browser> {
-  assert(findChromium() !== null, "chromium is not installed: apt-get install chromium");
+  const executablePath = findChromium();
+  assert(executablePath !== null, "chromium is not installed: apt-get install chromium");
   // Its own sandbox needs rights that root in a container does not have.
   return await chromium.launch({
-    executablePath: findChromium(),
+    executablePath,
     args: ["--no-sandbox"],
     timeout: PATIENCE_MS,
   });
