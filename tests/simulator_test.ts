@@ -3,7 +3,7 @@
  * keep every property. A seed that fails prints the command that repeats it.
  */
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { appendFileSync } from "node:fs";
 import process from "node:process";
 import { describe, it } from "node:test";
 import { simulate } from "../src/testing/simulation.ts";
@@ -22,6 +22,9 @@ const REPLAY_MS = 6_000;
 /** Runs must be real: clients work, in some seeds little, and things go wrong. */
 const OPERATIONS_PER_SECOND_MIN = 5;
 const FAULTS_PER_SECOND_MIN = 1 / 2;
+
+/** All of them together take longer than one test may. */
+const SEEDS_PER_TEST = 100;
 
 const seeds = seedsOf(CLUSTER_SEEDS).slice(0, Number(process.env["SIMULATOR_SEEDS"] ?? Infinity));
 const traceFile = process.env["SIMULATOR_TRACE_FILE"];
@@ -47,25 +50,28 @@ describe("simulate", () => {
     },
   );
 
-  it("keeps every property in every seed", async () => {
-    const traces: string[] = [];
-    let operations = 0;
-    let faults = 0;
-    for (const seed of seeds) {
-      const report = await replayable(seed);
-      traces.push(`${seed} ${report.traceHash}`);
-      operations += report.operationCount;
-      faults += report.faults.length;
-      assert.equal(report.undecidedKeys, 0, `seed ${seed} left keys undecided`);
-    }
-    if (traceFile !== undefined) writeFileSync(traceFile, `${traces.join("\n")}\n`);
-    // A runtime that only has to show the same traces runs too few for that.
-    if (seeds.length < CLUSTER_SEEDS.slice) return;
-    const seconds = (seeds.length * CLUSTER_MS) / 1000;
-    assert.ok(operations / seconds >= OPERATIONS_PER_SECOND_MIN, `${operations} in ${seconds} s`);
-    assert.ok(faults / seconds >= FAULTS_PER_SECOND_MIN, `${faults} faults in ${seconds} s`);
-  });
+  for (let at = 0; at < seeds.length; at += SEEDS_PER_TEST) {
+    const own = seeds.slice(at, at + SEEDS_PER_TEST);
+    it(`keeps every property in the seeds from ${own[0]} on`, () => keepsEveryProperty(own));
+  }
 });
+
+async function keepsEveryProperty(seeds: readonly number[]): Promise<void> {
+  let operations = 0;
+  let faults = 0;
+  for (const seed of seeds) {
+    const report = await replayable(seed);
+    if (traceFile !== undefined) appendFileSync(traceFile, `${seed} ${report.traceHash}\n`);
+    operations += report.operationCount;
+    faults += report.faults.length;
+    assert.equal(report.undecidedKeys, 0, `seed ${seed} left keys undecided`);
+  }
+  // A runtime that only has to show the same traces runs too few for that.
+  if (seeds.length < CLUSTER_SEEDS.slice) return;
+  const seconds = (seeds.length * CLUSTER_MS) / 1000;
+  assert.ok(operations / seconds >= OPERATIONS_PER_SECOND_MIN, `${operations} in ${seconds} s`);
+  assert.ok(faults / seconds >= FAULTS_PER_SECOND_MIN, `${faults} faults in ${seconds} s`);
+}
 
 async function replayable(seed: number): Promise<SimulationReport> {
   try {

@@ -17,6 +17,9 @@ export type RuntimeName = (typeof runtimes)[number];
 /** Bun ends a test after 5 s unless told otherwise, the others never do: here all are patient. */
 const testTimeoutMs = 600_000;
 
+/** A stage with all that is exhaustive takes a quarter of an hour, and longer on a busy machine. */
+const wholeTimeoutMs = 2 * 60 * 60 * 1000;
+
 /** What to run, and on what. */
 export interface TestRun {
   runtime: RuntimeName;
@@ -134,6 +137,7 @@ export async function runTests(context: StageContext, run: TestRun): Promise<Sta
   const ended = await runCommand(testCommand(run, report), {
     cwd: context.root,
     env: { NO_COLOR: "1", ...variablesOf(context.slice), ...run.env },
+    ...(context.slice === "all" ? { timeoutMs: wholeTimeoutMs } : {}),
   });
   const text = existsSync(report) ? readFileSync(report, "utf8") : "";
   const all = run.runtime === "node" ? parseNodeReport(text) : parseJunit(text);
