@@ -39,7 +39,7 @@ const READ_BYTES_MAX = 1024 * 1024;
 
 /** A short name for what an entry carries. */
 export function payloadHash(kind: number, payload: Uint8Array): string {
-  return crc32(payload, kind).toString(16);
+  return `${kind}:${payload.length}:${crc32(payload)}`;
 }
 
 /** Watches one node through all its lives. */
