@@ -402,6 +402,13 @@ struct Query {
 
     quota @15 :Void;
     # How large the store is, and may get.
+    copy :group {
+      # Keys, ascending, with all that it takes to put them back.
+      key @16 :Data;
+      end @17 :Data;
+      revision @18 :UInt64;
+      # As in Range.
+    }
   }
 }
 
@@ -470,6 +477,10 @@ struct Change {
 
   previous @2 :Entry;
   # What it held before that revision; null where it did not exist or that was not asked for.
+  deadlineHigh @3 :UInt16;
+  deadlineLow @4 :UInt32;
+  # The log time in milliseconds at which the key ends by a time of its own; 0 for none. In what
+  # room there is, as a list element never grows.
 
   enum Op {
     put @0;
@@ -531,6 +542,28 @@ struct History {
 
   keptFrom @4 :UInt64;
   # Changes from this revision on are kept, and keys can be read as they were at it and later.
+}
+
+struct Copy {
+  # Keys, ascending, with all that it takes to put them back.
+  entries @0 :List(CopiedEntry);
+  more @1 :Bool;
+  # True if there is more behind the last one.
+  logTimeMs @2 :UInt64;
+  # The log time now.
+  changesMax @3 :UInt64;
+  bytesMax @4 :UInt64;
+  # As in History.
+}
+
+struct CopiedEntry {
+  # A key, and what ends it. A list element: it never grows.
+  leaseId @0 :UInt64;
+  # The lease that it belongs to; 0 for none.
+  deadlineMs @1 :UInt64;
+  # The log time at which it ends by a time of its own; 0 for none.
+  key @2 :Data;
+  value @3 :Data;
 }
 
 struct Lease {
@@ -727,5 +760,7 @@ struct Result {
       etcdIdLow @32 :UInt32;
       etcdIdHigh @33 :UInt32;
     }
+    copy @37 :Copy;
+    # Keys to put back. `revision` is that of the last change.
   }
 }

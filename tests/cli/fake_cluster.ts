@@ -87,6 +87,7 @@ export class FakeCluster implements Cluster {
     compactHistory: (revision, options) => this.#storeClient.compactHistory(revision, options),
     quota: (options) => this.#storeClient.quota(options),
     setQuota: (quotaBytes, options) => this.#storeClient.setQuota(quotaBytes, options),
+    copy: (range, options) => this.#storeClient.copy(range, options),
     getItem: (key, options) => this.#storeClient.getItem(key, options),
     items: (prefix, options) => this.#storeClient.items(prefix, options),
     watch: (key, options) => this.watches.open(keyRange(bytesOf(key)), options),

@@ -23,6 +23,8 @@ import {
   type KvAccessResult,
   type KvCommand,
   type KvCondition,
+  type KvCopyQuery,
+  type KvCopyResult,
   type KvDeleteResult,
   type KvGetResult,
   type KvHistoryResult,
@@ -592,6 +594,16 @@ export class KeyValueClient {
     const outcome = await this.#client.query(query, options);
     const result = resultOf(outcome, "range");
     return { ...result, servedBy: outcome.servedBy, ageMs: outcome.ageMs };
+  }
+
+  /**
+   * Reads keys with all that it takes to put them back: for `raft del` and `raft undelete`.
+   *
+   * @ignore
+   */
+  async copy(range: Omit<KvCopyQuery, "type">, options: QueryOptions = {}): Promise<KvCopyResult> {
+    const query = encodeKvQuery({ type: "copy", ...range });
+    return resultOf(await this.#client.query(query, options), "copy");
   }
 
   #watch(keys: KvKeys, options: WatchOptions): KeyValueWatch {

@@ -89,6 +89,8 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   #aheadCount = 0;
   /** How many of those are still to be told again, by another node. */
   #repeatedCount = 0;
+  /** Nothing behind this one is wanted. */
+  #lastRevision = Infinity;
   #isServed = false;
   #isCutOff = false;
   #open: OpenWatch | null = null;
@@ -142,6 +144,16 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     return this.#changes.next();
   }
 
+  /**
+   * Tells the changes up to a revision that was there before it began, and then closes.
+   *
+   * @ignore
+   */
+  upTo(revision: Index): this {
+    this.#lastRevision = revision;
+    return this;
+  }
+
   /** Closes the watch, as leaving a `for await` does. */
   return(): Promise<IteratorResult<KvChange, void>> {
     this.close();
@@ -171,7 +183,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   async *#run(): AsyncGenerator<KvChange, void> {
     try {
       if (this.#options.initial === true) yield* this.#readPresent();
-      while (!this.#isClosed) {
+      while (!this.#isClosed && this.revision < this.#lastRevision) {
         const { signal } = this.#options;
         if (signal?.aborted === true) throw new AbortedError(signal, "no");
         if (this.#taken < this.#queue.length) yield this.#take();

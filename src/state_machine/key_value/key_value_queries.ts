@@ -10,6 +10,8 @@ import type { Index, LogTimeMs } from "../../types.ts";
 import type {
   KvAccessQuery,
   KvCompacted,
+  KvCopiedEntry,
+  KvCopyQuery,
   KvGet,
   KvHistoryQuery,
   KvItem,
@@ -77,7 +79,8 @@ export function answerKeyValueQuery(
     case "history":
     case "access":
     case "quota":
-      return table.history.isOn ? answerLater(data, query, revision) : NO_HISTORY;
+    case "copy":
+      return table.history.isOn ? answerLater(data, query, { revision, nowMs }) : NO_HISTORY;
     default:
       return unreachable(query);
   }
@@ -121,8 +124,8 @@ function* answerList(table: KeyValueTable, query: KvList, revision: Index): Long
 /** Answers what came with the history. */
 function answerLater(
   data: KeyValueData,
-  query: KvRange | KvTransaction | KvHistoryQuery | KvAccessQuery | KvQuotaQuery,
-  lastIndex: Index,
+  query: KvRange | KvTransaction | KvHistoryQuery | KvAccessQuery | KvQuotaQuery | KvCopyQuery,
+  { revision: lastIndex, nowMs }: Moment,
 ): KvResult | LongWork<KvResult> {
   const { table } = data;
   if (query.type === "history") return describeHistory(table);
@@ -133,7 +136,28 @@ function answerLater(
   if (fault !== null) return invalidResult(fault);
   return revisionRefusal(table, query.revision, lastIndex) ??
     undoneRefusal(table, query.revision, lastIndex) ??
-    answerRange(table, query);
+    (query.type === "copy" ? answerCopy(table, query, nowMs) : answerRange(table, query));
+}
+
+function* answerCopy(
+  table: KeyValueTable,
+  { keys, revision }: KvCopyQuery,
+  logTimeMs: LogTimeMs,
+): LongWork<KvResult> {
+  const entries: KvCopiedEntry[] = [];
+  let bytes = 0;
+  let more = false;
+  for (const id of table.walk(keys, revision)) {
+    yield;
+    if (id === NO_ENTRY) continue;
+    const { key, value, leaseId, attachment } = table.entryOf(id);
+    bytes += key.length + value.length;
+    more = entries.length >= LIST_ITEMS_MAX || (bytes > LIST_BYTES_MAX && entries.length > 0);
+    if (more) break;
+    entries.push({ key, value, leaseId, deadlineMs: attachment?.deadlineMs ?? 0 });
+  }
+  const { lastRevision, bounds } = table.history;
+  return { type: "copy", revision: lastRevision, entries, more, logTimeMs, ...bounds };
 }
 
 /**

@@ -153,6 +153,7 @@ class KeyValueJudge implements MachineJudge {
       case "leases":
         return this.readEverything();
       case "range":
+      case "copy":
         return this.#keys("read", query.keys);
       case "transaction":
         return this.#transaction(query);

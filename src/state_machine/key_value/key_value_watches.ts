@@ -645,6 +645,7 @@ function toldChange(
     version: entry?.version ?? 0,
     leaseId: entry?.leaseId ?? 0,
     previous: isTooLarge ? null : before,
+    deadlineMs: entry?.attachment?.deadlineMs ?? 0,
   };
 }
 

@@ -3,8 +3,8 @@
  * valid Cap'n Proto, which kv_codec.ts reads:
  *
  * ```
- *   0  root pointer                    40  for each change 24 bytes: its kind, and pointers to
- *   8  revision                            what the key holds and to what it held
+ *   0  root pointer                    40  for each change 24 bytes: its kind and deadline, and
+ *   8  revision                            pointers to what the key holds and to what it held
  *  16  union tag                       then for each of those, in this order: 4 words of numbers,
  *  24  pointer to the list             pointers to key and value, key, value
  *  32  how many changes, and their size
@@ -42,7 +42,9 @@ export function encodeKvChanges({ revision, changes }: Omit<KvChanges, "type">):
   let at = LIST_OFFSET;
   let end = at + changes.length * CHANGE_BYTES;
   for (const change of changes) {
-    bytes[at] = OPS.indexOf(change.op);
+    const { deadlineMs = 0 } = change;
+    putUint32(bytes, at, OPS.indexOf(change.op) | (deadlineMs / 2 ** 32) << 16);
+    putUint32(bytes, at + 4, deadlineMs >>> 0);
     end = putEntry(bytes, at + 8, end, change);
     if (change.previous !== null) end = putEntry(bytes, at + 16, end, change.previous);
     at += CHANGE_BYTES;

@@ -15,6 +15,8 @@ import {
   kvChangeLayout,
   kvCommandLayout,
   kvConditionLayout,
+  kvCopiedEntryLayout,
+  kvCopyLayout,
   kvEtcdIdLayout,
   kvHistoryLayout,
   kvItemLayout,
@@ -51,8 +53,8 @@ import {
   uint32,
   unionOf,
 } from "../format/struct_codec.ts";
-import { viewFlat } from "../format/struct_view.ts";
-import { buildFlat } from "../format/struct_writer.ts";
+import { type StructView, viewFlat } from "../format/struct_view.ts";
+import { buildFlat, type StructWriter } from "../format/struct_writer.ts";
 import { formatEtcdId, halvesOf, joinHalves, parseEtcdId } from "./etcd_id.ts";
 import {
   encodeChange,
@@ -70,6 +72,7 @@ import {
   type KvChange,
   type KvCommand,
   type KvCondition,
+  type KvCopyResult,
   type KvDelete,
   type KvDeletePrefix,
   type KvGet,
@@ -248,6 +251,7 @@ const LATER_QUERY_MEMBERS: Members<LaterQuery> = {
   history: group(Query_Which.HISTORY, {}),
   access: group(Query_Which.ACCESS, {}),
   quota: group(Query_Which.QUOTA, {}),
+  copy: group(Query_Which.COPY, { keys: keysAt(0), revision: integer(8) }),
 };
 
 /** The fields of the other ones. */
@@ -301,13 +305,20 @@ const leases: Field<readonly KvLease[]> = {
 
 const CHANGE: Codec<KvChange> = {
   size: kvChangeLayout,
-  read: (struct) => ({
-    op: op.read(struct),
-    ...structAt(0, ENTRY).read(struct),
-    previous: nullable(1, ENTRY).read(struct),
-  }),
+  read: (struct) => {
+    const change = {
+      op: op.read(struct),
+      ...structAt(0, ENTRY).read(struct),
+      previous: nullable(1, ENTRY).read(struct),
+    };
+    const deadlineMs = struct.uint16(2) * 2 ** 32 + struct.uint32(4);
+    return deadlineMs === 0 ? change : { ...change, deadlineMs };
+  },
   write: (struct, change) => {
+    const { deadlineMs = 0 } = change;
     op.write(struct, change.op);
+    struct.uint16(2, Math.floor(deadlineMs / 2 ** 32));
+    struct.uint32(4, deadlineMs >>> 0);
     structAt(0, ENTRY).write(struct, change);
     nullable(1, ENTRY).write(struct, change.previous);
   },
@@ -325,8 +336,34 @@ const history = structAt<Omit<KvHistoryResult, "type" | "revision">>(
   }),
 );
 
+const copy = structAt<Omit<KvCopyResult, "type" | "revision">>(
+  0,
+  structOf(kvCopyLayout, {
+    entries: listOf(0, kvCopiedEntryLayout, {
+      leaseId: integer(0),
+      deadlineMs: integer(8),
+      key: bytes(0),
+      value: bytes(1),
+    }),
+    more: bool(0),
+    logTimeMs: integer(8),
+    changesMax: integer(16),
+    bytesMax: integer(24),
+  }),
+);
+
 const revision = integer(0);
 const more = bool(64);
+
+/** A result that has all but its revision in a struct of its own. */
+const withRevision = <Rest>(tag: number, rest: Field<Rest>) => ({
+  tag,
+  read: (struct: StructView) => ({ revision: revision.read(struct), ...rest.read(struct) }),
+  write: (struct: StructWriter, value: Rest & { readonly revision: number }): void => {
+    revision.write(struct, value.revision);
+    rest.write(struct, value);
+  },
+});
 
 const RESULTS = unionOf<KvResult, unknown>(kvResultLayout, {
   tagByte: 10,
@@ -361,14 +398,8 @@ const RESULTS = unionOf<KvResult, unknown>(kvResultLayout, {
       more,
     }),
     transaction: { tag: Result_Which.TRANSACTION, ...transactionResult },
-    history: {
-      tag: Result_Which.HISTORY,
-      read: (struct) => ({ revision: revision.read(struct), ...history.read(struct) }),
-      write: (struct, value) => {
-        revision.write(struct, value.revision);
-        history.write(struct, value);
-      },
-    },
+    history: withRevision(Result_Which.HISTORY, history),
+    copy: withRevision(Result_Which.COPY, copy),
     compacted: group(Result_Which.COMPACTED, { revision, keptFrom: integer(16) }),
     futureRevision: group(Result_Which.FUTURE_REVISION, { revision }),
     keyNotFound: group(Result_Which.KEY_NOT_FOUND, { revision, key: bytes(0) }),

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { Bytes, Index } from "../../types.ts";
+import type { Bytes, Index, LogTimeMs } from "../../types.ts";
 
 /** What must hold of a key for a command to take effect. */
 export type KvCondition =
@@ -325,6 +325,11 @@ export interface KvQuotaQuery {
   readonly type: "quota";
 }
 
+/** Reads keys, ascending, with all that it takes to put them back. */
+export interface KvCopyQuery extends Pick<KvRange, "keys" | "revision"> {
+  readonly type: "copy";
+}
+
 /** What reads the state. A transaction that is one of these writes nothing. */
 export type KvQuery =
   | KvGet
@@ -335,7 +340,8 @@ export type KvQuery =
   | KvTransaction
   | KvHistoryQuery
   | KvAccessQuery
-  | KvQuotaQuery;
+  | KvQuotaQuery
+  | KvCopyQuery;
 
 /** Asks to be told of changes. */
 export interface KvWatch {
@@ -378,6 +384,18 @@ export interface KvChange extends KvEntry {
    * where the two values are too large for one message: `version` is above 1 then.
    */
   readonly previous: KvEntry | null;
+  /**
+   * See {@linkcode KvCopiedEntry}; missing for none.
+   *
+   * @ignore
+   */
+  readonly deadlineMs?: LogTimeMs;
+}
+
+/** A key, and what ends it. */
+export interface KvCopiedEntry extends Pick<KvEntry, "key" | "value" | "leaseId"> {
+  /** When it ends by a time of its own; 0 for none. */
+  readonly deadlineMs: LogTimeMs;
 }
 
 /** A lease and what is known of it. */
@@ -634,6 +652,17 @@ export interface KvQuotaResult {
   readonly isFull: boolean;
 }
 
+/** Keys, ascending, with all that it takes to put them back. */
+export interface KvCopyResult
+  extends Pick<KvHistoryResult, "revision" | "changesMax" | "bytesMax"> {
+  readonly type: "copy";
+  readonly entries: readonly KvCopiedEntry[];
+  /** True if there is more behind the last one. */
+  readonly more: boolean;
+  /** The log time now. */
+  readonly logTimeMs: LogTimeMs;
+}
+
 /** The answer to a command, a query or a watch. */
 export type KvResult =
   | KvPutResult
@@ -655,4 +684,5 @@ export type KvResult =
   | KvKeyNotFound
   | KvChanges
   | KvAccessResult
-  | KvQuotaResult;
+  | KvQuotaResult
+  | KvCopyResult;

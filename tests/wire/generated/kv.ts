@@ -727,6 +727,24 @@ export class Query_Transaction extends __S {
     setOperations(value: capnp.List<Operation>): void { __S.copyFrom(value, __S.getPointer(1, this)); }
     override toString(): string { return "Query_Transaction_" + super.toString(); }
 }
+export class Query_Copy extends __S {
+    static override readonly _capnp = { displayName: "copy", id: "99780faabf35c0e4", size: new __O(16, 2) };
+    adoptKey(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownKey(): capnp.Orphan<capnp.Data> { return __S.disown(this.getKey()); }
+    getKey(): capnp.Data { return __S.getData(0, this); }
+    hasKey(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initKey(length: number): capnp.Data { return __S.initData(0, length, this); }
+    setKey(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    adoptEnd(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(1, this)); }
+    disownEnd(): capnp.Orphan<capnp.Data> { return __S.disown(this.getEnd()); }
+    getEnd(): capnp.Data { return __S.getData(1, this); }
+    hasEnd(): boolean { return !__S.isNull(__S.getPointer(1, this)); }
+    initEnd(length: number): capnp.Data { return __S.initData(1, length, this); }
+    setEnd(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(1, this)); }
+    getRevision(): bigint { return __S.getUint64(8, this); }
+    setRevision(value: bigint): void { __S.setUint64(8, value, this); }
+    override toString(): string { return "Query_Copy_" + super.toString(); }
+}
 export enum Query_Which {
     GET = 0,
     LIST = 1,
@@ -736,7 +754,8 @@ export enum Query_Which {
     TRANSACTION = 5,
     HISTORY = 6,
     ACCESS = 7,
-    QUOTA = 8
+    QUOTA = 8,
+    COPY = 9
 }
 export class Query extends __S {
     static readonly GET = Query_Which.GET;
@@ -748,6 +767,7 @@ export class Query extends __S {
     static readonly HISTORY = Query_Which.HISTORY;
     static readonly ACCESS = Query_Which.ACCESS;
     static readonly QUOTA = Query_Which.QUOTA;
+    static readonly COPY = Query_Which.COPY;
     static override readonly _capnp = { displayName: "Query", id: "b373d96a5c0f9514", size: new __O(16, 2) };
     getGet(): Query_Get {
         __S.testWhich("get", __S.getUint16(0, this), 0, this);
@@ -824,6 +844,16 @@ export class Query extends __S {
     setAccess(): void { __S.setUint16(0, 7, this); }
     isQuota(): boolean { return __S.getUint16(0, this) === 8; }
     setQuota(): void { __S.setUint16(0, 8, this); }
+    getCopy(): Query_Copy {
+        __S.testWhich("copy", __S.getUint16(0, this), 9, this);
+        return __S.getAs(Query_Copy, this);
+    }
+    initCopy(): Query_Copy {
+        __S.setUint16(0, 9, this);
+        return __S.getAs(Query_Copy, this);
+    }
+    isCopy(): boolean { return __S.getUint16(0, this) === 9; }
+    setCopy(): void { __S.setUint16(0, 9, this); }
     override toString(): string { return "Query_" + super.toString(); }
     which(): Query_Which { return __S.getUint16(0, this); }
 }
@@ -919,6 +949,10 @@ export class Change extends __S {
     hasPrevious(): boolean { return !__S.isNull(__S.getPointer(1, this)); }
     initPrevious(): Entry { return __S.initStructAt(1, Entry, this); }
     setPrevious(value: Entry): void { __S.copyFrom(value, __S.getPointer(1, this)); }
+    getDeadlineHigh(): number { return __S.getUint16(2, this); }
+    setDeadlineHigh(value: number): void { __S.setUint16(2, value, this); }
+    getDeadlineLow(): number { return __S.getUint32(4, this); }
+    setDeadlineLow(value: number): void { __S.setUint32(4, value, this); }
     override toString(): string { return "Change_" + super.toString(); }
 }
 export class OperationResult_Range extends __S {
@@ -1037,6 +1071,45 @@ export class History extends __S {
     getKeptFrom(): bigint { return __S.getUint64(32, this); }
     setKeptFrom(value: bigint): void { __S.setUint64(32, value, this); }
     override toString(): string { return "History_" + super.toString(); }
+}
+export class Copy extends __S {
+    static override readonly _capnp = { displayName: "Copy", id: "fc9647e55ac673b3", size: new __O(32, 1) };
+    static _Entries: capnp.ListCtor<CopiedEntry>;
+    adoptEntries(value: capnp.Orphan<capnp.List<CopiedEntry>>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownEntries(): capnp.Orphan<capnp.List<CopiedEntry>> { return __S.disown(this.getEntries()); }
+    getEntries(): capnp.List<CopiedEntry> { return __S.getList(0, Copy._Entries, this); }
+    hasEntries(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initEntries(length: number): capnp.List<CopiedEntry> { return __S.initList(0, Copy._Entries, length, this); }
+    setEntries(value: capnp.List<CopiedEntry>): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    getMore(): boolean { return __S.getBit(0, this); }
+    setMore(value: boolean): void { __S.setBit(0, value, this); }
+    getLogTimeMs(): bigint { return __S.getUint64(8, this); }
+    setLogTimeMs(value: bigint): void { __S.setUint64(8, value, this); }
+    getChangesMax(): bigint { return __S.getUint64(16, this); }
+    setChangesMax(value: bigint): void { __S.setUint64(16, value, this); }
+    getBytesMax(): bigint { return __S.getUint64(24, this); }
+    setBytesMax(value: bigint): void { __S.setUint64(24, value, this); }
+    override toString(): string { return "Copy_" + super.toString(); }
+}
+export class CopiedEntry extends __S {
+    static override readonly _capnp = { displayName: "CopiedEntry", id: "bc9ee3b7043263cf", size: new __O(16, 2) };
+    getLeaseId(): bigint { return __S.getUint64(0, this); }
+    setLeaseId(value: bigint): void { __S.setUint64(0, value, this); }
+    getDeadlineMs(): bigint { return __S.getUint64(8, this); }
+    setDeadlineMs(value: bigint): void { __S.setUint64(8, value, this); }
+    adoptKey(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownKey(): capnp.Orphan<capnp.Data> { return __S.disown(this.getKey()); }
+    getKey(): capnp.Data { return __S.getData(0, this); }
+    hasKey(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initKey(length: number): capnp.Data { return __S.initData(0, length, this); }
+    setKey(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    adoptValue(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(1, this)); }
+    disownValue(): capnp.Orphan<capnp.Data> { return __S.disown(this.getValue()); }
+    getValue(): capnp.Data { return __S.getData(1, this); }
+    hasValue(): boolean { return !__S.isNull(__S.getPointer(1, this)); }
+    initValue(length: number): capnp.Data { return __S.initData(1, length, this); }
+    setValue(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(1, this)); }
+    override toString(): string { return "CopiedEntry_" + super.toString(); }
 }
 export class Lease extends __S {
     static override readonly _capnp = { displayName: "Lease", id: "e206462d718b89a9", size: new __O(32, 0) };
@@ -1239,7 +1312,8 @@ export enum Result_Which {
     CHANGES = 16,
     ACCESS = 17,
     QUOTA = 18,
-    LEASE_ID_TAKEN = 19
+    LEASE_ID_TAKEN = 19,
+    COPY = 20
 }
 export class Result extends __S {
     static readonly PUT = Result_Which.PUT;
@@ -1262,6 +1336,7 @@ export class Result extends __S {
     static readonly ACCESS = Result_Which.ACCESS;
     static readonly QUOTA = Result_Which.QUOTA;
     static readonly LEASE_ID_TAKEN = Result_Which.LEASE_ID_TAKEN;
+    static readonly COPY = Result_Which.COPY;
     static override readonly _capnp = { displayName: "Result", id: "9e3b152a038ce579", size: new __O(32, 2) };
     static _Transaction: capnp.ListCtor<OperationResult>;
     static _Changes: capnp.ListCtor<Change>;
@@ -1495,6 +1570,25 @@ export class Result extends __S {
     }
     isLeaseIdTaken(): boolean { return __S.getUint16(10, this) === 19; }
     setLeaseIdTaken(): void { __S.setUint16(10, 19, this); }
+    adoptCopy(value: capnp.Orphan<Copy>): void {
+        __S.setUint16(10, 20, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownCopy(): capnp.Orphan<Copy> { return __S.disown(this.getCopy()); }
+    getCopy(): Copy {
+        __S.testWhich("copy", __S.getUint16(10, this), 20, this);
+        return __S.getStruct(0, Copy, this);
+    }
+    hasCopy(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initCopy(): Copy {
+        __S.setUint16(10, 20, this);
+        return __S.initStructAt(0, Copy, this);
+    }
+    isCopy(): boolean { return __S.getUint16(10, this) === 20; }
+    setCopy(value: Copy): void {
+        __S.setUint16(10, 20, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
     override toString(): string { return "Result_" + super.toString(); }
     which(): Result_Which { return __S.getUint16(10, this); }
 }
@@ -1505,6 +1599,7 @@ Query_Transaction._Compares = capnp.CompositeList(Compare);
 Query_Transaction._Operations = capnp.CompositeList(Operation);
 OperationResult_Range._Entries = capnp.CompositeList(Entry);
 OperationResult_Delete._Previous = capnp.CompositeList(Entry);
+Copy._Entries = capnp.CompositeList(CopiedEntry);
 Result_List._Items = capnp.CompositeList(Item);
 Result_Lease._Items = capnp.CompositeList(Item);
 Result_Leases._Leases = capnp.CompositeList(Lease);

@@ -818,6 +818,38 @@ export const kvCommandLayout: StructLayout = {
   },
 };
 
+export const kvCopiedEntryLayout: StructLayout = {
+  name: "CopiedEntry",
+  dataWords: 2,
+  pointers: 2,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "leaseId", tag: -1, byte: 0, signed: false },
+      { kind: "integer", name: "deadlineMs", tag: -1, byte: 8, signed: false },
+      { kind: "data", name: "key", tag: -1, slot: 0 },
+      { kind: "data", name: "value", tag: -1, slot: 1 },
+    ],
+  },
+};
+
+export const kvCopyLayout: StructLayout = {
+  name: "Copy",
+  dataWords: 4,
+  pointers: 1,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "structList", name: "entries", tag: -1, slot: 0, layout: kvCopiedEntryLayout },
+      { kind: "integer", name: "logTimeMs", tag: -1, byte: 8, signed: false },
+      { kind: "integer", name: "changesMax", tag: -1, byte: 16, signed: false },
+      { kind: "integer", name: "bytesMax", tag: -1, byte: 24, signed: false },
+    ],
+  },
+};
+
 export const kvEtcdIdLayout: StructLayout = {
   name: "EtcdId",
   dataWords: 1,
@@ -925,7 +957,7 @@ export const kvQueryLayout: StructLayout = {
   pointers: 2,
   body: {
     tagByte: 0,
-    tagCount: 9,
+    tagCount: 10,
     fields: [
       { kind: "group", name: "get", tag: 0, body: {
         tagByte: -1,
@@ -966,6 +998,15 @@ export const kvQueryLayout: StructLayout = {
           { kind: "structList", name: "operations", tag: -1, slot: 1, layout: kvOperationLayout },
         ],
       } },
+      { kind: "group", name: "copy", tag: 9, body: {
+        tagByte: -1,
+        tagCount: 0,
+        fields: [
+          { kind: "data", name: "key", tag: -1, slot: 0 },
+          { kind: "data", name: "end", tag: -1, slot: 1 },
+          { kind: "integer", name: "revision", tag: -1, byte: 8, signed: false },
+        ],
+      } },
     ],
   },
 };
@@ -976,7 +1017,7 @@ export const kvResultLayout: StructLayout = {
   pointers: 2,
   body: {
     tagByte: 10,
-    tagCount: 20,
+    tagCount: 21,
     fields: [
       { kind: "integer", name: "revision", tag: -1, byte: 0, signed: false },
       { kind: "group", name: "put", tag: 0, body: {
@@ -1086,6 +1127,7 @@ export const kvResultLayout: StructLayout = {
         tagCount: 0,
         fields: [],
       } },
+      { kind: "struct", name: "copy", tag: 20, slot: 0, layout: kvCopyLayout },
     ],
   },
 };

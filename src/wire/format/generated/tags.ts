@@ -87,7 +87,8 @@ export enum Query_Which {
     TRANSACTION = 5,
     HISTORY = 6,
     ACCESS = 7,
-    QUOTA = 8
+    QUOTA = 8,
+    COPY = 9
 }
 export enum OperationResult_Which {
     RANGE = 0,
@@ -115,5 +116,6 @@ export enum Result_Which {
     CHANGES = 16,
     ACCESS = 17,
     QUOTA = 18,
-    LEASE_ID_TAKEN = 19
+    LEASE_ID_TAKEN = 19,
+    COPY = 20
 }
