@@ -68,7 +68,7 @@ export const storeMutations: readonly Mutation[] = [
     name: "lock_without_waiting",
     fault: "who waits for a lock takes itself for its holder at once",
     file: "src/client/recipes/lock.ts",
-    find: "if (!ahead) {",
-    replace: "if (!ahead || isPatient) {",
+    find: "if (!ahead) return lease",
+    replace: "if (!ahead || isPatient) return lease",
   },
 ];

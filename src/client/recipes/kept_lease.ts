@@ -11,8 +11,10 @@ import { NoQuorumError, RaftError, UnknownOutcomeError } from "../../errors.ts";
 import { detectRuntime } from "../../runtime/detect.ts";
 import type { Clock, Runtime, TimerHandle } from "../../runtime/runtime.ts";
 import type { Index } from "../../types.ts";
+import type { KvLease } from "../../wire/messages/kv_messages.ts";
 import { LeaseNotFoundError } from "../key_value/key_value_answer.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
+import type { ProposeOptions } from "../proposer.ts";
 
 /** How long a lease lives without a renewal unless the user says otherwise, in milliseconds. */
 const TTL_MS = 10_000;
@@ -21,6 +23,14 @@ const TTL_MS = 10_000;
 const RENEWAL_SHARE = 1 / 4;
 const RETRY_SHARE = 1 / 40;
 const LOST_SHARE = 2 / 3;
+/** With less than this share left it is too old to begin work with. */
+const FRESH_SHARE = 1 / 2;
+
+/**
+ * The leases that were released while no node answered, by their store. The cluster's clock stood
+ * still meanwhile, so their keys would stand in the way of this very process for their full time.
+ */
+const unrevoked = new WeakMap<LeaseStore, Set<Index>>();
 
 /** What keeps leases: a {@linkcode KeyValueClient}, or something like it. */
 export type LeaseStore = Pick<KeyValueClient, "grantLease" | "keepLeaseAlive" | "revokeLease">;
@@ -40,6 +50,16 @@ export interface KeepLeaseOptions {
   readonly timeoutMs?: number;
   /** Whose clock counts; that of the runtime at hand unless given. */
   readonly runtime?: Pick<Runtime, "clock">;
+}
+
+/** How a request about a lease is sent. */
+type Sending = Pick<ProposeOptions, "signal" | "timeoutMs">;
+
+/** A lease whose last renewal was sent at `sentAtMs`. */
+interface Renewed {
+  readonly id: Index;
+  readonly ttlMs: number;
+  readonly sentAtMs: number;
 }
 
 /**
@@ -70,7 +90,7 @@ export class KeptLease {
    */
   constructor(
     store: LeaseStore,
-    { id, ttlMs, sentAtMs }: { id: Index; ttlMs: number; sentAtMs: number },
+    { id, ttlMs, sentAtMs }: Renewed,
     options: KeepLeaseOptions & { readonly clock: Clock },
   ) {
     this.id = id;
@@ -96,6 +116,32 @@ export class KeptLease {
     return Math.max(0, this.#renewedAtMs + this.ttlMs - this.#clock.nowMs());
   }
 
+  /**
+   * Whether it was renewed so lately that work may begin with it.
+   *
+   * @ignore
+   */
+  get isFresh(): boolean {
+    return !this.lost.aborted && this.remainingMs >= this.ttlMs * FRESH_SHARE;
+  }
+
+  /**
+   * Keeps the same lease anew in place of this, once a node answers; null where it has ended.
+   *
+   * @ignore
+   */
+  async resume(send: Sending): Promise<KeptLease | null> {
+    this.#end();
+    const clock = this.#clock;
+    try {
+      const renewed = await freshly(clock, () => this.#store.keepLeaseAlive(this.id, send));
+      return new KeptLease(this.#store, renewed, { ...this.#options, clock });
+    } catch (error) {
+      if (error instanceof LeaseNotFoundError) return null;
+      throw error;
+    }
+  }
+
   /** Calls back after each renewal, until the returned function is called. */
   onRenewal(callback: (lease: KeptLease) => void): () => void {
     this.#listeners.add(callback);
@@ -104,16 +150,13 @@ export class KeptLease {
 
   /**
    * Renews it no more. One that was made for this is revoked: its keys are gone when this resolves,
-   * or, where no node answers, when its time is over.
+   * or, where no node answers, when its time is over or this store keeps its next lease.
    */
   async release(): Promise<void> {
     this.#end();
-    if (this.#options.leaseId !== undefined || this.remainingMs === 0) return;
-    try {
-      await this.#store.revokeLease(this.id, { timeoutMs: this.remainingMs });
-    } catch (error) {
-      if (!(error instanceof RaftError)) throw error;
-    }
+    if (this.#options.leaseId !== undefined) return;
+    if (this.remainingMs === 0) return revokeLater(this.#store, this.id);
+    await revoke(this.#store, this.id, { timeoutMs: this.remainingMs });
   }
 
   /** Releases it at the end of the block that it was declared in by `await using`. */
@@ -187,6 +230,43 @@ export class KeptLease {
   }
 }
 
+/** Revokes a lease that was released, or leaves it for the next time. */
+async function revoke(store: LeaseStore, id: Index, send: Sending): Promise<void> {
+  try {
+    await store.revokeLease(id, send);
+  } catch (error) {
+    if (!(error instanceof RaftError)) throw error;
+    if (!(error instanceof LeaseNotFoundError)) revokeLater(store, id);
+  }
+}
+
+function revokeLater(store: LeaseStore, id: Index): void {
+  unrevoked.set(store, (unrevoked.get(store) ?? new Set<Index>()).add(id));
+}
+
+/**
+ * Revokes the leases that were released while no node answered.
+ *
+ * @ignore
+ */
+export async function revokeReleased(store: LeaseStore, send: Sending): Promise<void> {
+  const ids = unrevoked.get(store) ?? [];
+  unrevoked.delete(store);
+  await Promise.all(Array.from(ids, (id) => revoke(store, id, send)));
+}
+
+/**
+ * Asks for a lease or its renewal, and once more where the answer is late: its time counts from the
+ * question, so one that has waited for a leader would be lost at once.
+ */
+async function freshly(clock: Clock, ask: (late?: Index) => Promise<KvLease>): Promise<Renewed> {
+  let sentAtMs = clock.nowMs();
+  const { id, ttlMs } = await ask();
+  if (clock.nowMs() - sentAtMs <= ttlMs * RENEWAL_SHARE) return { id, ttlMs, sentAtMs };
+  sentAtMs = clock.nowMs();
+  return { ...await ask(id), sentAtMs };
+}
+
 /**
  * Keeps a lease alive, so that keys live as long as this process does its work.
  *
@@ -207,9 +287,17 @@ export async function keepLease(
   const { clock } = options.runtime ?? await detectRuntime();
   const { leaseId, ttlMs = TTL_MS, signal, timeoutMs } = options;
   const send = { signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };
-  const sentAtMs = clock.nowMs();
-  const lease = leaseId === undefined
-    ? await store.grantLease(ttlMs, send)
-    : await store.keepLeaseAlive(leaseId, send);
-  return new KeptLease(store, { ...lease, sentAtMs }, { ...options, clock });
+  const renewed = await freshly(clock, (id = leaseId) => {
+    if (id === undefined) return store.grantLease(ttlMs, send);
+    return store.keepLeaseAlive(id, send).catch((error) => {
+      // The answer was late because this process stood still.
+      if (leaseId === undefined && error instanceof LeaseNotFoundError) {
+        return store.grantLease(ttlMs, send);
+      }
+      throw error;
+    });
+  });
+  const lease = new KeptLease(store, renewed, { ...options, clock });
+  await revokeReleased(store, { signal, timeoutMs: renewed.ttlMs * RENEWAL_SHARE });
+  return lease;
 }

@@ -16,10 +16,10 @@ import type { Clock, Runtime } from "../../runtime/runtime.ts";
 import type { Bytes, Index } from "../../types.ts";
 import type { KvEntry } from "../../wire/messages/kv_messages.ts";
 import type { BytesOrText } from "../key_value/bytes_or_text.ts";
-import { LeaseNotFoundError } from "../key_value/key_value_answer.ts";
+import { ConditionFailedError, LeaseNotFoundError } from "../key_value/key_value_answer.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
 import type { QueryOptions, RequestOptions } from "../proposer.ts";
-import { keepLease, type KeptLease, type LeaseStore } from "./kept_lease.ts";
+import { keepLease, type KeptLease, type LeaseStore, revokeReleased } from "./kept_lease.ts";
 
 /** What keeps locks: a {@linkcode KeyValueClient}, or something like it. */
 export type LockStore =
@@ -82,27 +82,48 @@ async function placeOf(
   const { value, createRevision, leaseId } = entry;
   const key = decoder.decode(entry.key);
   // There may be keys that somebody has put there, and below `a` another lock, such as `a/b`.
+  const text = key.slice(name.length + 1);
   const isPlace = leaseId !== 0 && (key === placeKey(name, leaseId) ||
-    await isNamedByEtcd(store, key.slice(name.length + 1), leaseId, options));
+    (await etcdIdFor(store, { text, leaseId }, options))?.toString(16) === text);
   return isPlace ? { key, leaseId, token: createRevision, value } : null;
 }
 
-/** Whether a text is the id by which clients of etcd know a lease, if they have chosen one. */
-async function isNamedByEtcd(
+/** The id by which clients of etcd know a lease, if they have chosen one that `text` may spell. */
+async function etcdIdFor(
   store: LockStore,
-  text: string,
-  leaseId: Index,
+  { text, leaseId }: { readonly text: string; readonly leaseId: Index },
   options: QueryOptions,
-): Promise<boolean> {
-  if (!/^-?[1-9a-f][0-9a-f]{0,15}$/.test(text)) return false;
+): Promise<bigint | null> {
+  if (!/^-?[1-9a-f][0-9a-f]{0,18}$/.test(text)) return null;
   try {
-    const { lease: { etcdId = "" } } = await store.lease(leaseId, { ...options, limit: 1 });
-    return etcdId.replace(/^(-?)0+/, "$1") === text;
+    const { lease: { etcdId } } = await store.lease(leaseId, { ...options, limit: 1 });
+    if (etcdId === undefined) return null;
+    return etcdId.startsWith("-") ? -BigInt(`0x${etcdId.slice(1)}`) : BigInt(`0x${etcdId}`);
   } catch (error) {
     // It has ended, and the key with it.
-    if (error instanceof LeaseNotFoundError) return false;
+    if (error instanceof LeaseNotFoundError) return null;
     throw error;
   }
+}
+
+/**
+ * Whether a key is a place in the queue of any lock or election, or asks for one to be given up.
+ *
+ * @ignore
+ */
+export async function belongsToQueue(
+  store: LockStore,
+  { key, leaseId }: Pick<KvEntry, "key" | "leaseId">,
+  options: QueryOptions,
+): Promise<boolean> {
+  const parts = decoder.decode(key).split("/");
+  if (`/${parts.at(-1)}` === ASKED) parts.pop();
+  const text = parts.at(-1)!;
+  if (leaseId === 0 || parts.length < 2) return false;
+  // The elections of etcd's client for Node write the id as a decimal.
+  const isSpelled = (id: number | bigint | null): boolean =>
+    text === id?.toString(16) || text === id?.toString();
+  return isSpelled(leaseId) || isSpelled(await etcdIdFor(store, { text, leaseId }, options));
 }
 
 /** The places in the queue for a lock: first who came last, or with this token. */
@@ -242,44 +263,77 @@ async function untilGone(
   }
 }
 
-/** Gets into the queue and waits there, or leaves it again where somebody is ahead. */
+/** One who wants a lock. */
+interface Wish extends LockOptions {
+  readonly name: string;
+  readonly isPatient: boolean;
+  /** The time of each request: once in the queue, one who is patient has all that there is. */
+  patience: { readonly timeoutMs?: number };
+}
+
+/**
+ * Gets into the queue, unless the lease has its place there, and waits to be the first.
+ *
+ * @returns Null where somebody is ahead of one who does not wait; "late" where the lease has to be
+ * renewed first, or has no place any more.
+ */
+async function queueUp(
+  store: LockStore,
+  lease: KeptLease,
+  wish: Wish,
+): Promise<LockPlace | null | "late"> {
+  const { name, value = "", isPatient, signal: stop } = wish;
+  const signal = AbortSignal.any([lease.lost, ...(stop === undefined ? [] : [stop])]);
+  const key = placeKey(name, lease.id);
+  const lifetime = { type: "lease", leaseId: lease.id } as const;
+  const send = { condition: { type: "absent" }, lifetime, signal, ...wish.patience } as const;
+  const token = await store.put(key, value, send).then(({ revision }) => revision, (error) => {
+    if (!(error instanceof ConditionFailedError)) throw error;
+    return error.current!.createRevision;
+  });
+  if (isPatient) wish.patience = { timeoutMs: Infinity };
+  for (;;) {
+    // This place, the one before it, and perhaps keys that are none.
+    const queue = placesBackwards(store, name, { token, limit: 3, signal, ...wish.patience });
+    const { value: own } = await queue.next();
+    if (own?.key !== key) return "late";
+    const { value: ahead } = await queue.next();
+    if (!ahead) return lease.isFresh ? own : "late";
+    if (!isPatient) return null;
+    await untilGone(store, ahead.key, signal);
+  }
+}
+
+/**
+ * Takes a lock, or leaves its queue again. Where the cluster is away for longer than the lease
+ * lives, its clock has stood still: the place is there yet, and is kept.
+ */
 async function take(
   store: LockStore,
   name: string,
-  { isPatient, ...options }: LockOptions & { readonly isPatient: boolean },
+  options: LockOptions & { readonly isPatient: boolean },
 ): Promise<HeldLock | null> {
-  const { value = "", signal: stop } = options;
-  let patience = options.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs };
-  for (;;) {
-    const lease = await keepLease(store, { ...options, ...patience });
-    const signal = AbortSignal.any([lease.lost, ...(stop === undefined ? [] : [stop])]);
-    const key = placeKey(name, lease.id);
-    let lock: HeldLock | null = null;
-    try {
-      const lifetime = { type: "lease", leaseId: lease.id } as const;
-      const condition = { type: "absent" } as const;
-      const send = { condition, lifetime, signal, ...patience };
-      const { revision: token } = await store.put(key, value, send);
-      if (isPatient) patience = { timeoutMs: Infinity };
-      for (;;) {
-        // This place, the one before it, and perhaps keys that are none.
-        const queue = placesBackwards(store, name, { token, limit: 3, signal, ...patience });
-        const { value: own } = await queue.next();
-        // The lease has ended: only a new place helps.
-        if (own?.key !== key) break;
-        const { value: ahead } = await queue.next();
-        if (!ahead) {
-          void lease.loseAfter((ended) => untilGone(store, key, ended, true));
-          return lock = new HeldLock(store, name, own, lease);
-        }
-        if (!isPatient) return null;
-        await untilGone(store, ahead.key, signal);
+  const { timeoutMs, signal } = options;
+  const wish: Wish = { ...options, name, patience: timeoutMs === undefined ? {} : { timeoutMs } };
+  let lease = await keepLease(store, options);
+  let lock: HeldLock | null = null;
+  try {
+    for (;;) {
+      const place = await queueUp(store, lease, wish).catch((error) => {
+        const isLost = lease.lost.aborted || error instanceof LeaseNotFoundError;
+        if (!isLost || signal?.aborted === true) throw error;
+        return "late" as const;
+      });
+      if (place === null) return null;
+      if (place !== "late") {
+        void lease.loseAfter((ended) => untilGone(store, place.key, ended, true));
+        return lock = new HeldLock(store, name, place, lease);
       }
-    } catch (error) {
-      if (!lease.lost.aborted || stop?.aborted === true) throw error;
-    } finally {
-      if (lock === null) await lease.release();
+      lease = await lease.resume({ signal, ...wish.patience }) ??
+        await keepLease(store, { ...options, ...wish.patience });
     }
+  } finally {
+    if (lock === null) await lease.release();
   }
 }
 
@@ -360,8 +414,9 @@ export async function tryLock(
   name: string,
   options: LockOptions = {},
 ): Promise<HeldLock | null> {
-  // Where many try at once, most need not write for that.
   const { signal } = options;
-  const places = await lockPlaces(store, name, signal === undefined ? {} : { signal });
+  await revokeReleased(store, { signal });
+  // Where many try at once, most need not write for that.
+  const places = await lockPlaces(store, name, { signal });
   return places.length > 0 ? null : await take(store, name, { ...options, isPatient: false });
 }

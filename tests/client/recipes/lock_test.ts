@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { campaign, observeElection } from "../../../src/client/recipes/election.ts";
+import { keepLease } from "../../../src/client/recipes/kept_lease.ts";
 import {
   acquireLock,
   breakLock,
@@ -144,6 +145,51 @@ describe("who waits for a lock, or looks on", () => {
     const { token } = given(await world.settle(waiting));
     await world.until(() => seen.at(-1) === token, "the observer to see that");
     void observer;
+  });
+});
+
+describe("where the cluster is away for longer than a lease lives", () => {
+  it("those who wait keep their places, and need no other", async () => {
+    const world = new RecipeWorld(11);
+    const { store } = world.client("other");
+    const holder = given(await world.settle(waitFor(world.client("holder"))));
+    const waiting = [];
+    for (const name of ["first", "second"]) {
+      waiting.push(waitFor(world.client(name)));
+      await world.pass(100);
+    }
+    const places = async () => given(await world.settle(lockPlaces(store, "a"))).slice(1);
+    const before = await places();
+    await world.standStill(3 * TTL_MS);
+    await world.pass(TTL_MS / 2);
+    assert.deepEqual([before.length, await places()], [2, before]);
+    await world.settle(store.revokeLease(holder.leaseId));
+    const { token, lease } = given(await world.settle(waiting[0]!));
+    assert.deepEqual([token, lease.lost.aborted], [before[0]!.token, false]);
+  });
+
+  for (const again of [acquireLock, tryLock]) {
+    it(`a holder that has let go is not in its own way with ${again.name}`, async () => {
+      const world = new RecipeWorld(12);
+      const machine = world.client("holder");
+      const { store, runtime } = machine;
+      const lock = given(await world.settle(waitFor(machine)));
+      lock.lost.addEventListener("abort", () => void lock.release());
+      await world.standStill(3 * TTL_MS);
+      const startMs = world.world.scheduler.nowMs;
+      const next = given(await world.settle(again(store, "a", { ttlMs: TTL_MS, runtime })));
+      assert.ok(next !== null && world.world.scheduler.nowMs - startMs < TTL_MS / 2);
+    });
+  }
+
+  it("a lease that was waited for is not lost when it comes", async () => {
+    const world = new RecipeWorld(13);
+    const { store, runtime } = world.client("user");
+    const kept = keepLease(store, { ttlMs: TTL_MS, runtime, timeoutMs: 10 * TTL_MS });
+    await world.standStill(2 * TTL_MS);
+    const lease = given(await world.settle(kept));
+    await world.pass(TTL_MS);
+    assert.equal(lease.lost.aborted, false);
   });
 });
 
