@@ -10,14 +10,16 @@ import {
   lockPlaces,
   tryLock,
 } from "../client/recipes/lock.ts";
+import { duration, optional, type Setting } from "../config/settings.ts";
 import { formatDuration } from "../config/units.ts";
-import { AbortedError } from "../errors.ts";
+import { AbortedError, NoQuorumError } from "../errors.ts";
 import { toText } from "../runtime/escaped_text.ts";
 import type { HostProcess } from "../runtime/process.ts";
 import { printable, valueFields } from "./bytes_text.ts";
 import { type Held, holdLease, runWithLease } from "./child/run_with_lease.ts";
 import type { KeyValueAccess } from "./cluster/cluster.ts";
 import type { CommandContext, CommandResult } from "./command.ts";
+import { reportError } from "./errors/error_report.ts";
 import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
 import type { JsonObject } from "./output/json.ts";
 import { interruptible } from "./terminal.ts";
@@ -36,6 +38,27 @@ export interface WantedLock {
   readonly command: readonly string[] | undefined;
   /** How the variables begin that tell the program of it. */
   readonly variables: string;
+}
+
+/** `--wait DUR` of the commands that wait for a lock. */
+export function waitSetting(): Setting<number | undefined> {
+  return optional(duration({
+    summary: "Wait at most this long, also for nodes to answer",
+    defaultNote: "--timeout for a leader, then for ever",
+  }));
+}
+
+/** Throws what was thrown before a place in the queue was got; says how to wait for a leader. */
+export function explainNoLeader(error: unknown): never {
+  if (!(error instanceof NoQuorumError)) throw error;
+  const { message, exit, why, fix } = reportError(error, { isWrite: true });
+  throw new CommandFailure(message, {
+    exit,
+    why,
+    fix: [...fix, "or wait for a leader, and for the lock: --wait 10m"],
+    isRetryable: true,
+    cause: error,
+  });
 }
 
 /** What the holder of a lock says of itself unless told otherwise. */
@@ -58,12 +81,17 @@ export function placeFields({ token, leaseId, key, value }: LockPlace): JsonObje
   return { token, leaseId, key, ...hostOf(value) ?? valueFields(value) };
 }
 
-/** A place in the queue for a lock, for people. */
-export function placeText({ token, value }: LockPlace): string {
+/** What somebody says of itself, for people. */
+export function holderText(value: Uint8Array): string {
   const said = hostOf(value);
-  const text = said === null
+  return said === null
     ? printable(value)
     : `process ${said.pid} on ${said.host}, since ${said.since}`;
+}
+
+/** A place in the queue for a lock, for people. */
+export function placeText({ token, value }: LockPlace): string {
+  const text = holderText(value);
   return text === "" ? `token ${token}` : `${text} (token ${token})`;
 }
 
@@ -130,12 +158,25 @@ async function acquire(
     const lock = await interruptible(context, work, () => stop.abort());
     if (lock !== null) return lock;
   } catch (error) {
+    if (!(error instanceof AbortedError) && waitMs === Infinity) explainNoLeader(error);
     if (!(error instanceof AbortedError)) throw error;
   } finally {
     if (timer !== null) runtime.clock.clearTimer(timer);
   }
   if (waitMs === 0 && context.globals.quiet && !context.isJson) return null;
   throw await notAcquired(store, wanted);
+}
+
+/** The variables that tell a program of its lock, whose names begin with `variables`. */
+export function lockVariables(
+  { name, token, key }: HeldLock,
+  variables: string,
+): Record<string, string> {
+  return {
+    [`${variables}_NAME`]: name,
+    [`${variables}_TOKEN`]: String(token),
+    [`${variables}_KEY`]: key,
+  };
 }
 
 /**
@@ -155,11 +196,7 @@ export async function holdLock(
   const held: Held = { what, lease };
   try {
     if (command !== undefined) {
-      const environment = {
-        [`${variables}_NAME`]: name,
-        [`${variables}_TOKEN`]: String(token),
-        [`${variables}_KEY`]: key,
-      };
+      const environment = lockVariables(lock, variables);
       return await runWithLease(context, held, { command, environment });
     }
     const document = { name, token, leaseId: lease.id, key, ttlMs: lease.ttlMs };

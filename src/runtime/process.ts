@@ -115,6 +115,14 @@ export interface ProcessGroup {
   isAlive(): boolean;
   /** Sends a signal to all in the group; no error if they have ended. */
   signal(name: SignalName): void;
+  /** Those in the group that take no signal of this process, as they run as another user. */
+  outOfReach(): readonly NamedProcess[];
+}
+
+/** A process, as `ps` shows it. */
+export interface NamedProcess {
+  readonly pid: number;
+  readonly name: string;
 }
 
 /** A line to another process of this program. */

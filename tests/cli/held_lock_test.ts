@@ -67,6 +67,55 @@ describe("raft lock -- CMD", () => {
     });
   }
 
+  for (const [fate, befall] of Object.entries(fates)) {
+    it(`says so where the holder is ${fate}, and CMD runs as another user`, async () => {
+      const { world, holder, work } = await working(1);
+      const said = holder.host.standardError;
+      work.isOfOtherUser = true;
+      await world.pass(2_000);
+      assert.match(
+        said.text,
+        /^process 77 \(sudo\) runs as another user, and cannot be stopped if/,
+      );
+      befall(world, holder);
+      await world.until(() => said.text.includes("sudo kill 77"), "a word of it");
+      assert.match(said.text, /cannot stop process 77 [^]*lock "a" is lost: it may work beside/);
+      assert.equal(world.programs.length, 1, "before the next one begins");
+      await world.pass(TTL_MS);
+      assert.equal(said.text.match(/error:/g)!.length, 1);
+    });
+  }
+
+  it("begins CMD as soon as there is a quorum again, however long there was none", async () => {
+    for (const outageMs of [TTL_MS * 0.6, TTL_MS * 0.8, TTL_MS * 2]) {
+      const world = new LineWorld(5);
+      await world.formed();
+      const down = world.cluster.nodes.slice(1);
+      for (const node of down) world.cluster.crash(node, "kill");
+      const [put, lock] = ["put k v -t 1m", `lock a --ttl ${TTL_MS}ms --wait 1m -- work`]
+        .map((line) => world.start(line));
+      await world.pass(outageMs);
+      world.cluster.start(down[0]!);
+      await world.outcome(put!);
+      await world.pass(TTL_MS / 4);
+      assert.equal(world.programs.length, 1, `after ${outageMs} ms`);
+      world.programs[0]!.end(0);
+      assert.equal((await world.outcome(lock!)).exit, 0);
+    }
+  });
+
+  it("says how to wait for a leader that does not come in time", async () => {
+    const world = new LineWorld(6);
+    await world.formed();
+    for (const node of world.cluster.nodes.slice(1)) world.cluster.crash(node, "kill");
+    await world.pass(3_000);
+    for (const line of ["lock a", "elect a", "once a --within 1m"]) {
+      const { exit, errors, tookMs } = await world.run(`${line} -- work`);
+      assert.deepEqual([exit, Math.round(tookMs / 1000)], [125, 5]);
+      assert.match(errors, /wait for a leader.*--wait 10m/);
+    }
+  });
+
   it("kills CMD at once where the lock is broken, and the next one gets it", async () => {
     const { world, holder, next, work } = await working(2, true);
     const brokenMs = world.nowMs;

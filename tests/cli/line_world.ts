@@ -18,7 +18,13 @@ import { runGuardPartner } from "../../src/cli/child/guard_partner.ts";
 import { connectCluster } from "../../src/cli/cluster/cluster.ts";
 import type { Catalogue } from "../../src/cli/command.ts";
 import { Session } from "../../src/cli/session.ts";
-import type { GroupOptions, Partner, ProcessGroup, SignalName } from "../../src/runtime/process.ts";
+import type {
+  GroupOptions,
+  NamedProcess,
+  Partner,
+  ProcessGroup,
+  SignalName,
+} from "../../src/runtime/process.ts";
 import {
   machineName,
   type SimulatedClusterOptions,
@@ -49,6 +55,8 @@ export class Program implements ProcessGroup {
   readonly heard: { readonly signal: SignalName; readonly atMs: number }[] = [];
   readonly startedAtMs: number;
   endedAtMs = Infinity;
+  /** Whether it takes no signals. */
+  isOfOtherUser = false;
   readonly #world: LineWorld;
   #end: (code: number) => void = () => {};
 
@@ -65,11 +73,15 @@ export class Program implements ProcessGroup {
   }
 
   signal(signal: SignalName): void {
-    if (!this.isAlive()) return;
+    if (!this.isAlive() || this.isOfOtherUser) return;
     this.heard.push({ signal, atMs: this.#world.nowMs });
     if (signal === "SIGTERM" && this.#world.isDeaf) return;
     const code = codes[signal];
     if (code !== undefined) this.end(code);
+  }
+
+  outOfReach(): NamedProcess[] {
+    return this.isAlive() && this.isOfOtherUser ? [{ pid: 77, name: "sudo" }] : [];
   }
 
   /** It ends by itself. */
@@ -130,6 +142,7 @@ class VirtualHost extends FakeHost {
     const host = new VirtualHost(this.#world, machine);
     const pair = new LinePair(this.#runtime.process, process);
     host.partnerLine = () => pair.second;
+    host.standardError.write = (bytes) => this.standardError.write(bytes);
     const ended = new Promise<void>((resolve) =>
       process.onCrash(() => this.#runtime.process.schedule(resolve, 0))
     );
@@ -162,6 +175,8 @@ export class LineWorld extends ClusterWorld {
   isDeaf = false;
   /** Whom lines ask: the nodes of the cluster unless told otherwise. */
   endpoints: readonly string[] = this.cluster.addresses;
+  /** What else lines find in their environment. */
+  environment: Readonly<Record<string, string>> = {};
   #lineCount = 0;
 
   constructor(seed: number, options: Partial<SimulatedClusterOptions> = {}) {
@@ -182,7 +197,7 @@ export class LineWorld extends ClusterWorld {
   start(line: string | readonly string[], machine = this.#newMachine()): RunningLine {
     const runtime = machine.boot();
     const host = new VirtualHost(this, machine);
-    host.environment = { RAFT_ENDPOINTS: this.endpoints.join(",") };
+    host.environment = { ...this.environment, RAFT_ENDPOINTS: this.endpoints.join(",") };
     const session = new Session({
       host,
       catalogue,

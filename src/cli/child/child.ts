@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { HostProcess, SignalName } from "../../runtime/process.ts";
+import type { HostProcess, NamedProcess, SignalName } from "../../runtime/process.ts";
 import { FileError } from "../../runtime/runtime.ts";
 
 /** How to start a {@linkcode Child}. */
@@ -29,6 +29,8 @@ export interface Child {
   isAlive(): boolean;
   /** Sends a signal to all in its group. */
   signal(name: SignalName): void;
+  /** Those in its group that take no signal, as they run as another user. */
+  outOfReach(): readonly NamedProcess[];
 }
 
 const NOT_EXECUTABLE = 126;
@@ -87,5 +89,6 @@ export function startChild(host: HostProcess, options: ChildOptions): Child {
     group: group.id,
     isAlive: () => group.isAlive(),
     signal: (name) => group.signal(name),
+    outOfReach: () => group.outOfReach(),
   };
 }

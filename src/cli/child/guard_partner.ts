@@ -3,9 +3,10 @@
  *
  * @module
  */
-import type { HostProcess, PartnerLine, SignalName } from "../../runtime/process.ts";
+import type { HostProcess, NamedProcess, PartnerLine, SignalName } from "../../runtime/process.ts";
 import type { Clock, TimerHandle } from "../../runtime/runtime.ts";
 import { SystemClock } from "../../runtime/system_clock.ts";
+import { printable, toBytes } from "../bytes_text.ts";
 import { type Child, ENDING_SIGNALS, startChild } from "./child.ts";
 import {
   type LeaseMessage,
@@ -28,12 +29,27 @@ const NEWS_MS = 5;
 /** How long what a program has started may take to end with it, in milliseconds. */
 const LEFTOVERS_MS = 1_000;
 
+/** When it is first looked who runs as another user, and how seldom later, in milliseconds. */
+const REACH_FIRST_MS = 200;
+const REACH_MS_MAX = 60_000;
+
+function describe(processes: readonly NamedProcess[]): string {
+  const names = processes.map(({ pid, name }) => `${pid} (${printable(toBytes(name))})`);
+  return `process ${names.join(", ")}`;
+}
+
 class GuardPartner {
   readonly #host: HostProcess;
   readonly #line: PartnerLine;
   readonly #clock: Clock;
   #lease: LeaseMessage = { type: "lease", ttlMs: 0, endsAtMs: 0 };
   #child: Child | null = null;
+  #what = "";
+  #startedAtMs = 0;
+  /** When to look next who runs as another user. */
+  #reachAtMs = Infinity;
+  /** Those of whom it was said that they cannot be stopped. */
+  readonly #unstopped = new Set<number>();
   #isAsked = false;
   /** Whether the lease seemed to end at the last look. */
   #isDoubtful = false;
@@ -73,11 +89,14 @@ class GuardPartner {
     if (this.#child !== null) this.#look();
   }
 
-  async #start({ command, environment }: StartMessage): Promise<void> {
+  async #start({ what, command, environment }: StartMessage): Promise<void> {
     // It would have to end at once.
     if (this.#leftShare() <= END_SHARE) return this.#host.exitNow(0);
     const child = startChild(this.#host, { command, environment, input: "inherit" });
     this.#child = child;
+    this.#what = what;
+    this.#startedAtMs = this.#host.nowMs();
+    this.#reachAtMs = this.#startedAtMs + REACH_FIRST_MS;
     sendMessage(this.#line, { type: "started", group: child.group });
     this.#look();
     const code = await child.ended;
@@ -90,6 +109,37 @@ class GuardPartner {
     // Who wants to end a program that has ended means what it left behind.
     const isMeantForRest = this.#endedAtMs !== null && ENDING_SIGNALS.includes(name);
     this.#child?.signal(isMeantForRest ? "SIGKILL" : name);
+    if (ENDING_SIGNALS.includes(name)) this.#tellUnstopped(`${this.#what} is kept until it ends`);
+  }
+
+  /** Says who has not heard a signal; by itself, as the guard may be gone. */
+  #tellUnstopped(consequence: string): void {
+    const found = this.#child?.outOfReach().filter(({ pid }) => !this.#unstopped.has(pid)) ?? [];
+    if (found.length === 0) return;
+    if (this.#isAsked) found.forEach(({ pid }) => this.#unstopped.add(pid));
+    const lines = [
+      `error: cannot stop ${describe(found)}, which runs as another user`,
+      `  why:  ${consequence}`,
+      `  fix:  stop it now: sudo kill ${found.map(({ pid }) => pid).join(" ")}`,
+      "        next time put sudo before raft, not behind it",
+    ];
+    this.#host.standardError.write(`${lines.join("\n")}\n`).catch(() => {});
+  }
+
+  /** Warns of who could not be stopped while that does no harm; to look takes time, so seldom. */
+  #lookAtReach(): void {
+    const nowMs = this.#host.nowMs();
+    if (nowMs < this.#reachAtMs) return;
+    this.#reachAtMs = nowMs + Math.min(nowMs - this.#startedAtMs, REACH_MS_MAX);
+    if (this.#isAsked) {
+      // A script starts one after the other: the first few say it all.
+      this.#reachAtMs = this.#unstopped.size < 3 ? nowMs + REACH_FIRST_MS : Infinity;
+      return this.#tellUnstopped(`${this.#what} is lost: it may work beside the next holder`);
+    }
+    const found = this.#child!.outOfReach();
+    if (found.length === 0) return;
+    this.#reachAtMs = Infinity;
+    sendMessage(this.#line, { type: "outOfReach", who: describe(found) });
   }
 
   #askToEnd(): void {
@@ -99,6 +149,8 @@ class GuardPartner {
     this.#child?.signal("SIGTERM");
     // One that was stopped hears it only when it goes on.
     this.#child?.signal("SIGCONT");
+    this.#reachAtMs = 0;
+    this.#lookAtReach();
   }
 
   /** The share of the lease's time that is left at least. */
@@ -116,6 +168,7 @@ class GuardPartner {
     if (!isSure) pauseMs = NEWS_MS;
     else if (leftShare <= END_SHARE) this.#askToEnd();
     if (isSure && leftShare <= KILL_SHARE) this.#child?.signal("SIGKILL");
+    this.#lookAtReach();
 
     if (this.#endedAtMs !== null) {
       if (this.#child?.isAlive() !== true) return this.#host.exitNow(0);

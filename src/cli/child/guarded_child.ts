@@ -27,6 +27,10 @@ export interface GuardedChildOptions {
   /** What is added to the environment of this process. */
   readonly environment: Readonly<Record<string, string>>;
   readonly lease: LeaseTime;
+  /** What hangs on the lease, such as `lock "backup"`. */
+  readonly what: string;
+  /** Called once where something of the program runs as another user, and takes no signal. */
+  readonly onOutOfReach: (who: string) => void;
   /** Called where the program has ended and something that it started works on. */
   readonly onLeftovers: () => void;
 }
@@ -48,7 +52,7 @@ export interface GuardedChild {
 
 /** Starts a program behind `--`; it reads the standard input of this process. */
 export function startGuardedChild(host: HostProcess, options: GuardedChildOptions): GuardedChild {
-  const { command, environment, lease, onLeftovers } = options;
+  const { command, environment, lease, what, onOutOfReach, onLeftovers } = options;
   const partner = host.startPartner([PARTNER_WORD]);
   const { line } = partner;
   const renewed = (lease: LeaseTime): void => {
@@ -78,11 +82,12 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
         if (stoppedBy !== null) break;
         isStarted = true;
         renewed(lease);
-        sendMessage(line, { type: "start", command, environment });
+        sendMessage(line, { type: "start", what, command, environment });
       }
       if (message.type === "started") group = message.group;
       if (message.type === "ended") code = message.code;
       if (message.type === "cutShort") isCutShort = true;
+      if (message.type === "outOfReach") onOutOfReach(message.who);
       if (message.type === "leftovers") onLeftovers();
     }
     line.close();

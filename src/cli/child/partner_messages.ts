@@ -19,6 +19,8 @@ export interface LeaseMessage {
 /** To the partner, after the first lease: what to run. */
 export interface StartMessage {
   readonly type: "start";
+  /** What it needs, such as `lock "backup"`. */
+  readonly what: string;
   readonly command: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
 }
@@ -34,6 +36,8 @@ export type PartnerMessage =
   | { readonly type: "started"; readonly group: string }
   /** From the partner: the program has to end, as the lease does, or as far as was heard. */
   | { readonly type: "cutShort" }
+  /** From the partner: something of the program could not be stopped if it had to be. */
+  | { readonly type: "outOfReach"; readonly who: string }
   /** From the partner: the program has ended. */
   | { readonly type: "ended"; readonly code: number }
   /** From the partner: what it has started goes on without it. */

@@ -63,6 +63,12 @@ export async function runWithLease(
   const child = startGuardedChild(host, {
     ...program,
     lease,
+    what,
+    onOutOfReach: (who) =>
+      talk(
+        `${who} runs as another user, and cannot be stopped if ${what} is lost: put sudo before ` +
+          "raft, not behind it",
+      ),
     onLeftovers: () => talk(`the command has ended, but not all that it started: ${what} is kept`),
   });
   const release = lease.onRenewal(child.renewed);

@@ -9,7 +9,7 @@ import { AbortedError } from "../../errors.ts";
 import { TTL_MS_MAX } from "../../limits.ts";
 import { printable } from "../bytes_text.ts";
 import { declareCommand } from "../command.ts";
-import { describeHost, holdLock, placeFields } from "../held_lock.ts";
+import { describeHost, holdLock, placeFields, waitSetting } from "../held_lock.ts";
 import { readOptions } from "../key_value_requests.ts";
 import { onTimeOver } from "../output/live_view.ts";
 import { onStopSignals } from "../terminal.ts";
@@ -28,7 +28,8 @@ export const elect = declareCommand({
     "An election is a lock whose holder leads, and publishes a value that others can read. Waits " +
     "until this candidate is elected, then runs CMD; see raft help lock for how that ends. CMD " +
     "gets a number in RAFT_ELECT_TOKEN that is greater than that of every leader " +
-    "before.\n\nWithout CMD it prints the token and leads until Ctrl-C.",
+    "before.\n\nIt gives up if no leader of the cluster answers within --timeout, or within " +
+    "--wait if that is given.\n\nWithout CMD it prints the token and leads until Ctrl-C.",
   examples: {
     "raft elect primary --value 10.0.0.1:80 -- ./serve": "one serves, the others stand by",
     "raft elect observe primary": "where is it?",
@@ -49,14 +50,15 @@ export const elect = declareCommand({
       max: TTL_MS_MAX,
       defaultText: "10s",
     }),
+    wait: waitSetting(),
   }),
-  run(context, { arguments: { name, command }, options: { value, ttl } }) {
+  run(context, { arguments: { name, command }, options: { value, ttl, wait } }) {
     return holdLock(context, {
       name,
       what: `election "${name}"`,
       ttlMs: ttl,
       value: value ?? describeHost(context.host),
-      waitMs: Infinity,
+      waitMs: wait ?? Infinity,
       command,
       variables: "RAFT_ELECT",
     });

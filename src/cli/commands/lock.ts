@@ -11,7 +11,7 @@ import { toText } from "../../runtime/escaped_text.ts";
 import { printable, toBytes } from "../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
-import { describeHost, holdLock, placeFields, placeText } from "../held_lock.ts";
+import { describeHost, holdLock, placeFields, placeText, waitSetting } from "../held_lock.ts";
 import { readOptions } from "../key_value_requests.ts";
 
 /** How long a holder may take to end its work when its lock is broken, in milliseconds. */
@@ -30,15 +30,20 @@ export const lock = declareCommand({
   description: "Waits for the lock, behind all who came before, then runs CMD and ends with its " +
     "exit code. CMD gets a number in RAFT_LOCK_TOKEN that is greater than that of every holder " +
     "before, and in RAFT_LOCK_KEY a key that was created at that revision and exists as long as " +
-    "the lock is held: raft txn can compare the two.\n\nThe lock is renewed while CMD runs. If " +
+    "the lock is held: raft txn can compare the two.\n\nA job that is over before the next " +
+    "machine asks runs there again: for one run on many machines see raft once.\n\nIt gives up " +
+    "if no leader answers within --timeout, 5 seconds unless given, or within --wait if that is " +
+    "given. Once it is in the queue it keeps its place, however long the cluster is away.\n\n" +
+    "The lock is renewed while CMD runs. If " +
     "that fails for two thirds of --ttl, CMD gets SIGTERM, and is killed before anybody else can " +
-    "get the lock: exit code 123. The same happens if this process is killed. A lock that was " +
+    "get the lock: exit code 123. The same happens if this process is killed. What runs as " +
+    "another user cannot be stopped: put sudo before raft lock, not behind it. A lock that was " +
     "not acquired is 124, with --try -q without a word; any other failure of raft is " +
     "125.\n\nWithout CMD it prints the token and holds the lock until Ctrl-C, or until standard " +
     "input ends if that is a pipe.",
   examples: {
-    "raft lock backup --try -q -- ./backup.sh":
-      "for a cron job on many machines: one of them does it, and the others send no mail",
+    "raft lock sync --try -q -- ./sync.sh":
+      "unless it runs somewhere now; without a word if it does",
     "raft lock deploy --wait 5m -- make deploy": "give up after 5 minutes",
     "raft lock maintenance": "hold it by hand",
   },
@@ -53,10 +58,7 @@ export const lock = declareCommand({
       max: TTL_MS_MAX,
       defaultText: "10s",
     }),
-    wait: optional(duration({
-      summary: "Wait at most this long, also for nodes to answer",
-      defaultNote: "for ever, once a node has answered",
-    })),
+    wait: waitSetting(),
     try: toggle({ summary: "Do not wait if somebody has it" }),
   }),
   async run(context, { arguments: { name, command }, options: { ttl, wait, try: isTry } }) {

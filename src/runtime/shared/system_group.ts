@@ -4,7 +4,7 @@
  * Usually each has a session of its own, to which a terminal does not belong: `sudo` could not ask
  * for a password there, nor the terminal stop it by Ctrl-Z. Where somebody types, on Linux, a
  * program therefore stays in the group of this process, as every other command does, and what it
- * starts is known by a variable that it inherits.
+ * starts is known by a variable that it inherits, or by its parents: `sudo` hides the variable.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import * as fs from "node:fs";
 import { constants } from "node:os";
 import process from "node:process";
 import { isatty } from "node:tty";
-import type { GroupOptions, ProcessGroup, SignalName } from "../process.ts";
+import type { GroupOptions, NamedProcess, ProcessGroup, SignalName } from "../process.ts";
 import { fileError, systemErrorCode } from "./system_error.ts";
 
 /** The variable that marks what belongs together. */
@@ -26,15 +26,18 @@ export function isAtTerminal(): boolean {
 }
 
 /** A process, as its line in /proc says. */
-interface Member {
-  readonly pid: number;
+interface Member extends NamedProcess {
+  readonly works: boolean;
+  readonly parent: number;
   readonly group: number;
+  readonly session: number;
 }
 
 /**
  * Who belongs together and still works: a session, or those in the session of this process that
- * have the mark. A daemon leaves its session, and so is none of them; `timeout` and the jobs of a
- * shell leave the group alone. Null where nobody can say: only Linux has /proc.
+ * have the mark or descend from who has given it. A daemon leaves its session, and so is none of
+ * them; `timeout` and the jobs of a shell leave the group alone. Null where nobody can say: only
+ * Linux has /proc.
  */
 function findMembers(id: string): Member[] | null {
   const own = readProcess("self");
@@ -44,10 +47,19 @@ function findMembers(id: string): Member[] | null {
   const members: Member[] = [];
   for (const name of fs.readdirSync("/proc")) {
     const found = /^\d+$/.test(name) ? readProcess(name) : null;
-    if (found?.session !== session || !found.works) continue;
-    if (!isMark || hasInEnvironment(name, id)) members.push({ pid: Number(name), ...found });
+    if (found?.session === session && found.works) members.push(found);
   }
-  return members;
+  if (!isMark) return members;
+  const marked = new Set(members.filter(({ pid }) => hasInEnvironment(String(pid), id)));
+  const parents = [parseInt(id.slice(MARK.length + 1)), ...Array.from(marked, ({ pid }) => pid)];
+  for (const pid of parents) {
+    for (const member of members) {
+      if (member.parent !== pid || marked.has(member)) continue;
+      marked.add(member);
+      parents.push(member.pid);
+    }
+  }
+  return [...marked];
 }
 
 /**
@@ -55,11 +67,19 @@ function findMembers(id: string): Member[] | null {
  * anything, its state, its parent, its group and its session. One that has ended stays there until
  * its parent has heard of that, which some that run as the first process of a container never do.
  */
-function readProcess(name: string): { works: boolean; group: number; session: number } | null {
+function readProcess(name: string): Member | null {
   try {
     const text = fs.readFileSync(`/proc/${name}/stat`, "latin1");
-    const [state, , group, session] = text.slice(text.lastIndexOf(")") + 2).split(" ");
-    return { works: !/[ZX]/.test(state!), group: Number(group), session: Number(session) };
+    const end = text.lastIndexOf(")");
+    const [state, parent, group, session] = text.slice(end + 2).split(" ");
+    return {
+      pid: parseInt(text),
+      name: text.slice(text.indexOf("(") + 1, end),
+      works: !/[ZX]/.test(state!),
+      parent: Number(parent),
+      group: Number(group),
+      session: Number(session),
+    };
   } catch {
     // It has ended meanwhile.
     return null;
@@ -75,13 +95,13 @@ function hasInEnvironment(name: string, line: string): boolean {
   }
 }
 
-/** Sends a signal; false where there is nobody. Signal 0 does nothing else. */
-function send(pid: number, signal: SignalName | 0): boolean {
+/** Sends a signal; programs of other users refuse it. Signal 0 only asks. */
+function send(pid: number, signal: SignalName | 0): "sent" | "refused" | "gone" {
   try {
-    return process.kill(pid, signal);
+    process.kill(pid, signal);
+    return "sent";
   } catch (error) {
-    // Programs of other users are there, though they take no signal from this one.
-    return systemErrorCode(error) === "EPERM";
+    return systemErrorCode(error) === "EPERM" ? "refused" : "gone";
   }
 }
 
@@ -97,7 +117,7 @@ export function signalGroup(id: string, signal: SignalName): void {
 function isGroupAlive(id: string): boolean {
   if (id === "") return false;
   const members = findMembers(id);
-  return members === null ? send(-Number(id), 0) : members.length > 0;
+  return members === null ? send(-Number(id), 0) !== "gone" : members.length > 0;
 }
 
 /** Starts the program; see {@linkcode GroupOptions}. */
@@ -118,7 +138,7 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
       return startSystemGroup({ ...options, command: ["/bin/sh", program, ...words] });
     }
     const ended = Promise.reject(fileError({ verb: "run", path: program, error }));
-    return { id: "", ended, isAlive: () => false, signal: () => {} };
+    return { id: "", ended, isAlive: () => false, signal: () => {}, outOfReach: () => [] };
   }
   const id = child.pid === undefined ? "" : staysHere ? `${MARK}=${value}` : String(child.pid);
   const ended = new Promise<number>((resolve, reject) => {
@@ -133,5 +153,13 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
     ended,
     isAlive: () => isGroupAlive(id),
     signal: (name) => signalGroup(id, name),
+    outOfReach: () => {
+      const works = child.pid !== undefined && child.exitCode === null && child.signalCode === null;
+      const others = (id === "" ? null : findMembers(id)) ?? [];
+      // Not every system shows the processes of other users.
+      const isHidden = works && !others.some(({ pid }) => pid === child.pid);
+      return [...(isHidden ? [{ pid: child.pid!, name: program }] : []), ...others]
+        .filter(({ pid }) => send(pid, 0) === "refused");
+    },
   };
 }

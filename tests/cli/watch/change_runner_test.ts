@@ -16,7 +16,7 @@ class HandHost extends FakeHost {
     const ended = new Promise<number>((resolve) => void (end = resolve));
     this.runs.push({ options, end });
     const signal = (name: SignalName): void => void this.signals.push(name);
-    return { id: "7", ended, isAlive: () => true, signal };
+    return { id: "7", ended, isAlive: () => true, outOfReach: () => [], signal };
   }
 
   /** The keys of the changes that there was a run for. */
