@@ -51,6 +51,8 @@ export const HISTORY_CHANGES_MAX = 10_000_000;
 export const HISTORY_BYTES_DEFAULT = 64 * MIB;
 /** The most of them that it may be told to keep. */
 export const HISTORY_BYTES_MAX = 16 * 1024 * MIB;
+/** How long a file of deleted keys that the history cannot hold is kept at least, in days. */
+export const DELETED_FILE_DAYS = 7;
 
 /** The largest payload of one entry, in bytes: a value, its key and what surrounds them. */
 export const ENTRY_BYTES_MAX = 9 * MIB;

@@ -1,5 +1,5 @@
 /**
- * The commands that read and write single keys: `get`, `put`, `del` and `incr`.
+ * The commands that read and write single keys: `get`, `put` and `incr`.
  *
  * @module
  */
@@ -30,8 +30,7 @@ import {
   toBytes,
   valueFields,
 } from "../bytes_text.ts";
-import { type CommandContext, type CommandResult, declareCommand } from "../command.ts";
-import { counted } from "../../counted.ts";
+import { declareCommand } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import {
   explainCondition,
@@ -41,7 +40,6 @@ import {
   revisionSetting,
   writeOptions,
 } from "../key_value_requests.ts";
-import { askPerson } from "../terminal.ts";
 import { readValue } from "../value_argument.ts";
 
 /** `raft get KEY` */
@@ -256,141 +254,5 @@ export const incr = declareCommand({
     const { value, revision } = await keyValue.increment(bytes, send)
       .catch((error) => explainSum(error, bytes));
     return { document: { ...keyFields(bytes), value, revision }, text: String(value) };
-  },
-});
-
-interface DeleteFlags {
-  readonly prefix: string | undefined;
-  readonly ifRevision: number | undefined;
-  readonly dryRun: boolean;
-  readonly requestId: string | undefined;
-}
-
-function resultOf(
-  { count: deleted, revision }: { readonly count: number; readonly revision: number },
-  dryRun: boolean,
-): CommandResult {
-  const count = counted(deleted, "key");
-  return {
-    document: { deleted, revision, ...(dryRun ? { dryRun } : {}) },
-    text: dryRun ? `would delete ${count}` : `deleted ${count}, revision ${revision}`,
-  };
-}
-
-/** What became of all keys, and who still has what they held. */
-async function lossOf(
-  context: CommandContext,
-  { count, revision }: { readonly count: number; readonly revision: number },
-): Promise<string> {
-  const { keyValue } = await context.cluster();
-  // Nothing is kept where they were too many, and by a cluster with nodes of the first version.
-  const isKept = await keyValue.history({ timeoutMs: context.remainingMs() })
-    .then(({ keptFrom }) => keptFrom <= revision, () => false);
-  const [keys, were, them] = count === 1
-    ? ["the only key", "it was", "it"]
-    : [`all ${count} keys`, "they were", "them"];
-  const rest = isKept
-    ? `see ${them} while the history lasts: raft ls --values --revision ${revision - 1}`
-    : `only a backup of then still has ${them}`;
-  return `the prefix is empty, so this deleted ${keys}: ${were} there up to revision ` +
-    `${revision - 1}, ${isKept ? "" : "and "}${rest}`;
-}
-
-/** An empty prefix is every key, and often a variable that nobody has set: people are asked. */
-async function confirmAll(context: CommandContext): Promise<void> {
-  const { host, globals, isInShell } = context;
-  const isWatched = host.standardInput.isTerminal && host.standardError.isTerminal;
-  if (globals.yes || !isWatched) return;
-  const { keyValue } = await context.cluster();
-  const look = { timeoutMs: context.remainingMs(), dryRun: true };
-  const { count } = await keyValue.deletePrefix(toBytes(""), look);
-  if (count === 0) return;
-  const isMeant = !isInShell && await askPerson(
-    host,
-    `The prefix is empty: delete ${
-      count === 1 ? "the only key" : `all ${count} keys`
-    } of the cluster?`,
-  );
-  if (isMeant) return;
-  throw new CommandFailure("nothing was deleted", {
-    exit: ExitCode.refused,
-    why: [`the prefix is empty, which means every key: ${count}`],
-    fix: ["is it a variable that nobody has set?", "to delete every key without a question: --yes"],
-  });
-}
-
-async function deletePrefix(
-  context: CommandContext,
-  { prefix, dryRun, requestId }: DeleteFlags & { readonly prefix: string },
-): Promise<CommandResult> {
-  const { keyValue } = await context.cluster();
-  const isAll = prefix === "" && !dryRun;
-  if (isAll) await confirmAll(context);
-  const options = {
-    ...await writeOptions(context, requestId),
-    // How long a person thinks is not the cluster's time.
-    ...(isAll ? { timeoutMs: context.globals.timeoutMs } : {}),
-    dryRun,
-  };
-  const deleted = await keyValue.deletePrefix(toBytes(prefix), options);
-  const notes = isAll && deleted.count > 0 ? [await lossOf(context, deleted)] : [];
-  return { ...resultOf(deleted, dryRun), notes };
-}
-
-async function deleteKey(
-  context: CommandContext,
-  { key, ifRevision, dryRun, requestId }: DeleteFlags & { readonly key: string },
-): Promise<CommandResult> {
-  const bytes = keyBytes(key);
-  const { keyValue } = await context.cluster();
-  if (dryRun) {
-    const { found, revision } = await keyValue.get(bytes, readOptions(context));
-    return resultOf({ count: found ? 1 : 0, revision }, dryRun);
-  }
-  const condition: KvCondition = ifRevision === undefined
-    ? NO_CONDITION
-    : { type: "revision", revision: ifRevision };
-  const options = { ...await writeOptions(context, requestId), condition };
-  const result = await keyValue.delete(bytes, options)
-    .catch((error) => explainCondition(error, { key: bytes, condition }));
-  return resultOf(result, dryRun);
-}
-
-/** `raft del KEY` */
-export const del = declareCommand({
-  name: "del",
-  isWrite: true,
-  summary: "Delete a key, or every key with a prefix",
-  description: "Deleting what does not exist is not an error, so a delete can be repeated " +
-    "safely.\n\nAn empty prefix means every key. At a terminal you are asked first, unless you " +
-    "give --yes; a script is not.",
-  examples: {
-    "raft del greeting": "one key",
-    "raft del --prefix tmp/ --dry-run": "how many would go",
-    "raft del --prefix tmp/": "all of them, in one step",
-    "raft del greeting --if-revision 17": "only if nobody wrote since",
-  },
-  arguments: settings({ key: optional(data({ placeholder: "KEY", summary: "The key" })) }),
-  options: settings({
-    prefix: optional(data({ placeholder: "P", summary: "Every key that begins with this" })),
-    ifRevision: optional(integer({
-      placeholder: "N",
-      summary: "Only if the key has this revision",
-    })),
-    dryRun: toggle({ summary: "Only say how many keys would be deleted" }),
-    requestId: requestIdSetting(),
-  }),
-  run(context, { arguments: { key }, options }) {
-    const { prefix } = options;
-    if (key !== undefined && prefix === undefined) return deleteKey(context, { ...options, key });
-    if (key !== undefined || prefix === undefined) {
-      throw new UsageError("raft del takes either a KEY or --prefix P", {
-        fix: ["raft del KEY", "raft del --prefix P", "every key there is: --prefix ''"],
-      });
-    }
-    if (options.ifRevision !== undefined) {
-      throw new UsageError("Cannot use --if-revision with --prefix: it is for one key");
-    }
-    return deletePrefix(context, { ...options, prefix });
   },
 });

@@ -40,6 +40,11 @@ const BINARY_FILES: readonly {
     fix: "raft export --snapshot FILE | raft import",
   },
   {
+    magic: '{"deletedKeys":',
+    what: "the keys that raft del has saved",
+    fix: "raft undelete --file FILE",
+  },
+  {
     // A database of bbolt has its magic number behind the header of its first page.
     magic: "\xed\xda\x0c\xed",
     offset: 16,

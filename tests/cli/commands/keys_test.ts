@@ -29,27 +29,18 @@ describe("raft del --prefix ''", () => {
       cluster: await clusterOfThree(),
     });
     assert.deepEqual([output, exit, cluster.items.size], ["deleted 3 keys, revision 14\n", 0, 0]);
-    assert.match(errors, /deleted all 3 keys: they were there up to revision 13, see them/);
-    assert.match(errors, /raft ls --values --revision 13\n/);
-  });
-
-  it("knows that only a backup has what no history has", async () => {
-    const cluster = await clusterOfThree();
-    // The next changes that are kept are behind what is deleted.
-    cluster.leases.index = 100;
-    await runLine(["history", "keep", "--changes", "0"], { cluster });
-    // The last revision is kept in any case.
-    await cluster.keyValue.transaction({ then: [{ put: "x", value: "" }] });
-    await cluster.keyValue.transaction({ then: [{ put: "x", value: "" }] });
-    const { errors } = await runLine(ALL, { cluster });
-    assert.match(errors, /up to revision 13, and only a backup of then still has them\n/);
+    assert.equal(
+      errors,
+      "the prefix is empty, so this deleted all 3 keys\n" +
+        "put them back while the history lasts: raft undelete --prefix '' --revision 13\n",
+    );
   });
 
   it("speaks of one key as one", async () => {
     const cluster = new FakeCluster();
     await runLine(["put", "a", "1"], { cluster });
     const { errors } = await runLine(ALL, { cluster });
-    assert.match(errors, /deleted the only key: it was there up .*, see it while/);
+    assert.match(errors, /deleted the only key\nput it back while/);
   });
 
   it("asks a person first, and deletes nothing without a yes", async () => {
@@ -67,7 +58,8 @@ describe("raft del --prefix ''", () => {
   it("asks nothing with --yes, of a prefix that is none, or where nothing would go", async () => {
     const cluster = await clusterOfThree();
     const one = await runLine(["del", "--prefix", "a"], { cluster, host: person("") });
-    assert.deepEqual([one.exit, one.errors, cluster.items.size], [0, "", 2]);
+    assert.deepEqual([one.exit, cluster.items.size], [0, 2]);
+    assert.match(one.errors, /^put it back while the history lasts: raft undelete --prefix a /);
     const look = await runLine([...ALL, "--dry-run"], { cluster, host: person("") });
     assert.deepEqual([look.exit, look.errors, cluster.items.size], [0, "", 2]);
     assert.equal((await runLine([...ALL, "--yes"], { cluster, host: person("") })).exit, 0);

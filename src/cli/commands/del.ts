@@ -1,0 +1,229 @@
+/**
+ * `raft del`: deletes keys, and says the way back.
+ *
+ * @module
+ */
+import type { AppliedCommand } from "../../client/key_value/key_value_client.ts";
+import { data, integer, optional, settings, toggle } from "../../config/settings.ts";
+import { UsageError } from "../../config/usage_error.ts";
+import { counted } from "../../counted.ts";
+import { RaftError } from "../../errors.ts";
+import { DELETED_FILE_DAYS } from "../../limits.ts";
+import { FileError } from "../../runtime/runtime.ts";
+import {
+  type KvCondition,
+  type KvDeleteResult,
+  NO_CONDITION,
+} from "../../wire/messages/kv_messages.ts";
+import { keyBytes, toBytes } from "../bytes_text.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../command.ts";
+import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
+import {
+  explainCondition,
+  readOptions,
+  requestIdSetting,
+  writeOptions,
+} from "../key_value_requests.ts";
+import { typedAgain } from "../line/typed_again.ts";
+import { askPerson } from "../terminal.ts";
+import { needsSaving, SavedDeletion } from "../undelete/saved_deletion.ts";
+
+type Deleted = KvDeleteResult & AppliedCommand;
+
+interface DeleteFlags {
+  readonly prefix: string | undefined;
+  readonly ifRevision: number | undefined;
+  readonly dryRun: boolean;
+  readonly force: boolean;
+  readonly requestId: string | undefined;
+}
+
+function resultOf(
+  { count: deleted, revision }: { readonly count: number; readonly revision: number },
+  dryRun: boolean,
+): CommandResult {
+  const count = counted(deleted, "key");
+  return {
+    document: { deleted, revision, ...(dryRun ? { dryRun } : {}) },
+    text: dryRun ? `would delete ${count}` : `deleted ${count}, revision ${revision}`,
+  };
+}
+
+/** An empty prefix is every key, and often a variable that nobody has set: people are asked. */
+async function confirmAll(context: CommandContext): Promise<void> {
+  const { host, globals, isInShell } = context;
+  const isWatched = host.standardInput.isTerminal && host.standardError.isTerminal;
+  if (globals.yes || !isWatched) return;
+  const { keyValue } = await context.cluster();
+  const look = { timeoutMs: context.remainingMs(), dryRun: true };
+  const { count } = await keyValue.deletePrefix(toBytes(""), look);
+  if (count === 0) return;
+  const isMeant = !isInShell && await askPerson(
+    host,
+    `The prefix is empty: delete ${
+      count === 1 ? "the only key" : `all ${count} keys`
+    } of the cluster?`,
+  );
+  if (isMeant) return;
+  throw new CommandFailure("nothing was deleted", {
+    exit: ExitCode.refused,
+    why: [`the prefix is empty, which means every key: ${count}`],
+    fix: ["is it a variable that nobody has set?", "to delete every key without a question: --yes"],
+  });
+}
+
+/** Saves what the history cannot hold; null where it can, or the keys are to go all the same. */
+async function save(context: CommandContext, prefix: Uint8Array): Promise<SavedDeletion | null> {
+  try {
+    return await SavedDeletion.begin(context, prefix);
+  } catch (cause) {
+    if (!(cause instanceof FileError)) throw cause;
+    const why = `the history cannot hold the keys, and they cannot be saved: ${cause.message}`;
+    // Who names a prefix means it, perhaps because a disk is full.
+    if (prefix.length > 0 || context.globals.yes) {
+      context.talk(why);
+      return null;
+    }
+    throw new CommandFailure("nothing was deleted", {
+      exit: ExitCode.refused,
+      why: ["the prefix is empty, which means every key", why],
+      fix: [
+        "is it a variable that nobody has set?",
+        "name a folder that has room in the variable XDG_STATE_HOME",
+        "if no way back is wanted: --force",
+      ],
+      cause,
+    });
+  }
+}
+
+/** The command that puts back the keys of a file. */
+function undoOfFile(context: CommandContext, { path }: SavedDeletion): string {
+  return typedAgain(context, ["undelete", "--file", toBytes(path)]);
+}
+
+/** Says something about a file, also to who wants silence: it would be there unknown. */
+async function tell({ host }: CommandContext, line: string): Promise<void> {
+  await host.standardError.write(`${line}\n`);
+}
+
+/** Deletes what was saved; the file stays unless it is known that nothing went. */
+async function deleteSaved(
+  context: CommandContext,
+  { saved, send }: { readonly saved: SavedDeletion; readonly send: () => Promise<Deleted> },
+): Promise<Deleted> {
+  const finish = (revision: number | null): Promise<void> =>
+    saved.finish(revision).catch((error) => {
+      if (!(error instanceof FileError)) throw error;
+      context.talk(`the file may lack the writes of the last moment: ${error.message}`);
+    });
+  const deleted = await send().catch(async (error) => {
+    if (error instanceof RaftError && error.applied === "no") await saved.discard();
+    else {
+      await finish(null);
+      await tell(context, `if the keys are gone, put them back: ${undoOfFile(context, saved)}`);
+    }
+    throw error;
+  });
+  await (deleted.count === 0 || deleted.duplicate ? saved.discard() : finish(deleted.revision));
+  return deleted;
+}
+
+async function deletePrefix(
+  context: CommandContext,
+  { dryRun, force, requestId, ...flags }: DeleteFlags & { readonly prefix: string },
+): Promise<CommandResult> {
+  const { keyValue } = await context.cluster();
+  const prefix = toBytes(flags.prefix);
+  const options = { ...await writeOptions(context, requestId), dryRun };
+  if (dryRun) return resultOf(await keyValue.deletePrefix(prefix, options), dryRun);
+  if (prefix.length === 0) await confirmAll(context);
+  const isHeld = !force && !await needsSaving(context, prefix);
+  const saved = isHeld || force ? null : await save(context, prefix);
+  // How long a person thinks, or the keys are read, is not the time of the deletion.
+  const { timeoutMs } = context.globals;
+  const send = (): Promise<Deleted> => keyValue.deletePrefix(prefix, { ...options, timeoutMs });
+  const deleted = saved === null ? await send() : await deleteSaved(context, { saved, send });
+  const { count, revision, duplicate } = deleted;
+  const result = resultOf(deleted, dryRun);
+  if (count === 0) return result;
+  const [all, them] = count === 1 ? ["the only key", "it"] : [`all ${count} keys`, "them"];
+  const notes = prefix.length === 0 ? [`the prefix is empty, so this deleted ${all}`] : [];
+  if (duplicate || (saved === null && !isHeld)) return { ...result, notes };
+  if (saved === null) {
+    const words = ["undelete", "--prefix", prefix, "--revision", String(revision - 1)];
+    const undo = typedAgain(context, words);
+    notes.push(`put ${them} back while the history lasts: ${undo}`);
+    return { ...result, document: { ...result.document, undo }, notes };
+  }
+  const undo = undoOfFile(context, saved);
+  const lack = saved.hasLifetimes ? "" : " (older nodes did not tell when keys end)";
+  notes.push(
+    `the history cannot hold ${them}: saved to ${saved.path} for ${DELETED_FILE_DAYS} days${lack}`,
+    `put ${them} back: ${undo}`,
+  );
+  if (context.globals.quiet) await tell(context, notes.join("\n"));
+  return { ...result, document: { ...result.document, undo, file: saved.path }, notes };
+}
+
+async function deleteKey(
+  context: CommandContext,
+  { key, ifRevision, dryRun, requestId }: DeleteFlags & { readonly key: string },
+): Promise<CommandResult> {
+  const bytes = keyBytes(key);
+  const { keyValue } = await context.cluster();
+  if (dryRun) {
+    const { found, revision } = await keyValue.get(bytes, readOptions(context));
+    return resultOf({ count: found ? 1 : 0, revision }, dryRun);
+  }
+  const condition: KvCondition = ifRevision === undefined
+    ? NO_CONDITION
+    : { type: "revision", revision: ifRevision };
+  const options = { ...await writeOptions(context, requestId), condition };
+  const result = await keyValue.delete(bytes, options)
+    .catch((error) => explainCondition(error, { key: bytes, condition }));
+  return resultOf(result, dryRun);
+}
+
+/** `raft del KEY` */
+export const del = declareCommand({
+  name: "del",
+  isWrite: true,
+  summary: "Delete a key, or every key with a prefix",
+  description: "Deleting what does not exist is not an error, so a delete can be repeated " +
+    "safely.\n\nAn empty prefix means every key. At a terminal you are asked first, unless you " +
+    "give --yes; a script is not.\n\nWith --prefix it prints the command that puts the keys " +
+    "back: see raft undelete. If they take more than half of the history, they are first saved " +
+    "to a file in ~/.local/state/raft that only you can read. --timeout is the time for each " +
+    `request. A later save removes files that are older than ${DELETED_FILE_DAYS} days.`,
+  examples: {
+    "raft del greeting": "one key",
+    "raft del --prefix tmp/ --dry-run": "how many would go",
+    "raft del --prefix tmp/": "all of them, in one step",
+    "raft del greeting --if-revision 17": "only if nobody wrote since",
+  },
+  arguments: settings({ key: optional(data({ placeholder: "KEY", summary: "The key" })) }),
+  options: settings({
+    prefix: optional(data({ placeholder: "P", summary: "Every key that begins with this" })),
+    ifRevision: optional(integer({
+      placeholder: "N",
+      summary: "Only if the key has this revision",
+    })),
+    dryRun: toggle({ summary: "Only say how many keys would be deleted" }),
+    force: toggle({ summary: "Save nothing to a file, even if there is no way back then" }),
+    requestId: requestIdSetting(),
+  }),
+  run(context, { arguments: { key }, options }) {
+    const { prefix } = options;
+    if (key !== undefined && prefix === undefined) return deleteKey(context, { ...options, key });
+    if (key !== undefined || prefix === undefined) {
+      throw new UsageError("raft del takes either a KEY or --prefix P", {
+        fix: ["raft del KEY", "raft del --prefix P", "every key there is: --prefix ''"],
+      });
+    }
+    if (options.ifRevision !== undefined) {
+      throw new UsageError("Cannot use --if-revision with --prefix: it is for one key");
+    }
+    return deletePrefix(context, { ...options, prefix });
+  },
+});
