@@ -218,6 +218,8 @@ export { keepLease } from "./src/client/recipes/kept_lease.ts";
 export type { KeepLeaseOptions, KeptLease, LeaseStore } from "./src/client/recipes/kept_lease.ts";
 export { acquireLock, lockPlaces, tryLock } from "./src/client/recipes/lock.ts";
 export type { HeldLock, LockOptions, LockPlace, LockStore } from "./src/client/recipes/lock.ts";
+export { runOnce } from "./src/client/recipes/once.ts";
+export type { OnceOptions, OnceOutcome, OnceRun } from "./src/client/recipes/once.ts";
 export { campaign, observeElection } from "./src/client/recipes/election.ts";
 export type { Leadership } from "./src/client/recipes/election.ts";
 export type {

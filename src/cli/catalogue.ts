@@ -31,7 +31,9 @@ export const catalogue: Catalogue = [
   ...entries("GETTING STARTED", () => import("./commands/demo.ts"), ["demo"]),
   ...entries("GETTING STARTED", () => import("./commands/shell.ts"), ["shell"]),
   ...entries("GETTING STARTED", () => import("./commands/learn.ts"), ["learn"]),
-  ...entries("DATA", () => import("./commands/keys.ts"), ["get", "put", "del"]),
+  ...entries("DATA", () => import("./commands/keys.ts"), ["get", "put"]),
+  ...entries("DATA", () => import("./commands/del.ts"), ["del"]),
+  ...entries("DATA", () => import("./commands/undelete.ts"), ["undelete"]),
   ...entries("DATA", () => import("./commands/ls.ts"), ["ls"]),
   ...entries("DATA", () => import("./commands/keys.ts"), ["incr"]),
   ...entries("DATA", () => import("./commands/txn.ts"), ["txn"]),
@@ -56,6 +58,7 @@ export const catalogue: Catalogue = [
     "lock show",
     "lock break",
   ]),
+  ...entries("COORDINATION", () => import("./commands/once.ts"), ["once"]),
   ...entries("COORDINATION", () => import("./commands/elect.ts"), ["elect", "elect observe"]),
   ...entries("COORDINATION", () => import("./commands/lease.ts"), [
     "lease grant",

@@ -3,27 +3,25 @@
  * three processes, of which one runs on Node, one on Deno and one on Bun.
  */
 import assert from "node:assert/strict";
-import { cpSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import process from "node:process";
 import { after, describe, it } from "node:test";
-import { fileURLToPath } from "node:url";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
 import { sliceOf } from "../slice.ts";
 import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
-import { compileForNode, createProject, runners } from "./kit/installed_package.ts";
+import { compileForNode, copyExamples, createProject, runners } from "./kit/installed_package.ts";
 import { OwnProcess } from "./kit/own_process.ts";
 
-const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const project = await createProject();
-cpSync(join(root, "examples"), project.path, { recursive: true });
+copyExamples(project.path);
 const limit = { timeout: TEST_TIMEOUT_MS };
 
-const services = ["counter.ts", "groups.ts", "http_service.ts", "job_queue/worker.ts"];
+const services = ["counter.ts", "cron.ts", "groups.ts", "http_service.ts", "job_queue/worker.ts"];
 const compiled = compileForNode(project.path, services);
 
 /** Runs an example in the process with this id: each on another runtime. */
@@ -138,6 +136,19 @@ describe("the examples", () => {
       await Promise.all([again, two, three].map((program) => program.stop()));
     },
   );
+
+  it("cron.ts has one process of three run each task of node-cron", limit, async () => {
+    const [address = ""] = await chooseNodes();
+    const node = Program.start(3, ["groups.ts", "1", "raft", address]);
+    const programs = [1, 2, 3].map((id) => Program.start(id, ["cron.ts", address, "* * * * * *"]));
+    await node.prints(/is ready/);
+    for (const program of programs) await program.prints(/waits for its time/);
+    const reports = () => programs.flatMap(({ printed }) => printed.match(/^report of .*/gm) ?? []);
+    const before = reports().length;
+    await eventually({ what: "two reports", look: () => reports().length >= before + 2 || null });
+    await Promise.all([...programs, node].map((program) => program.kill()));
+    assert.deepEqual(reports(), [...new Set(reports())]);
+  });
 
   it("job_queue does every job, also one whose worker was killed", limit, async () => {
     const site = await startSite();

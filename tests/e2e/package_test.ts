@@ -4,12 +4,12 @@
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
-import { createProject, runners } from "./kit/installed_package.ts";
+import { copyExamples, createProject, runners } from "./kit/installed_package.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const tools = join(root, "node_modules", ".bin");
@@ -159,7 +159,7 @@ describe("the npm package", () => {
   }
 
   it("has declarations for its examples, and however modules are found", () => {
-    cpSync(join(root, "examples"), join(folder, "examples"), { recursive: true });
+    copyExamples(join(folder, "examples"));
     const projects = [
       // Our own declarations are checked here alone.
       writeTyped("nodenext", "nodenext", { skipDefaultLibCheck: true }),

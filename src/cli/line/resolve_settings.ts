@@ -134,7 +134,7 @@ export function checkArguments(
 }
 
 /** The beginnings of variables that raft sets for the programs it starts. */
-const CHILD_VARIABLES = ["RAFT_CHILD_", "RAFT_ELECT_", "RAFT_LOCK_", "RAFT_WATCH_"];
+const CHILD_VARIABLES = ["RAFT_CHILD_", "RAFT_ELECT_", "RAFT_LOCK_", "RAFT_ONCE_", "RAFT_WATCH_"];
 
 /** A line for each variable that ends with a sign which counts and nobody sees. */
 export function unseenEnds(environment: SettingSources["environment"]): string[] {

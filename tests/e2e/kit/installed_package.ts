@@ -6,7 +6,7 @@
  */
 import { buildSync } from "esbuild";
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import process from "node:process";
@@ -46,6 +46,12 @@ export async function createProject(): Promise<Project> {
   if (ended.code !== 0) remove();
   assert.equal(ended.code, 0, `Cannot install the package: ${ended.ending}\n${ended.output}`);
   return { path, installedIn, remove };
+}
+
+/** Copies the examples into a folder, with what their first lines say to install. */
+export function copyExamples(folder: string): void {
+  cpSync(join(root, "examples"), folder, { recursive: true });
+  cpSync(join(modules, "node-cron"), join(folder, "node_modules/node-cron"), { recursive: true });
 }
 
 /**

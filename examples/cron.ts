@@ -1,0 +1,42 @@
+/**
+ * A task of node-cron that one process of many runs each time, and another one if that dies amid
+ * it. So a task has to bear being repeated: one that was cut short may have been done.
+ *
+ * Usage: npm install node-cron; npx tsx cron.ts 127.0.0.1:7238
+ *
+ * Start it in several terminals, beside a cluster: `npx raft start --id 1 --bootstrap`.
+ */
+import process from "node:process";
+import cron, { type RunCoordinator } from "node-cron";
+import { KeyValueClient, RaftClient, runOnce } from "raft";
+
+const [endpoints = "127.0.0.1:7238", schedule = "*/5 * * * * *"] = process.argv.slice(2);
+const timeoutMs = Number(process.env["TIMEOUT_MS"] ?? 5_000);
+const store = new KeyValueClient(new RaftClient({ endpoints: endpoints.split(","), timeoutMs }));
+
+/** What ends each run of this process. */
+const ends = new Map<string, () => void>();
+
+const coordinator: RunCoordinator = {
+  // The key names the task and the time at which it is due, so its span may be generous.
+  shouldRun: (key, withinMs) =>
+    new Promise((resolve, reject) => {
+      const job = (): Promise<void> => {
+        resolve(true);
+        return new Promise((end) => ends.set(key, end));
+      };
+      runOnce(store, `cron/${key}`, { withinMs }, job).then(() => resolve(false), reject);
+    }),
+  onComplete: (key) => {
+    ends.get(key)?.();
+    ends.delete(key);
+  },
+};
+
+cron.setRunCoordinator(coordinator);
+cron.schedule(schedule, ({ date }) => console.log(`report of ${date.toISOString()}`), {
+  name: "report",
+  distributed: true,
+  distributedLease: 60 * 60 * 1000,
+});
+console.log("waits for its time");

@@ -1,0 +1,163 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { acquireLock } from "../../../src/client/recipes/lock.ts";
+import { type OnceOptions, runOnce } from "../../../src/client/recipes/once.ts";
+import { InvalidRequestError, RefusedError } from "../../../src/errors.ts";
+import { type ClientMachine, RecipeWorld } from "./recipe_world.ts";
+
+const WITHIN_MS = 20_000;
+const TTL_MS = 2_000;
+
+/** A run of the job, which goes on until the test ends it. */
+interface Run {
+  readonly machine: ClientMachine;
+  readonly attempt: number;
+  readonly end: (result: string) => void;
+  readonly fail: (error: Error) => void;
+}
+
+class OnceWorld extends RecipeWorld {
+  readonly runs: Run[] = [];
+  #count = 0;
+
+  /** Another machine comes; resolves to the state that it is told, or to what it throws. */
+  come(options: Partial<OnceOptions> = {}): Promise<string> {
+    const machine = this.client(`machine ${this.#count++}`);
+    const { store, runtime, name: value } = machine;
+    const all = { withinMs: WITHIN_MS, ttlMs: TTL_MS, runtime, value, ...options };
+    return runOnce(store, "job", all, ({ attempt, lock }) =>
+      new Promise<string>((end, fail) => {
+        this.runs.push({ machine, attempt, end, fail });
+        lock.lost.addEventListener("abort", () => fail(new Error("lost")));
+      })).then(
+        (outcome) => outcome.state === "ran" ? outcome.result : `${outcome.state}`,
+        (error) => `threw ${error.message}`,
+      );
+  }
+
+  /** Waits for the run of this number, from 1 on, and some more for one that must not be. */
+  async run(number: number): Promise<Run> {
+    await this.until(() => this.runs.length >= number, `run ${number}`);
+    await this.pass(200);
+    assert.equal(this.runs.length, number);
+    return this.runs[number - 1]!;
+  }
+
+  /** What they are told, in the order of the alphabet. */
+  async told(comers: readonly Promise<string>[]): Promise<string[]> {
+    const states = await this.settle(Promise.all(comers)) as string[];
+    return states.sort((a, b) => a < b ? -1 : 1);
+  }
+}
+
+async function formed(seed: number): Promise<OnceWorld> {
+  const world = new OnceWorld(seed);
+  await world.until(() => world.cluster.leader !== null, "a leader");
+  return world;
+}
+
+describe("runOnce", () => {
+  it("runs once for all who come within the span, and again for who comes later", async () => {
+    const world = await formed(1);
+    const first = [world.come(), world.come(), world.come()];
+    (await world.run(1)).end("here");
+    assert.deepEqual(await world.told(first), ["done", "done", "here"]);
+    await world.pass(WITHIN_MS - 1_000);
+    assert.deepEqual(await world.told([world.come()]), ["done"]);
+    await world.pass(1_500);
+    const second = [world.come(), world.come()];
+    const run = await world.run(2);
+    run.end("again");
+    assert.deepEqual([run.attempt, await world.told(second)], [1, ["again", "done"]]);
+  });
+
+  it("has who came in time wait for a run that outlasts the span; the next follows", async () => {
+    const world = await formed(2);
+    const runner = world.come();
+    const long = await world.run(1);
+    let isWaiting = true;
+    const inTime = world.come().finally(() => isWaiting = false);
+    await world.pass(WITHIN_MS + 1_000);
+    const late = [world.come(), world.come()];
+    await world.pass(1_000);
+    assert.deepEqual([isWaiting, world.runs.length], [true, 1]);
+    long.end("long");
+    assert.deepEqual(await world.told([runner, inTime]), ["done", "long"]);
+    (await world.run(2)).end("next");
+    assert.deepEqual(await world.told(late), ["done", "next"]);
+  });
+
+  it("begins anew where a machine is gone, twice at most", async () => {
+    const world = await formed(3);
+    const comers = Array.from({ length: 5 }, () => world.come());
+    for (const number of [1, 2, 3]) {
+      const { attempt, machine } = await world.run(number);
+      assert.equal(attempt, number);
+      world.cutOff(machine);
+    }
+    const lost = Array(3).fill("threw lost");
+    assert.deepEqual(await world.told(comers), ["abandoned", "abandoned", ...lost]);
+    assert.deepEqual([await world.told([world.come()]), world.runs.length], [["abandoned"], 3]);
+    await world.pass(WITHIN_MS);
+    void world.come();
+    assert.equal((await world.run(4)).attempt, 1);
+  });
+
+  it("does not repeat a job that fails", async () => {
+    const world = await formed(4);
+    const comers = [world.come(), world.come()];
+    (await world.run(1)).fail(new Error("no"));
+    assert.deepEqual(await world.told(comers), ["failed", "threw no"]);
+    assert.deepEqual([await world.told([world.come()]), world.runs.length], [["failed"], 1]);
+  });
+
+  it("repeats it where that is asked, on the next machine or the same", async () => {
+    const world = await formed(5);
+    const comers = [world.come({ retries: 1 }), world.come({ retries: 1 })];
+    const first = await world.run(1);
+    first.fail(new Error("no"));
+    const second = await world.run(2);
+    assert.notEqual(second.machine, first.machine);
+    second.end("yes");
+    assert.deepEqual(await world.told(comers), ["done", "yes"]);
+
+    await world.pass(WITHIN_MS);
+    const alone = world.come({ retries: 2 });
+    for (const number of [3, 4, 5]) (await world.run(number)).fail(new Error(`no ${number}`));
+    assert.deepEqual([await world.told([alone]), world.runs.length], [["threw no 5"], 5]);
+  });
+
+  it("tells the end of a run that came while the cluster was away", async () => {
+    const world = await formed(6);
+    const comers = [world.come(), world.come()];
+    const run = await world.run(1);
+    world.world.scheduler.schedule(() => run.end("meanwhile"), 100);
+    await world.standStill(10 * TTL_MS);
+    assert.deepEqual([await world.told(comers), world.runs.length], [["done", "meanwhile"], 1]);
+  });
+
+  it("waits for who holds the lock of that name", async () => {
+    const world = await formed(7);
+    const { store, runtime } = world.client("holder");
+    const lock = await world.settle(acquireLock(store, "job", { runtime }));
+    assert.ok(!(lock instanceof Error));
+    void world.come();
+    await world.pass(1_000);
+    assert.equal(world.runs.length, 0);
+    await world.settle(lock.release());
+    await world.run(1);
+  });
+
+  it("leaves a key alone that holds something else, and refuses what is no span", async () => {
+    const world = await formed(8);
+    const { store, runtime } = world.client("user");
+    await world.settle(store.put("job.once", "mine"));
+    const run = (withinMs: number) =>
+      world.settle(runOnce(store, "job", { withinMs, runtime }, () => assert.fail("has run")));
+    assert.ok(await run(1_000) instanceof RefusedError);
+    assert.equal(await world.settle(store.getText("job.once")), "mine");
+    for (const span of [0, NaN, undefined!]) {
+      assert.ok(await run(span) instanceof InvalidRequestError);
+    }
+  });
+});
