@@ -586,6 +586,66 @@ export function allowFix({ name, may }: { readonly name: string; readonly may: s
   };
 }
 
+// Files of other users.
+
+/** A path as a word of a shell. */
+function pathWord(path: string): string {
+  if (/^[\w%+=:,./@-]+$/.test(path)) return path;
+  return `'${path.replace(/\p{Cc}/gu, "?").replaceAll("'", "'\\''")}'`;
+}
+
+/** For a data directory with files that the user of its node cannot use. */
+export function foreignFilesFix(
+  { path, user, owner, closedAbove, linked, hasHardLinks }: {
+    readonly path: string;
+    readonly user: { readonly userId: number; readonly groupId: number };
+    /** Whose the directory is; null where it is that user's. */
+    readonly owner: string | null;
+    /** The folders above it that the user may not enter. */
+    readonly closedAbove: readonly string[];
+    /** Where symbolic links lead to such files: chown -R follows none. */
+    readonly linked: readonly string[];
+    readonly hasHardLinks: boolean;
+  },
+): string[] {
+  const give = (paths: readonly string[]): string =>
+    `chown -R ${user.userId}:${user.groupId} ${paths.map(pathWord).join(" ")}`;
+  const letIn = closedAbove.length === 0
+    ? ""
+    : ` && chmod a+x ${closedAbove.map(pathWord).join(" ")}`;
+  return [
+    ...(hasHardLinks
+      ? [
+        "some are hard links, maybe to files from elsewhere: remove what is not the node's",
+      ]
+      : []),
+    // Its node may be running, and would lose its files.
+    ...(owner === null ? [`give them back, as root: ${give([path])}`] : [
+      `is it the directory of a node that runs as ${owner}? then run this as that user`,
+      `is it that of a node that is to run as user ${user.userId}? as root: ${
+        give([path])
+      }${letIn}`,
+    ]),
+    ...(linked.length === 0
+      ? []
+      : [`links lead out of it; only if all there is the node's, as root: ${give(linked)}`]),
+  ];
+}
+
+/** For a data directory that root has made where no user's directory was around it. */
+export function rootsDirectoryNote(path: string): string {
+  return "it belongs to root; does the node run as another user? then first: " +
+    `chown -R USER: ${pathWord(path)}`;
+}
+
+/** For root, in a user's data directory with links to what is not that user's. */
+export function foreignLinksFix(userId: number): string[] {
+  return [
+    "see where they lead (ls -l), and remove those that are not the node's",
+    `what is the node's has to belong to user ${userId}; or run this as that user`,
+  ];
+}
+
 // The API of etcd.
 
 /** What there is here in place of calls of etcd's that are left out. */

@@ -397,6 +397,11 @@ export const SNAPSHOT_CHUNK_BYTES_MAX = 1 * MIB;
 /** The most bytes of a snapshot that are written before its file is synced. */
 export const SNAPSHOT_UNSYNCED_BYTES_MAX = 4 * MIB;
 
+/** How deep names lie in a data directory: a segment that was put aside. */
+export const DIRECTORY_DEPTH_MAX = 3;
+/** The most files of another user that an error names; it counts the others. */
+export const FOREIGN_NAMES_SHOWN_MAX = 100;
+
 /** How many entries are applied between two snapshots unless the user asks for another number. */
 export const SNAPSHOT_EVERY_DEFAULT = 100_000;
 

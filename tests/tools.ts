@@ -55,3 +55,8 @@ export function needsTool(...names: readonly string[]): string | false {
   const missing = names.filter((name) => findTool(name) === null);
   return missing.length > 0 && sayNeed(missing.join(" and "));
 }
+
+/** Why a test that gives files to another user is skipped; false for root. */
+export function needsRoot(): string | false {
+  return process.geteuid?.() !== 0 && sayNeed("root");
+}

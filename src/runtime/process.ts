@@ -216,14 +216,19 @@ export interface UserFiles {
   openStream(path: string): Promise<FileStream>;
   /**
    * Replaces the file in one step, so that a reader never sees half of it; a pipe or a device gets
-   * the text. A private one can be read by its owner only.
+   * the text. A private one can be read by its owner only. Unless it `staysOwn`, one that root
+   * writes belongs to the owner of its directory, and in root's own to whom the old one belonged.
    */
-  replace(path: string, text: string, options?: { readonly isPrivate?: boolean }): Promise<void>;
+  replace(
+    path: string,
+    text: string,
+    options?: { readonly isPrivate?: boolean; readonly staysOwn?: boolean },
+  ): Promise<void>;
   /** Removes the file; no error if there is none. A pipe or a device stays. */
   remove(path: string): Promise<void>;
   /** Opens a file to append to; creates it if need be. */
   openAppend(path: string): AppendFile;
-  /** Creates a directory and those above it. */
+  /** Creates a directory and those above it; root does so for the owner of the one above. */
   makeDirectory(path: string): Promise<void>;
   /** A fresh directory for temporary files. */
   makeTemporaryDirectory(prefix: string): Promise<string>;

@@ -5,7 +5,7 @@
  * @module
  */
 import { LISTEN_FIX } from "../advice.ts";
-import { RaftError } from "../errors.ts";
+import { RaftError, type RaftErrorOptions } from "../errors.ts";
 
 /** Everything that a node or a client needs from the outside. Passed in, never looked up. */
 export interface Runtime {
@@ -281,13 +281,21 @@ export interface ReadableFiles {
   readDirectory(path: string): Promise<string[]>;
 }
 
-/** Files and directories. Paths are absolute or relative to the working directory, with `/`. */
+/**
+ * Files and directories. Paths are absolute or relative to the working directory, with `/`. What
+ * root makes belongs to the owner of the directory that it is made in.
+ */
 export interface FileSystem {
   /**
    * Opens a file. `read` needs it to exist; `write` opens for reading and writing and creates it
-   * if need be; `create` is `write` and fails with `EEXIST` if it exists.
+   * if need be; `create` is `write` and fails with `EEXIST` if it exists. A new one that
+   * `staysOwn` belongs to this user, also where that is root.
    */
-  open(path: string, mode: "read" | "write" | "create"): Promise<File>;
+  open(
+    path: string,
+    mode: "read" | "write" | "create",
+    options?: { readonly staysOwn?: boolean },
+  ): Promise<File>;
   /** The names in a directory, ascending by code unit. */
   readDirectory(path: string): Promise<string[]>;
   /** Creates a directory and those above it; no error if it exists. */
@@ -306,6 +314,56 @@ export interface FileSystem {
   lock(path: string): Promise<FileLock>;
   /** Who holds the lock on `path`, or null where nobody does; takes nothing, changes nothing. */
   lockHolder(path: string): Promise<LockHolder | null>;
+  /**
+   * Whose a directory is, and those names in it that are wanted, with all that is in them. Null
+   * where there is no directory, or files have no owners, as without this method. Never rejects.
+   *
+   * @ignore
+   */
+  owners?(path: string, isWanted: (name: string) => boolean): Promise<DirectoryOwners | null>;
+}
+
+/** The user id of root. */
+export const ROOT_ID = 0;
+
+/** A user and a group, by their numbers. */
+export interface FileOwner {
+  readonly userId: number;
+  readonly groupId: number;
+}
+
+/** Whose a directory and the things in it are. */
+export interface DirectoryOwners {
+  /** Its path from the root, without links. */
+  readonly path: string;
+  /** Null where it cannot be seen. */
+  readonly owner: FileOwner | null;
+  /** Whose rights are told: those of this process, and for root those of the owner. */
+  readonly user: FileOwner;
+  /** Whether this process is root's. */
+  readonly isRoot: boolean;
+  /** The folders on the way to it, from the first one on that the user may not enter. */
+  readonly closedAbove: readonly string[];
+  /** All names in it; null where they cannot be read. */
+  readonly names: readonly string[] | null;
+  /** Itself as `.`, and what was wanted. */
+  readonly entries: readonly OwnedEntry[];
+}
+
+/** A file or a folder; of a symbolic link, what it leads to. */
+export interface OwnedEntry {
+  /** Its path within the directory. */
+  readonly name: string;
+  readonly isFolder: boolean;
+  /** Whose it is; null for a link that leads nowhere. */
+  readonly userId: number | null;
+  /** Where it really is, if the name is a symbolic link. */
+  readonly leadsTo: string | null;
+  /** Whether there are hard links to it. */
+  readonly hasOtherNames: boolean;
+  /** False only for what is another user's, as with `mayWrite`. */
+  readonly mayRead: boolean;
+  readonly mayWrite: boolean;
 }
 
 /** A live process that holds a lock. */
@@ -371,7 +429,7 @@ export class FileError extends RaftError {
   readonly path: string;
 
   /** Creates the error around its cause. */
-  constructor(code: string, path: string, message: string, options?: ErrorOptions) {
+  constructor(code: string, path: string, message: string, options?: RaftErrorOptions) {
     super(message, options);
     this.code = code;
     this.path = path;

@@ -48,7 +48,8 @@ export class SavedFile {
     await checkFree(runtime, options);
     const random = runtime.random.uint32().toString(16).padStart(8, "0");
     const temporary = `${path}.${random}.partial`;
-    const file = await runtime.files.open(temporary, "create");
+    // It holds the data of the cluster, which whoever owns that directory may have no right to.
+    const file = await runtime.files.open(temporary, "create", { staysOwn: true });
     return new SavedFile(runtime, options, temporary, file);
   }
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { rootsDirectoryNote } from "../../advice.ts";
 import type {
   SnapshotDownload,
   SnapshotSource,
@@ -14,6 +15,7 @@ import { UsageError } from "../../config/usage_error.ts";
 import { counted } from "../../counted.ts";
 import { BadDataError } from "../../errors.ts";
 import { Sha256 } from "../../runtime/sha256.ts";
+import { isRoots } from "../../storage/directory/foreign_files.ts";
 import { restoreDirectory } from "../../storage/repair/restore_directory.ts";
 import { readBackupEnds, verifyBackup } from "../../storage/snapshots/snapshot_file.ts";
 import { SnapshotFault } from "../../storage/snapshots/snapshot_format.ts";
@@ -247,6 +249,7 @@ export const snapshotRestore = declareCommand({
         "then, on other machines, with empty directories: " +
         `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT`,
       ],
+      notes: await isRoots(runtime.files, data) ? [rootsDirectoryNote(data)] : [],
     };
   },
 });

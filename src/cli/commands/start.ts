@@ -18,6 +18,7 @@ import {
 } from "../../observability/logtape_logger.ts";
 import { TraceWriter } from "../../observability/trace_writer.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
+import { checkUsable } from "../../storage/directory/foreign_files.ts";
 import { readKnownAs } from "../../storage/directory/identity_file.ts";
 import { directoryHolder } from "../../storage/inspection/directory_contents.ts";
 import { Credentials } from "../../transport/credentials.ts";
@@ -307,6 +308,8 @@ export const start = declareCommand({
   options: startSettings,
   async run(context, { options: values }) {
     const logger = createLogger(context, values);
+    // Before anything of the directory is read: that would tell of the first file only.
+    await checkUsable((await context.runtime()).files, dataPathOf(values));
     await clearReadyFile(context, values);
     // The pages can be asked before the node is there, and are gone with it.
     const http = await openHttpPages(context.host, {

@@ -5,6 +5,7 @@
  * @module
  */
 import type { HostProcess } from "../../runtime/process.ts";
+import { findUnusable } from "../../storage/directory/foreign_files.ts";
 import type { DirectoryReport } from "../../storage/inspection/verify_directory.ts";
 import type { CommandContext } from "../command.ts";
 import { reportError } from "../errors/error_report.ts";
@@ -30,6 +31,8 @@ export async function checkDirectory(
   context: CommandContext,
   path: string,
 ): Promise<DirectoryChecks> {
+  const unusable = await findUnusable((await context.runtime()).files, path);
+  const owners = unusable === null ? null : [problem("owner", reportError(unusable))];
   let report: DirectoryReport;
   try {
     report = await readReport(context, path, { isThorough: true });
@@ -37,10 +40,16 @@ export async function checkDirectory(
     const { exit, message, fix } = reportError(error);
     if (exit === ExitCode.failed) throw error;
     const check = problem("data directory", { message, fix, exit });
-    return { checks: [check], clusterId: null, isThere: exit !== ExitCode.notFound };
+    return { checks: owners ?? [check], clusterId: null, isThere: exit !== ExitCode.notFound };
   }
-  const owner = await checkOwner(context.host, path);
-  const checks = [checkUse(report, path), ...owner, checkContents(report, path)];
+  // What could not be read would be told once more, as damage.
+  const checks = owners !== null && report.problems.some(({ kind }) => kind === "unreadable")
+    ? owners
+    : [
+      checkUse(report, path),
+      ...owners ?? await checkOwner(context.host, path),
+      checkContents(report, path),
+    ];
   return { checks, clusterId: report.identity?.clusterId || null, isThere: true };
 }
 

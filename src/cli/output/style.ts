@@ -70,7 +70,7 @@ export interface WrapOptions {
 }
 
 /** What stands before a command: the spaces of a line of its own, or a sentence and its colon. */
-const BEFORE_COMMAND = /^(?: {2,}|.*: )(?=(?:export|raft) )/;
+const BEFORE_COMMAND = /^(?: {2,}|.*: )(?=(?:chown|export|raft) )/;
 
 /** The words of a shell, with what is quoted in one piece. */
 const SHELL_WORDS = /(?:'[^']*'|"[^"]*"|[^\s'"]|['"])+/g;

@@ -155,7 +155,8 @@ export async function writeAuthority(
     const key = await newPrivateKey();
     trusted = [await createAuthority(readPrivateKey(key), cluster, options)];
     await files.makeDirectory(out);
-    await files.replace(`${out}/ca.key`, key, { isPrivate: true });
+    // No node needs it, and whoever has it makes operators.
+    await files.replace(`${out}/ca.key`, key, { isPrivate: true, staysOwn: true });
   } else {
     const authority = await readAuthority(files, out);
     const renewed = await renewAuthority(authority, options);

@@ -52,6 +52,7 @@ import {
   parseLockRecord,
   type ProcessIdentity,
 } from "./lock_record.ts";
+import { createFileSync } from "./owned_folder.ts";
 import { SystemRandom } from "../system_clock.ts";
 import { fileError, systemErrorCode } from "./system_error.ts";
 
@@ -124,11 +125,13 @@ export interface LockStarter {
 }
 
 /** The calls to the file system that a lock is made of. */
-export type LockFiles = Pick<
-  typeof fs,
-  | ("readdirSync" | "readFileSync" | "openSync" | "writeSync" | "fsyncSync" | "closeSync")
-  | ("linkSync" | "unlinkSync" | "rmSync" | "writeFileSync" | "renameSync")
->;
+export type LockFiles =
+  & Pick<
+    typeof fs,
+    | ("readdirSync" | "readFileSync" | "writeSync" | "fsyncSync" | "closeSync")
+    | ("linkSync" | "unlinkSync" | "rmSync" | "renameSync")
+  >
+  & { readonly createFileSync: typeof createFileSync };
 
 /** A lock that was taken; giving it back more than once does nothing. */
 export interface HeldFileLock {
@@ -159,7 +162,8 @@ export function takeFileLock(path: string, starter: LockStarter): HeldFileLock {
 async function thisProcess(path: string, kernelLock: KernelLock | null): Promise<LockStarter> {
   const own = ownIdentity();
   const isOtherAlive = (other: ProcessIdentity) => isAlive(other, own);
-  const parts = { kernelLock, own, files: fs, isAlive: isOtherAlive, holdSocket };
+  const files = { ...fs, createFileSync };
+  const parts = { kernelLock, own, files, isAlive: isOtherAlive, holdSocket };
   const starter: LockStarter = { ...parts, goneSocket: null };
   const socket = new LockAttempt(path, starter).newestSocket();
   if (socket === null || await isSocketHeld(join(dirname(path), socket))) return starter;
@@ -313,7 +317,7 @@ class LockAttempt {
   /** A complete generation without its name, already under the kernel's lock. */
   #writeTemporary(): { temporary: string; drop: (() => void) | null } {
     const temporary = this.#temporaryPath();
-    const descriptor = this.#starter.files.openSync(temporary, "wx", FILE_MODE);
+    const descriptor = this.#starter.files.createFileSync(temporary, FILE_MODE);
     let drop: (() => void) | null = null;
     try {
       drop = this.#starter.kernelLock?.hold(temporary) ?? null;
@@ -347,7 +351,12 @@ class LockAttempt {
       try {
         // The directory may have been replaced meanwhile, by one that somebody else holds.
         if (!this.#isOwn(path)) return;
-        this.#starter.files.writeFileSync(temporary, formatLockRecord(record), { mode: FILE_MODE });
+        const descriptor = this.#starter.files.createFileSync(temporary, FILE_MODE);
+        try {
+          this.#starter.files.writeSync(descriptor, formatLockRecord(record));
+        } finally {
+          this.#starter.files.closeSync(descriptor);
+        }
         this.#starter.files.renameSync(temporary, path);
       } catch (error) {
         // The directory was removed, and the lock with it.

@@ -5,17 +5,21 @@
  * @module
  */
 import * as fs from "node:fs";
-import { mkdir, readdir, rename, stat, statfs, unlink } from "node:fs/promises";
+import { readdir, rename, stat, statfs, unlink } from "node:fs/promises";
 import { promisify } from "node:util";
 import {
+  type DirectoryOwners,
   type File,
   FileError,
   type FileLock,
   type FileSystem,
   type LockHolder,
 } from "../runtime.ts";
+import { readOwners } from "./directory_owners.ts";
 import { acquireFileLock, findLockHolder, type KernelLock } from "./file_lock.ts";
+import { createFile, createFolders } from "./owned_folder.ts";
 import { explain, fileError, systemErrorCode } from "./system_error.ts";
+import { mayGiveAway } from "./this_user.ts";
 
 /** New files are for their owner only: they hold other people's data. */
 const FILE_MODE = 0o600;
@@ -74,8 +78,22 @@ export class SystemFileSystem implements FileSystem {
   }
 
   /** Opens a file; a new one is for its owner only. */
-  async open(path: string, mode: "read" | "write" | "create"): Promise<File> {
-    const open = () => openFile(path, OPEN_FLAGS[mode], FILE_MODE);
+  async open(
+    path: string,
+    mode: "read" | "write" | "create",
+    { staysOwn = false } = {},
+  ): Promise<File> {
+    const open = async (): Promise<number> => {
+      if (mode !== "read" && !staysOwn && mayGiveAway()) {
+        try {
+          return await createFile(path, FILE_MODE);
+        } catch (error) {
+          // One that is there keeps its owner.
+          if (mode === "create" || systemErrorCode(error) !== "EEXIST") throw error;
+        }
+      }
+      return await openFile(path, OPEN_FLAGS[mode], FILE_MODE);
+    };
     const descriptor = await explain({ verb: "open", path }, open);
     return new SystemFile(this.#calls, { descriptor, path });
   }
@@ -88,8 +106,8 @@ export class SystemFileSystem implements FileSystem {
 
   /** Creates a directory and those above it; a new one is for its owner only. */
   async makeDirectory(path: string): Promise<void> {
-    const options = { recursive: true, mode: DIRECTORY_MODE };
-    await explain({ verb: "create the directory", path }, () => mkdir(path, options));
+    const create = () => createFolders(path, DIRECTORY_MODE);
+    await explain({ verb: "create the directory", path }, create);
   }
 
   /** Replaces `to` by `from` in one step. */
@@ -149,6 +167,11 @@ export class SystemFileSystem implements FileSystem {
   /** Looks at the lock at `path`. */
   async lockHolder(path: string): Promise<LockHolder | null> {
     return await findLockHolder(path, await this.#calls.loadKernelLock());
+  }
+
+  /** Looks whose the directory at `path` is, and what is in it. */
+  owners(path: string, isWanted: (name: string) => boolean): Promise<DirectoryOwners | null> {
+    return readOwners(path, isWanted);
   }
 }
 

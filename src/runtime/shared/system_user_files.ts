@@ -7,12 +7,18 @@ import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { promisify } from "node:util";
 import { plainBytes } from "../../bytes.ts";
 import type { AppendFile, FileStream, UserFiles } from "../process.ts";
+import { createFolders, createSuccessor } from "./owned_folder.ts";
 import { explain, fileError } from "./system_error.ts";
 
 /** How much of a file is read at a time. */
 const READ_BYTES = 64 * 1024;
+
+const openFile = promisify(fs.open);
+const writeFile = promisify(fs.writeFile);
+const closeFile = promisify(fs.close);
 
 /** Opens a file to append to, and creates it if need be; returns its descriptor. */
 export function openToAppend(path: string): number {
@@ -80,14 +86,24 @@ export class SystemUserFiles implements UserFiles {
   }
 
   /** Writes beside the file and renames. */
-  async replace(path: string, text: string, { isPrivate = false } = {}): Promise<void> {
+  async replace(
+    path: string,
+    text: string,
+    { isPrivate = false, staysOwn = false } = {},
+  ): Promise<void> {
     if (await this.isStream(path)) {
       return await explain({ verb: "write", path }, () => fs.promises.appendFile(path, text));
     }
     const fresh = `${path}.${process.pid}`;
     return await explain({ verb: "write", path }, async () => {
       try {
-        await fs.promises.writeFile(fresh, text, { mode: isPrivate ? 0o600 : 0o666 });
+        const mode = isPrivate ? 0o600 : 0o666;
+        // What has that name is a leftover, or a link to what must not be written.
+        await fs.promises.rm(fresh, { force: true });
+        const descriptor = staysOwn
+          ? await openFile(fresh, "wx", mode)
+          : await createSuccessor(fresh, { of: path, mode });
+        await writeFile(descriptor, text).finally(() => closeFile(descriptor));
         await fs.promises.rename(fresh, path);
       } catch (error) {
         await fs.promises.rm(fresh, { force: true });
@@ -121,7 +137,7 @@ export class SystemUserFiles implements UserFiles {
 
   /** Creates a directory and those above it. */
   async makeDirectory(path: string): Promise<void> {
-    await explain({ verb: "create", path }, () => fs.promises.mkdir(path, { recursive: true }));
+    await explain({ verb: "create", path }, () => createFolders(path, 0o777));
   }
 
   /** A fresh directory for temporary files. */

@@ -63,6 +63,7 @@ import {
   syncAncestors,
   takeLock,
 } from "./directory_steps.ts";
+import { checkUsable } from "./foreign_files.ts";
 import { HardStateFile } from "./hard_state_file.ts";
 import { readIdentity, writeIdentity } from "./identity_file.ts";
 import { OwnDirectory } from "./own_directory.ts";
@@ -89,6 +90,7 @@ const OWN_NAMES: ReadonlySet<string> = new Set(["hard_state", "log", "spare", "s
  *
  * @throws {BadDataError} If it is damaged, not ours, of a newer version, or in use.
  * @throws {DeniedError} If it belongs to another node or cluster than the options say.
+ * @throws {FileError} If something in it is another user's.
  */
 export async function openDataDirectory(
   runtime: Runtime,
@@ -97,6 +99,7 @@ export async function openDataDirectory(
   const { path, nodeId } = options;
   assert(Number.isSafeInteger(nodeId) && nodeId >= 1, () => `the node id is ${nodeId}`);
   assert(path !== "", "the path is empty");
+  await checkUsable(runtime.files, path);
   await runtime.files.makeDirectory(path);
   // Looked at before the lock leaves its traces in somebody else's directory, and again under it.
   await inspect(runtime.files, path);

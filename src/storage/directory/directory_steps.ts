@@ -17,6 +17,7 @@ import {
 } from "../../runtime/runtime.ts";
 import { type Index, INTEGER_MAX } from "../../types.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
+import { checkLinks } from "./foreign_files.ts";
 import type { HardState } from "./hard_state_store.ts";
 import { HardStateFile } from "./hard_state_file.ts";
 
@@ -32,6 +33,8 @@ export const REJOINING_MARK = "rejoining";
 
 /** Takes the lock of the data directory at `path`, or says who has it. */
 export async function takeLock(files: FileSystem, path: string): Promise<FileLock> {
+  // Whoever changes a directory comes by here first.
+  await checkLinks(files, path);
   try {
     return await files.lock(`${path}/lock`);
   } catch (error) {

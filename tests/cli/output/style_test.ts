@@ -52,6 +52,10 @@ describe("wrapMessage", () => {
       wrapMessage("raft status shows who leads", { width: 20, indent: 0 }),
       "raft status shows\nwho leads",
     );
+    assert.equal(
+      wrapMessage("as root: chown -R 7:7 '/srv/a b'", { width: 24, indent: 0 }),
+      "as root: chown -R 7:7 \\\n  '/srv/a b'",
+    );
   });
 });
 

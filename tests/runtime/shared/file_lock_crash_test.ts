@@ -42,7 +42,7 @@ class MemoryDirectory {
   readonly calls: Readonly<Record<keyof LockFiles, (...parameters: never[]) => unknown>> = {
     readdirSync: () => [...this.#names.keys()].map((path) => path.slice(DIRECTORY.length + 1)),
     readFileSync: (path: string) => this.#find(path).text,
-    openSync: (path: string) => {
+    createFileSync: (path: string) => {
       this.#open.set(this.#last + 1, this.#create(path));
       return this.#last;
     },
@@ -57,9 +57,6 @@ class MemoryDirectory {
     },
     unlinkSync: (path: string) => void this.#names.delete((this.#find(path), path)),
     rmSync: (path: string) => void this.#names.delete(path),
-    writeFileSync: (path: string, text: string) => {
-      (this.#names.get(path) ?? this.#create(path)).text = text;
-    },
     renameSync: (from: string, to: string) => {
       this.#names.set(to, this.#find(from));
       this.#names.delete(from);

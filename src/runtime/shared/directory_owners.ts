@@ -1,0 +1,119 @@
+/**
+ * Whose the things in a directory are, and who can use them.
+ *
+ * Modes do not tell what this process may do, for there are groups, access lists and capabilities:
+ * so it tries. Root may do everything; for it the question is what the directory's owner may, and
+ * that the modes have to answer.
+ *
+ * @module
+ */
+import * as fs from "node:fs";
+import { access, lstat, open, readdir, realpath, stat } from "node:fs/promises";
+import { dirname, join, resolve } from "node:path";
+import process from "node:process";
+import { DIRECTORY_DEPTH_MAX } from "../../limits.ts";
+import { type DirectoryOwners, type FileOwner, type OwnedEntry, ROOT_ID } from "../runtime.ts";
+import { systemErrorCode } from "./system_error.ts";
+import { thisUser } from "./this_user.ts";
+
+const READ = 0o4;
+const WRITE = 0o2;
+/** The bits of a mode by which others than the owner write. */
+const SHARED = 0o022;
+
+/** See `FileSystem.owners`. */
+export async function readOwners(
+  path: string,
+  isWanted: (name: string) => boolean,
+): Promise<DirectoryOwners | null> {
+  if (process.platform === "win32") return null;
+  const self = thisUser();
+  const status = await stat(path).catch(systemErrorCode);
+  if (status === "EACCES" && self !== null) {
+    const closedAbove = await findClosed(resolve(path));
+    const unseen = { path: resolve(path), owner: null, names: null, entries: [] };
+    return closedAbove.length === 0 ? null : { ...unseen, user: self, isRoot: false, closedAbove };
+  }
+  if (typeof status === "string" || !status.isDirectory()) return null;
+  const owner = { userId: status.uid, groupId: status.gid };
+  const isRoot = self?.userId === ROOT_ID;
+  const user = isRoot ? owner : self ?? owner;
+  const walk = new Walk(await realpath(path).catch(() => resolve(path)), { user, isRoot });
+  const names = await readdir(path).catch(() => null);
+  await walk.add(".", 0);
+  for (const name of names?.filter(isWanted) ?? []) await walk.add(name, 1);
+  return { path: walk.path, owner, user, isRoot, closedAbove: [], names, entries: walk.entries };
+}
+
+/** The folder above `path` that may not be entered, and those below it, which cannot be seen. */
+async function findClosed(path: string): Promise<string[]> {
+  if (dirname(path) === path || !await isDenied(lstat(path))) return [];
+  return [...await findClosed(dirname(path)), dirname(path)];
+}
+
+function isDenied(call: Promise<unknown>): Promise<boolean> {
+  return call.then(() => false, (error) => systemErrorCode(error) === "EACCES");
+}
+
+/** Who is asked about, and whether root asks. */
+type Asker = Pick<DirectoryOwners, "user" | "isRoot">;
+
+/** Collects the entries of one directory. */
+class Walk {
+  readonly path: string;
+  readonly entries: OwnedEntry[] = [];
+  readonly #asker: Asker;
+
+  constructor(path: string, asker: Asker) {
+    this.path = path;
+    this.#asker = asker;
+  }
+
+  /** Adds an entry and what is in it; what is gone meanwhile, or cannot be seen, is left out. */
+  async add(name: string, depth: number): Promise<void> {
+    const path = join(this.path, name);
+    const own = await lstat(path).catch(() => null);
+    if (own === null) return;
+    const isLink = own.isSymbolicLink();
+    const status = isLink ? await stat(path).catch(() => null) : own;
+    const isFolder = status?.isDirectory() === true;
+    this.entries.push({
+      name,
+      isFolder,
+      userId: status?.uid ?? null,
+      leadsTo: isLink ? await realpath(path).catch(() => null) : null,
+      hasOtherNames: status?.isFile() === true && status.nlink > 1,
+      ...await this.#rights(path, status),
+    });
+    if (!isFolder || depth === 0 || depth === DIRECTORY_DEPTH_MAX) return;
+    for (const inner of await readdir(path).catch(() => [])) {
+      await this.add(`${name}/${inner}`, depth + 1);
+    }
+  }
+
+  async #rights(path: string, status: fs.Stats | null): Promise<Rights> {
+    const { user, isRoot } = this.#asker;
+    const isOrdinary = status !== null && (status.isFile() || status.isDirectory());
+    if (!isOrdinary || status.uid === user.userId) return ALL_RIGHTS;
+    if (isRoot) return user.userId === ROOT_ID ? ALL_RIGHTS : rightsByMode(status, user);
+    if (status.isFile()) {
+      const mayOpen = async (flags: string) =>
+        !await isDenied(open(path, flags).then((file) => file.close()));
+      return { mayRead: await mayOpen("r"), mayWrite: await mayOpen("r+") };
+    }
+    // Deno's access() knows of one group only, and wants the permission to ask for the user.
+    const mayWrite = (status.mode & SHARED) !== 0 || thisUser() === null ||
+      !await isDenied(access(path, fs.constants.W_OK));
+    return { mayRead: !await isDenied(readdir(path)), mayWrite };
+  }
+}
+
+type Rights = Pick<OwnedEntry, "mayRead" | "mayWrite">;
+
+const ALL_RIGHTS: Rights = { mayRead: true, mayWrite: true };
+
+/** What a user may do with something that is another one's. */
+function rightsByMode({ gid, mode }: fs.Stats, user: FileOwner): Rights {
+  const bits = gid === user.groupId ? mode >> 3 : mode;
+  return { mayRead: (bits & READ) !== 0, mayWrite: (bits & WRITE) !== 0 };
+}

@@ -1,0 +1,152 @@
+/** A service goes on with what root has done in its directory, or says what mends it. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import * as fs from "node:fs";
+import { dirname, join } from "node:path";
+import process from "node:process";
+import { after, describe, it } from "node:test";
+import { fileURLToPath } from "node:url";
+import { needsRoot, needsTool } from "../tools.ts";
+import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { findFreePorts } from "./kit/free_ports.ts";
+import { answerOf, assertExit, errorOf, raftCommand, runRaft, startRaft } from "./kit/run_raft.ts";
+import { Workbench } from "./kit/workbench.ts";
+
+const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
+const SERVICE_ID = 1500;
+
+const bench = new Workbench();
+after(() => bench.dispose());
+
+function asRoot(name: string, body: () => Promise<void>): void {
+  it(name, { skip: needsRoot() || needsTool("setpriv"), timeout: TEST_TIMEOUT_MS }, body);
+}
+
+/** The program as the service runs it: a copy, for the repository may be closed to that user. */
+function serviceCommand(): string[] {
+  fs.chmodSync(bench.folder, 0o755);
+  const [program, ...words] = raftCommand;
+  if (!fs.existsSync(bench.path("raft"))) fs.copyFileSync(program!, bench.path("raft"));
+  const user = [`--reuid=${SERVICE_ID}`, `--regid=${SERVICE_ID}`, "--clear-groups"];
+  return ["setpriv", ...user, bench.path("raft"), ...words];
+}
+
+function serviceFolder(name: string): string {
+  fs.mkdirSync(bench.path(name));
+  fs.chownSync(bench.path(name), SERVICE_ID, SERVICE_ID);
+  return bench.path(name);
+}
+
+/** The names below a folder that are not the service's. */
+function foreignNames(folder: string): string[] {
+  return (fs.readdirSync(folder, { recursive: true }) as string[]).filter((name) => {
+    const { uid, gid } = fs.lstatSync(join(folder, name));
+    return uid !== SERVICE_ID || gid !== SERVICE_ID;
+  });
+}
+
+const address = `127.0.0.1:${(await findFreePorts(1))[0]}`;
+const backup = bench.path("backup");
+
+function startWords(data: string): string[] {
+  return ["start", "--id", "1", "--data", data, "--listen", address, "--bootstrap"];
+}
+
+/** Runs a node until it leads and `meanwhile` is done. */
+async function runNode(
+  data: string,
+  { command = raftCommand, meanwhile }: {
+    readonly command?: readonly string[];
+    readonly meanwhile?: () => Promise<void>;
+  },
+): Promise<void> {
+  const words = [...startWords(data), "--ready", "leader", "--json"];
+  const node = startRaft(words, { command, folder: bench.folder });
+  try {
+    const look = () => node.output.stdout.length > 0 || !node.isRunning || null;
+    await eventually({ what: "a node that leads or ends", look });
+    await meanwhile?.();
+  } finally {
+    node.signal("SIGTERM");
+  }
+  assertExit(await answerOf(node, words), 0);
+}
+
+/** Has the service refused, types the command that it prints, and has it run. */
+async function mend(data: string): Promise<{ message: string; fix: string[] }> {
+  const command = serviceCommand();
+  const error = errorOf(await runRaft([...startWords(data), "--json"], { command }));
+  assert.equal(error.exit, 8);
+  for (const asker of [command, ...fs.statSync(data).uid === 0 ? [] : [raftCommand]]) {
+    const words = ["doctor", "--data", data, "-e", address, "--json"];
+    const { checks } = JSON.parse((await runRaft(words, { command: asker })).stdout);
+    const { message, fix } = checks.find(({ name }: { name: string }) => name === "owner");
+    assert.deepEqual([message, fix], [error.message, error.fix]);
+  }
+  execFileSync("sh", ["-c", error.fix.at(-1).split("as root: ")[1]]);
+  await runNode(data, { command });
+  return error;
+}
+
+describe("root in the directory of a service", () => {
+  const data = bench.path("the service's/1");
+
+  asRoot("leaves all to the service but a backup: a start, a restore, certificates", async () => {
+    const folder = serviceFolder("the service's");
+    await runNode(data, {
+      meanwhile: async () =>
+        assertExit(await runRaft(["snapshot", "save", `${folder}/backup`, "-e", address]), 0),
+    });
+    fs.copyFileSync(`${folder}/backup`, backup);
+    const lines = [
+      ["snapshot", "restore", backup, "--data", "new/1", "--id", "1"],
+      ["tls", "ca", "--out", "ca"],
+      ["tls", "client", "ann", "--ca", "ca", "--out", "ann"],
+    ];
+    for (const words of lines) assertExit(await runRaft(words, { folder }), 0);
+    assert.deepEqual(new Set(foreignNames(folder)), new Set(["backup", "ca/ca.key"]));
+    await runNode(`${folder}/new/1`, { command: serviceCommand() });
+  });
+
+  asRoot("is followed by one message where it was an older program", async () => {
+    const segment = `log/${fs.readdirSync(`${data}/log`)[0]}`;
+    for (const name of ["identity", "lock.1", segment]) fs.chownSync(`${data}/${name}`, 0, 0);
+    const { message } = await mend(data);
+    assert.ok(message.endsWith(`: identity, lock.1, ${segment}`), message);
+  });
+
+  asRoot("says so where a restored directory stays root's, as the service does", async () => {
+    const restored = bench.path("above/it/1");
+    const answer = await runRaft(["snapshot", "restore", backup, "--data", restored, "--id", "1"]);
+    assert.match(answer.stdout + answer.stderr, /belongs to root.*chown -R/);
+    assert.equal(fs.statSync(bench.path("above")).mode & 0o777, 0o711 & ~process.umask());
+    fs.chmodSync(bench.path("above"), 0o700);
+    assert.match((await mend(restored)).message, /may not enter ".*\/above"$/);
+  });
+
+  asRoot("follows no link to what is root's", async () => {
+    fs.rmSync(`${data}/spare`, { recursive: true });
+    fs.mkdirSync(bench.path("roots"));
+    fs.writeFileSync(bench.path("roots/file"), "");
+    fs.symlinkSync(bench.path("roots"), `${data}/spare`);
+    const error = errorOf(await runRaft([...startWords(data), "--json"]));
+    assert.match(error.message, /has links to what does not: spare\/$/);
+    assert.deepEqual(fs.readdirSync(bench.path("roots")), ["file"]);
+  });
+
+  asRoot("needs no permission of Deno's but for that directory", async () => {
+    const folder = serviceFolder("deno");
+    const script = `
+      import { detectRuntime } from ${JSON.stringify(join(root, "src/runtime/detect.ts"))};
+      const { files } = await detectRuntime();
+      await files.makeDirectory("a/b");
+      await (await files.open("a/b/c", "write")).close();
+      await (await files.lock("a/lock")).release();`;
+    fs.writeFileSync(bench.path("script.ts"), script);
+    const words = ["run", "--no-prompt", "--no-config", `--allow-read=${folder},${root}`];
+    const command = [join(root, "node_modules/.bin/deno"), ...words, `--allow-write=${folder}`];
+    assertExit(await runRaft([bench.path("script.ts")], { command, folder }), 0);
+    assert.equal(fs.readdirSync(folder, { recursive: true }).length, 4);
+    assert.deepEqual(foreignNames(folder), []);
+  });
+});
