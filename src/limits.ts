@@ -397,6 +397,9 @@ export const SNAPSHOT_CHUNK_BYTES_MAX = 1 * MIB;
 /** The most bytes of a snapshot that are written before its file is synced. */
 export const SNAPSHOT_UNSYNCED_BYTES_MAX = 4 * MIB;
 
+/** The most syncs at a time of Bun on macOS: that of the log waits for none of a snapshot. */
+export const SYNC_THREADS_MAX = 4;
+
 /** How deep names lie in a data directory: a segment that was put aside. */
 export const DIRECTORY_DEPTH_MAX = 3;
 /** The most files of another user that an error names; it counts the others. */

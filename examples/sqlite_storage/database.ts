@@ -21,6 +21,8 @@ export async function openDatabase(path: string): Promise<Database> {
   for (const setting of ["locking_mode = EXCLUSIVE", "journal_mode = WAL", "synchronous = FULL"]) {
     database.all(`PRAGMA ${setting}`);
   }
+  // On macOS a sync leaves the bytes in the cache of the drive, unless more is asked for.
+  database.all("PRAGMA fullfsync = ON");
   return database;
 }
 

@@ -5,6 +5,9 @@ import { basename, join } from "node:path";
 import process from "node:process";
 import { buildConstants, currentCommit } from "../build_constants.ts";
 
+/** What becomes of the sources in an executable. */
+export const BINARY_FORM = ["--compile", "--minify", "--bytecode", "--format=esm", "--sourcemap"];
+
 /** For which machine, where that is not this one. */
 export interface ForeignMachine {
   /** The name that Bun has for it, such as "bun-linux-arm64". */
@@ -30,7 +33,7 @@ export function compileBinary(root: string, file: string, foreign?: ForeignMachi
   const defines = Object.entries(buildConstants(root, currentCommit(root)))
     .map(([name, value]) => `--define=${name}=${value}`);
   const command = [
-    ...["build", "cli.ts", "--compile", "--minify", "--bytecode", "--format=esm", "--sourcemap"],
+    ...["build", "cli.ts", ...BINARY_FORM],
     // A command loads only its own part of the program, and starts a quarter sooner.
     "--splitting",
     // A function is compiled after ten times as many runs as usual, until the process says that it

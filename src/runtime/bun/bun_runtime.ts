@@ -21,6 +21,7 @@ export async function createBunRuntime(): Promise<Runtime> {
       loadKernelLock: loadBunKernelLock,
       reserveRoom: reserveRoomOnBun,
       forgetPages: forgetPagesOnBun,
+      ...process.platform === "darwin" ? { sync: (await import("./full_sync.ts")).macosSync } : {},
     }),
     clock: new SystemClock(),
     random: new SystemRandom(),

@@ -36,7 +36,6 @@ const OPEN_FLAGS = {
 } as const;
 
 const openFile = promisify(fs.open);
-const syncFile = promisify(fs.fsync);
 const closeFile = promisify(fs.close);
 const truncateFile = promisify(fs.ftruncate);
 const readStatus = promisify(fs.fstat);
@@ -45,6 +44,9 @@ const readStatus = promisify(fs.fstat);
 const NOWHERE: readonly string[] = ["ENOENT", "ENOTDIR"];
 /** Device and inode may have 64 bits. */
 const EXACT = { bigint: true } as const;
+
+/** Makes a file or a directory durable, off the loop; `done` gets what the system says. */
+export type SyncCall = (descriptor: number, done: (error: Error | null) => void) => void;
 
 /** What a runtime has of its own for files. */
 export interface SystemFileCalls {
@@ -66,6 +68,8 @@ export interface SystemFileCalls {
   readonly reserveRoom?: (descriptor: number, bytes: number) => Promise<boolean>;
   /** Tells the system that a range of a file need not stay in its memory, likewise. */
   readonly forgetPages?: (descriptor: number, start: number, bytes: number) => void;
+  /** Takes the place of fsync and fdatasync, where those of this runtime do not flush the drive. */
+  readonly sync?: SyncCall;
 }
 
 /** The file system of this machine. */
@@ -149,7 +153,7 @@ export class SystemFileSystem implements FileSystem {
     const open = () => openFile(path, fs.constants.O_RDONLY);
     const descriptor = await explain({ verb: "open the directory", path }, open);
     try {
-      await syncFile(descriptor);
+      await promisify(this.#calls.sync ?? fs.fsync)(descriptor);
     } catch (error) {
       if (!NO_DIRECTORY_SYNC.includes(systemErrorCode(error))) {
         throw fileError({ verb: "sync the directory", path, error });
@@ -254,7 +258,7 @@ export class SystemFile implements File {
    * disk that stalls would stop the timers.
    */
   sync(done: (error: Error | null) => void): void {
-    fs.fdatasync(this.#descriptor, (error) => {
+    (this.#calls.sync ?? fs.fdatasync)(this.#descriptor, (error) => {
       done(error ? this.#error("sync", error) : null);
     });
   }
