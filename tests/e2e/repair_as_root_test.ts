@@ -9,7 +9,17 @@ import { fileURLToPath } from "node:url";
 import { needsRoot, needsTool } from "../tools.ts";
 import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
-import { answerOf, assertExit, errorOf, raftCommand, runRaft, startRaft } from "./kit/run_raft.ts";
+import {
+  type Answer,
+  answerOf,
+  assertExit,
+  errorOf,
+  raftCommand,
+  type RunOptions,
+  runRaft,
+  startRaft,
+} from "./kit/run_raft.ts";
+import { plainVariables } from "./kit/tls_everywhere.ts";
 import { Workbench } from "./kit/workbench.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
@@ -20,6 +30,11 @@ after(() => bench.dispose());
 
 function asRoot(name: string, body: () => Promise<void>): void {
   it(name, { skip: needsRoot() || needsTool("setpriv"), timeout: TEST_TIMEOUT_MS }, body);
+}
+
+/** Without the certificates of the tests, which are root's. */
+function run(words: readonly string[], options: RunOptions = {}): Promise<Answer> {
+  return runRaft(words, { ...options, environment: plainVariables });
 }
 
 /** The program as the service runs it: a copy, for the repository may be closed to that user. */
@@ -61,7 +76,7 @@ async function runNode(
   },
 ): Promise<void> {
   const words = [...startWords(data), "--ready", "leader", "--json"];
-  const node = startRaft(words, { command, folder: bench.folder });
+  const node = startRaft(words, { command, folder: bench.folder, environment: plainVariables });
   try {
     const look = () => node.output.stdout.length > 0 || !node.isRunning || null;
     await eventually({ what: "a node that leads or ends", look });
@@ -75,11 +90,11 @@ async function runNode(
 /** Has the service refused, types the command that it prints, and has it run. */
 async function mend(data: string): Promise<{ message: string; fix: string[] }> {
   const command = serviceCommand();
-  const error = errorOf(await runRaft([...startWords(data), "--json"], { command }));
+  const error = errorOf(await run([...startWords(data), "--json"], { command }));
   assert.equal(error.exit, 8);
   for (const asker of [command, ...fs.statSync(data).uid === 0 ? [] : [raftCommand]]) {
     const words = ["doctor", "--data", data, "-e", address, "--json"];
-    const { checks } = JSON.parse((await runRaft(words, { command: asker })).stdout);
+    const { checks } = JSON.parse((await run(words, { command: asker })).stdout);
     const { message, fix } = checks.find(({ name }: { name: string }) => name === "owner");
     assert.deepEqual([message, fix], [error.message, error.fix]);
   }
@@ -95,7 +110,7 @@ describe("root in the directory of a service", () => {
     const folder = serviceFolder("the service's");
     await runNode(data, {
       meanwhile: async () =>
-        assertExit(await runRaft(["snapshot", "save", `${folder}/backup`, "-e", address]), 0),
+        assertExit(await run(["snapshot", "save", `${folder}/backup`, "-e", address]), 0),
     });
     fs.copyFileSync(`${folder}/backup`, backup);
     const lines = [
@@ -103,7 +118,7 @@ describe("root in the directory of a service", () => {
       ["tls", "ca", "--out", "ca"],
       ["tls", "client", "ann", "--ca", "ca", "--out", "ann"],
     ];
-    for (const words of lines) assertExit(await runRaft(words, { folder }), 0);
+    for (const words of lines) assertExit(await run(words, { folder }), 0);
     assert.deepEqual(new Set(foreignNames(folder)), new Set(["backup", "ca/ca.key"]));
     await runNode(`${folder}/new/1`, { command: serviceCommand() });
   });
@@ -117,7 +132,7 @@ describe("root in the directory of a service", () => {
 
   asRoot("says so where a restored directory stays root's, as the service does", async () => {
     const restored = bench.path("above/it/1");
-    const answer = await runRaft(["snapshot", "restore", backup, "--data", restored, "--id", "1"]);
+    const answer = await run(["snapshot", "restore", backup, "--data", restored, "--id", "1"]);
     assert.match(answer.stdout + answer.stderr, /belongs to root.*chown -R/);
     assert.equal(fs.statSync(bench.path("above")).mode & 0o777, 0o711 & ~process.umask());
     fs.chmodSync(bench.path("above"), 0o700);
@@ -129,7 +144,7 @@ describe("root in the directory of a service", () => {
     fs.mkdirSync(bench.path("roots"));
     fs.writeFileSync(bench.path("roots/file"), "");
     fs.symlinkSync(bench.path("roots"), `${data}/spare`);
-    const error = errorOf(await runRaft([...startWords(data), "--json"]));
+    const error = errorOf(await run([...startWords(data), "--json"]));
     assert.match(error.message, /has links to what does not: spare\/$/);
     assert.deepEqual(fs.readdirSync(bench.path("roots")), ["file"]);
   });
@@ -145,7 +160,7 @@ describe("root in the directory of a service", () => {
     fs.writeFileSync(bench.path("script.ts"), script);
     const words = ["run", "--no-prompt", "--no-config", `--allow-read=${folder},${root}`];
     const command = [join(root, "node_modules/.bin/deno"), ...words, `--allow-write=${folder}`];
-    assertExit(await runRaft([bench.path("script.ts")], { command, folder }), 0);
+    assertExit(await run([bench.path("script.ts")], { command, folder }), 0);
     assert.equal(fs.readdirSync(folder, { recursive: true }).length, 4);
     assert.deepEqual(foreignNames(folder), []);
   });

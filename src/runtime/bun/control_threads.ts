@@ -39,7 +39,7 @@ interface Call {
   reject(error: Error): void;
 }
 
-/** Threads are started when they are needed; one at rest does not keep the process alive. */
+/** Threads are started for the first call; those at rest do not keep the process alive. */
 export class ControlThreads {
   readonly #library: CLibrary;
   /** Each thread, and what it is doing. */
@@ -58,29 +58,28 @@ export class ControlThreads {
    */
   control(descriptor: number, command: number): Promise<string | null> {
     return new Promise((resolve, reject) => {
+      // All at once: Bun ends a process that starts one when its clients have all descriptors.
+      if (this.#threads.size === 0) {
+        for (let count = 0; count < SYNC_THREADS_MAX; count += 1) this.#start();
+      }
       this.#waiting.push({ words: [descriptor, command], resolve, reject });
       this.#handOut();
     });
   }
 
   #handOut(): void {
-    while (this.#waiting.length > 0) {
-      const resting = [...this.#threads].find(([, call]) => call === null)?.[0];
-      if (resting === undefined && this.#threads.size === SYNC_THREADS_MAX) return;
-      const call = this.#waiting.shift()!;
-      try {
-        const thread = resting ?? this.#start();
-        this.#threads.set(thread, call);
-        thread.ref();
-        thread.postMessage(call.words);
-      } catch (error) {
-        call.reject(error as Error);
-      }
+    for (const [thread, busyWith] of this.#threads) {
+      const call = busyWith === null ? this.#waiting.shift() : undefined;
+      if (call === undefined) continue;
+      this.#threads.set(thread, call);
+      thread.ref();
+      thread.postMessage(call.words);
     }
   }
 
-  #start(): Worker {
+  #start(): void {
     const thread = new Worker(THREAD, { eval: true, workerData: this.#library });
+    this.#threads.set(thread, null);
     thread.on("message", (errno: number) => {
       this.#threads.get(thread)?.resolve(errno === 0 ? null : wordFor(errno));
       this.#threads.set(thread, null);
@@ -89,12 +88,12 @@ export class ControlThreads {
     });
     const lose = (error: Error): void => {
       this.#threads.get(thread)?.reject(error);
-      this.#threads.delete(thread);
-      this.#handOut();
+      if (!this.#threads.delete(thread) || this.#threads.size > 0) return;
+      for (const call of this.#waiting.splice(0)) call.reject(error);
     };
     thread.on("error", lose);
     thread.on("exit", () => lose(new Error("the thread for it has ended")));
-    return thread;
+    thread.unref();
   }
 }
 
