@@ -92,6 +92,8 @@ async function mend(data: string): Promise<{ message: string; fix: string[] }> {
   const command = serviceCommand();
   const error = errorOf(await run([...startWords(data), "--json"], { command }));
   assert.equal(error.exit, 8);
+  const rejoin = await run(["recover", "rejoin", "--data", data, "--json"], { command });
+  assert.deepEqual(errorOf(rejoin), error);
   for (const asker of [command, ...fs.statSync(data).uid === 0 ? [] : [raftCommand]]) {
     const words = ["doctor", "--data", data, "-e", address, "--json"];
     const { checks } = JSON.parse((await run(words, { command: asker })).stdout);

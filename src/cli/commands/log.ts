@@ -24,7 +24,7 @@ import {
   problemFields,
   problemText,
   readReport,
-  requireDirectory,
+  requireUsableDirectory,
   withLog,
 } from "../offline/data_directory.ts";
 import { configurationFields } from "../offline/decode_command.ts";
@@ -344,7 +344,7 @@ async function repair(
   confirm: number | undefined,
 ): Promise<CommandResult> {
   const runtime = await context.runtime();
-  await requireDirectory(runtime, directory);
+  await requireUsableDirectory(runtime, directory);
   let found: TailFinding | null = null;
   const decide = (finding: TailFinding): boolean => {
     found = finding;

@@ -16,7 +16,12 @@ import {
 } from "../../storage/repair/survivors.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
-import { problemText, readReport, requireDirectory } from "../offline/data_directory.ts";
+import {
+  problemText,
+  readReport,
+  requireDirectory,
+  requireUsableDirectory,
+} from "../offline/data_directory.ts";
 import { obstacleOf, rejoinObjection } from "../offline/directory_advice.ts";
 import type { JsonObject } from "../output/json.ts";
 import { type Progress, withProgress } from "../output/progress_bar.ts";
@@ -269,7 +274,7 @@ export const recoverApply = declareCommand({
   }),
   async run(context, { options: { data, id, confirm, above } }) {
     const runtime = await context.runtime();
-    await requireDirectory(runtime, data);
+    await requireUsableDirectory(runtime, data);
     const outcome = await recoverDirectory(runtime, {
       path: data,
       nodeId: id,
@@ -331,7 +336,7 @@ export const recoverRejoin = declareCommand({
   }),
   async run(context, { options: { data: path, force, keepNothing } }) {
     const runtime = await context.runtime();
-    await requireDirectory(runtime, path);
+    await requireUsableDirectory(runtime, path);
     const report = await readReport(context, path, { isThorough: !force });
     const obstacle = obstacleOf(report);
     if (obstacle !== null) {

@@ -5,6 +5,7 @@
  */
 import { settings, text } from "../../config/settings.ts";
 import { FileError, type Runtime } from "../../runtime/runtime.ts";
+import { checkUsable } from "../../storage/directory/foreign_files.ts";
 import { readOwner } from "../../storage/inspection/directory_contents.ts";
 import { LogView } from "../../storage/inspection/log_view.ts";
 import type { Problem } from "../../storage/inspection/problem.ts";
@@ -43,6 +44,12 @@ export async function requireDirectory(runtime: Runtime, path: string): Promise<
   }
   // One that has lost its identity alone is damaged, and can still be looked at.
   if (!names.includes("log") && !names.includes("hard_state")) await readOwner(runtime, path);
+}
+
+/** The same for a command that changes it, which needs all that its node does. */
+export async function requireUsableDirectory(runtime: Runtime, path: string): Promise<void> {
+  await checkUsable(runtime.files, path);
+  await requireDirectory(runtime, path);
 }
 
 /** Reads the log of a data directory, which is open while `read` goes on. */
