@@ -90,7 +90,9 @@ async function runNode(
 /** Has the service refused, types the command that it prints, and has it run. */
 async function mend(data: string): Promise<{ message: string; fix: string[] }> {
   const command = serviceCommand();
-  const error = errorOf(await run([...startWords(data), "--json"], { command }));
+  const error = errorOf(
+    await run([...startWords(data), "--stop-with-input", "--json"], { command }),
+  );
   assert.equal(error.exit, 8);
   const rejoin = await run(["recover", "rejoin", "--data", data, "--json"], { command });
   assert.deepEqual(errorOf(rejoin), error);
@@ -146,7 +148,7 @@ describe("root in the directory of a service", () => {
     fs.mkdirSync(bench.path("roots"));
     fs.writeFileSync(bench.path("roots/file"), "");
     fs.symlinkSync(bench.path("roots"), `${data}/spare`);
-    const error = errorOf(await run([...startWords(data), "--json"]));
+    const error = errorOf(await run([...startWords(data), "--stop-with-input", "--json"]));
     assert.match(error.message, /has links to what does not: spare\/$/);
     assert.deepEqual(fs.readdirSync(bench.path("roots")), ["file"]);
   });

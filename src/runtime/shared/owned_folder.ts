@@ -128,7 +128,7 @@ interface Heir {
 }
 
 /** The open folder around one new name. */
-class OwnedFolder {
+export class OwnedFolder {
   /** By what the new name is reached. */
   readonly newPath: string;
   readonly #descriptor: number;

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { detectRuntime } from "../../../src/runtime/detect.ts";
-import { createFile, createFolders } from "../../../src/runtime/shared/owned_folder.ts";
+import { OwnedFolder } from "../../../src/runtime/shared/owned_folder.ts";
 import { SystemUserFiles } from "../../../src/runtime/shared/system_user_files.ts";
 import { needsRoot } from "../../tools.ts";
 
@@ -93,17 +93,21 @@ describe("root in the folder of a user", () => {
   asRoot("gives nothing away where a link takes the folder's place meanwhile", async (folders) => {
     const { service, roots } = folders;
     await files.makeDirectory(`${service}/log`);
-    // Both have looked at the folder when they return; either side may be first to go on.
-    const making = [
-      createFile(`${service}/log/a`, 0o600),
-      createFolders(`${service}/log/b`, 0o700),
-    ];
+    const folder = OwnedFolder.around(`${service}/log/file`)!;
     fs.renameSync(`${service}/log`, `${service}/moved`);
     fs.symlinkSync(roots, `${service}/log`);
-    for (const made of await Promise.allSettled(making)) {
-      if (made.status === "fulfilled" && made.value !== undefined) fs.closeSync(made.value);
-    }
-    for (const name of fs.readdirSync(roots)) assert.equal(ownerOf(`${roots}/${name}`), ROOT);
+    // By its path, as where there is no /proc.
+    fs.closeSync(folder.giveFile(fs.openSync(`${service}/log/file`, "wx")));
+    folder.close();
+    assert.equal(ownerOf(`${roots}/file`), ROOT);
+  });
+
+  asRoot("gives no folder away that takes the place of the new one", async ({ service }) => {
+    const folder = OwnedFolder.around(`${service}/new`)!;
+    fs.mkdirSync(`${service}/new/full`, { recursive: true });
+    folder.giveFolder();
+    folder.close();
+    assert.equal(ownerOf(`${service}/new`), ROOT);
   });
 
   asRoot("hands on owner and mode in a folder that only root writes to", async ({ roots }) => {
