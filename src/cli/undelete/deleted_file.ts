@@ -102,7 +102,7 @@ export class DeletedFileWriter {
     const name = `deleted-${time}-${random.uint32().toString(16).padStart(8, "0")}.jsonl`;
     const openIn = async (folder: string): Promise<File> => {
       await files.makeDirectory(folder);
-      return await files.open(`${folder}/${name}`, "create");
+      return await files.open(`${folder}/${name}`, "create", { staysOwn: true });
     };
     const folder = folderOf(context.host);
     const file = (folder === null ? null : await openIn(folder).catch(() => null)) ??
