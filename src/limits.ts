@@ -433,6 +433,18 @@ export const ROOM_CHECK_BYTES = 8 * MIB;
 /** What a snapshot leaves free on the disk, for what the log takes while it is written. */
 export const ROOM_RESERVE_BYTES = 32 * MIB;
 
+/** The most certificates of a chain that are looked at: longer ones are those of nobody. */
+export const CHAIN_CERTIFICATES_MAX = 10;
+
+/** The most certificates whose holders may resume a session of TLS; the oldest are forgotten. */
+export const VERIFIED_CERTIFICATES_MAX = 65_536;
+
+/**
+ * How long answers that are under way may take once the certificate of their client has expired, in
+ * milliseconds.
+ */
+export const EXPIRED_PATIENCE_MS = 60_000;
+
 /** The most connections to the pages that a node shows of itself (`--http`). */
 export const HTTP_CONNECTIONS_MAX = 64;
 

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { PeerCertificate, TlsOptions } from "./runtime.ts";
+import type { Clock, PeerCertificate, TlsOptions } from "./runtime.ts";
 
 /** The signals that the program reacts to or sends. */
 export type SignalName =
@@ -411,6 +411,8 @@ export interface HttpServerOptions {
   readonly answer: (path: string, request: HttpRequest) => Promise<HttpAnswer>;
   /** Says what to encrypt with from now on; asked for each connection. Plain unless given. */
   readonly tls?: (() => Promise<TlsOptions>) | undefined;
+  /** By which a connection outlives its certificate; that of the system unless given. */
+  readonly clock?: Clock;
 }
 
 /** A server that listens. It does not keep the process alive. */

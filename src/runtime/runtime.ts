@@ -82,7 +82,10 @@ export interface PeerCertificate {
   readonly hosts: readonly string[];
   /** Whether it may speak for a server: it has no extended key usage, or one with serverAuth. */
   readonly isForServers: boolean;
-  /** When it expires, in milliseconds since 1970. */
+  /**
+   * When it expires, in milliseconds since 1970. That of the other side of a connection does so
+   * with the first one of its chain, be it the authority's.
+   */
   readonly expiresAtMs: number;
 }
 

@@ -102,6 +102,7 @@ export async function openHttpPages(
     answer: async (path, request) =>
       await browserPages.answer(path, request) ?? await pages.answer(path, request),
     tls: tls === undefined ? undefined : () => tls.latest(),
+    clock,
   });
   const address = joinAddress({ ...wanted, port: server.port });
   const scheme = tls === undefined ? "http" : "https";

@@ -11,7 +11,8 @@ import { OpeningStream, SPEAKS_NO_TLS } from "../shared/opening_stream.ts";
 import type { RawCertificate } from "../shared/peer_certificate.ts";
 import { networkError, systemErrorCode } from "../shared/system_error.ts";
 import { type SecureOptions, secureOptions } from "../shared/tls.ts";
-import { isFailure, judgeHandshake } from "../shared/tls_reasons.ts";
+import { readAuthorities } from "../shared/tls_facts.ts";
+import { type Handshake, isFailure, judgeHandshake } from "../shared/tls_reasons.ts";
 import {
   type BunSocket,
   type BunSocketEvents,
@@ -23,25 +24,35 @@ import {
 /** TLS 1.3, as Bun's own calls write it. */
 const MIN_VERSION = 0x0304;
 
+/** What a listener proves, and whom it trusts. */
+interface Security {
+  readonly secure: SecureOptions;
+  readonly authorities: Handshake["authorities"];
+}
+
+function securityOf(options: TlsOptions): Security {
+  return { secure: secureOptions(options), authorities: readAuthorities(options.ca) };
+}
+
 /** Takes the connections of a listener that wants TLS. */
 export class BunTlsAcceptor {
   readonly #options: ListenOptions;
-  #secure: SecureOptions;
+  #security: Security;
 
   /** Throws where certificate and key cannot be used. */
   constructor(options: ListenOptions & { readonly tls: TlsOptions }) {
     this.#options = options;
-    this.#secure = secureOptions(options.tls);
+    this.#security = securityOf(options.tls);
   }
 
   /** Has connections from now on meet another certificate. */
   setTls(options: TlsOptions): void {
-    this.#secure = secureOptions(options);
+    this.#security = securityOf(options);
   }
 
   /** Takes a connection. */
   accept(socket: BunSocket): void {
-    const entrance = new Entrance(socket as UpgradableSocket, this.#options, () => this.#secure);
+    const entrance = new Entrance(socket as UpgradableSocket, this.#options, () => this.#security);
     this.#options.onConnection(entrance.opening);
   }
 }
@@ -53,17 +64,17 @@ class Entrance implements BunSocketEvents {
   /** What ends the connection: once TLS has begun, the first socket ends nothing any more. */
   #last: BunSocket;
   readonly #options: ListenOptions;
-  readonly #secure: () => SecureOptions;
+  readonly #security: () => Security;
   /** Why the handshake has failed. */
   #error: Error | null = null;
   #isEncrypted = false;
 
-  constructor(socket: UpgradableSocket, options: ListenOptions, secure: () => SecureOptions) {
+  constructor(socket: UpgradableSocket, options: ListenOptions, security: () => Security) {
     socket.data = this;
     this.#socket = socket;
     this.#last = socket;
     this.#options = options;
-    this.#secure = secure;
+    this.#security = security;
     const { remoteAddress: host, remotePort: port } = socket;
     this.opening = new OpeningStream(joinAddress({ host, port }), options, () => {
       this.#last.terminate();
@@ -112,7 +123,7 @@ class Entrance implements BunSocketEvents {
       data: this,
       isServer: true,
       initialData: first,
-      tls: { ...this.#secure(), ...this.#protocols, minVersion: MIN_VERSION },
+      tls: { ...this.#security().secure, ...this.#protocols, minVersion: MIN_VERSION },
       socket: {
         ...socketHandler(() => {}),
         handshake: (socket, isDone, error) =>
@@ -129,8 +140,10 @@ class Entrance implements BunSocketEvents {
       return socket.terminate();
     }
     const judgement = judgeHandshake({
-      shown: socket.getPeerCertificate(),
+      shown: socket.getPeerCertificate(false),
       verdict: doubt === null ? null : systemErrorCode(doubt),
+      isResumed: socket.isSessionReused(),
+      authorities: this.#security().authorities,
       side: "dialer",
     });
     if (isFailure(judgement)) this.opening.refuse(new BunTlsStream(socket), judgement);
@@ -191,8 +204,9 @@ class BunTlsStream extends BunStream {
 
 /** An encrypted connection of Bun. */
 interface SecureSocket extends BunSocket {
-  /** Null or empty where none was shown. */
-  getPeerCertificate(): Partial<RawCertificate> | null;
+  /** Null or empty where none was shown. Unlike in node:tls, false asks for the chain. */
+  getPeerCertificate(isAbbreviated: boolean): Partial<RawCertificate> | null;
+  isSessionReused(): boolean;
 }
 
 /** A connection of Bun on which TLS can begin. */

@@ -32,6 +32,7 @@ interface Connection {
 export class HttpConnections {
   /** By the address of the other side. */
   readonly #open = new Map<string, Connection>();
+  readonly #ending = new WeakSet<Socket>();
   readonly #requestMsMax: number;
 
   /** Each has so long to ask. */
@@ -81,12 +82,24 @@ export class HttpConnections {
     if (connection === undefined) return;
     connection.waitingCount -= 1;
     if (connection.waitingCount > 0) return;
+    if (this.isEnding(socket)) socket.end(() => socket.destroy());
     clearTimeout(connection.timer);
     connection.timer = setTimeout(() => connection.socket.destroy(), this.#requestMsMax);
     connection.isAnswered = true;
     // Now it is the last that would make room.
     this.#open.delete(name);
     this.#open.set(name, connection);
+  }
+
+  /** Ends a connection once the answers that it waits for are on their way. */
+  end(socket: Socket): void {
+    this.#ending.add(socket);
+    if (this.#open.get(nameOf(socket))?.waitingCount === 0) socket.end(() => socket.destroy());
+  }
+
+  /** Whether {@linkcode end} was called for it: no further request is to be answered. */
+  isEnding(socket: Socket): boolean {
+    return this.#ending.has(socket);
   }
 
   /** Ends the one that was answered first, if possible of those that ask nothing now. */

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { CHAIN_CERTIFICATES_MAX } from "../../limits.ts";
 import type { PeerCertificate } from "../runtime.ts";
 
 /** The parts of a name, by their short words; several of a kind are a list. */
@@ -18,6 +19,8 @@ export interface RawCertificate {
   readonly "valid_to": string;
   /** The certificate itself, DER. */
   readonly raw: Uint8Array;
+  /** The next one of its chain, where that was asked for. */
+  readonly issuerCertificate?: Partial<RawCertificate>;
 }
 
 /** The ids of two extensions, 2.5.29.17 and 2.5.29.37, as DER writes them. */
@@ -56,6 +59,21 @@ export function readPeerCertificate(
     isForServers: isFor("listener", raw),
     expiresAtMs: Date.parse(expiry),
   };
+}
+
+/** A certificate and those that the runtime tells behind it. */
+export function chainOf(first: Partial<RawCertificate> | null | undefined): RawCertificate[] {
+  const chain: RawCertificate[] = [];
+  for (let next = first; isShown(next); next = next.issuerCertificate) {
+    // A root is its own issuer.
+    if (chain.includes(next) || chain.length === CHAIN_CERTIFICATES_MAX) break;
+    chain.push(next);
+  }
+  return chain;
+}
+
+function isShown(shown: Partial<RawCertificate> | null | undefined): shown is RawCertificate {
+  return shown?.raw !== undefined;
 }
 
 /** The common name, the last one where there are several; "" for none. */

@@ -7,10 +7,8 @@ import * as tls from "node:tls";
 import { joinAddress } from "../../address.ts";
 import { plainBytes } from "../../bytes.ts";
 import type { TlsOptions } from "../runtime.ts";
+import { chainOf } from "./peer_certificate.ts";
 import { networkError } from "./system_error.ts";
-
-/** Longer chains are those of nobody. */
-const CERTIFICATES_MAX = 10;
 
 /** Whom to look at, and as whom. */
 export interface LookOptions {
@@ -43,14 +41,7 @@ export function servedCertificates(options: LookOptions): Promise<Uint8Array[]> 
     });
     socket.on("error", fail);
     socket.on("secureConnect", () => {
-      const found: Uint8Array[] = [];
-      let next: tls.DetailedPeerCertificate | undefined = socket.getPeerCertificate(true);
-      while (next?.raw !== undefined && found.length < CERTIFICATES_MAX) {
-        found.push(plainBytes(next.raw));
-        // A root is its own issuer.
-        next = next.issuerCertificate === next ? undefined : next.issuerCertificate;
-      }
-      resolve(found);
+      resolve(chainOf(socket.getPeerCertificate(true)).map(({ raw }) => plainBytes(raw)));
       socket.destroy();
     });
   });

@@ -5,16 +5,20 @@
  * @module
  */
 import * as http from "node:http";
-import type { Server } from "node:net";
+import type { Server, Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import { joinAddress } from "../../address.ts";
 import { HTTP_REQUEST_BYTES_MAX, HTTP_REQUEST_MS_MAX } from "../../limits.ts";
-import type { HttpAnswer, HttpServer, HttpServerOptions } from "../process.ts";
+import type { HttpAnswer, HttpRequest, HttpServer, HttpServerOptions } from "../process.ts";
+import { afterExpiry } from "../after_expiry.ts";
+import { SystemClock } from "../system_clock.ts";
 import { HttpConnections } from "./http_connections.ts";
 import { createHttpsEntrance } from "./https_entrance.ts";
 import { portOf } from "./socket_network.ts";
 import { networkError } from "./system_error.ts";
-import { judgeSocket } from "./tls.ts";
+
+/** Who is on an encrypted connection. */
+type Judgement = NonNullable<HttpRequest["certificate"]>;
 
 const TEXT = "text/plain; charset=utf-8";
 
@@ -30,7 +34,7 @@ const CHECK_MS = 1_000;
  * @throws {NetworkError} If the address cannot be listened on.
  */
 export function listenHttp(options: HttpServerOptions): Promise<HttpServer> {
-  const { host, port, answer, tls } = options;
+  const { host, port, answer, tls, clock = new SystemClock() } = options;
   const limits = {
     maxHeaderSize: HTTP_REQUEST_BYTES_MAX,
     headersTimeout: HTTP_REQUEST_MS_MAX,
@@ -38,17 +42,29 @@ export function listenHttp(options: HttpServerOptions): Promise<HttpServer> {
     connectionsCheckingInterval: CHECK_MS,
   };
   const connections = new HttpConnections();
+  const judgements = new WeakMap<Socket, Judgement>();
   const server = http.createServer(limits, (request, response) => {
     const { socket } = request;
+    // It ends with the answers that are under way.
+    if (connections.isEnding(socket)) return void socket.pause();
     if (!connections.asked(socket)) return void socket.destroy();
     response.once("finish", () => connections.answered(socket));
-    respond(request, answer).then(
-      (given) => send(request, response, given),
+    respond(request, { answer, certificate: judgements.get(socket) }).then(
+      (given) => {
+        const isAskedOften = given.isAskedOften === true && !connections.isEnding(socket);
+        send(request, response, { ...given, isAskedOften });
+      },
       () => void response.destroy(),
     );
   });
   server.on("connection", (socket) => connections.take(socket));
-  const entrance = tls === undefined ? server : createHttpsEntrance(server, tls);
+  const enter = (socket: Socket, judgement: Judgement): void => {
+    judgements.set(socket, judgement);
+    server.emit("connection", socket);
+    if ("reason" in judgement) return;
+    socket.once("close", afterExpiry(judgement, { clock, expired: () => connections.end(socket) }));
+  };
+  const entrance = tls === undefined ? server : createHttpsEntrance(enter, tls);
   if (entrance !== server) entrance.on("connection", (socket) => connections.take(socket));
   return new Promise((resolve, reject) => {
     // Later errors come from connections that cannot be accepted: those end, and this goes on.
@@ -63,8 +79,10 @@ export function listenHttp(options: HttpServerOptions): Promise<HttpServer> {
 }
 
 async function respond(
-  { method, url, headers, socket }: http.IncomingMessage,
-  answer: HttpServerOptions["answer"],
+  { method, url, headers }: http.IncomingMessage,
+  { answer, certificate }: Pick<HttpServerOptions, "answer"> & {
+    readonly certificate: Judgement | undefined;
+  },
 ): Promise<HttpAnswer> {
   // Of an answer to HEAD the runtime sends the head alone.
   if (method !== "GET" && method !== "HEAD") {
@@ -76,7 +94,7 @@ async function respond(
     return await answer(path!, {
       authorization,
       query,
-      ...socket instanceof TLSSocket ? { certificate: judgeSocket(socket, "dialer") } : {},
+      ...certificate && { certificate },
     });
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);

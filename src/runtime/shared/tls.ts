@@ -7,9 +7,13 @@
  * done before the accepting one has judged its certificate: a refused dial can resolve, and what
  * comes first on the connection is the reason.
  *
+ * No session is handed out to be resumed, so that each connection shows the certificate that its
+ * dialer has now. Deno does it all the same: see verified_certificates.ts.
+ *
  * @module
  */
 import { Buffer } from "node:buffer";
+import { constants } from "node:crypto";
 import { isIP, type Socket } from "node:net";
 import { setImmediate } from "node:timers";
 import * as tls from "node:tls";
@@ -23,11 +27,10 @@ import type {
 } from "../runtime.ts";
 import { beginsWithTls } from "../tls_start.ts";
 import { OpeningStream, SPEAKS_NO_TLS } from "./opening_stream.ts";
-import type { Side } from "./peer_certificate.ts";
 import { type Dialing, SocketStream, watchAccepted } from "./socket_stream.ts";
 import { networkError } from "./system_error.ts";
-import { readTlsFacts } from "./tls_facts.ts";
-import { isFailure, judgeHandshake, type TlsFailure } from "./tls_reasons.ts";
+import { readAuthorities, readTlsFacts } from "./tls_facts.ts";
+import { type Handshake, isFailure, judgeHandshake, type TlsFailure } from "./tls_reasons.ts";
 
 /** What each runtime is told to prove, and whom to trust. */
 export interface SecureOptions {
@@ -37,6 +40,7 @@ export interface SecureOptions {
   readonly requestCert: true;
   /** Who is let in is decided here, after the handshake. */
   readonly rejectUnauthorized: false;
+  readonly secureOptions: number;
 }
 
 /**
@@ -46,7 +50,8 @@ export interface SecureOptions {
 export function secureOptions(options: TlsOptions): SecureOptions {
   readTlsFacts(options);
   const { ca, certificate, key } = options;
-  return { ca, cert: certificate, key, requestCert: true, rejectUnauthorized: false };
+  const policy = { requestCert: true, rejectUnauthorized: false } as const;
+  return { ca, cert: certificate, key, ...policy, secureOptions: constants.SSL_OP_NO_TICKET };
 }
 
 const MIN_VERSION = "TLSv1.3";
@@ -110,14 +115,18 @@ export class TlsAcceptor {
   readonly #options: ListenOptions;
   /** Listens to nothing: each connection is given to it when it has shown that it wants TLS. */
   readonly #server: tls.Server;
+  #authorities: Handshake["authorities"];
 
   /** Throws where certificate and key cannot be used. */
   constructor(options: ListenOptions & { readonly tls: TlsOptions }) {
     this.#options = options;
     this.#server = tls.createServer(serverOptions(options.tls));
+    this.#authorities = readAuthorities(options.tls.ca);
+    const judge = (socket: tls.TLSSocket): PeerCertificate | TlsFailure =>
+      judgeSocket(socket, { side: "dialer", authorities: this.#authorities });
     this.#server.on("secureConnection", function (this: Entrance, socket) {
       watchAccepted(socket);
-      const judgement = judgeSocket(socket, "dialer");
+      const judgement = judge(socket);
       if (isFailure(judgement)) this.opening.refuse(new SocketStream(socket), judgement);
       else this.opening.become(new EncryptedStream(socket, judgement));
     });
@@ -131,6 +140,7 @@ export class TlsAcceptor {
   /** Has connections from now on meet another certificate. */
   setTls(options: TlsOptions): void {
     this.#server.setSecureContext(serverOptions(options));
+    this.#authorities = readAuthorities(options.ca);
   }
 
   /** Takes a connection. */
@@ -177,10 +187,11 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
     host,
     port,
   };
+  const authorities = readAuthorities(options.tls.ca);
   return () => {
     const socket = tls.connect(secure);
     const open = (): ByteStream => {
-      const judgement = judgeSocket(socket, "listener", serverName);
+      const judgement = judgeSocket(socket, { side: "listener", authorities, host: serverName });
       if (!isFailure(judgement)) return new EncryptedStream(socket, judgement);
       const { code, reason } = judgement;
       const stream = new SocketStream(socket);
@@ -196,14 +207,13 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
 /** Who the other side is, or why it is not let in, after a handshake. */
 export function judgeSocket(
   socket: tls.TLSSocket,
-  side: Side,
-  host?: string,
+  options: Pick<Handshake, "side" | "authorities" | "host">,
 ): PeerCertificate | TlsFailure {
   const { authorized, authorizationError: error } = socket;
   return judgeHandshake({
-    shown: socket.getPeerCertificate(),
+    ...options,
+    shown: socket.getPeerCertificate(true),
     verdict: authorized ? null : String((error as { code?: string } | null)?.code ?? error),
-    side,
-    ...host === undefined ? {} : { host },
+    isResumed: socket.isSessionReused(),
   });
 }

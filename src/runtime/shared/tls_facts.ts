@@ -17,7 +17,7 @@ const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g
  */
 export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
   const chain = readAll("certificate", certificate);
-  const authorities = readAll("certificate authority", ca);
+  const authorities = readAuthorities(ca);
   const own = chain[0]!;
   const privateKey = read("private key", () => createPrivateKey(key));
   if (!own.checkPrivateKey(privateKey)) {
@@ -37,6 +37,11 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
     authority: ends.reduce((last, one) => one.expiresAtMs > last.expiresAtMs ? one : last),
     isTrusted: issuers.length > 0,
   };
+}
+
+/** The authorities of a PEM text; throws as {@linkcode readTlsFacts} does. */
+export function readAuthorities(ca: string): X509Certificate[] {
+  return readAll("certificate authority", ca);
 }
 
 function factsOf(certificate: X509Certificate): CertificateFacts {

@@ -3,11 +3,17 @@
  * them for one cause, and not all tell an expired certificate from a foreign one. So what can be
  * seen in the certificate is read there. The words name its holder, for both sides read them.
  *
+ * That a runtime trusts the other side is not enough: it looks at nothing where a session is
+ * resumed. So dates and issuer are judged here, whenever a connection begins.
+ *
  * @module
  */
+import type { X509Certificate } from "node:crypto";
 import type { PeerCertificate } from "../runtime.ts";
 import { UNTRUSTED_AUTHORITY } from "../tls_words.ts";
+import { chainValidity, type Validity } from "./chain_validity.ts";
 import {
+  chainOf,
   commonNameOf,
   hasExtensions,
   isFor,
@@ -15,6 +21,7 @@ import {
   readPeerCertificate,
   type Side,
 } from "./peer_certificate.ts";
+import { noteVerified, wasVerified } from "./verified_certificates.ts";
 
 /** Why there is no connection: the code of a NetworkError, and the reason behind it. */
 export interface TlsFailure {
@@ -24,10 +31,14 @@ export interface TlsFailure {
 
 /** What a runtime says at the end of a handshake. */
 export interface Handshake {
-  /** The certificate of the other side; null or an empty object where it has shown none. */
+  /** The certificate of the other side, with its chain; null or an empty object for none. */
   readonly shown: Partial<RawCertificate> | null | undefined;
   /** The runtime's word for what is wrong; null where it trusts the other side. */
   readonly verdict: string | null;
+  /** Whether a session of before was resumed: the verdict says nothing then. */
+  readonly isResumed: boolean;
+  /** Those that this side trusts now. */
+  readonly authorities: readonly X509Certificate[];
   /** The side that the other one is on. */
   readonly side: Side;
   /** The name that a listener was dialed by. */
@@ -36,17 +47,34 @@ export interface Handshake {
 
 /** Who the other side is, or why it is not let in. */
 export function judgeHandshake(handshake: Handshake): PeerCertificate | TlsFailure {
-  const { shown, verdict, side } = handshake;
-  if (!isShown(shown)) return refusal(`the ${side} has shown no certificate`);
+  const { verdict, side, isResumed, authorities } = handshake;
+  const chain = chainOf(handshake.shown);
+  const [shown] = chain;
+  if (shown === undefined) return refusal(`the ${side} has shown no certificate`);
   const certificate = readPeerCertificate(shown);
-  const problem = !hasExtensions(shown.raw)
-    ? "says neither for which names nor for what it is: make one of version 3, with extensions"
-    : verdict === null
-    ? null
-    : whyRefused({ ...handshake, verdict }, shown, certificate);
-  if (problem === null) return certificate;
   const name = certificate.commonName || certificate.hosts[0] || "?";
-  return refusal(`the certificate of "${name}" ${problem}`);
+  const refuse = (problem: string): TlsFailure =>
+    refusal(`the certificate of "${name}" ${problem}`);
+  const refuseFor = (verdict: string): TlsFailure =>
+    refuse(whyRefused({ ...handshake, verdict }, shown, certificate));
+  if (!hasExtensions(shown.raw)) {
+    return refuse(
+      "says neither for which names nor for what it is: make one of version 3, with extensions",
+    );
+  }
+  if (verdict !== null) return refuseFor(verdict);
+  const nowMs = Date.now();
+  const found = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs });
+  // A handshake knows more kinds of signatures than the runtime checks for a program.
+  const validity = found ?? (isResumed ? null : validityOfAll(chain));
+  if (validity === null) return refuseFor("UNABLE_TO_VERIFY");
+  if (validity.expiresAtMs <= nowMs) return refuseFor("EXPIRED");
+  if (validity.startsAtMs > nowMs) return refuseFor("NOT_YET_VALID");
+  if (isResumed && !wasVerified(side, shown.raw)) {
+    return refuseFor("its session is not known here: connect without resuming it");
+  }
+  noteVerified(side, shown.raw);
+  return { ...certificate, expiresAtMs: validity.expiresAtMs };
 }
 
 /** Whether a judgement lets nobody in. */
@@ -54,22 +82,25 @@ export function isFailure(judgement: PeerCertificate | TlsFailure): judgement is
   return "reason" in judgement;
 }
 
-function isShown(shown: Handshake["shown"]): shown is RawCertificate {
-  return shown?.raw !== undefined;
+function validityOfAll(chain: readonly RawCertificate[]): Validity {
+  return {
+    startsAtMs: Math.max(...chain.map((one) => Date.parse(one.valid_from))),
+    expiresAtMs: Math.min(...chain.map((one) => Date.parse(one.valid_to))),
+  };
 }
 
 function refusal(reason: string): TlsFailure {
   return { code: "ETLSCERTIFICATE", reason };
 }
 
-/** What is wrong with a certificate that the runtime does not trust. */
+/** What is wrong with a certificate that is not trusted. */
 function whyRefused(
   { verdict, side, host }: Handshake & { readonly verdict: string },
   shown: RawCertificate,
   { hosts, expiresAtMs }: PeerCertificate,
 ): string {
   const startsAtMs = Date.parse(shown.valid_from);
-  if (expiresAtMs < Date.now()) return `expired at ${timeOf(expiresAtMs)}`;
+  if (expiresAtMs <= Date.now()) return `expired at ${timeOf(expiresAtMs)}`;
   if (startsAtMs > Date.now()) {
     return `is not valid before ${timeOf(startsAtMs)}: is the clock of a machine wrong?`;
   }
@@ -81,6 +112,9 @@ function whyRefused(
     return `is not for "${host}": it names ${hosts.join(", ") || "no host"}`;
   }
   if (/EXPIRED/.test(verdict)) return "comes from an authority whose own certificate has expired";
+  if (/NOT_YET_VALID/.test(verdict)) {
+    return "comes from an authority that is not valid yet: is the clock of a machine wrong?";
+  }
   if (/ISSUER|SELF_SIGNED|UNABLE_TO_VERIFY|SIGNATURE/.test(verdict)) {
     return `comes from "${commonNameOf(shown.issuer)}", ${UNTRUSTED_AUTHORITY}; ` +
       "an intermediate one must stand behind it in its file";

@@ -37,6 +37,15 @@ export interface CertificateOrder {
   readonly toDays?: number;
 }
 
+/** What an authority says. */
+export interface AuthorityOrder {
+  readonly name?: string;
+  /** Days from now; ten years unless given. */
+  readonly toDays?: number;
+  /** Whose key it has; a new one unless given. */
+  readonly renews?: TestAuthority;
+}
+
 /** The texts of a certificate. */
 export interface CertificateTexts {
   readonly ca: string;
@@ -48,24 +57,54 @@ export interface CertificateTexts {
 export class TestAuthority {
   readonly #keys: CryptoKeyPair;
   readonly #certificate: X509Certificate;
+  /** Of one between: the authority that has signed it. */
+  readonly #root: TestAuthority | null;
 
-  private constructor(keys: CryptoKeyPair, certificate: X509Certificate) {
+  private constructor(
+    keys: CryptoKeyPair,
+    certificate: X509Certificate,
+    root: TestAuthority | null = null,
+  ) {
+    this.#root = root;
     this.#keys = keys;
     this.#certificate = certificate;
   }
 
-  /** Makes an authority that is valid for ten years. */
-  static async create(): Promise<TestAuthority> {
-    const keys = await newKeys();
+  /** Makes an authority. */
+  static async create(
+    { name = "test CA", toDays = 3650, renews }: AuthorityOrder = {},
+  ): Promise<TestAuthority> {
+    const keys = renews === undefined ? await newKeys() : renews.#keys;
     const certificate = await X509CertificateGenerator.createSelfSigned({
-      name: "CN=test CA",
+      name: `CN=${name}`,
       notBefore: new Date(Date.now() - DAY_MS),
-      notAfter: new Date(Date.now() + 3650 * DAY_MS),
+      notAfter: new Date(Date.now() + toDays * DAY_MS),
       signingAlgorithm: CURVE,
       keys,
       extensions: [new BasicConstraintsExtension(true, undefined, true)],
     });
     return new TestAuthority(keys, certificate);
+  }
+
+  /** Its certificate, PEM. */
+  get ca(): string {
+    return this.#certificate.toString("pem");
+  }
+
+  /** Makes an authority below this one, which is valid for so many days. */
+  async intermediate(toDays: number): Promise<TestAuthority> {
+    const keys = await newKeys();
+    const certificate = await X509CertificateGenerator.create({
+      subject: "CN=test intermediate",
+      issuer: this.#certificate.subjectName,
+      notBefore: new Date(Date.now() - DAY_MS),
+      notAfter: new Date(Date.now() + toDays * DAY_MS),
+      signingAlgorithm: CURVE,
+      publicKey: keys.publicKey,
+      signingKey: this.#keys.privateKey,
+      extensions: [new BasicConstraintsExtension(true, undefined, true)],
+    });
+    return new TestAuthority(keys, certificate, this);
   }
 
   /** Makes a certificate. */
@@ -98,7 +137,9 @@ export class TestAuthority {
       await crypto.subtle.exportKey("pkcs8", keys.privateKey),
       "PRIVATE KEY",
     );
-    return { ca: this.#certificate.toString("pem"), certificate: certificate.toString("pem"), key };
+    const [own, signer] = [certificate.toString("pem"), this.ca];
+    if (this.#root === null) return { ca: signer, certificate: own, key };
+    return { ca: this.#root.ca, certificate: `${own}\n${signer}`, key };
   }
 
   /** Writes the directory of a node; its certificate has the name of the node unless told. */
