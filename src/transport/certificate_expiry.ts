@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { PeerCertificate } from "../runtime/runtime.ts";
 
 const HOUR_MS = 60 * 60 * 1000;
 const DAY_MS = 24 * HOUR_MS;
@@ -30,6 +31,14 @@ export function formatTimeLeft(leftMs: number): string {
   const days = Math.floor(leftMs / DAY_MS);
   const hours = Math.floor(leftMs / HOUR_MS);
   return days > 1 ? `${days} days` : hours > 1 ? `${hours} hours` : "an hour or less";
+}
+
+/** Why a connection ends that has outlived this certificate. */
+export function expiryReason(
+  { commonName, expiresAtMs }: Pick<PeerCertificate, "commonName" | "expiresAtMs">,
+): string {
+  const time = `${new Date(expiresAtMs).toISOString().slice(0, -5)}Z`;
+  return `the certificate of "${commonName}", or of its authority, expired at ${time}`;
 }
 
 /** The day of a moment, as people write it everywhere. */

@@ -16,6 +16,9 @@
  *
  * A watch is a request with any number of answers, until it is taken back or refused.
  *
+ * A node dismisses a client whose certificate has expired, by errors for request 0: see
+ * node/clients/client_service_connection.ts. Answers that are under way still come here.
+ *
  * @module
  */
 import { assert } from "../../assert.ts";
@@ -37,6 +40,7 @@ import type {
   ClientAnswer,
   ClientMessage,
   ClientRequest,
+  ErrorAnswer,
   StatusAnswer,
   WatchAnswer,
 } from "../../wire/messages/client_messages.ts";
@@ -148,6 +152,8 @@ export interface ConnectionOwner {
   connectionDelayed(failure: SendFailure): void;
   /** The node was silent, was asked how it is, and said so. */
   connectionProbed?(status: StatusAnswer): void;
+  /** The node takes no further request on it; that it is over is told later. */
+  connectionDismissed?(failure: SendFailure): void;
   /** The connection is over, or never came about; requests in flight fail after this call. */
   connectionClosed(failure: SendFailure): void;
 }
@@ -418,8 +424,20 @@ export class ClientConnection {
     if (answer.requestId >= this.#firstUnsentId) {
       throw new ProtocolError(`Cannot place the answer to request ${answer.requestId}: not sent`);
     }
+    if (answer.requestId === 0 && answer.type === "errorAnswer") return this.#onDismissed(answer);
     // There is none where its deadline passed: nobody waits for the answer.
     this.#pending.take(answer.requestId)?.answered(answer, this.#heardMs);
+  }
+
+  #onDismissed({ applied, message: reason }: ErrorAnswer): void {
+    const failure: SendFailure = { kind: "lost", sent: false, reason };
+    if (applied === "no") return this.#end(failure);
+    this.#options.owner.connectionDismissed?.(failure);
+    // What waits for something to happen hears of nothing here any more.
+    for (const requestId of this.#pending.requestIds()) {
+      const type = this.#pending.get(requestId)?.message.type;
+      if (type === "watch" || type === "events") this.#pending.take(requestId)?.failed(failure);
+    }
   }
 
   /** Watches that nobody wants any more may still be told something. */

@@ -35,8 +35,8 @@ export interface EndpointContext {
   readonly closed: (endpoint: Endpoint, failure: SendFailure) => void;
 }
 
-/** One address; it has at most one connection at a time. */
-export class Endpoint implements ConnectionOwner {
+/** One address; it has at most one connection at a time that takes requests. */
+export class Endpoint {
   /** Where it is. */
   readonly address: Address;
   /** Named by the user, so never forgotten. */
@@ -65,6 +65,8 @@ export class Endpoint implements ConnectionOwner {
   readonly direct: Endpoint | null;
   readonly #context: EndpointContext;
   #connection: ClientConnection | null = null;
+  /** Connections that the node has dismissed, and on which it still owes answers. */
+  readonly #dismissed = new Set<ClientConnection>();
   #text = "no answer yet";
   /** It knows of no configuration. */
   #waits = false;
@@ -104,7 +106,9 @@ export class Endpoint implements ConnectionOwner {
 
   /** Requests under way. */
   get pendingCount(): number {
-    return (this.#connection?.pendingCount ?? 0) + (this.#detour?.pendingCount ?? 0);
+    let count = (this.#connection?.pendingCount ?? 0) + (this.#detour?.pendingCount ?? 0);
+    for (const { pendingCount } of this.#dismissed) count += pendingCount;
+    return count;
   }
 
   /** What was last seen here. */
@@ -122,7 +126,7 @@ export class Endpoint implements ConnectionOwner {
     const context = this.#context;
     const { runtime, clusterName, isNameRequired } = context;
     this.dialedSinceMs = runtime.clock.nowMs();
-    this.#connection = new ClientConnection(runtime, {
+    const connection: ClientConnection = new ClientConnection(runtime, {
       address: this.address,
       get clusterId() {
         return context.clusterId;
@@ -130,14 +134,14 @@ export class Endpoint implements ConnectionOwner {
       clusterName,
       isNameRequired,
       forwarding: this.direct === null ? "none" : "wanted",
-      owner: this,
+      owner: this.#ownerOf(() => connection),
     });
-    return this.#connection;
+    return this.#connection = connection;
   }
 
   /** Takes a request back; returns whether the node may have received it. */
   withdraw(request: ConnectionRequest): boolean {
-    return this.#connection?.withdraw(request) === true;
+    return [this.#connection, ...this.#dismissed].some((one) => one?.withdraw(request));
   }
 
   /** Notes what the node says of itself. */
@@ -159,6 +163,7 @@ export class Endpoint implements ConnectionOwner {
   close(): void {
     this.#detour?.close();
     this.#connection?.close();
+    for (const connection of [...this.#dismissed]) connection.close();
   }
 
   /** Whether it is being dialed. */
@@ -172,8 +177,24 @@ export class Endpoint implements ConnectionOwner {
     this.#connection?.abandonDial();
   }
 
-  /** Called by the connection. */
-  connectionOpened(reply: HelloReply): void {
+  /** Hears of a connection; once that is dismissed, it says nothing of the node any more. */
+  #ownerOf(connection: () => ClientConnection): ConnectionOwner {
+    return {
+      connectionOpened: (reply) => this.#opened(reply),
+      connectionProbed: (status) => this.#context.probed(this, status),
+      connectionDelayed: (failure) => this.#delayed(failure),
+      connectionDismissed: (failure) => {
+        if (this.#connection !== connection()) return;
+        this.#dismissed.add(connection());
+        this.#closed(failure);
+      },
+      connectionClosed: (failure) => {
+        if (!this.#dismissed.delete(connection())) this.#closed(failure);
+      },
+    };
+  }
+
+  #opened(reply: HelloReply): void {
     this.#connection?.unref();
     this.isDown = false;
     this.denial = null;
@@ -188,21 +209,14 @@ export class Endpoint implements ConnectionOwner {
     this.#context.opened(this, reply);
   }
 
-  /** Called by the connection. */
-  connectionProbed(status: StatusAnswer): void {
-    this.#context.probed(this, status);
-  }
-
-  /** Called by the connection. */
-  connectionDelayed(failure: SendFailure): void {
+  #delayed(failure: SendFailure): void {
     this.isDown = true;
     this.unreachedSinceMs ??= this.#context.runtime.clock.nowMs();
     this.#text = failure.reason;
     this.#context.closed(this, failure);
   }
 
-  /** Called by the connection. */
-  connectionClosed(failure: SendFailure): void {
+  #closed(failure: SendFailure): void {
     this.#connection = null;
     this.dialedSinceMs = null;
     this.isDown = failure.kind !== "lost";

@@ -72,6 +72,11 @@ export class AccessControl {
     return { name: certificate.commonName, role: "operator" };
   }
 
+  /** Whether it is the certificate of a node. */
+  isOfNode(certificate: PeerCertificate): boolean {
+    return isOfNode(certificate, this.#options.members());
+  }
+
   /** Judges what somebody asks who shows this certificate; null for one who may do everything. */
   judgeOf(caller: Caller | null, certificate?: PeerCertificate | null): ClientJudge | null {
     if (caller?.role === "operator") return null;

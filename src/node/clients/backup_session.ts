@@ -25,12 +25,19 @@ export class BackupSession {
   #readsCount = 0;
   /** Readers are closed once nothing is read from them any more. */
   #reads = new Map<SnapshotReader, number>();
+  /** Whether the last piece of what is open was asked for. */
+  #isAtEnd = false;
   #isOpening = false;
   #isClosed = false;
 
   /** Creates it; nothing is open. */
   constructor(node: Pick<Requests, "nodeId" | "openSnapshot">) {
     this.#node = node;
+  }
+
+  /** Whether a snapshot is open of which the client has not asked for everything yet. */
+  get isUnderWay(): boolean {
+    return this.#reader !== null && !this.#isAtEnd;
   }
 
   /**
@@ -79,6 +86,7 @@ export class BackupSession {
     if (this.#readsCount >= BACKUP_READS_MAX) {
       throw new OverloadedError(`${this.#readsCount} pieces of the snapshot are being read`);
     }
+    this.#isAtEnd ||= offset + SNAPSHOT_SEND_BYTES_MAX >= totalBytes;
     this.#count(reader, 1);
     try {
       const data = await reader.read(offset, SNAPSHOT_SEND_BYTES_MAX);
@@ -96,6 +104,7 @@ export class BackupSession {
 
   #replace(reader: SnapshotReader | null): void {
     const before = this.#reader;
+    this.#isAtEnd = false;
     this.#reader = this.#isClosed ? null : reader;
     if (before !== null) this.#closeIdle(before);
     if (reader !== null && this.#isClosed) this.#closeIdle(reader);

@@ -4,6 +4,10 @@
  * Whoever listens reads the first message of a connection; a hello with the role `client` and
  * whatever arrived behind it are handed to {@linkcode ClientService.accept}.
  *
+ * A connection ends with the certificate of its client. That of another node, which hands requests
+ * on or asks for its program, stays: certificates that were made on one day would stop the cluster
+ * in one second.
+ *
  * @module
  */
 import { assert } from "../../assert.ts";
@@ -11,7 +15,9 @@ import type { Requests } from "../../driver/requests/requests.ts";
 import { CONNECTIONS_MAX } from "../../limits.ts";
 import { LimitReports } from "../../observability/limit_reports.ts";
 import { silentLogger } from "../../observability/logger.ts";
+import { afterExpiry } from "../../runtime/after_expiry.ts";
 import type { ByteStream, ByteStreamHandler, Clock, Runtime } from "../../runtime/runtime.ts";
+import { expiryReason } from "../../transport/certificate_expiry.ts";
 import { ByteBuilder } from "../../wire/format/byte_builder.ts";
 import { writeClientMessage } from "../../wire/messages/client_codec.ts";
 import { type Hello, type HelloReply, SIGN_OF_LIFE_PROTOCOL } from "../../wire/messages/hello.ts";
@@ -99,6 +105,7 @@ export class ClientService {
     const caller = access?.callerOf(client.stream.certificate, client.hello) ?? null;
     const isForwarded = client.hello.forwarding === "wanted";
     const served = isForwarded ? this.#forwarders.take(caller) : { node, release: () => {} };
+    let forgetExpiry = (): void => {};
     const connection = new ClientServiceConnection({
       stream: client.stream,
       clock: this.#clock,
@@ -112,11 +119,13 @@ export class ClientService {
       paused: (paused) => this.#onPaused(paused),
       closed: (closed, complaint) => {
         served.release();
+        forgetExpiry();
         this.#onClosed(closed, complaint);
       },
     });
     this.#connections.add(connection);
     this.#options.memory?.add(connection);
+    forgetExpiry = this.#endAtExpiry(connection, client.stream);
     if (client.bufferedBytes.length > 0) connection.data(client.bufferedBytes);
     return connection;
   }
@@ -127,6 +136,16 @@ export class ClientService {
     this.#forwarders.close();
     for (const connection of [...this.#connections]) connection.close();
     assert(this.#connections.size === 0, () => `${this.#connections.size} connections are left`);
+  }
+
+  /** Returns what takes that back. */
+  #endAtExpiry(connection: ClientServiceConnection, { certificate }: ByteStream): () => void {
+    if (!certificate) return () => {};
+    const expired = (): void => {
+      if (this.#options.access?.isOfNode(certificate) === true) return;
+      connection.dismiss(expiryReason(certificate));
+    };
+    return afterExpiry(certificate, { clock: this.#clock, expired });
   }
 
   #reply(hello: Hello): HelloReply {

@@ -12,6 +12,11 @@
  * read. Reads that were taken before and would add to more than {@linkcode REFUSE_READS_BYTES} are
  * answered as overload. Beyond WRITE_BUFFER_BYTES_MAX the client is cut off.
  *
+ * A client that is dismissed gets the answers that are under way, and no others. Two errors for
+ * request 0 say so, which older clients pass over: after the first, with `applied` unknown, it asks
+ * and watches on another connection; the last, with `applied` no, says that what has no answer was
+ * not taken.
+ *
  * @module
  */
 import { commandWords } from "../../advice.ts";
@@ -34,18 +39,20 @@ import {
   RaftError,
   RefusedError,
   saidOf,
+  ShutdownError,
   TooLargeError,
 } from "../../errors.ts";
 import {
   CLIENT_REQUEST_BYTES_MAX,
   CLIENT_REQUESTS_MAX,
   EVENTS_WAIT_MS_MAX,
+  EXPIRED_PATIENCE_MS,
   FRAME_BYTES_MAX,
   WATCH_UNREAD_BYTES_MAX,
   WRITE_BUFFER_BYTES_MAX,
 } from "../../limits.ts";
 import type { LimitReports } from "../../observability/limit_reports.ts";
-import type { ByteStream, ByteStreamHandler, Clock } from "../../runtime/runtime.ts";
+import type { ByteStream, ByteStreamHandler, Clock, TimerHandle } from "../../runtime/runtime.ts";
 import type { NamedWatch } from "../../state_machine/machine_watches.ts";
 import type { Format } from "../../types.ts";
 import { ByteBuilder } from "../../wire/format/byte_builder.ts";
@@ -56,6 +63,7 @@ import type {
   AdminRequest,
   BackupAnswer,
   ClientMessage,
+  ErrorAnswer,
   EventsAnswer,
   EventsRequest,
   ProposalOutcome,
@@ -100,6 +108,9 @@ const NOTHING = new Uint8Array(0);
 const LARGE_REQUEST_BYTES = 64 * 1024;
 /** How often, in milliseconds: a client doubts a node that is silent for a second. */
 const SHOW_LIFE_MS = 250;
+
+/** How often is looked whether a client that is dismissed has all its answers, in milliseconds. */
+const DISMISSED_CHECK_MS = 10;
 
 /** What only operators do, for the error of others. */
 const MANAGED = { transferLeadership: "who leads", triggerSnapshot: "snapshots" } as const;
@@ -170,6 +181,11 @@ export class ClientServiceConnection
   #isPaused = false;
   #isClosed = false;
   #shownLifeAtMs = -Infinity;
+  /** What requests are refused with once the client is dismissed; null before. */
+  #dismissal: ShutdownError | null = null;
+  #dismissedTimer: TimerHandle | null = null;
+  /** How many of the unanswered requests wait for events: those are not under way. */
+  #eventWaitsCount = 0;
 
   /** Creates the connection of a client whose hello was accepted. */
   constructor(options: ClientServiceConnectionOptions) {
@@ -220,6 +236,35 @@ export class ClientServiceConnection
     this.#flush();
     this.#stream.close();
     this.#end(null);
+  }
+
+  /** Takes no further request, ends the watches, and closes once all answers are sent. */
+  dismiss(reason: string): void {
+    if (this.#isClosed) return;
+    const { clock } = this.#options;
+    this.#dismissal = new ShutdownError(`The connection ends: ${reason}`);
+    this.#tellDismissed("unknown");
+    this.#node.cancelWatch(this, null);
+    const endMs = clock.nowMs() + EXPIRED_PATIENCE_MS;
+    const look = (): void => {
+      const isAnswered = this.#unansweredCount === this.#eventWaitsCount;
+      const isDone = isAnswered && this.unreadBytes === 0 && !this.#backup.isUnderWay;
+      if (!isDone && clock.nowMs() < endMs) {
+        this.#dismissedTimer = clock.setTimer(look, DISMISSED_CHECK_MS);
+        return;
+      }
+      if (isAnswered) this.#tellDismissed("no");
+      this.#flush();
+      this.#stream.close();
+      this.#end(reason);
+    };
+    look();
+  }
+
+  #tellDismissed(applied: "unknown" | "no"): void {
+    if (!this.#options.isShownLife) return;
+    writeClientMessage(this.#builder, { ...this.#errorAnswer(0, this.#dismissal!), applied });
+    this.#flushSoon();
   }
 
   /** Reads again if the client has read enough; otherwise reports `paused` again. */
@@ -363,6 +408,12 @@ export class ClientServiceConnection
   }
 
   #handle(message: ClientMessage): void {
+    if (this.#dismissal !== null && "requestId" in message) {
+      if (message.type === "cancelWatch") return;
+      // The pieces of a snapshot that was opened are one answer.
+      const isUnderWay = message.type === "readSnapshot" && this.#backup.isUnderWay;
+      if (!isUnderWay) return this.#writeError(message.requestId, this.#dismissal);
+    }
     switch (message.type) {
       case "propose":
         return this.#propose(message);
@@ -476,8 +527,14 @@ export class ClientServiceConnection
 
   async #tellEvents({ requestId, after, waitMs }: EventsRequest): Promise<EventsAnswer> {
     const node = this.#node;
-    const events = await node.eventsSince(after, Math.min(waitMs, EVENTS_WAIT_MS_MAX));
-    return { type: "eventsAnswer", requestId, nodeId: node.nodeId, events };
+    this.#eventWaitsCount++;
+    try {
+      const events = await node.eventsSince(after, Math.min(waitMs, EVENTS_WAIT_MS_MAX));
+      if (this.#dismissal !== null) throw this.#dismissal;
+      return { type: "eventsAnswer", requestId, nodeId: node.nodeId, events };
+    } finally {
+      this.#eventWaitsCount--;
+    }
   }
 
   async #perform(request: AdminRequest): Promise<AdminAnswer> {
@@ -518,15 +575,17 @@ export class ClientServiceConnection
 
   #writeError(requestId: number, error: RaftError): void {
     if (this.#isClosed) return;
-    if (error instanceof ForwardedError) {
-      writeClientMessage(this.#builder, { ...error.answer, requestId });
-      return this.#scheduleFlush();
-    }
+    writeClientMessage(this.#builder, this.#errorAnswer(requestId, error));
+    this.#scheduleFlush();
+  }
+
+  #errorAnswer(requestId: number, error: RaftError): ErrorAnswer {
+    if (error instanceof ForwardedError) return { ...error.answer, requestId };
     const hint = error instanceof NotLeaderError
       ? { id: error.leaderId ?? 0, address: error.leaderAddress ?? "" }
       : this.#node.leader;
     const said = saidOf(error);
-    writeClientMessage(this.#builder, {
+    return {
       type: "errorAnswer",
       requestId,
       code: errorCodeOf(error),
@@ -539,8 +598,7 @@ export class ClientServiceConnection
       fix: said.fix,
       isDenied: error instanceof DeniedError,
       lacks: error instanceof RefusedError ? error.lacks : "nothing",
-    });
-    this.#scheduleFlush();
+    };
   }
 
   #scheduleFlush(): void {
@@ -581,6 +639,7 @@ export class ClientServiceConnection
   #end(complaint: string | null): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    if (this.#dismissedTimer !== null) this.#options.clock.clearTimer(this.#dismissedTimer);
     this.#backup.close();
     this.#node.cancelWatch(this, null);
     this.#options.closed(this, complaint);

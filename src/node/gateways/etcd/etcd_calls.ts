@@ -15,6 +15,8 @@ export interface UnaryCall<Request = unknown, Response = unknown> {
   readonly response: MessageType<Response>;
   /** Where the JSON gateway has it, behind `/v3/`; nowhere unless given. */
   readonly json?: readonly string[];
+  /** Whether it waits for other clients, which may take for ever. */
+  readonly isEndless?: boolean;
   /**
    * Answers; rejects with an {@linkcode EtcdError} or a `RaftError`.
    *

@@ -28,6 +28,8 @@ interface Incoming {
    * own accord stops, and goes on when `drained` is called.
    */
   readonly takesMore: boolean;
+  /** Set by whoever answers, where that may go on for ever: `dismiss` does not wait for it. */
+  isEndless?: boolean;
 }
 
 /** A call of gRPC. */
@@ -117,4 +119,11 @@ export interface HttpProtocol extends ByteStreamHandler {
    * sides go on end with status 14.
    */
   stop(): void;
+  /**
+   * The same for a client that may not stay: what has no whole request yet is refused, what is
+   * endless ends, and all others get their answers, however long that takes.
+   */
+  dismiss(reason: string): void;
+  /** That is about to happen: where a client cannot be told then, it is with its next answer. */
+  dismissSoon?(): void;
 }

@@ -1,16 +1,19 @@
 /**
- * A connection of HTTP: the first bytes say which version its client speaks.
+ * A connection of HTTP: the first bytes say which version its client speaks. It ends with the
+ * certificate of that client, once the answers that are under way are sent.
  *
  * @module
  */
 import { joinBytes } from "../../../bytes.ts";
-import { HELLO_TIMEOUT_MS } from "../../../limits.ts";
+import { EXPIRED_PATIENCE_MS, HELLO_TIMEOUT_MS } from "../../../limits.ts";
+import { afterExpiry } from "../../../runtime/after_expiry.ts";
 import {
   type ByteStream,
   type ByteStreamHandler,
   NetworkError,
   type TimerHandle,
 } from "../../../runtime/runtime.ts";
+import { expiryReason } from "../../../transport/certificate_expiry.ts";
 import type { HttpOptions, HttpProtocol } from "./calls.ts";
 import { Http1Connection } from "./http1/http1_connection.ts";
 import { PREFACE } from "./http2/frames.ts";
@@ -18,6 +21,12 @@ import { Http2Connection } from "./http2/http2_connection.ts";
 
 /** So many bytes tell HTTP/2 from every method of HTTP/1.1: `PRI`. */
 const TELLING_BYTES = 3;
+
+/**
+ * So long before its certificate expires, in milliseconds, a client of HTTP/1.1 is told with an
+ * answer to connect anew: a request that crosses the end of a connection has no known outcome.
+ */
+const FOREWARN_MS = 2_000;
 
 /** A connection that was taken. */
 export interface HttpConnection {
@@ -54,6 +63,10 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
   /** Null until the client has said enough. */
   #protocol: HttpProtocol | null = null;
   #first = new Uint8Array(0);
+  /** Take back what is to happen when the certificate expires. */
+  readonly #forget: (() => void)[] = [];
+  /** Why the client was dismissed; null where it was not. */
+  #dismissal: string | null = null;
 
   constructor(stream: ByteStream, options: HttpOptions) {
     this.#stream = stream;
@@ -81,6 +94,7 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
     this.#options.clock.clearTimer(this.#timer);
     const Protocol = isHttp2 ? Http2Connection : Http1Connection;
     this.#protocol = new Protocol(this.#stream, this.#options);
+    this.#endAtExpiry(this.#protocol);
     this.#protocol.data(bytes);
   }
 
@@ -111,6 +125,19 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
     return this.#over;
   }
 
+  #endAtExpiry(protocol: HttpProtocol): void {
+    const { certificate } = this.#stream;
+    if (!certificate) return;
+    const { clock } = this.#options;
+    const after = (laterMs: number, expired: () => void): void => {
+      const expiresAtMs = certificate.expiresAtMs + laterMs;
+      this.#forget.push(afterExpiry({ expiresAtMs }, { clock, expired }));
+    };
+    after(EXPIRED_PATIENCE_MS, () => this.cut());
+    after(-FOREWARN_MS, () => protocol.dismissSoon?.());
+    after(0, () => protocol.dismiss(this.#dismissal = expiryReason(certificate)));
+  }
+
   #close(): void {
     if (this.#isOver) return;
     this.#stream.close();
@@ -121,7 +148,8 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#options.clock.clearTimer(this.#timer);
-    this.#tellClosed(complaint);
+    for (const forget of this.#forget) forget();
+    this.#tellClosed(complaint ?? this.#dismissal);
     this.#tellOver();
   }
 }

@@ -32,6 +32,7 @@ export function answerGrpc(call: GrpcCall, { client, calls, counts, stopping }: 
   const { unary, hot, stream } = entriesOf(calls).get(call.path) ?? NO_ENTRY;
   const counted = unary ?? stream;
   if (counted !== undefined) call.tally = counts.begin(counted);
+  call.isEndless = stream !== undefined || unary?.isEndless === true;
   const wantsLeader = call.header("hasleader") === "true";
   if (stream !== undefined) {
     const answer = new StreamAnswer(call, client, stream);

@@ -97,6 +97,7 @@ export function answerHttp(exchange: HttpExchange, answering: JsonAnswering): vo
   const name = path.slice(PREFIX.length);
   const call = unary.get(name);
   const stream = streams.get(name);
+  exchange.isEndless = stream !== undefined || call?.isEndless === true;
   if (call === undefined && stream === undefined) refuse(404, "Not Found");
   else if (method !== "POST") refuse(405, "Method Not Allowed");
   else if (call !== undefined) void answerUnary(exchange, answering, call);

@@ -13,6 +13,7 @@ import {
 import type { ByteStream, TimerHandle } from "../../../../runtime/runtime.ts";
 import { ByteBuilder } from "../../../../wire/format/byte_builder.ts";
 import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
+import { closeWhenSent } from "../close_when_sent.ts";
 import { Http1Error } from "./http1_error.ts";
 import { type ExchangeOwner, Http1Exchange } from "./http1_exchange.ts";
 import { type RequestHead, type RequestPart, RequestReader } from "./request_reader.ts";
@@ -47,6 +48,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #isReading = false;
   #isFull = false;
   #isStopping = false;
+  #isDismissed = false;
   #isClosed = false;
   #headTimer: TimerHandle | null = null;
   /** What the client did wrong. */
@@ -105,6 +107,21 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     const exchange = this.#exchange;
     if (exchange === null || exchange.state === "is over") this.#close();
     else exchange.stop();
+  }
+
+  /** See {@linkcode HttpProtocol}. */
+  dismiss(reason: string): void {
+    if (this.#isClosed) return;
+    this.dismissSoon();
+    const exchange = this.#exchange;
+    if (exchange === null || exchange.state === "is over") this.#close();
+    else if (exchange.isEndless || !this.#isRead) exchange.refuse(reason);
+  }
+
+  /** See {@linkcode HttpProtocol}. */
+  dismissSoon(): void {
+    this.#isDismissed = true;
+    this.#isStopping = true;
   }
 
   /** See {@linkcode ExchangeOwner}. */
@@ -200,7 +217,8 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
 
   #close(): void {
     if (this.#isClosed) return;
-    this.#stream.close();
+    if (this.#isDismissed) closeWhenSent(this.#stream, this.#options.clock);
+    else this.#stream.close();
     this.#end();
   }
 

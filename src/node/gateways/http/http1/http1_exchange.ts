@@ -59,6 +59,7 @@ export class Http1Exchange implements HttpExchange {
   readonly method: string;
   readonly path: string;
   readonly query: string;
+  isEndless = false;
   readonly #owner: ExchangeOwner;
   readonly #head: RequestHead;
   readonly #builder: ByteBuilder;
@@ -171,6 +172,14 @@ export class Http1Exchange implements HttpExchange {
   stop(): void {
     if (this.#state !== "goes on") return;
     this.end();
+    this.#listener.cancelled();
+  }
+
+  /** It gets no answer but the reason, or no more of one that goes on. */
+  refuse(reason: string): void {
+    this.answer(503, "text/plain", `${reason}\n`);
+    this.end();
+    this.#body.fail(reason);
     this.#listener.cancelled();
   }
 

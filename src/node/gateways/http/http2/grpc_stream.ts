@@ -83,6 +83,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     const isWhole = this.#reader === null && length >= 0 && bytes[start] === 0 &&
       getUint32BigEndian(bytes, start + 1) === length;
     if (isWhole) {
+      this.hasMessage = true;
       this.#listener.message(bytes.subarray(start + MESSAGE_HEADER_BYTES, end));
       return;
     }
@@ -90,6 +91,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     reader.push(bytes, start, end);
     try {
       for (let message = reader.next(); message !== null; message = reader.next()) {
+        this.hasMessage = true;
         this.#listener.message(message);
         if (this.isFinished) return;
       }

@@ -24,6 +24,7 @@ import {
 import type { LimitName } from "../../../../observability/limit_reports.ts";
 import type { ByteStream, TimerHandle } from "../../../../runtime/runtime.ts";
 import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
+import { closeWhenSent } from "../close_when_sent.ts";
 import { GRPC_STATUS } from "../grpc_status.ts";
 import { ExchangeStream } from "./exchange_stream.ts";
 import { FrameAllowance } from "./frame_allowance.ts";
@@ -79,6 +80,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #lastStreamId = 0;
   #partialHeaders: PartialHeaders | null = null;
   #isStopping = false;
+  #isDismissed = false;
   #isClosed = false;
   /** Ends the connection of a client that says no hello, or whose calls do not end. */
   #timer: TimerHandle;
@@ -159,6 +161,24 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#sayGoAway(ErrorCode.noError, "");
     for (const stream of this.#streams.values()) {
       if (!stream.hasEnded) stream.refuse(GRPC_STATUS.unavailable, "The node stops");
+    }
+    this.#closeIfDone();
+  }
+
+  /** See {@linkcode HttpProtocol}. */
+  dismiss(reason: string): void {
+    if (this.#isClosed || this.#isStopping) return;
+    this.#isStopping = true;
+    this.#isDismissed = true;
+    // First, so that a client which begins a stream anew does it on another connection.
+    this.#sayGoAway(ErrorCode.noError, reason);
+    for (const stream of [...this.#streams.values()]) {
+      if (stream.isEndless) stream.refuse(GRPC_STATUS.unavailable, reason);
+      else if (!stream.hasEnded && !stream.hasMessage && !stream.isFinished) {
+        // By this code a client knows that nothing was done, and asks again.
+        this.sender.reset(stream.id, ErrorCode.refusedStream);
+        this.#cancel(stream);
+      }
     }
     this.#closeIfDone();
   }
@@ -516,7 +536,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #close(complaint: string | null): void {
     if (this.#isClosed) return;
     this.sender.flush();
-    this.#stream.close();
+    if (this.#isDismissed) closeWhenSent(this.#stream, this.#options.clock);
+    else this.#stream.close();
     this.#end(complaint);
   }
 

@@ -54,6 +54,10 @@ export abstract class Http2Stream implements Sending, Receiving, Mortal {
   receiveWindow = FIRST_WINDOW_BYTES;
   heldBytes = 0;
   hasEnded = false;
+  /** Whether a whole message was handed on before that. */
+  hasMessage = false;
+  /** See {@linkcode Incoming}. */
+  isEndless = false;
   /** The node has said all that it will; some of it may wait in the queue. */
   isFinished = false;
   protected readonly owner: StreamOwner;

@@ -1,0 +1,175 @@
+/** Connections that outlive the certificate of their client, on virtual time. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
+import { acquireLock } from "../../../src/client/recipes/lock.ts";
+import { DeniedError } from "../../../src/errors.ts";
+import { SNAPSHOT_SEND_BYTES_MAX } from "../../../src/limits.ts";
+import { NetworkError, type Runtime } from "../../../src/runtime/runtime.ts";
+import { ClusterWorld } from "../cluster_world.ts";
+
+const YEAR_MS = 365 * 86_400_000;
+
+/** A client whose dials are judged by the certificate that it has then, as a handshake does. */
+interface Holder {
+  readonly client: RaftClient;
+  readonly store: KeyValueClient;
+  readonly runtime: Runtime;
+  /** How many connections it has begun. */
+  readonly dials: { count: number };
+}
+
+class ExpiryWorld extends ClusterWorld {
+  /** Nodes whose certificates all end in `leftMs`. */
+  constructor(seed: number, leftMs = YEAR_MS) {
+    super(seed, { nodeCount: 3 });
+    for (const { machine } of this.cluster.nodes) this.certify(machine.name, leftMs);
+  }
+
+  get wallMs(): number {
+    return this.node(1).machine.clock.wallMs;
+  }
+
+  /** Gives a machine a certificate, or a new one. */
+  certify(commonName: string, leftMs: number): void {
+    this.world.network.certificates.set(commonName, {
+      ...{ commonName, organization: "", units: [], hosts: [] },
+      isForServers: commonName.startsWith("node-"),
+      expiresAtMs: this.wallMs + leftMs,
+    });
+  }
+
+  holder(name: string, leftMs: number): Holder {
+    this.certify(name, leftMs);
+    const runtime = this.world.addMachine(name).boot();
+    const dials = { count: 0 };
+    const connect: Runtime["network"]["connect"] = (options) => {
+      dials.count += 1;
+      const { expiresAtMs } = this.world.network.certificates.get(name)!;
+      if (expiresAtMs > this.wallMs) return runtime.network.connect(options);
+      return Promise.reject(new NetworkError("ETLSCERTIFICATE", "the certificate expired at noon"));
+    };
+    const { name: kind, version, files, clock, random } = runtime;
+    const options = { endpoints: this.cluster.addresses, timeoutMs: 10_000 };
+    const network = { connect, listen: () => assert.fail("a client listens") };
+    const dialing = { name: kind, version, files, clock, random, network };
+    const client = new RaftClient(dialing, options);
+    return { client, store: new KeyValueClient(client), runtime, dials };
+  }
+
+  async result<T>(promise: Promise<T>): Promise<T> {
+    const outcome = await this.settle(promise);
+    if (outcome instanceof Error) throw outcome;
+    return outcome;
+  }
+
+  async pass(durationMs: number): Promise<void> {
+    const { scheduler } = this.world;
+    await scheduler.run({ untilMs: scheduler.nowMs + durationMs });
+  }
+
+  async led(): Promise<this> {
+    await this.until(() => this.cluster.leader !== null, "a leader");
+    return this;
+  }
+}
+
+/** Counts in eight loops at once, each until it fails or `isOver`. */
+async function count(store: KeyValueClient, isOver: () => boolean) {
+  const errors: unknown[] = [];
+  let counted = 0;
+  const loop = async (): Promise<void> => {
+    for (; !isOver(); counted += 1) await store.increment("count");
+  };
+  await Promise.all(Array.from({ length: 8 }, () => loop().catch((error) => errors.push(error))));
+  return { counted, errors };
+}
+
+describe("a client whose certificate expires", () => {
+  it("is told so, and knows of each command what became of it", async () => {
+    for (let seed = 1; seed <= 2; seed += 1) {
+      const world = await new ExpiryWorld(seed).led();
+      const { store } = world.holder("alice", 100);
+      const watch = store.watch("other");
+      const told = watch.next().catch((error) => error);
+      const endMs = world.wallMs + 400;
+      const { counted, errors } = await world.result(count(store, () => world.wallMs > endMs));
+      assert.equal(errors.length, 8);
+      for (const error of [...errors, await world.settle(told)]) {
+        assert.ok(error instanceof DeniedError, String(error));
+        assert.match(error.message, /expired at/);
+      }
+      assert.ok(counted > 0);
+      const found = await world.result(world.holder("bob", YEAR_MS).store.getText("count"));
+      assert.equal(found, String(counted));
+    }
+  });
+
+  it("notices nothing where it was renewed: no error, no gap, no lost lock", async () => {
+    const world = await new ExpiryWorld(5).led();
+    const { client, store, runtime, dials } = world.holder("alice", 3_000);
+    const lock = await world.result(acquireLock(store, "job", { ttlMs: 1_000, runtime }));
+    const watch = store.watch("count");
+    await world.result(watch.ready());
+    const endpoint = world.cluster.addresses[0]!;
+    const events = client.events({ endpoint, after: 1e9, waitMs: 4_000, timeoutMs: 9_000 });
+    const expiresAtMs = world.world.network.certificates.get("alice")!.expiresAtMs;
+    world.certify("alice", YEAR_MS);
+    await world.pass(expiresAtMs - world.wallMs - 50);
+    const before = dials.count;
+    const isOver = (): boolean => world.wallMs > expiresAtMs + 100;
+    const { counted, errors } = await world.result(count(store, isOver));
+    assert.deepEqual(errors, []);
+    assert.ok(dials.count > before);
+    for (let wanted = 1; wanted <= counted; wanted += 1) {
+      const { value: change } = await world.result(watch.next());
+      assert.equal(new TextDecoder().decode(change!.value), String(wanted));
+    }
+    await world.result(events);
+    assert.equal(lock.lost.aborted, false);
+  });
+
+  it("gets the rest of a snapshot that it has opened", async () => {
+    const world = await new ExpiryWorld(6).led();
+    const { client, store } = world.holder("alice", 5_000);
+    await world.result(store.put("large", new Uint8Array(2 * SNAPSHOT_SEND_BYTES_MAX)));
+    const download = await world.result(client.openSnapshot());
+    await world.pass(6_000);
+    const save = async (): Promise<number> => {
+      let bytes = 0;
+      for await (const { length } of download.chunks()) bytes += length;
+      return bytes;
+    };
+    assert.equal(await world.result(save()), download.source.totalBytes);
+    assert.ok(await world.settle(store.get("large")) instanceof DeniedError);
+  });
+
+  it("is not cut off by a clock that jumps, nor kept in", async () => {
+    for (const jumpMs of [YEAR_MS, -YEAR_MS]) {
+      const world = await new ExpiryWorld(7).led();
+      const { store } = world.holder("alice", 2_000);
+      await world.result(store.put("key", "1"));
+      for (const { machine } of world.cluster.nodes) machine.clock.stepWall(jumpMs);
+      world.certify("alice", -1);
+      await world.pass(1_000);
+      await world.result(store.put("key", "2"));
+      await world.pass(1_000);
+      assert.ok(await world.settle(store.put("key", "3")) instanceof DeniedError);
+    }
+  });
+});
+
+describe("a cluster whose certificates all expire", () => {
+  it("goes on, and so do the programs in its nodes", async () => {
+    const world = await new ExpiryWorld(8, 5_000).led();
+    const { leader } = world.cluster;
+    const { term } = leader!.running!.raft.status();
+    const inNode = world.holder("node-9", 1_000);
+    await world.result(inNode.store.put("key", "1"));
+    await world.pass(6_000);
+    await world.result(inNode.store.put("key", new Uint8Array(SNAPSHOT_SEND_BYTES_MAX)));
+    assert.equal(world.cluster.leader, leader);
+    assert.equal(leader!.running!.raft.status().term, term);
+  });
+});
