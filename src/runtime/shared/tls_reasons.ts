@@ -21,7 +21,7 @@ import {
   readPeerCertificate,
   type Side,
 } from "./peer_certificate.ts";
-import { noteVerified, wasVerified } from "./verified_certificates.ts";
+import { noteVerified, wasVerified, wasVerifiedAlike } from "./verified_certificates.ts";
 
 /** Why there is no connection: the code of a NetworkError, and the reason behind it. */
 export interface TlsFailure {
@@ -65,15 +65,16 @@ export function judgeHandshake(handshake: Handshake): PeerCertificate | TlsFailu
   if (verdict !== null) return refuseFor(verdict);
   const nowMs = Date.now();
   const found = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs });
-  // A handshake knows more kinds of signatures than the runtime checks for a program.
-  const validity = found ?? (isResumed ? null : validityOfAll(chain));
+  const showing = { raw: shown.raw, side, authorities };
+  // A handshake knows more kinds of signatures than Deno checks for a program, such as RSA-PSS.
+  const validity = found ?? (!isResumed || wasVerifiedAlike(showing) ? validityOfAll(chain) : null);
   if (validity === null) return refuseFor("UNABLE_TO_VERIFY");
   if (validity.expiresAtMs <= nowMs) return refuseFor("EXPIRED");
   if (validity.startsAtMs > nowMs) return refuseFor("NOT_YET_VALID");
-  if (isResumed && !wasVerified(side, shown.raw)) {
+  if (isResumed && !wasVerified(showing)) {
     return refuseFor("its session is not known here: connect without resuming it");
   }
-  noteVerified(side, shown.raw);
+  noteVerified(showing);
   return { ...certificate, expiresAtMs: validity.expiresAtMs };
 }
 

@@ -5,26 +5,46 @@
  *
  * @module
  */
-import { createHash } from "node:crypto";
+import { createHash, type X509Certificate } from "node:crypto";
 import { VERIFIED_CERTIFICATES_MAX } from "../../limits.ts";
 import type { Side } from "./peer_certificate.ts";
 
-/** The one that was seen longest ago is the first. */
-const verified = new Set<string>();
+/** A certificate as it was shown. */
+export interface Showing {
+  /** DER. */
+  readonly raw: Uint8Array;
+  readonly side: Side;
+  /** Those that were trusted then. */
+  readonly authorities: readonly X509Certificate[];
+}
 
-/** Notes that the runtime has trusted a certificate, DER, on that side. */
-export function noteVerified(side: Side, certificate: Uint8Array): void {
-  const key = keyOf(side, certificate);
+/** A digest of the authorities by one of the certificate; that seen longest ago is the first. */
+const verified = new Map<string, string>();
+
+/** Notes that it was trusted. */
+export function noteVerified(showing: Showing): void {
+  const key = keyOf(showing);
   verified.delete(key);
-  verified.add(key);
-  if (verified.size > VERIFIED_CERTIFICATES_MAX) verified.delete(verified.values().next().value!);
+  verified.set(key, authoritiesOf(showing));
+  if (verified.size > VERIFIED_CERTIFICATES_MAX) verified.delete(verified.keys().next().value!);
 }
 
-/** Whether it has. */
-export function wasVerified(side: Side, certificate: Uint8Array): boolean {
-  return verified.has(keyOf(side, certificate));
+/** Whether it was, by whichever authorities. */
+export function wasVerified(showing: Showing): boolean {
+  return verified.has(keyOf(showing));
 }
 
-function keyOf(side: Side, certificate: Uint8Array): string {
-  return createHash("sha256").update(side).update(certificate).digest("base64");
+/** Whether it was, the last time by these very authorities. */
+export function wasVerifiedAlike(showing: Showing): boolean {
+  return verified.get(keyOf(showing)) === authoritiesOf(showing);
+}
+
+function keyOf({ side, raw }: Showing): string {
+  return createHash("sha256").update(side).update(raw).digest("base64");
+}
+
+function authoritiesOf({ authorities }: Showing): string {
+  const sum = createHash("sha256");
+  for (const { raw } of authorities) sum.update(raw);
+  return sum.digest("base64");
 }

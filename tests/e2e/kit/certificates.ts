@@ -32,6 +32,8 @@ export interface CertificateOrder {
   readonly hosts?: readonly string[];
   /** Whether it is for a node; for a client unless given. */
   readonly isForServers?: boolean;
+  /** Whether it is for dialing as well; it is unless given. */
+  readonly isForClients?: boolean;
   /** Days from now; from yesterday for a year unless given. */
   readonly fromDays?: number;
   readonly toDays?: number;
@@ -110,9 +112,10 @@ export class TestAuthority {
   /** Makes a certificate. */
   async issue(order: CertificateOrder): Promise<CertificateTexts> {
     const { name, organization, hosts = ["localhost", "127.0.0.1"], isForServers = false } = order;
-    const { fromDays = -1, toDays = 365, units = [] } = order;
+    const { fromDays = -1, toDays = 365, units = [], isForClients = true } = order;
     const keys = await newKeys();
     const { clientAuth, serverAuth } = ExtendedKeyUsage;
+    const uses = isForServers ? [serverAuth, clientAuth] : [clientAuth];
     const names = hosts.map((value) =>
       ({ type: /^[\d.]+$|:/.test(value) ? "ip" : "dns", value }) as const
     );
@@ -129,7 +132,7 @@ export class TestAuthority {
       publicKey: keys.publicKey,
       signingKey: this.#keys.privateKey,
       extensions: [
-        new ExtendedKeyUsageExtension(isForServers ? [serverAuth, clientAuth] : [clientAuth]),
+        new ExtendedKeyUsageExtension(isForClients ? uses : [serverAuth]),
         new SubjectAlternativeNameExtension(names),
       ],
     });

@@ -193,14 +193,19 @@ describe("every port of a node", () => {
     const former = await TestAuthority.create({ name: "former" });
     const removed: Visitor = { texts: await former.issue({ name: "dave" }) };
     const unfit: Visitor = { texts: await (await TestAuthority.create()).issue({ name: "eve" }) };
+    // Of the right authority, and refused for what the runtime alone looks at.
+    const misused: Visitor = { texts: await ours.issue({ name: "gus", isForClients: false }) };
     const stays: Visitor = { texts: await ours.issue({ name: "fred" }) };
     const visitors = ending.map((texts): Visitor => ({ texts }));
     await using world = await openDoors([brief.ca, removed.texts.ca]);
     const foreign = /none of the trusted authorities/;
     const welcome = [...visitors, removed, stays].map((one) => [one, LET_IN] as const);
-    await visit(world.doors, [...welcome, [unfit, foreign]]);
+    await visit(world.doors, [...welcome, [unfit, foreign], [misused, /lacks clientAuth/]]);
     await world.trust([brief.ca]);
-    await visit(world.doors, [[removed, foreign], [unfit, foreign], [stays, LET_IN]]);
+    await visit(world.doors, [[removed, foreign], [unfit, foreign], [misused, /lacks clientAuth/], [
+      stays,
+      LET_IN,
+    ]]);
     const fresh = ending.map((texts): Visitor => ({ texts }));
     const refused = [...visitors, ...fresh].map((one) => [one, /expired/] as const);
     await later(31, () => visit(world.doors, [...refused, [stays, LET_IN]]));
