@@ -3,10 +3,11 @@
  *
  * @module
  */
+import type { MemberStatus } from "../../client/administration/ask_every_member.ts";
 import { EVENT_HOLD_MS, EventFollower } from "../../client/administration/event_follower.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import { settings, toggle } from "../../config/settings.ts";
-import { RaftError } from "../../errors.ts";
+import { DeniedError, RaftError } from "../../errors.ts";
 import { nextTurn } from "../../runtime/next_turn.ts";
 import type { Clock } from "../../runtime/runtime.ts";
 import type { Address } from "../../types.ts";
@@ -24,6 +25,8 @@ class Reporter {
   readonly #cluster: Pick<RaftClient, "events" | "statusOfAll">;
   readonly #clock: Clock;
   readonly #follower: EventFollower;
+  /** What the members said where nobody takes this client any more; null while somebody may. */
+  #refusals: readonly MemberStatus[] | null = null;
 
   constructor(
     context: CommandContext,
@@ -63,7 +66,7 @@ class Reporter {
     let lookedMs = this.#clock.nowMs();
     let isRead = true;
     const release = this.#context.host.onReaderGone(() => isRead = false);
-    while (isRead && !signal.aborted && timeLeftMs(this.#context) > 0) {
+    while (isRead && this.#refusals === null && !signal.aborted && timeLeftMs(this.#context) > 0) {
       await pause(EVENT_HOLD_MS, { clock: this.#clock, signal });
       isRead &&= await this.#print(this.#clock.wallMs() - EVENT_HOLD_MS);
       if (this.#clock.nowMs() < lookedMs + LOOK_MS) continue;
@@ -71,12 +74,17 @@ class Reporter {
       void this.#look();
     }
     release();
+    // This says why.
+    if (this.#refusals !== null) viewCluster(this.#refusals);
   }
 
   /** Finds members that came, or came back. */
   async #look(): Promise<void> {
     const times = { ...lookTimes(this.#context), timeoutMs: LOOK_MS };
-    for (const { address, status } of await this.#cluster.statusOfAll(times)) {
+    const statuses = await this.#cluster.statusOfAll(times);
+    const isDenied = statuses.some(({ error }) => error instanceof DeniedError);
+    if (isDenied && statuses.every(({ status }) => status === null)) this.#refusals = statuses;
+    for (const { address, status } of statuses) {
       if (status !== null) void this.#follower.follow(address, this.#context.signal);
     }
   }

@@ -127,10 +127,17 @@ class Survey implements Abortable {
   #ask(endpoint: Endpoint): void {
     this.#results.set(endpoint, null);
     this.#openCount++;
+    this.#question(endpoint);
+  }
+
+  #question(endpoint: Endpoint): void {
     const askedMs = this.#host.clock.nowMs();
     this.#send(endpoint, {
       answered: (answer) => this.#onAnswer(endpoint, answer, askedMs),
-      failed: (failure) => this.#onFailure(endpoint, failure),
+      failed: (failure) => {
+        if (failure.isDismissed === true && !this.#host.isClosed) this.#question(endpoint);
+        else this.#onFailure(endpoint, failure);
+      },
     });
   }
 

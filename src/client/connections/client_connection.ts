@@ -113,6 +113,8 @@ export interface SendFailure {
   readonly sent: boolean;
   /** What happened, such as `connection refused`. */
   readonly reason: string;
+  /** The node ends the connection, and has not taken the request: a new one may do at once. */
+  readonly isDismissed?: boolean;
   /** Of one that denies: the cluster that it belongs to. */
   readonly cluster?: ClusterSeen;
 }
@@ -218,6 +220,8 @@ export class ClientConnection {
   #probedMs: number | null = null;
   /** The time of day less the clock's when the connection opened: the sleep of a machine adds. */
   #sleepFreeMs = 0;
+  /** How requests fail that the node does not take any more; null while it takes all. */
+  #dismissal: SendFailure | null = null;
 
   /** Starts to dial. */
   constructor(runtime: DialingRuntime, options: ClientConnectionOptions) {
@@ -426,12 +430,15 @@ export class ClientConnection {
     }
     if (answer.requestId === 0 && answer.type === "errorAnswer") return this.#onDismissed(answer);
     // There is none where its deadline passed: nobody waits for the answer.
-    this.#pending.take(answer.requestId)?.answered(answer, this.#heardMs);
+    const request = this.#pending.take(answer.requestId);
+    if (this.#dismissal !== null && isNotTaken(answer)) request?.failed(this.#dismissal);
+    else request?.answered(answer, this.#heardMs);
   }
 
   #onDismissed({ applied, message: reason }: ErrorAnswer): void {
-    const failure: SendFailure = { kind: "lost", sent: false, reason };
+    const failure: SendFailure = { kind: "lost", sent: false, reason, isDismissed: true };
     if (applied === "no") return this.#end(failure);
+    this.#dismissal = failure;
     this.#options.owner.connectionDismissed?.(failure);
     // What waits for something to happen hears of nothing here any more.
     for (const requestId of this.#pending.requestIds()) {
@@ -643,6 +650,10 @@ export class ClientConnection {
       this.#pending.take(requestId)?.failed({ ...failure, sent });
     }
   }
+}
+
+function isNotTaken(answer: ClientAnswer): boolean {
+  return answer.type === "errorAnswer" && answer.code === "shutdown" && answer.applied === "no";
 }
 
 function foreignAnswer({ message }: ProtocolError): string {

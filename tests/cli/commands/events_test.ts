@@ -1,9 +1,29 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { EVENT_HOLD_MS } from "../../../src/client/administration/event_follower.ts";
+import { DeniedError } from "../../../src/errors.ts";
+import { detectRuntime } from "../../../src/runtime/detect.ts";
+import type { TimerHandle } from "../../../src/runtime/runtime.ts";
+import { SystemClock } from "../../../src/runtime/system_clock.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { silentNode } from "../fake_status.ts";
 import { runLine } from "../run_line.ts";
+
+/** The pauses between two prints are over at once. */
+class HurriedClock extends SystemClock {
+  #skippedMs = 0;
+
+  override nowMs(): number {
+    return super.nowMs() + this.#skippedMs;
+  }
+
+  override setTimer(callback: () => void, delayMs: number): TimerHandle {
+    if (delayMs !== EVENT_HOLD_MS) return super.setTimer(callback, delayMs);
+    this.#skippedMs += delayMs;
+    return super.setTimer(callback, 0);
+  }
+}
 
 function storyteller(): FakeCluster {
   const cluster = new FakeCluster();
@@ -43,6 +63,20 @@ describe("raft events", () => {
     };
     await runLine(["events", "--follow"], { cluster, host, signal: stop.signal });
     assert.deepEqual(askedBefore.slice(-1), [{ name: "events", options: { after: 2 } }]);
+  });
+
+  it("ends where its client is let in no more", async () => {
+    const cluster = storyteller();
+    const host = new FakeHost();
+    const write = host.standardOutput.write.bind(host.standardOutput);
+    host.standardOutput.write = (text) => {
+      cluster.statuses = [{ ...silentNode(1), error: new DeniedError("it expired at noon") }];
+      return write(text);
+    };
+    const runtime = { ...await detectRuntime(), clock: new HurriedClock() };
+    const { exit, errors } = await runLine(["events", "--follow"], { cluster, host, runtime });
+    assert.equal(exit, 8);
+    assert.match(errors, /expired at noon[^]*--renew/);
   });
 
   it("fails where nobody answers", async () => {

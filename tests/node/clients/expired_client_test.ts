@@ -119,7 +119,10 @@ describe("a client whose certificate expires", () => {
     await world.pass(expiresAtMs - world.wallMs - 50);
     const before = dials.count;
     const isOver = (): boolean => world.wallMs > expiresAtMs + 100;
-    const { counted, errors } = await world.result(count(store, isOver));
+    const survey = async (): Promise<void> => {
+      while (!isOver()) for (const { error } of await client.statusOfAll()) assert.ifError(error);
+    };
+    const [{ counted, errors }] = await world.result(Promise.all([count(store, isOver), survey()]));
     assert.deepEqual(errors, []);
     assert.ok(dials.count > before);
     for (let wanted = 1; wanted <= counted; wanted += 1) {
@@ -128,6 +131,29 @@ describe("a client whose certificate expires", () => {
     }
     await world.result(events);
     assert.equal(lock.lost.aborted, false);
+  });
+
+  it("gets an answer that takes long, and others meanwhile only where renewed", async () => {
+    const world = await new ExpiryWorld(9).led();
+    const [renewed, expired] = [world.holder("alice", 1_000), world.holder("bob", 1_000)];
+    const endMs = world.wallMs + 1_000;
+    for (const { store } of [renewed, expired]) await world.result(store.put("key", "1"));
+    world.certify("alice", YEAR_MS);
+    await world.pass(endMs - world.wallMs - 50);
+    const leader = world.cluster.leader!;
+    const others = world.cluster.nodes.filter((node) => node !== leader);
+    world.world.network.cut({
+      from: [leader.machine.name],
+      to: others.map((node) => node.machine.name),
+    });
+    const puts = Promise.all([renewed, expired].map(({ store }) => store.put("key", "2")));
+    await world.pass(100);
+    const endpoint = world.cluster.addresses[leader.id - 1]!;
+    const asked = { endpoint, timeoutMs: 100 };
+    await world.result(renewed.client.status(asked));
+    assert.ok(await world.settle(expired.client.status(asked)) instanceof Error);
+    world.world.network.mendAll();
+    await world.result(puts);
   });
 
   it("gets the rest of a snapshot that it has opened", async () => {
@@ -167,7 +193,14 @@ describe("a cluster whose certificates all expire", () => {
     const { term } = leader!.running!.raft.status();
     const inNode = world.holder("node-9", 1_000);
     await world.result(inNode.store.put("key", "1"));
+    // Its commands are handed on, over a connection that shows the certificate of a follower.
+    const { store } = world.holder("alice", YEAR_MS);
+    world.world.network.cut({ from: ["alice"], to: [leader!.machine.name] });
+    await world.result(store.put("key", "2"));
+    const connections = leader!.running!.raft.readings().clientConnections;
     await world.pass(6_000);
+    assert.equal(leader!.running!.raft.readings().clientConnections, connections);
+    await world.result(store.put("key", "3"));
     await world.result(inNode.store.put("key", new Uint8Array(SNAPSHOT_SEND_BYTES_MAX)));
     assert.equal(world.cluster.leader, leader);
     assert.equal(leader!.running!.raft.status().term, term);
