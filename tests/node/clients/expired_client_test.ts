@@ -1,11 +1,16 @@
 /** Connections that outlive the certificate of their client, on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import {
+  ClientConnection,
+  type OutgoingRequest,
+  type SendFailure,
+} from "../../../src/client/connections/client_connection.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { acquireLock } from "../../../src/client/recipes/lock.ts";
 import { DeniedError } from "../../../src/errors.ts";
-import { SNAPSHOT_SEND_BYTES_MAX } from "../../../src/limits.ts";
+import { EXPIRED_PATIENCE_MS, SNAPSHOT_SEND_BYTES_MAX } from "../../../src/limits.ts";
 import { NetworkError, type Runtime } from "../../../src/runtime/runtime.ts";
 import { ClusterWorld } from "../cluster_world.ts";
 
@@ -169,6 +174,40 @@ describe("a client whose certificate expires", () => {
     };
     assert.equal(await world.result(save()), download.source.totalBytes);
     assert.ok(await world.settle(store.get("large")) instanceof DeniedError);
+  });
+
+  it("is served nothing new, and told in the end that the rest was not taken", async () => {
+    const world = await new ExpiryWorld(10).led();
+    const { runtime, store } = world.holder("alice", 1_000);
+    await world.result(store.put("key", "1"));
+    const address = world.cluster.addresses[world.cluster.leader!.id - 1]!;
+    const ends: SendFailure[] = [];
+    const connection = new ClientConnection(runtime, {
+      ...{ address, clusterId: "", clusterName: "" },
+      owner: {
+        connectionOpened: () => {},
+        connectionDelayed: () => {},
+        connectionClosed: (failure) => void ends.push(failure),
+      },
+    });
+    const ask = (message: OutgoingRequest): Promise<string> =>
+      world.result(
+        new Promise((resolve) =>
+          connection.send({
+            ...{ message, deadlineMs: Infinity },
+            answered: ({ type }) => resolve(type),
+            failed: ({ sent }) => resolve(sent ? "unknown" : "not taken"),
+          })
+        ),
+      );
+    // A snapshot that is never read holds the connection, for a while.
+    const opened = await ask({ type: "openSnapshot", requestId: 0, consistency: "stale" });
+    assert.equal(opened, "snapshotOpened");
+    await world.pass(2_000);
+    assert.equal(await ask({ type: "status", requestId: 0 }), "not taken");
+    assert.equal(ends.length, 0);
+    await world.pass(EXPIRED_PATIENCE_MS);
+    assert.deepEqual(ends.map(({ sent }) => sent), [false]);
   });
 
   it("is not cut off by a clock that jumps, nor kept in", async () => {
