@@ -7,7 +7,9 @@
 import { LeaseNotFoundError } from "../../client/key_value/key_value_answer.ts";
 import type { KeptLease } from "../../client/recipes/kept_lease.ts";
 import { UsageError } from "../../config/usage_error.ts";
+import { DeniedError } from "../../errors.ts";
 import type { CommandContext, CommandResult } from "../command.ts";
+import { denialAdvice } from "../errors/denial_advice.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { onStopSignals } from "../terminal.ts";
 import { startGuardedChild } from "./guarded_child.ts";
@@ -41,7 +43,11 @@ function lostFailure({ what, lease }: Held, exit: ExitCode): CommandFailure {
         ? "somebody took it away, or this machine stood still for too long"
         : reason?.message ?? "it was not renewed in time",
     ],
-    fix: isGone(lease) ? [] : ["see who is missing: raft status", "allow longer breaks: --ttl 30s"],
+    fix: isGone(lease)
+      ? []
+      : reason instanceof DeniedError
+      ? denialAdvice([reason.message])
+      : ["see who is missing: raft status", "allow longer breaks: --ttl 30s"],
     isRetryable: true,
     cause: reason,
   });
