@@ -24,7 +24,7 @@ import {
   openDeletedFile,
   readOrigin,
 } from "../undelete/deleted_file.ts";
-import { HistoryShare } from "../undelete/key_copies.ts";
+import { type CopiedPage, HistoryShare } from "../undelete/key_copies.ts";
 import { PutBack, type PutBackOptions } from "../undelete/put_back.ts";
 import {
   fatesSince,
@@ -125,12 +125,13 @@ async function offers(context: CommandContext, keys: MeantKeys): Promise<string[
   return [...lines, ...files.slice(0, OFFERS_MAX)];
 }
 
+const NO_LIFETIMES = "an older node did not tell when keys end: those that had a --ttl now stay";
 const BACKUP_FIX = "a backup has what was: raft export --snapshot FILE";
 
 /** Saves keys that the history forgets while they are put back; null where that fails. */
 async function saveFirst(
   context: CommandContext,
-  { entries, revision }: { readonly entries: readonly KvCopiedEntry[]; readonly revision: Index },
+  { entries, revision, logTimeMs }: CopiedPage,
 ): Promise<DeletedFileWriter | null> {
   const clusterId = await clusterIdOf(context);
   let file: DeletedFileWriter | null = null;
@@ -139,7 +140,7 @@ async function saveFirst(
     for (let at = 0; at < entries.length; at += LIST_ITEMS_MAX) {
       file.add(entries.slice(at, at + LIST_ITEMS_MAX));
     }
-    file.complete();
+    file.complete({ hasLifetimes: logTimeMs !== null });
     file.deletedAt(revision);
     await file.sync();
     context.talk(`should this be cut short, go on with: ${fileCommand(context, file.path)}`);
@@ -174,11 +175,11 @@ async function fromHistory(
   const share = new HistoryShare();
   share.add(entries);
   const isSaved = !dryRun && share.exceeds(found);
-  const file = isSaved ? await saveFirst(context, { entries, revision }) : null;
+  const file = isSaved ? await saveFirst(context, { ...found, revision }) : null;
   const notes = entries.length === 0
     ? [`no key of revision ${revision} was deleted since: leave out --revision to see what was`]
     : logTimeMs === null
-    ? ["an older node did not tell times to live: keys that had one now stay"]
+    ? [NO_LIFETIMES]
     : [];
   const again = file === null
     ? "then run the same command again"
@@ -237,7 +238,10 @@ async function fromFile(
     created: fates?.created ?? new Set(),
     isForeign,
     dryRun,
-    notes: file.isExact ? [] : ["the file may lack writes of the last moment before the deletion"],
+    notes: [
+      ...(file.isExact ? [] : ["the file may lack writes of the last moment before the deletion"]),
+      ...(file.hasLifetimes ? [] : [NO_LIFETIMES]),
+    ],
     again: "then run the same command again",
   });
 }

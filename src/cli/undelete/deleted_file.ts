@@ -4,7 +4,7 @@
  * ```
  * {"deletedKeys":1,"clusterId":"…","revision":7}    the format, whose keys, and as of when
  * {"key":"a","value":"1","lease":5}                 the keys; or "deadlineMs", in log time
- * {"isComplete":true}
+ * {"isComplete":true,"hasLifetimes":true}
  * {"key":"a","isGone":true}                         what became of keys while those were read,
  * {"key":"b","value":"2"}                           until the deletion: the last line counts
  * {"deletedAt":9}                                   missing where the outcome was not known
@@ -127,9 +127,9 @@ export class DeletedFileWriter {
     this.#write(Array.from(states, lineOf));
   }
 
-  /** Says that all keys are there. */
-  complete(): void {
-    this.#write([{ isComplete: true }]);
+  /** Says that all keys are there, and whether the nodes have told when they end. */
+  complete({ hasLifetimes }: { readonly hasLifetimes: boolean }): void {
+    this.#write([{ isComplete: true, hasLifetimes }]);
   }
 
   /** Says that it has all that went at a revision. */
@@ -169,6 +169,8 @@ export interface DeletedFile extends DeletedOrigin {
   readonly count: number;
   /** Whether it has the writes of the last moment before the deletion, too. */
   readonly isExact: boolean;
+  /** Whether the nodes have told when keys end. */
+  readonly hasLifetimes: boolean;
   /** Reads the keys. */
   entries(): AsyncGenerator<KvCopiedEntry, void>;
 }
@@ -239,13 +241,13 @@ export async function openDeletedFile(context: CommandContext, path: string): Pr
     throw refuse("it is no file that raft del has saved", "for an export: raft import FILE");
   }
   const later = new Map<string, KeyState>();
-  let [count, deletedAt, isComplete] = [0, 0, false];
+  let [count, deletedAt, isComplete, hasLifetimes] = [0, 0, false, true];
   for await (const { number, text, fault } of numberLines(chunksOf(context, path))) {
     try {
       if (fault !== null) throw new UsageError(fault);
       const line = parseObject(text);
       if ("deletedKeys" in line) continue;
-      if ("isComplete" in line) isComplete = true;
+      if ("isComplete" in line) [isComplete, hasLifetimes] = [true, line["hasLifetimes"] === true];
       else if ("deletedAt" in line) deletedAt = numberOf(line, "deletedAt");
       else {
         const state = stateOf(line);
@@ -271,5 +273,6 @@ export async function openDeletedFile(context: CommandContext, path: string): Pr
     for (const state of later.values()) if (state.value !== null) yield state;
   }
   const revision = Math.max(origin.revision, deletedAt);
-  return { ...origin, revision, count: count + later.size, isExact: deletedAt > 0, entries };
+  const isExact = deletedAt > 0;
+  return { ...origin, revision, count: count + later.size, isExact, hasLifetimes, entries };
 }

@@ -116,7 +116,7 @@ export class SavedDeletion {
         progress(count, more ? count + entries.length : count);
       }
     }, (count) => counted(count, "key"));
-    this.#file.complete();
+    this.#file.complete(this);
     this.#file.add(this.#changed.values());
     this.#changed.clear();
     await this.#file.sync();
