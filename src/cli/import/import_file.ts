@@ -1,6 +1,6 @@
 /**
- * What `raft import` reads: the lines of `raft export`, or the document that consul or etcd prints,
- * told apart by their first bytes; in UTF-8, or in the UTF-16 that a shell of Windows writes.
+ * What `raft import` reads: the lines of `raft export`, the document that consul or etcd prints, or
+ * a map of keys, told apart by how they begin; in UTF-8, or in the UTF-16 that Windows writes.
  *
  * @module
  */
@@ -9,6 +9,7 @@ import { IMPORT_HELD_BYTES_MAX } from "../../limits.ts";
 import { toText } from "../../runtime/escaped_text.ts";
 import { parseConsulKey, parseEtcdKey, splitList } from "./foreign_export.ts";
 import { type ImportedItem, parseKeyLine } from "./key_line.ts";
+import { type KeyMap, readKeyMap } from "./key_map.ts";
 import { MAGIC_BYTES, refuseBinary, refuseText } from "./no_export.ts";
 import { numberLines } from "./number_lines.ts";
 
@@ -29,15 +30,20 @@ export interface ImportFile {
   readonly records: AsyncIterable<ImportRecord>;
 }
 
-/** How a text begins that Windows has saved, by encoding. */
-const MARKS = { "\xef\xbb\xbf": "utf-8", "\xff\xfe": "utf-16le", "\xfe\xff": "utf-16be" } as const;
+/** How a text begins that Windows has saved: with a mark, or with the zeros of its first sign. */
+const ENCODINGS: readonly (readonly [beginning: RegExp, encoding: string])[] = [
+  [/^(?:\xff\xfe\0\0|\0\0\xfe\xff|[[{\s]\0\0\0|\0\0\0[[{\s])/, "utf-32"],
+  [/^\xef\xbb\xbf/, "utf-8"],
+  [/^(?:\xff\xfe|[^\0]\0[^\0]\0)/, "utf-16le"],
+  [/^(?:\xfe\xff|\0[^\0]\0[^\0])/, "utf-16be"],
+];
 /** How much is looked at. */
 const HEAD_BYTES = 1024;
 
 /** How the documents of others begin, and what more has to be seen of. */
 const CONSUL = /^\s*\[/;
-const ETCD = /^\s*\{\s*"(header|kvs|count|more)"/;
-const UNDECIDED = /^\s*(\{\s*("[^"]*)?)?$/;
+const ETCD = /^\s*\{\s*"(header|kvs|count|more)"(?!\s*:\s*")/;
+const UNDECIDED = /^\s*(\{\s*("[^"]*("\s*(:\s*)?)?)?)?$/;
 
 /** How {@linkcode openImport} reads. */
 export interface ImportOptions {
@@ -57,8 +63,13 @@ export async function openImport(
 ): Promise<ImportFile> {
   const { head: start, all } = await peek(pieces, (head) => head.length >= MAGIC_BYTES);
   refuseBinary(start);
-  const [mark, encoding] = Object.entries(MARKS).find(([mark]) => start.startsWith(mark)) ?? [];
-  const text = mark === undefined ? all : toUtf8(all, encoding!);
+  const [, encoding] = ENCODINGS.find(([beginning]) => beginning.test(start)) ?? [];
+  if (encoding === "utf-32") {
+    throw new UsageError("Cannot import a text in UTF-32", {
+      fix: ["iconv -f UTF-32 -t UTF-8 FILE | raft import"],
+    });
+  }
+  const text = encoding === undefined ? all : toUtf8(all, encoding);
   const { head, all: records } = await peek(text, (head) => !UNDECIDED.test(head));
   if (CONSUL.test(head)) return { unit: "key", records: keysOf(records, parseConsulKey) };
   if (ETCD.test(head)) {
@@ -66,7 +77,9 @@ export async function openImport(
     return { unit: "key", records: areEmptyMeant ? keys : await withValues(keys) };
   }
   refuseText(head);
-  return { unit: "line", records: linesOf(records) };
+  const { pieces: again, map } = await readKeyMap(records);
+  if (map === null) return { unit: "line", records: linesOf(again) };
+  return { unit: "key", records: recordsOf(map) };
 }
 
 /**
@@ -159,6 +172,12 @@ async function* linesOf(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Impor
       return parseKeyLine(text);
     };
     yield { number, endBytes, read };
+  }
+}
+
+async function* recordsOf({ items, bytes }: KeyMap): AsyncGenerator<ImportRecord, void> {
+  for (const [at, item] of items.entries()) {
+    yield { number: at + 1, endBytes: bytes * (at + 1) / items.length, read: () => item };
   }
 }
 

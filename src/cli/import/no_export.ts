@@ -98,6 +98,7 @@ export function refuseText(head: string): void {
       "of a raft: raft export",
       'of an etcd: etcdctl get --prefix "" -w json, or raft import --from-etcd HOST:PORT',
       "of a consul: consul kv export",
+      'of keys of your own: {"KEY": "VALUE", …}',
     ],
   });
 }

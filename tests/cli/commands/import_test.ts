@@ -154,6 +154,42 @@ describe("raft import of others' exports", () => {
     }
   });
 
+  it("takes UTF-16 without a mark, in both orders", async () => {
+    const little = utf16(ETCD).subarray(2);
+    for (const bytes of [little, little.map((_, at) => little[at ^ 1]!)]) {
+      assert.equal((await importText(bytes)).output, "imported 3 keys\n");
+    }
+  });
+
+  it("takes one object of keys and texts, however it is laid out", async () => {
+    const map = { count: "1", "app/url": "http://ü", key: "k", ["__proto__"]: "" };
+    const pretty = `\n${JSON.stringify(map, null, 2).replaceAll("\n", "\r\n")}`;
+    const { key: _, ...inOneLine } = map;
+    const keys = ["__proto__", "app/url    http://ü", "count      1", "key        k"];
+    for (const text of [pretty, utf16(pretty)]) {
+      assert.deepEqual(await keysOf(await importText(text)), keys);
+    }
+    assert.deepEqual(await keysOf(await importText(JSON.stringify(inOneLine))), keys.slice(0, 3));
+  });
+
+  it("imports nothing of an object that holds more than texts, and says what to do", async () => {
+    const refused: readonly (readonly [string, RegExp])[] = [
+      ['{"a":"1","b":{"c":"2"}}', /"b": it holds an object[^]*jq -c 'paths/],
+      ['{"a":"1","n":1.0}', /"n": it holds no text[^]*map_values/],
+      ['{"a":"1","":"2"}', /its key has 0 bytes/],
+      ['{\n"a": "1",\n"b": ', /Cannot import the document/],
+      ['{\n"key": "a",\n"value": "1"\n}', /jq -c \. FILE/],
+      ['{\n"key": "a",\n"value": "1"\n}\n{\n"key": "b",\n"value": "1"\n}', /jq -c \. FILE/],
+      ['{"items":[],"more":false}', /raft export \| raft import/],
+      ['{"kye":"a","value":"1"}', /did you mean "key"/],
+    ];
+    for (const [text, message] of refused) {
+      const { exit, errors, cluster } = await importText(text);
+      assert.deepEqual([exit, cluster.items.size], [2, 0], text);
+      assert.match(errors, message);
+    }
+  });
+
   it("takes an empty one", async () => {
     for (const text of ["", "[]", '{"header":{"revision":1}}']) {
       assert.equal((await importText(text)).output, "imported 0 keys\n", text);
