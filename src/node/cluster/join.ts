@@ -111,7 +111,9 @@ export class Joiner {
       this.reason = reason;
       // Each endpoint says its own again and again.
       if (this.#reasons.get(endpoint) !== reason) {
-        this.#node.logger.info("Not taken in yet", { endpoint, reason });
+        // To be sent on to the leader is the usual way.
+        const level = attempt.hint === "" ? "info" : "debug";
+        this.#node.logger[level]("Not taken in yet", { endpoint, reason });
       }
       if (round === QUESTIONS_IN_PEACE) {
         this.#node.logger.warn(

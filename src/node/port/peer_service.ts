@@ -207,10 +207,9 @@ export class PeerService implements Service, TransportHandler {
     if (this.#failures.get(peer) === reason) return;
     this.#failures.set(peer, reason);
     // Nodes that are started together meet such as are not ready yet, and come again.
-    const level = error instanceof HelloRefusedError && error.refusal === "notReady"
-      ? "info"
-      : "warn";
-    this.#node.logger[level]("Connection to a peer failed", { peer, reason });
+    if (error instanceof HelloRefusedError && error.refusal === "notReady") {
+      this.#node.logger.info("Waits for a peer to be ready", { peer, reason });
+    } else this.#node.logger.warn("Connection to a peer failed", { peer, reason });
   }
 
   /** What drives the core; null before the node takes part. */

@@ -175,7 +175,7 @@ export class Port {
     if (this.#isNews(nodeId, reason)) {
       const { remoteAddress } = stream;
       // Nodes that are started together meet such as are not ready yet, and come again.
-      const level = role !== "client" && refusal === "notReady" ? "info" : "warn";
+      const level = role !== "client" && refusal === "notReady" ? "debug" : "warn";
       this.#logger[level]("Refused a connection", { remoteAddress, nodeId, reason });
     }
   }

@@ -41,7 +41,7 @@ class PortWorld extends TransportWorld {
     const logger: Logger = {
       debug: () => {},
       info: (message) => {
-        if (message === FAILED) this.failures.push("info");
+        if (message === "Waits for a peer to be ready") this.failures.push("info");
       },
       warn: (message, fields = {}) => {
         if (message === "Refused a connection") this.refusals.push(fields);
