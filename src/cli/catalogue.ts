@@ -12,6 +12,13 @@
  */
 import type { Catalogue, Command } from "./command.ts";
 
+/** The commands of every day, which are all that the overview shows unless more is asked for. */
+const EVERY_DAY: ReadonlySet<string> = new Set([
+  ...["start", "demo", "shell", "get", "put", "del", "undelete", "ls", "incr", "txn", "watch"],
+  ...["export", "import", "lock", "once", "elect", "wait healthy", "status", "health"],
+  ...["member ls", "member add", "member remove", "snapshot save", "snapshot restore", "doctor"],
+]);
+
 /** The commands with these names, which are in one file and below one heading of the help page. */
 function entries(
   heading: string,
@@ -21,6 +28,7 @@ function entries(
   return names.map((name) => ({
     name,
     heading,
+    isRare: !EVERY_DAY.has(name),
     load: async () => Object.values(await file()).find((command) => command.name === name)!,
   }));
 }

@@ -35,6 +35,8 @@ export interface CommandResult {
    * broken at the edge of a terminal. Without it the fields of the document are listed.
    */
   readonly text?: string | Uint8Array | readonly string[];
+  /** What somebody has asked for in a text that otherwise only confirms: `--quiet` prints this. */
+  readonly askedText?: string;
   /** What `-o table` prints; without it the fields of the document are listed. */
   readonly table?: Table;
   /** The exit code, 0 unless told: one of exit_codes.ts, or that of a program behind `--`. */
@@ -65,6 +67,8 @@ export interface CatalogueEntry {
   readonly name: string;
   /** Where the help page lists it. */
   readonly heading: string;
+  /** Whether only `raft help all` lists it. */
+  readonly isRare?: boolean;
   readonly load: () => Promise<Command>;
 }
 
@@ -160,6 +164,8 @@ export interface CommandDeclaration<A extends SettingShape, O extends SettingSha
   readonly arguments?: Settings<A>;
   /** The flags of its own; none unless told. */
   readonly options?: Settings<O>;
+  /** Whether its text only says that all went well, so that `--quiet` leaves it out. */
+  readonly confirms?: boolean;
   /** Whether it changes the state of the cluster: an error then says what became of the write. */
   readonly isWrite?: boolean;
   /**

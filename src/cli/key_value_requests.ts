@@ -6,11 +6,15 @@
 import { ConditionFailedError, LeaseNotFoundError } from "../client/key_value/key_value_answer.ts";
 import type { ProposeOptions, QueryOptions } from "../client/raft_client.ts";
 import { integer, optional, type Setting, text } from "../config/settings.ts";
+import { RaftError } from "../errors.ts";
 import { requestIdFromText } from "../state_machine/exactly_once/command_id.ts";
 import type { KvCondition } from "../wire/messages/kv_messages.ts";
-import { printable } from "./bytes_text.ts";
+import { printable, shellWord } from "./bytes_text.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
+
+/** What people part the names in a key with. */
+const SEPARATORS = "/:.";
 
 /** `--request-id ID` of every command that writes. */
 export function requestIdSetting(): Setting<string | undefined> {
@@ -54,6 +58,38 @@ export function pageOptions(context: CommandContext): QueryOptions {
 export function readOptions(context: CommandContext): QueryOptions {
   const { level, maxAgeMs } = context.globals.consistency;
   return { timeoutMs: context.remainingMs(), consistency: level, maxAgeMs };
+}
+
+/**
+ * Says how to mean all keys that begin with one that does not exist itself and is like the name of
+ * a folder: it ends with a sign such as `/`, or others go on with one. No line where that is not
+ * so, or cannot be found out.
+ *
+ * @param line The words in front of the prefix.
+ * @param isAwaited Whether it is said also where no key begins so yet.
+ */
+export async function prefixHint(
+  context: CommandContext,
+  { key, line, isAwaited = false }: {
+    readonly key: Uint8Array;
+    readonly line: string;
+    readonly isAwaited?: boolean;
+  },
+): Promise<string[]> {
+  if (context.globals.quiet) return [];
+  const { keyValue } = await context.cluster();
+  const look = { ...readOptions(context), limit: 1, withValues: false };
+  const found = await keyValue.list(key, look).catch((error) => {
+    if (error instanceof RaftError) return null;
+    throw error;
+  });
+  const first = found?.items[0]?.key;
+  if (found === null || first?.length === key.length || (!first && !isAwaited)) return [];
+  const signs = [key.at(-1), first?.[key.length]].map((byte) => String.fromCharCode(byte ?? 0));
+  if (!signs.some((sign) => SEPARATORS.includes(sign))) return [];
+  const others = first === undefined ? "" : `, but there is "${printable(first)}"`;
+  const words = `raft ${line} ${shellWord(key)}`;
+  return [`there is no key "${printable(key)}"${others}; for all that begin so: ${words}`];
 }
 
 /** What was asked of the key. */

@@ -24,6 +24,7 @@ import type {
 import { errorDocument, type FailedCommand, reportError } from "./errors/error_report.ts";
 import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
 import { helpPage } from "./line/help.ts";
+import { beginsAtHome, findHomePaths, type HomePaths } from "./line/home_paths.ts";
 import { parseCommandLine, type ParsedLine, type RawFlags } from "./line/parser.ts";
 import {
   checkArguments,
@@ -139,11 +140,12 @@ export class Session {
         failed = { isWrite, name, returnsProgramCode: returnsProgramCode && runsProgram };
       });
       const flags = { ...inherited, ...parsed.globalFlags };
-      const sources = {
+      const given = {
         flags,
         environment: host.environment,
         file: await this.#readConfiguration(flags),
       };
+      const sources = { ...given, paths: await this.#findHomePaths(parsed, given) };
       const globals = resolveSettings(globalSettings, sources);
       color = globals.color;
       output = {
@@ -205,6 +207,21 @@ export class Session {
     return await readConfigurationFile(host.files, path);
   }
 
+  /** What the paths of a line mean that begin with `~`; most lines have none. */
+  async #findHomePaths(parsed: ParsedLine, sources: SettingSources): Promise<HomePaths> {
+    const { command, optionFlags: flags } = parsed;
+    // That one shows what a node would take.
+    const own = command?.name === "config show" ? startSettings : command?.options;
+    const fields = [
+      ...resolveFields(globalSettings as unknown as Settings, sources),
+      ...(own === undefined ? [] : resolveFields(own as Settings, { ...sources, flags })),
+    ].filter(beginsAtHome);
+    if (fields.length === 0) return new Map();
+    const { files } = await this.#detect();
+    const home = sources.environment["HOME"];
+    return await findHomePaths(fields, { files, home, warn: (line) => this.#say(line) });
+  }
+
   #warnOnce(globals: GlobalValues): void {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
@@ -252,7 +269,9 @@ export class Session {
     const ended = signal ? this.#untilStopped(line, running, signal) : running;
     const result = await ended.finally(() => line.notice?.end());
     context.detail(`took ${Math.round(this.#options.host.nowMs() - line.startMs)}ms`);
-    return result;
+    const { exit = ExitCode.ok, askedText = exit === ExitCode.ok ? "" : undefined } = result;
+    const isSilenced = globals.quiet && command.confirms === true && askedText !== undefined;
+    return isSilenced ? { ...result, text: askedText } : result;
   }
 
   /** The result of a command, or how it ended soon after it was stopped. */

@@ -18,6 +18,9 @@ import { UsageError } from "./usage_error.ts";
 /** The forms of an address that are accepted, for messages. */
 export const ADDRESS_FORMS = "HOST:PORT, as in 127.0.0.1:7238, node-1.example:7238 or [::1]:7238";
 
+/** The port of a node unless somebody names another. */
+const PORT_DEFAULT = 7238;
+
 function addressError(text: string, reason: string): UsageError {
   return new UsageError(`Cannot use "${text}" as an address: ${reason}`, {
     fix: [`want ${ADDRESS_FORMS}`],
@@ -83,6 +86,15 @@ export function normalAddress(text: string): Address {
   return joinAddress(parseAddress(text));
 }
 
+/** The same for that of a node, whose port may be left out where it is the usual one. */
+function nodeAddress(text: string): Address {
+  const host = text.trim();
+  const isHost = /^(?:\[[^\]]*\]|[\w.-]*[A-Za-z.][\w.-]*)$/.test(host);
+  if (!isHost) return normalAddress(text);
+  checkHost(text, host.replace(/^\[|\]$/g, ""), host.startsWith("["));
+  return normalAddress(`${host}:${PORT_DEFAULT}`);
+}
+
 /** A comma-separated list of addresses without the duplicates; at least one. */
 export function parseAddressList(text: string): Address[] {
   const addresses = text.split(",").map((part) => part.trim()).filter((part) => part !== "");
@@ -91,7 +103,7 @@ export function parseAddressList(text: string): Address[] {
       fix: [`want ${ADDRESS_FORMS}, with commas between`],
     });
   }
-  return [...new Set(addresses.map(normalAddress))];
+  return [...new Set(addresses.map(nodeAddress))];
 }
 
 function hostError(text: string, reason: string): UsageError {
@@ -158,7 +170,7 @@ export function parsePeers(text: string): Peer[] {
     const at = part.indexOf("=");
     const id = at < 0 ? null : parseNodeId(part.slice(0, at));
     if (id === null) throw peersError(text, `"${part}" does not begin with an id and "="`);
-    return { id, address: normalAddress(part.slice(at + 1)) };
+    return { id, address: nodeAddress(part.slice(at + 1)) };
   });
   const ids = new Set<NodeId>();
   const addresses = new Set<Address>();

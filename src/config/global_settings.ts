@@ -75,7 +75,10 @@ export const globalSettings = settings({
     placeholder: "FILE",
     summary: "Configuration file (JSON); flags and environment come first",
   })),
-  quiet: toggle({ short: "q", summary: "Print nothing but errors on stderr" }),
+  quiet: toggle({
+    short: "q",
+    summary: "Print no confirmations and no hints: only errors, and what was asked for",
+  }),
   verbose: toggle({
     short: "v",
     summary: "Print more on stderr: what was asked, how long it took; alone: the version",

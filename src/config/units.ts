@@ -14,6 +14,15 @@ const DURATION_UNITS_MS: ReadonlyMap<string, number> = new Map([
   ["d", 86_400_000],
 ]);
 
+/** How else people spell them. */
+const DURATION_WORDS: readonly (readonly [word: RegExp, unit: string])[] = [
+  [/^(?:msecs?|millis(?:econds?)?)$/, "ms"],
+  [/^sec(?:ond)?s?$/, "s"],
+  [/^min(?:ute)?s?$/, "m"],
+  [/^(?:hr|hour)s?$/, "h"],
+  [/^days?$/, "d"],
+];
+
 const SIZE_UNITS_BYTES: ReadonlyMap<string, number> = new Map([
   ["B", 1],
   ["KiB", 2 ** 10],
@@ -65,10 +74,25 @@ const SIZE: Quantity = {
   guesses: (number) => number < 1024 ? ["B", "MiB"] : ["B"],
 };
 
+/** A duration of several parts, each in a smaller unit, or with a unit spelled out, in `ms`. */
+function plainDuration(text: string): string {
+  if (!/^(?:\d+(?:\.\d+)?\s*[a-z]+\s*)+$/.test(text)) return text;
+  let [totalMs, lastUnitMs] = [0, Infinity];
+  for (const [, number, word = ""] of text.matchAll(/([\d.]+)\s*([a-z]+)/g)) {
+    const unit = DURATION_WORDS.find(([words]) => words.test(word))?.[1] ?? word;
+    const unitMs = DURATION_UNITS_MS.get(unit) ?? Infinity;
+    if (unitMs >= lastUnitMs) return text;
+    totalMs += Number(number) * unitMs;
+    lastUnitMs = unitMs;
+  }
+  return Number.isFinite(totalMs) ? `${BigInt(Math.round(totalMs))}ms` : text;
+}
+
 /** The amount that a text means, in the smallest unit; throws a {@linkcode UsageError} for none. */
 function parseQuantity(text: string, quantity: Quantity, range: QuantityRange): number {
   const { what, forms, units } = quantity;
-  const [, number = "", unit = ""] = /^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(text.trim()) ?? [];
+  const plain = quantity === DURATION ? plainDuration(text.trim()) : text.trim();
+  const [, number = "", unit = ""] = /^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(plain) ?? [];
   if (number === "" || (unit !== "" && !units.has(unit))) {
     throw new UsageError(`Cannot use "${text}" as ${what}: it is not a number with a unit`, {
       fix: [`want ${forms}`],
@@ -121,7 +145,7 @@ function adviseUnit(number: string, quantity: Quantity, range: QuantityRange): s
 }
 
 /**
- * Milliseconds from `500ms`, `5s`, `1.5m`; throws a {@linkcode UsageError} otherwise.
+ * Milliseconds from `500ms`, `1.5m`, `1h30m`, `5min`; throws a {@linkcode UsageError} otherwise.
  *
  * @param text What the user wrote.
  */

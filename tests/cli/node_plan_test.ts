@@ -68,7 +68,7 @@ describe("planNode", () => {
       [{ learner: true }, /Cannot use --learner without --join/],
       [{ join: "a:1", listen: "a:1" }, /this node itself is to be there/],
       [{ join: "10.0.0.1:7238" }, /only this machine reaches it/],
-      [{ join: "a" }, /the port is missing/],
+      [{ join: "a:" }, /the port is missing/],
     ];
     for (const [flags, message] of cases) assert.throws(() => plan({ id: "4", ...flags }), message);
     const advertised = plan({ id: "4", join: "10.0.0.1:7238", advertise: "10.0.0.4:7238" });

@@ -7,10 +7,10 @@ import { runLine } from "./run_line.ts";
 type Mistake = readonly [words: string, says: RegExp];
 
 const MISTAKES: readonly Mistake[] = [
-  ["set a 1", /did you mean raft put\?/],
-  ["delete a", /did you mean raft del\?/],
+  ["write a 1", /did you mean raft put\?/],
+  ["remove a", /did you mean raft del\?/],
   ["members", /did you mean raft member ls\?/],
-  ["member rm 1", /did you mean raft member remove\?/],
+  ["member update 1", /did you mean raft member set\?/],
   ["start --id 1 --snapshot-bytes 268435456", /write 268435456B, which is 256MiB;/],
   ["start --id 1 --segment-bytes 16", /write 16MiB; other forms/],
   ["start --id 1 --heartbeat 100", /write 100ms or 100s, whichever you mean;/],

@@ -65,6 +65,6 @@ describe("parsePeers", () => {
     assert.throws(() => parsePeers("0=a:1"), /does not begin with an id/);
     assert.throws(() => parsePeers("1=a:1,1=b:1"), /the id 1 is there twice/);
     assert.throws(() => parsePeers("1=a:1,2=a:1"), /the address a:1 is there twice/);
-    assert.throws(() => parsePeers("1=a"), /the port is missing/);
+    assert.throws(() => parsePeers("1=a:"), /the port is missing/);
   });
 });

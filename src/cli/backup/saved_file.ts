@@ -96,10 +96,20 @@ export async function checkFree(
   runtime: Runtime,
   { path, overwrite }: SavedFileOptions,
 ): Promise<void> {
+  if (path.endsWith("/") || await isDirectory(runtime, path)) {
+    throw new RefusedError(`"${path}" names a directory: nothing was written`, [], {
+      fix: ["write the name of a file behind it"],
+    });
+  }
   if (overwrite || await sizeOf(runtime, path) === null) return;
   throw new RefusedError(`"${path}" exists: nothing was written`, [], {
     fix: ["name another file, or replace this one: --overwrite"],
   });
+}
+
+/** Whether there is a directory that can be read. */
+export function isDirectory({ files }: Runtime, path: string): Promise<boolean> {
+  return files.readDirectory(path).then(() => true, () => false);
 }
 
 async function sizeOf(runtime: Runtime, path: string): Promise<number | null> {

@@ -73,6 +73,7 @@ export const accessList = declareCommand({
 /** `raft access allow NAME read|write PREFIX` */
 export const accessAllow = declareCommand({
   name: "access allow",
+  confirms: true,
   isWrite: true,
   summary: "Allow somebody to read or write the keys with a prefix",
   description: "This needs the certificate of an operator, who may do everything whatever the " +
@@ -102,6 +103,7 @@ export const accessAllow = declareCommand({
 /** `raft access forbid NAME [PREFIX]` */
 export const accessForbid = declareCommand({
   name: "access forbid",
+  confirms: true,
   isWrite: true,
   summary: "Remove an access rule",
   description: "This needs the certificate of an operator. Watches that are no longer allowed " +

@@ -92,6 +92,7 @@ export const configShow = declareCommand({
 /** `raft config check FILE` */
 export const configCheck = declareCommand({
   name: "config check",
+  confirms: true,
   summary: "Check a configuration file",
   description:
     "Every key and every value of the file is checked; nothing is sent. Values that do not go " +

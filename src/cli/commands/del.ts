@@ -20,6 +20,7 @@ import { type CommandContext, type CommandResult, declareCommand } from "../comm
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import {
   explainCondition,
+  prefixHint,
   readOptions,
   requestIdSetting,
   writeOptions,
@@ -46,6 +47,7 @@ function resultOf(
   return {
     document: { deleted, revision, ...(dryRun ? { dryRun } : {}) },
     text: dryRun ? `would delete ${count}` : `deleted ${count}, revision ${revision}`,
+    askedText: dryRun ? `would delete ${count}` : "",
   };
 }
 
@@ -172,9 +174,16 @@ async function deleteKey(
 ): Promise<CommandResult> {
   const bytes = keyBytes(key);
   const { keyValue } = await context.cluster();
+  // Not the line that deletes them: "a" is also how "all the rest" begins.
+  const withHint = async (deleted: Parameters<typeof resultOf>[0]): Promise<CommandResult> => ({
+    ...resultOf(deleted, dryRun),
+    notes: deleted.count > 0
+      ? []
+      : await prefixHint(context, { key: bytes, line: "del --dry-run --prefix" }),
+  });
   if (dryRun) {
     const { found, revision } = await keyValue.get(bytes, readOptions(context));
-    return resultOf({ count: found ? 1 : 0, revision }, dryRun);
+    return await withHint({ count: found ? 1 : 0, revision });
   }
   const condition: KvCondition = ifRevision === undefined
     ? NO_CONDITION
@@ -182,12 +191,13 @@ async function deleteKey(
   const options = { ...await writeOptions(context, requestId), condition };
   const result = await keyValue.delete(bytes, options)
     .catch((error) => explainCondition(error, { key: bytes, condition }));
-  return resultOf(result, dryRun);
+  return await withHint(result);
 }
 
 /** `raft del KEY` */
 export const del = declareCommand({
   name: "del",
+  confirms: true,
   isWrite: true,
   summary: "Delete a key, or every key with a prefix",
   description: "Deleting what does not exist is not an error, so a delete can be repeated " +

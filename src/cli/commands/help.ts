@@ -24,7 +24,7 @@ import { wrapMessage } from "../output/style.ts";
 export const help = declareCommand({
   name: "help",
   summary: "Print this page, or more on a command or topic",
-  description: "Topics besides the commands: flags, exit-codes, recover.",
+  description: "Topics besides the commands: all, flags, exit-codes, restart, recover.",
   examples: {
     "raft help put": "everything about one command",
     "raft help exit-codes": "what scripts can rely on",

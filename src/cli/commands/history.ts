@@ -43,6 +43,7 @@ export const history = declareCommand({
 /** `raft history keep` */
 export const historyKeep = declareCommand({
   name: "history keep",
+  confirms: true,
   isWrite: true,
   summary: "Set how much history is kept",
   description:
@@ -84,6 +85,7 @@ export const historyKeep = declareCommand({
 /** `raft history compact REVISION` */
 export const historyCompact = declareCommand({
   name: "history compact",
+  confirms: true,
   isWrite: true,
   summary: "Forget the history before a revision",
   description: "The keys stay as they are now. What they held before REVISION can no longer be " +

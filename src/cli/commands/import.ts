@@ -232,22 +232,22 @@ function checkComplete({ window, unit, badRecord }: Import): void {
 /** `raft import` */
 export const importKeys = declareCommand({
   name: "import",
+  confirms: true,
   isWrite: true,
   summary: "Import keys: an export of raft, consul or etcd, or a running etcd",
-  description:
-    "Reads FILE or standard input, and puts each key. Other keys stay as they are, and revisions " +
-    "are those of this cluster. The file may be of raft export, of consul kv export, or of " +
-    "etcdctl get --prefix '' -w json.\n\nIn a file of raft export a key with ttlMs lives that " +
-    "long from now on. A lease whose id a client of etcd's API has chosen is created again, for " +
-    "that client to keep alive; the keys of other leases get the time that was left. The other " +
-    "two formats do not say when a key ends: such keys stay until they are deleted. The flags of " +
-    "consul are not kept. A list of etcd in which no key has a value is refused, as --keys-only " +
-    "prints such lists; --yes imports empty values.\n\nA line or key that cannot be read ends " +
-    "the import with exit code 2: those before it are imported, those after it are not. The same " +
-    "import may be repeated.\n\nWith --from-etcd the keys come from a running etcd, 3.4 or " +
-    "later, all as of one revision. Leases keep their ids and the time that is left, so that " +
-    "clients can go on keeping them alive once they reach this cluster instead: raft start " +
-    "--etcd.\n\n--timeout is the time for each put.",
+  description: "Reads FILE or standard input, and puts each key. Other keys stay as they are, " +
+    "and revisions are those of this cluster. The file may be of raft export, of consul kv " +
+    "export, of etcdctl get --prefix '' -w json, or one JSON object of keys and texts.\n\nIn a " +
+    "file of raft export a key with ttlMs lives that long from now on. A lease whose id a client " +
+    "of etcd's API has chosen is created again, for that client to keep alive; the keys of other " +
+    "leases get the time that was left. Those of consul and etcd do not say when a key ends: " +
+    "such keys stay until they are deleted. The flags of consul are not kept. A list of etcd in " +
+    "which no key has a value is refused, as --keys-only prints such lists; --yes imports empty " +
+    "values.\n\nA line or key that cannot be read ends the import with exit code 2: those before " +
+    "it are imported, those after it are not. The same import may be repeated.\n\nWith " +
+    "--from-etcd the keys come from a running etcd, 3.4 or later, all as of one revision. Leases " +
+    "keep their ids and the time that is left, so that clients can go on keeping them alive once " +
+    "they reach this cluster instead: raft start --etcd.\n\n--timeout is the time for each put.",
   examples: {
     "raft import all.jsonl": "from a file",
     "consul kv export | raft import": "all keys of a consul",

@@ -35,6 +35,7 @@ import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import {
   explainCondition,
   explainLease,
+  prefixHint,
   readOptions,
   requestIdSetting,
   revisionSetting,
@@ -79,6 +80,7 @@ export const get = declareCommand({
       throw new CommandFailure(`key "${printable(bytes)}" ${state}`, {
         exit: ExitCode.notFound,
         fix: [
+          ...await prefixHint(context, { key: bytes, line: "ls --values" }),
           options.revision === undefined
             ? `create it: raft put ${key.startsWith("-") ? "-- " : ""}${shellWord(bytes)} VALUE`
             : "read what there is now: leave out --revision",
@@ -156,6 +158,7 @@ function lifetimeOf({ ttl, lease }: PutOptions): { readonly lifetime?: KvLifetim
 /** `raft put KEY VALUE` */
 export const put = declareCommand({
   name: "put",
+  confirms: true,
   isWrite: true,
   summary: "Write a key",
   description: "The answer comes when the write is durable on a majority. With a condition the " +
@@ -212,7 +215,8 @@ export const put = declareCommand({
     };
     const was = before === null ? "" : `, was ${before.value} (revision ${before.revision})`;
     const what = created ? "created" : "updated";
-    return { document, text: `${what} ${printable(bytes)}, revision ${revision}${was}` };
+    const text = `${what} ${printable(bytes)}, revision ${revision}${was}`;
+    return { document, text, askedText: options.previous ? text : "" };
   },
 });
 

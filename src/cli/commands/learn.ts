@@ -11,6 +11,7 @@ const FILE = "raft-learn.html";
 /** `raft learn [FILE]` */
 export const learn = declareCommand({
   name: "learn",
+  confirms: true,
   summary: "Write a web page that teaches Raft",
   description: "A cluster that runs in the page itself, by the same rules as a real one: kill " +
     "nodes, cut them off, write, and wind time back. Five lessons end in a task each. The file " +

@@ -54,6 +54,7 @@ export const leaseGrant = declareCommand({
 /** `raft lease keep ID [-- CMD…]` */
 export const leaseKeep = declareCommand({
   name: "lease keep",
+  confirms: true,
   isWrite: true,
   summary: "Keep a lease alive",
   returnsProgramCode: true,
@@ -91,6 +92,7 @@ export const leaseKeep = declareCommand({
 /** `raft lease revoke ID` */
 export const leaseRevoke = declareCommand({
   name: "lease revoke",
+  confirms: true,
   isWrite: true,
   summary: "End a lease and delete its keys",
   description: "The lease and all its keys are gone in one step. Exit code 3 if there is no such " +

@@ -168,6 +168,7 @@ export const lockShow = declareCommand({
 /** `raft lock break NAME --confirm NAME` */
 export const lockBreak = declareCommand({
   name: "lock break",
+  confirms: true,
   isWrite: true,
   summary: "Take a lock away from its holder",
   description:

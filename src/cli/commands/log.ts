@@ -143,6 +143,7 @@ export const logCat = declareCommand({
 /** `raft log verify DIR` */
 export const logVerify = declareCommand({
   name: "log verify",
+  confirms: true,
   summary: "Check everything in a data directory, offline",
   description: "Reads every segment, unit and record, every snapshot, term and vote, and the " +
     "identity, and lists what is wrong with file, offset and index; exit code 9 if anything is. " +
@@ -399,6 +400,7 @@ function resultOf(finding: TailFinding, file: string | null, directory: string):
 /** `raft log repair DIR --truncate-tail` */
 export const logRepair = declareCommand({
   name: "log repair",
+  confirms: true,
   summary: "Cut a torn or damaged tail off a log, offline",
   description: "The node must be stopped. Only the tail is ever cut: what is bad at the very end " +
     "of the log, with nothing good behind it. Without --yes it only says what would be lost " +

@@ -95,6 +95,7 @@ export const memberLs = declareCommand({
 /** `raft member add ID HOST:PORT` */
 export const memberAdd = declareCommand({
   name: "member add",
+  confirms: true,
   isWrite: true,
   summary: "Add a node, first as a learner",
   description:
@@ -134,6 +135,7 @@ export const memberAdd = declareCommand({
 /** `raft member promote ID` */
 export const memberPromote = declareCommand({
   name: "member promote",
+  confirms: true,
   isWrite: true,
   summary: "Make a learner a voter, once it has caught up",
   description: "The leader gives it the vote as soon as it has the log. A voter stays a voter.",
@@ -156,6 +158,7 @@ export const memberPromote = declareCommand({
 /** `raft member demote ID` */
 export const memberDemote = declareCommand({
   name: "member demote",
+  confirms: true,
   isWrite: true,
   summary: "Make a voter a learner: it keeps its log and loses its vote",
   description:
@@ -175,6 +178,7 @@ export const memberDemote = declareCommand({
 /** `raft member remove ID` */
 export const memberRemove = declareCommand({
   name: "member remove",
+  confirms: true,
   isWrite: true,
   summary: "Take a node out of the cluster",
   description:
@@ -209,6 +213,7 @@ export const memberRemove = declareCommand({
 /** `raft member replace OLD NEW HOST:PORT` */
 export const memberReplace = declareCommand({
   name: "member replace",
+  confirms: true,
   isWrite: true,
   summary: "Replace a lost node by a new one, in one step",
   description:
@@ -252,6 +257,7 @@ export const memberReplace = declareCommand({
 /** `raft member set ID --address HOST:PORT` */
 export const memberSet = declareCommand({
   name: "member set",
+  confirms: true,
   isWrite: true,
   summary: "Change the address of a member",
   description: "For a node that moves with its data directory: start it there with --listen or " +
@@ -287,6 +293,7 @@ export const memberSet = declareCommand({
 /** `raft transfer [ID]` */
 export const transfer = declareCommand({
   name: "transfer",
+  confirms: true,
   isWrite: true,
   summary: "Hand leadership to another node",
   description:
@@ -316,6 +323,7 @@ export const transfer = declareCommand({
 /** `raft drain ID` */
 export const drain = declareCommand({
   name: "drain",
+  confirms: true,
   isWrite: true,
   summary: "Prepare a node for a stop: it neither leads nor votes",
   description: "For maintenance. If the node leads, it hands over; then it becomes a learner, " +
@@ -351,6 +359,7 @@ export const drain = declareCommand({
 /** `raft undrain ID` */
 export const undrain = declareCommand({
   name: "undrain",
+  confirms: true,
   isWrite: true,
   summary: "Give a drained node its vote back, once it has caught up",
   description:

@@ -39,6 +39,7 @@ export const quota = declareCommand({
 /** `raft quota set SIZE|none` */
 export const quotaSet = declareCommand({
   name: "quota set",
+  confirms: true,
   isWrite: true,
   summary: "Set how large the store may get",
   description:

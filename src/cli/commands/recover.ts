@@ -242,6 +242,7 @@ function describe(outcome: RecoverOutcome, { id, data }: { id: number; data: str
 /** `raft recover apply` */
 export const recoverApply = declareCommand({
   name: "recover apply",
+  confirms: true,
   summary: "Make one node the start of a new cluster",
   description: "For a cluster that has lost its quorum for good. What this node holds becomes a " +
     "new cluster, with a cluster id of its own and this node as the only member. Acknowledged " +
@@ -309,6 +310,7 @@ function fieldsOf({ snapshotIndex, lastIndex, damage, reason }: SoundParts): Jso
 /** `raft recover rejoin` */
 export const recoverRejoin = declareCommand({
   name: "recover rejoin",
+  confirms: true,
   summary: "Repair a damaged data directory with the help of the other nodes",
   description:
     "Sets up the data directory anew, under the same id but as another instance. Nothing is " +

@@ -20,8 +20,9 @@ import { restoreDirectory } from "../../storage/repair/restore_directory.ts";
 import { readBackupEnds, verifyBackup } from "../../storage/snapshots/snapshot_file.ts";
 import { SnapshotFault } from "../../storage/snapshots/snapshot_format.ts";
 import { NewerFormatError } from "../../storage/storage_errors.ts";
-import { SavedFile } from "../backup/saved_file.ts";
+import { isDirectory, SavedFile } from "../backup/saved_file.ts";
 import { verifySnapshot } from "../backup/verified_state.ts";
+import { shellWord, toBytes } from "../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { configurationText } from "../offline/decode_command.ts";
@@ -126,20 +127,36 @@ async function open(context: CommandContext): Promise<SnapshotDownload> {
   return await cluster.openSnapshot({ consistency, timeoutMs: context.remainingMs() });
 }
 
+/** The file that is meant: in a directory, one that is named for this second. */
+async function fileAt(context: CommandContext, path: string): Promise<string> {
+  const runtime = await context.runtime();
+  if (await isDirectory(runtime, path)) {
+    const time = new Date(runtime.clock.wallMs()).toISOString().replace(/:|\.\d+/g, "");
+    return `${path.replace(/\/+$/, "")}/raft-${time}.snapshot`;
+  }
+  if (!path.endsWith("/")) return path;
+  throw new CommandFailure(`there is no directory "${path}" that can be read: nothing was saved`, {
+    exit: ExitCode.notFound,
+    fix: [`is its disk mounted? else make it: mkdir -p ${shellWord(toBytes(path))}`],
+  });
+}
+
 /** `raft snapshot save FILE|-` */
 export const snapshotSave = declareCommand({
   name: "snapshot save",
+  confirms: true,
   summary: "Save a backup of the cluster to a file",
-  description:
-    "The leader takes a snapshot and sends it while it goes on serving. The file holds every " +
-    "write that was acknowledged before the command began, at one index: keys, revisions, " +
-    "leases, sessions and remembered answers. With --consistency stale any node will do, with " +
-    "what it has applied.\n\nEvery byte is verified on the way. The file appears when it is " +
-    "complete, or not at all. An existing one is not replaced without --overwrite. A FILE of - " +
-    "means standard output.\n\n--timeout is the time to find a node; how long one that answers " +
-    "takes to write and send its state is not limited.",
+  description: "The leader takes a snapshot and sends it while it goes on serving. The file " +
+    "holds every write that was acknowledged before the command began, at one index: keys, " +
+    "revisions, leases, sessions and remembered answers. With --consistency stale any node will " +
+    "do, with what it has applied.\n\nEvery byte is verified on the way. The file appears when " +
+    "it is complete, or not at all. An existing one is not replaced without --overwrite. A FILE " +
+    "of - means standard output; in a directory the file is named for the time.\n\n--timeout is " +
+    "the time to find a node; how long one that answers takes to write and send its state is not " +
+    "limited.",
   examples: {
     "raft snapshot save backup.snapshot": "of the leader",
+    "raft snapshot save /var/backups/ -q": "for cron: a new file each time, and no mail",
     "raft snapshot save - | zstd > backup.zst": "into a pipe",
     "raft snapshot save b.snapshot --consistency stale": "of a follower, to spare the leader",
   },
@@ -150,8 +167,9 @@ export const snapshotSave = declareCommand({
   options: settings({
     overwrite: toggle({ summary: "Replace the file if it exists" }),
   }),
-  async run(context, { arguments: { file }, options: { overwrite } }) {
-    const isStream = file === "-";
+  async run(context, { arguments: { file: named }, options: { overwrite } }) {
+    const isStream = named === "-";
+    const file = isStream ? named : await fileAt(context, named);
     if (isStream && context.globals.field !== undefined) {
       throw new UsageError("Cannot print a field: standard output gets the snapshot itself", {
         fix: ["leave out --field, or name a FILE"],
@@ -168,7 +186,12 @@ export const snapshotSave = declareCommand({
     const document = { file, index, term, bytes, clusterId, checksum, nodeId };
     const line = `saved ${formatSize(bytes)} up to index ${index}, term ${term}, of node ` +
       `${nodeId}, cluster ${clusterId}`;
-    if (!isStream) return { document, text: [line, `sha256 ${checksum}`] };
+    if (!isStream) {
+      return {
+        document,
+        text: [file === named ? line : `${line}, to ${file}`, `sha256 ${checksum}`],
+      };
+    }
     context.talk(line);
     context.talk(`sha256 ${checksum}`);
     return { document, isPrinted: true };
@@ -178,6 +201,7 @@ export const snapshotSave = declareCommand({
 /** `raft snapshot restore FILE` */
 export const snapshotRestore = declareCommand({
   name: "snapshot restore",
+  confirms: true,
   summary: "Create a new cluster of one node from a snapshot file",
   description: "Verifies every byte of FILE, then makes a data directory with its state: the " +
     "first node of a new cluster, with a cluster id of its own. Keys, revisions, leases, " +
@@ -339,6 +363,7 @@ function badFile(file: string, error: BadDataError): CommandResult {
 /** `raft snapshot verify FILE` */
 export const snapshotVerify = declareCommand({
   name: "snapshot verify",
+  confirms: true,
   summary: "Check every byte of a snapshot file, offline",
   description: "Exit code 9 where it is damaged or cut, with the offset. The file may be a " +
     "backup, or one in snapshots/ of a data directory.",

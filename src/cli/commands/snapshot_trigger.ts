@@ -25,6 +25,7 @@ function silent({ id, address }: ClusterMember, cause: UnreachableError): Comman
 /** `raft snapshot trigger [ID]` */
 export const snapshotTrigger = declareCommand({
   name: "snapshot trigger",
+  confirms: true,
   summary: "Have a node take a snapshot now",
   description: "Nodes take snapshots by themselves, each of its own state, and drop the log that " +
     "they cover. This does it now, at the leader unless ID says otherwise, and waits until the " +

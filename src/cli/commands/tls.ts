@@ -81,6 +81,7 @@ async function issueOptions(
 /** `raft tls ca` */
 export const tlsCa = declareCommand({
   name: "tls ca",
+  confirms: true,
   summary: "Make a certificate authority for a cluster",
   description: "Writes ca.crt, which everybody may have, and ca.key. Anybody with that key can " +
     "make certificates for everything: keep it on a machine that is not a node.\n\nWith --renew " +
@@ -112,6 +113,7 @@ export const tlsCa = declareCommand({
 /** `raft tls issue ID` */
 export const tlsIssue = declareCommand({
   name: "tls issue",
+  confirms: true,
   summary: "Make the certificate of a node",
   description: "Writes a directory for raft start --tls-dir: ca.crt, node.crt and node.key. The " +
     "certificate is for node ID only, at the hosts of --san: the names and addresses by which " +
@@ -152,6 +154,7 @@ export const tlsIssue = declareCommand({
 /** `raft tls client NAME` */
 export const tlsClient = declareCommand({
   name: "tls client",
+  confirms: true,
   summary: "Make the certificate of a client",
   description: "Writes a directory for --tls-dir and RAFT_TLS_DIR: ca.crt, client.crt and " +
     "client.key. NAME is what access rules and logs call the client.\n\n" +

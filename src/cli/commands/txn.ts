@@ -13,6 +13,7 @@ import type {
 } from "../../client/key_value/transaction.ts";
 import { optional, settings, text } from "../../config/settings.ts";
 import { UsageError } from "../../config/usage_error.ts";
+import type { Bytes } from "../../types.ts";
 import type { KvEntry } from "../../wire/messages/kv_messages.ts";
 import { keyFields, printable, valueFields } from "../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
@@ -61,6 +62,12 @@ async function readTransaction(context: CommandContext, file: string): Promise<T
 interface Described {
   readonly document: JsonObject | null;
   readonly lines: readonly string[];
+  /** Those that do more than confirm; all unless told. */
+  readonly asked?: readonly string[];
+}
+
+function askedLines(described: readonly Described[]): string[] {
+  return described.flatMap(({ lines, asked = lines }) => asked);
 }
 
 function describeSteps(
@@ -76,7 +83,8 @@ function describeStep(step: TransactionStep, result: unknown): Described {
     const { created, previous } = result as PutStepResult;
     const was = previous === null ? {} : { previous: entryFields(previous) };
     const name = printable(step.put as Uint8Array);
-    return { document: { created, ...was }, lines: [`put ${name}`] };
+    const asked = previous === null ? [] : [entryLine({ ...previous, key: step.put as Bytes })];
+    return { document: { created, ...was }, lines: [`put ${name}`, ...asked], asked };
   }
   if ("get" in step) {
     const entry = result as KvEntry | null;
@@ -92,13 +100,14 @@ function describeStep(step: TransactionStep, result: unknown): Described {
     const { count, previous } = result as DeleteStepResult;
     const was = step.returnPrevious ? { previous: previous.map(entryFields) } : {};
     const lines = [`deleted ${counted(count, "key")}`, ...previous.map(entryLine)];
-    return { document: { deleted: count, ...was }, lines };
+    return { document: { deleted: count, ...was }, lines, asked: lines.slice(1) };
   }
   const { succeeded, results } = result as TransactionResult;
   const inner = describeSteps((succeeded ? step.then : step.else) ?? [], results);
   return {
     document: { succeeded, results: inner.map(({ document }) => document) },
     lines: inner.flatMap(({ lines }) => lines),
+    asked: askedLines(inner),
   };
 }
 
@@ -113,6 +122,7 @@ function entryLine({ key, value }: KvEntry): string {
 /** `raft txn [FILE]` */
 export const txn = declareCommand({
   name: "txn",
+  confirms: true,
   isWrite: true,
   summary: "Read and change several keys at once",
   description: "Either all of it happens or nothing. The transaction comes from a file or from " +
@@ -148,6 +158,7 @@ export const txn = declareCommand({
     return {
       document: { succeeded, revision, results: described.map(({ document }) => document) },
       text: described.flatMap(({ lines }) => lines).map((line) => `${line}\n`).join(""),
+      askedText: askedLines(described).join("\n"),
       notes: succeeded ? [`done, revision ${revision}`] : ["not all that was compared holds"],
       exit: succeeded ? ExitCode.ok : ExitCode.condition,
     };

@@ -79,6 +79,7 @@ async function putBack(context: CommandContext, source: Source): Promise<Command
   return {
     document: { ...work.counts, ...(dryRun ? { dryRun } : {}) },
     text: `${dryRun ? "would put" : "put"} back ${show(restored)}`,
+    askedText: dryRun ? `would put back ${show(restored)}` : "",
     notes: [
       ...left.filter(([n]) => n > 0).map(([n, why]) => `left alone: ${show(n)} ${why}`),
       ...source.notes,
@@ -249,6 +250,7 @@ async function fromFile(
 /** `raft undelete` */
 export const undelete = declareCommand({
   name: "undelete",
+  confirms: true,
   isWrite: true,
   summary: "Put back keys that were deleted",
   description: "Puts back what KEY, or the keys with --prefix, held at --revision, if anybody " +

@@ -24,6 +24,7 @@ import { KeyAlarm } from "../watch/key_alarm.ts";
 /** `raft wait leader` */
 export const waitLeader = declareCommand({
   name: "wait leader",
+  confirms: true,
   summary: "Wait until there is a leader",
   description: "Nodes that cannot be reached are tried again until the deadline; then exit code 4.",
   examples: { "raft wait leader --timeout 30s": "after starting the nodes" },
@@ -44,6 +45,7 @@ export const waitLeader = declareCommand({
 /** `raft wait healthy` */
 export const waitHealthy = declareCommand({
   name: "wait healthy",
+  confirms: true,
   summary: "Wait until the cluster is healthy",
   description: "Healthy means what raft health calls healthy. At the deadline: exit code 4.",
   examples: {
@@ -113,6 +115,7 @@ export const waitKey = declareCommand({
 /** `raft wait absent K` */
 export const waitAbsent = declareCommand({
   name: "wait absent",
+  confirms: true,
   summary: "Wait until a key does not exist",
   description: "At the deadline: exit code 4.",
   examples: { "raft wait absent maintenance": "until somebody deletes it" },
@@ -136,6 +139,7 @@ export const waitAbsent = declareCommand({
 /** `raft wait index N` */
 export const waitIndex = declareCommand({
   name: "wait index",
+  confirms: true,
   summary: "Wait until an entry of the log is committed",
   description: "The index is what put prints as its revision. At the deadline: exit code 4.",
   examples: { "raft wait index 1042": "until entry 1042 is committed" },
@@ -191,6 +195,7 @@ function missing(membership: Membership, id: NodeId, state: State): string | nul
 /** `raft wait member ID STATE` */
 export const waitMember = declareCommand({
   name: "wait member",
+  confirms: true,
   summary: "Wait until a member has caught up, votes, or is gone",
   description:
     "caught-up: it has everything that is committed. voter: it has a vote. gone: it is no longer " +

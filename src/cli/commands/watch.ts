@@ -24,7 +24,7 @@ import { keyBytes, toBytes } from "../bytes_text.ts";
 import type { KeyValueAccess } from "../cluster/cluster.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { BROKEN_PIPE_EXIT, CommandFailure, ExitCode } from "../errors/exit_codes.ts";
-import { readOptions } from "../key_value_requests.ts";
+import { prefixHint, readOptions } from "../key_value_requests.ts";
 import { onTimeOver } from "../output/live_view.ts";
 import { onStopSignals, signalExitCode } from "../terminal.ts";
 import { ChangeCollector, ChangePrinter, type ChangeReaction } from "../watch/change_printer.ts";
@@ -141,6 +141,12 @@ async function follow(
     if ((isMet && watch.revision > 0) || taken === count) return "met";
   }
   return reaction.isOver ? "unwanted" : "ended";
+}
+
+/** Who watches `flags/` waits for ever. Said beside the watch, which waits for nothing. */
+async function hintAtPrefix(context: CommandContext, key: string): Promise<void> {
+  const asked = { key: toBytes(key), line: "watch --prefix", isAwaited: true };
+  (await prefixHint(context, asked)).forEach(context.talk);
 }
 
 /** How often it is checked that a watch has a node, in milliseconds. */
@@ -295,6 +301,7 @@ export const watch = declareCommand({
     const { clock } = await context.runtime();
     const reaction = await reactionOf(context, { command, flags });
     const watch = openWatch(keyValue, { key, flags, options: readOptions(context) });
+    if (key !== undefined && flags.end === undefined) void hintAtPrefix(context, key);
     let stopExit = 0;
     const stop = (signal: SignalName): void => {
       stopExit = signalExitCode(signal);

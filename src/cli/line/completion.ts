@@ -118,13 +118,16 @@ function valueCases(nodes: readonly Node[], reply: (words: string) => string): s
   }).join("\n");
 }
 
-/** Finds the path of a node: the words of the line that name a command, joined. */
+/**
+ * Finds the path of a node: the words of the line that name a command, joined. A variable of that
+ * name would be where zsh looks for programs.
+ */
 function pathLoop(nodes: readonly Node[]): string {
   const names = nodes.filter(({ path }) => path !== "").map(({ path }) => `"${path}"`).join("|");
-  return `  local path="" word
+  return `  local named="" word
   for word in "\${words_before[@]}"; do
-    case "\${path:+$path }$word" in
-      ${names}) path="\${path:+$path }$word" ;;
+    case "\${named:+$named }$word" in
+      ${names}) named="\${named:+$named }$word" ;;
     esac
   done`;
 }
@@ -159,7 +162,7 @@ ${valueCases(nodes, (words) => `COMPREPLY=($(compgen -W "${words}" -- "$current"
     ${pathFlags(nodes).join("|")}) _raft_files "$current"; return ;;
   esac
 ${pathLoop(nodes)}
-  case "$path" in
+  case "$named" in
 ${nodeCases(nodes)}
   esac
   if [[ "$files \${words_before[*]} " == "program "*" -- "* ]]; then
@@ -185,12 +188,31 @@ complete -F _raft raft
 `;
 }
 
+/** Words with what they do, as `_describe` of zsh takes them. */
+function zshList(words: Node["words"]): string {
+  const quoted = words.map(([word, summary]) => summary === "" ? word : `${word}:${summary}`);
+  return `(${quoted.map((one) => `'${one.replaceAll("'", "'\\''")}'`).join(" ")})`;
+}
+
+function zshFlags(fields: readonly SettingField[]): string {
+  return zshList(fields.map(({ flag, summary }) => [`--${flag}`, summary] as const));
+}
+
+/** The flags that all commands have are said once; one may mean something else by such a flag. */
+function zshCases(nodes: readonly Node[]): string {
+  const globals = new Set(visible(globalSettings).map(({ flag, summary }) => flag + summary));
+  return nodes.map(({ path, words, flags, files }) => {
+    const own = zshFlags(flags.filter(({ flag, summary }) => !globals.has(flag + summary)));
+    return `    "${path}") names=${zshList(words)}; flags=${own}; files="${files}" ;;`;
+  }).join("\n");
+}
+
 function zshScript(nodes: readonly Node[]): string {
   return `#compdef raft
 # TAB completion of raft for zsh
 _raft() {
   local current="\${words[CURRENT]}" previous="\${words[CURRENT - 1]}"
-  local words_before=("\${(@)words[2,CURRENT - 1]}") names="" flags="" files=""
+  local words_before=("\${(@)words[2,CURRENT - 1]}") names=() flags=() files="" one
   if [[ "$current" == --*=* ]]; then
     previous="\${current%%=*}"
     compset -P '*='
@@ -201,16 +223,19 @@ ${valueCases(nodes, (words) => `compadd -- ${words}`)}
   esac
   [[ "$current" == --*=* ]] && return
 ${pathLoop(nodes)}
-  case "$path" in
-${nodeCases(nodes)}
+  case "$named" in
+${zshCases(nodes)}
   esac
+  for one in ${zshFlags(visible(globalSettings)).slice(1, -1)}; do
+    (( \${flags[(I)\${one%%:*}:*]} )) || flags+=("$one")
+  done
   if [[ "$files \${words_before[*]} " == "program "*" -- "* ]]; then
     _files
     return
   fi
   case "$current" in
-    -*) compadd -- \${=flags}; return ;;
-    *) [[ -n "$names" ]] && compadd -- \${=names} ;;
+    -*) _describe -t flags flag flags; return ;;
+    *) (( $#names )) && _describe -t commands command names ;;
   esac
   case "$files" in
     named) _files ;;

@@ -24,6 +24,9 @@ const firstSteps: Examples = {
   "raft get greeting": "read it back",
 };
 
+/** The topic that lists every command. */
+const ALL = "all";
+
 /** Breaks a paragraph into lines; the first is expected to start at `indent` already. */
 function wrap(paragraph: string, { indent, style }: { indent: number; style: Style }): string {
   return wrapText(paragraph, { width: style.width, used: indent, indent });
@@ -118,7 +121,11 @@ export function loadCommands(catalogue: Catalogue): Promise<Command[]> {
   return Promise.all(catalogue.map(({ load }) => load()));
 }
 
-async function overview(catalogue: Catalogue, style: Style): Promise<string> {
+async function overview(
+  all: Catalogue,
+  { style, isWhole }: { readonly style: Style; readonly isWhole: boolean },
+): Promise<string> {
+  const catalogue = all.filter(({ isRare }) => isWhole || isRare !== true);
   const parts = [
     style.bold("raft"),
     wrapText(": a replicated, strongly consistent log and key-value store\n", {
@@ -134,7 +141,9 @@ async function overview(catalogue: Catalogue, style: Style): Promise<string> {
     parts.push(heading(title, style), columns(rows, style));
   }
   parts.push(heading("FIRST STEPS", style), columns(Object.entries(firstSteps), style, true));
+  const others = `all ${all.length} commands: leases, certificates, repairs, and more`;
   const more = [
+    ...(isWhole ? [] : [[`raft help ${ALL}`, others] as const]),
     ["raft help COMMAND", "what a command does, its flags, and examples"],
     ["raft help flags", "the flags that every command takes"],
     ["raft help exit-codes", "what scripts can rely on"],
@@ -237,7 +246,7 @@ const topics: ReadonlyMap<string, (style: Style) => string> = new Map([
 ]);
 
 /** What there is help for besides the commands. */
-export const helpTopics: readonly string[] = [...topics.keys()];
+export const helpTopics: readonly string[] = [ALL, ...topics.keys()];
 
 /**
  * The page for a topic: nothing for the overview, the words of a command, or the name of a topic.
@@ -252,7 +261,9 @@ export async function helpPage(
 ): Promise<string> {
   const style = { ...given, width: Math.min(WIDTH_MAX, given.width) };
   const name = topic.join(" ");
-  if (name === "") return await overview(catalogue, style);
+  if (name === "" || name === ALL) {
+    return await overview(catalogue, { style, isWhole: name === ALL });
+  }
   const entry = catalogue.find((candidate) => candidate.name === name);
   const inGroup = catalogue.filter((candidate) => candidate.name.startsWith(`${name} `));
   const rows = (await loadCommands(inGroup))
@@ -267,12 +278,12 @@ export async function helpPage(
   const advice = adviceFor(name);
   const near = advice.length > 0
     ? undefined
-    : nearestMatch(name, [...catalogue.map((one) => one.name), ...topics.keys()]);
+    : nearestMatch(name, [...catalogue.map((one) => one.name), ...helpTopics]);
   throw new UsageError(`There is no help for "${name}"`, {
     fix: [
       ...advice,
       ...(near === undefined ? [] : [`did you mean raft help ${near}?`]),
-      `topics: ${[...topics.keys()].join(", ")}; commands: raft help`,
+      `topics: ${helpTopics.join(", ")}; commands: raft help`,
     ],
   });
 }

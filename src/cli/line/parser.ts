@@ -185,12 +185,21 @@ export function nextWords(catalogue: Catalogue, prefix: string): string[] {
   return [...new Set(names.map((name) => name.slice(start.length).split(" ")[0]!))];
 }
 
+/** Other names that can mean nothing else, with the same arguments: they are taken. */
+const SAME_NAMES: ReadonlyMap<string, string> = new Map([
+  ["set", "put"],
+  ["list", "ls"],
+  ...["rm", "delete"].map((word) => [word, "del"] as const),
+  ...["member", "lease", "access", "log"].map((group) => [`${group} list`, "ls"] as const),
+  ...["rm", "del", "delete"].map((word) => [`member ${word}`, "remove"] as const),
+]);
+
 /** What other stores and the shell call these commands, some by a flag. */
 const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
-  ...["set", "write", "store"].map((word) => [word, "put"] as const),
+  ...["write", "store"].map((word) => [word, "put"] as const),
   ...["read", "show", "cat"].map((word) => [word, "get"] as const),
-  ...["delete", "remove", "rm", "unset"].map((word) => [word, "del"] as const),
-  ...["list", "keys", "scan", "dir"].map((word) => [word, "ls"] as const),
+  ...["remove", "unset"].map((word) => [word, "del"] as const),
+  ...["keys", "scan", "dir"].map((word) => [word, "ls"] as const),
   ...["inc", "increment", "add"].map((word) => [word, "incr"] as const),
   ...["members", "nodes", "peers"].map((word) => [word, "member ls"] as const),
   ...["run", "serve", "server", "node"].map((word) => [word, "start"] as const),
@@ -210,11 +219,7 @@ const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
   ["move-leader", "transfer"],
   ["get --prefix", "ls PREFIX --values"],
   ["ls --prefix", "ls PREFIX"],
-  ["member list", "member ls"],
-  ["member rm", "member remove"],
-  ["member delete", "member remove"],
   ["member update", "member set"],
-  ["lease list", "lease ls"],
   ["lease create", "lease grant"],
   ["lease timetolive", "lease show"],
   ["lease keep-alive", "lease keep"],
@@ -272,7 +277,9 @@ async function findCommand(words: readonly string[], catalogue: Catalogue): Prom
       }
       throw new UsageError(`Unknown flag "${unknown}"`, { fix: [`did you mean raft ${name}?`] });
     }
-    const word = split.operands[0];
+    const typed = split.operands[0];
+    const same = SAME_NAMES.get(`${prefix} ${typed}`.trim()) ?? "";
+    const word = nextWords(catalogue, prefix).includes(same) ? same : typed;
     // Whatever else is wanted, or wrong: not even the configuration is read that a flag names.
     if (flags["version"] === true) return await findCommand(["version"], catalogue);
     const helpTopic = prefix === "" ? [] : [prefix];

@@ -42,6 +42,8 @@ export interface SettingSources {
   readonly flags: Readonly<Record<string, unknown>>;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly file: ConfigurationFile | null;
+  /** What the paths mean that begin with `~`, by the keys of their settings: see home_paths.ts. */
+  readonly paths?: ReadonlyMap<string, string>;
 }
 
 /** What ends a variable that a shell has read from a file of Windows. */
@@ -75,7 +77,11 @@ function resolveField(field: SettingField, sources: SettingSources): ResolvedFie
 
 /** The settings of a group, each with its raw value and its source. */
 export function resolveFields(group: Settings, sources: SettingSources): ResolvedField[] {
-  return fieldsOf(group).map((field) => resolveField(field, sources));
+  return fieldsOf(group).map((field) => {
+    const written = resolveField(field, sources);
+    const path = sources.paths?.get(field.key);
+    return path === undefined ? written : { ...written, raw: path };
+  });
 }
 
 /** How a message calls a setting, by where its value was written. */

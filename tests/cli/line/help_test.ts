@@ -28,7 +28,7 @@ describe("help", () => {
   });
 
   it("lists every command under a heading", async () => {
-    const page = await helpPage([], { catalogue, style });
+    const page = await helpPage(["all"], { catalogue, style });
     for (const { name } of catalogue) assert.ok(page.includes(`  ${name} `), name);
     assert.match(page, /^GETTING STARTED$/m);
   });
@@ -97,12 +97,12 @@ _raft raft "${words.at(-1)}" "${words.at(-2)}"; printf '%s\\n' "\${COMPREPLY[@]}
     assert.deepEqual(complete("raft lock x -- package.j"), ["package.json"]);
   });
 
-  it("completes the value behind an equals sign in zsh", { skip: needsTool("zsh") }, async () => {
+  it("completes values, and tells what flags do, in zsh", { skip: needsTool("zsh") }, async () => {
     const { output } = await runLine(["completion", "zsh"]);
     const complete = (word: string): string => {
       // What the completion system of an interactive shell would offer.
       const script = `compdef() {}; compset() {}; _files() { print files }
-compadd() { shift; print -- $@ }
+compadd() { shift; print -- $@ }; _describe() { print -l -- \${(P)4} }
 ${output}
 words=(raft start "${word}"); CURRENT=3; _raft`;
       return spawnSync("zsh", ["-f", "-c", script], { encoding: "utf8" }).stdout.trim();
@@ -110,5 +110,8 @@ words=(raft start "${word}"); CURRENT=3; _raft`;
     assert.equal(complete("--data=sr"), "files");
     assert.equal(complete("--output="), "text json table");
     assert.equal(complete("--id="), "");
+    const flags = complete("--").split("\n");
+    assert.ok(flags.includes("--data:Data directory") && flags.includes("--help:Show help"));
+    assert.equal(flags.filter((flag) => flag.startsWith("--cluster:")).length, 1);
   });
 });
