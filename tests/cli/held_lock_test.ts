@@ -75,7 +75,7 @@ describe("raft lock -- CMD", () => {
       await world.pass(2_000);
       assert.match(
         said.text,
-        /^process 77 \(sudo\) runs as another user, and cannot be stopped if/,
+        /^process 77 \(sudo\) runs as another user, and may go on if/,
       );
       befall(world, holder);
       await world.until(() => said.text.includes("sudo kill 77"), "a word of it");

@@ -109,18 +109,19 @@ class GuardPartner {
     // Who wants to end a program that has ended means what it left behind.
     const isMeantForRest = this.#endedAtMs !== null && ENDING_SIGNALS.includes(name);
     this.#child?.signal(isMeantForRest ? "SIGKILL" : name);
-    if (ENDING_SIGNALS.includes(name)) this.#tellUnstopped(`${this.#what} is kept until it ends`);
   }
 
-  /** Says who has not heard a signal; by itself, as the guard may be gone. */
-  #tellUnstopped(consequence: string): void {
+  /** Says who takes no signal; by itself, as the guard may be gone. */
+  #tellUnstopped(): void {
     const found = this.#child?.outOfReach().filter(({ pid }) => !this.#unstopped.has(pid)) ?? [];
     if (found.length === 0) return;
-    if (this.#isAsked) found.forEach(({ pid }) => this.#unstopped.add(pid));
+    found.forEach(({ pid }) => this.#unstopped.add(pid));
     const lines = [
       `error: cannot stop ${describe(found)}, which runs as another user`,
-      `  why:  ${consequence}`,
-      `  fix:  stop it now: sudo kill ${found.map(({ pid }) => pid).join(" ")}`,
+      `  why:  ${this.#what} is lost: it may work beside the next holder`,
+      `  fix:  unless sudo has passed the signal on, stop it now: sudo kill ${
+        found.map(({ pid }) => pid).join(" ")
+      }`,
       "        next time put sudo before raft, not behind it",
     ];
     this.#host.standardError.write(`${lines.join("\n")}\n`).catch(() => {});
@@ -134,7 +135,7 @@ class GuardPartner {
     if (this.#isAsked) {
       // A script starts one after the other: the first few say it all.
       this.#reachAtMs = this.#unstopped.size < 3 ? nowMs + REACH_FIRST_MS : Infinity;
-      return this.#tellUnstopped(`${this.#what} is lost: it may work beside the next holder`);
+      return this.#tellUnstopped();
     }
     const found = this.#child!.outOfReach();
     if (found.length === 0) return;
@@ -146,11 +147,12 @@ class GuardPartner {
     if (this.#isAsked) return;
     this.#isAsked = true;
     sendMessage(this.#line, { type: "cutShort" });
+    // First: who is known by its parent is not any more once that has ended.
+    this.#reachAtMs = 0;
+    this.#lookAtReach();
     this.#child?.signal("SIGTERM");
     // One that was stopped hears it only when it goes on.
     this.#child?.signal("SIGCONT");
-    this.#reachAtMs = 0;
-    this.#lookAtReach();
   }
 
   /** The share of the lease's time that is left at least. */

@@ -72,7 +72,7 @@ export async function runWithLease(
     what,
     onOutOfReach: (who) =>
       talk(
-        `${who} runs as another user, and cannot be stopped if ${what} is lost: put sudo before ` +
+        `${who} runs as another user, and may go on if ${what} is lost: put sudo before ` +
           "raft, not behind it",
       ),
     onLeftovers: () => talk(`the command has ended, but not all that it started: ${what} is kept`),

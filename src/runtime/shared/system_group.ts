@@ -44,22 +44,29 @@ function findMembers(id: string): Member[] | null {
   if (own === null) return null;
   const isMark = id.startsWith(MARK);
   const session = isMark ? own.session : Number(id);
-  const members: Member[] = [];
-  for (const name of fs.readdirSync("/proc")) {
-    const found = /^\d+$/.test(name) ? readProcess(name) : null;
-    if (found?.session === session && found.works) members.push(found);
-  }
+  const members = readProcesses().filter((found) => found.session === session);
   if (!isMark) return members;
-  const marked = new Set(members.filter(({ pid }) => hasInEnvironment(String(pid), id)));
-  const parents = [parseInt(id.slice(MARK.length + 1)), ...Array.from(marked, ({ pid }) => pid)];
-  for (const pid of parents) {
-    for (const member of members) {
-      if (member.parent !== pid || marked.has(member)) continue;
-      marked.add(member);
-      parents.push(member.pid);
-    }
+  const marker = parseInt(id.slice(MARK.length + 1));
+  const marked = members.filter(({ pid, parent }) =>
+    parent === marker || hasInEnvironment(String(pid), id)
+  );
+  return withDescendants(marked, members);
+}
+
+/** All processes that still work. */
+function readProcesses(): Member[] {
+  return fs.readdirSync("/proc")
+    .flatMap((name) => /^\d+$/.test(name) ? readProcess(name) ?? [] : [])
+    .filter(({ works }) => works);
+}
+
+/** Some processes, and those among `others` that descend from them. */
+function withDescendants(some: readonly Member[], others: readonly Member[]): Member[] {
+  const found = new Map(some.map((one) => [one.pid, one]));
+  for (const pid of found.keys()) {
+    for (const other of others) if (other.parent === pid) found.set(other.pid, other);
   }
-  return [...marked];
+  return [...found.values()];
 }
 
 /**
@@ -155,7 +162,9 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
     signal: (name) => signalGroup(id, name),
     outOfReach: () => {
       const works = child.pid !== undefined && child.exitCode === null && child.signalCode === null;
-      const others = (id === "" ? null : findMembers(id)) ?? [];
+      const members = id === "" ? null : findMembers(id);
+      // At a terminal sudo gives its program a session of its own.
+      const others = members === null ? [] : withDescendants(members, readProcesses());
       // Not every system shows the processes of other users.
       const isHidden = works && !others.some(({ pid }) => pid === child.pid);
       return [...(isHidden ? [{ pid: child.pid!, name: program }] : []), ...others]
