@@ -11,6 +11,7 @@
  *
  * @module
  */
+import { hostOf } from "./address.ts";
 import type { Address, ClusterId, Index, NodeId } from "./types.ts";
 
 /**
@@ -92,16 +93,18 @@ export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
       "while the others are a majority of the members, put a new node in its place: remove " +
       "this one with changeMembership, then start one with an empty directory and formation.kind " +
       '"join"',
-    command: "while the others are a majority of the members, put a new node in its place: raft " +
-      "member replace ID NEW_ID HOST:PORT, or raft member remove ID and then, with an empty " +
-      "directory, raft start --id ID --join HOST:PORT --listen HOST:PORT",
+    command: "while the others are a majority of the members, put a new node in its place; raft " +
+      "status shows its id, as that of the member which is down: raft member replace ID NEW_ID " +
+      "HOST:PORT",
   },
-  {
-    program: "no majority without it? restore a backup, with the command line: " +
-      "raft snapshot restore FILE --data NEW_DIR --id ID",
-    command: "no majority without it? restore a backup: " +
-      "raft snapshot restore FILE --data NEW_DIR --id ID",
-  },
+  byCommand(
+    "no majority without it? compare the directories of the others",
+    "raft recover plan DIR…",
+  ),
+  byCommand(
+    "only if none of them is left, restore a backup, which lacks what was written since",
+    "raft snapshot restore FILE --data NEW_DIR --id ID",
+  ),
 ];
 
 /** For a snapshot that the state machine cannot read. */
@@ -163,8 +166,10 @@ export function confirmRecovery(
 /** What to do before a recovery is confirmed, and how that is done. */
 export function confirmRecoveryFix(path: string, id: NodeId, clusterId: ClusterId): string[] {
   return [
-    "compare what is left of the others first: raft recover plan DIR…",
-    `then: raft recover apply --data ${path} --id ${id} --confirm ${clusterId}`,
+    "do the other voters run, or can they come back with their disks? then recover nothing",
+    "else compare what is left of them first: raft recover plan DIR…",
+    "only if they are lost for good: " +
+    `raft recover apply --data ${word(path)} --id ${id} --confirm ${clusterId}`,
   ];
 }
 
@@ -217,8 +222,10 @@ export function otherClusterFix(owner: string): Words[] {
 /** What to do about an address that cannot be listened on, by the system's word for the reason. */
 export const LISTEN_FIX: ReadonlyMap<string, Words> = new Map<string, Words>([
   ["EADDRINUSE", {
-    program: "another process listens there: stop it, or choose another port; 0 takes a free one",
-    command: "another process listens there: stop it, or choose another address",
+    program: "another process listens there, perhaps a node that serves: choose another port; 0 " +
+      "takes a free one",
+    command: "another process listens there, perhaps a node that serves: choose another address; " +
+      "stop that process only if this one is to take its place",
   }],
   ["EADDRNOTAVAIL", {
     program: "listen on an address of this machine, and advertise the one that others dial",
@@ -307,23 +314,159 @@ export function removedFix(id: NodeId, member: Address, own: Address): Words {
   return startJoining("to add it again", { id, data: "NEW", join: member, listen: own });
 }
 
-/** For a node whose id is known with another data directory than it has. */
+/** An id for a new member: above these, as one in a gap may have been removed not long ago. */
+export function freeId(ids: readonly NodeId[]): NodeId {
+  return Math.max(0, ...ids) + 1;
+}
+
+/** How a node is started anew, on an empty directory, with all else as it is now. */
+export interface NewStart {
+  /** An id that the cluster does not have; `NEW` where nobody knows one. */
+  readonly id: NodeId | "NEW";
+  /** A path that is not in use. */
+  readonly data: string;
+  readonly clusterName: string;
+  /** Where others reach it, and where it listens. */
+  readonly address: Address;
+  readonly listen: Address;
+  /** The other words of its command line. */
+  readonly flags: readonly string[];
+  /** Its certificate names another id. */
+  readonly needsCertificate: boolean;
+}
+
+/** A text as one word of a command line. */
+function word(text: string): string {
+  return /^[\w%+=:,./@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}
+
+/** The steps of such a start, behind what `before` says; `how` names nodes of the cluster. */
+function startAnew(
+  before: string,
+  start: NewStart & { readonly how: readonly ["join" | "peers", string] },
+): Words[] {
+  const { id, data, clusterName, address, listen, how } = start;
+  const words = [
+    ...["--id", String(id), "--data", data, `--${how[0]}`, how[1], "--listen", listen],
+    ...(address === listen ? [] : ["--advertise", address]),
+    ...(clusterName === "" ? [] : ["--cluster", clusterName]),
+    // As `raft tls issue` names the directory of a node.
+    ...start.flags.map((flag, at, flags) =>
+      flags[at - 1]?.startsWith("--tls-") ? flag.replace(/\bnode-\d+(?=\/|$)/, `node-${id}`) : flag
+    ),
+  ];
+  const formation = how[0] === "join"
+    ? `{ kind: "join", endpoints: ["${how[1]}"], learner: false }`
+    : `of the kind "peers" with ${how[1]}`;
+  const certify = byCommand(
+    `${before}; its new id needs a certificate first, made where ca.key is`,
+    `raft tls issue ${id} --san ${word(hostOf(address))}`,
+  );
+  const then = start.needsCertificate ? "then, with that certificate" : before;
+  return [...(start.needsCertificate ? [certify] : []), {
+    program: `${then}: start it with ${id === "NEW" ? "a new nodeId" : `nodeId ${id}`}, ` +
+      `dataPath "${data}", clusterName "${clusterName}" and formation ${formation}`,
+    command: `${then}: raft start ${words.map(word).join(" ")}`,
+  }];
+}
+
+/** A member whose id or address another data directory wants. */
+export interface Holder {
+  readonly id: NodeId;
+  readonly address: Address;
+  readonly isUp: boolean;
+}
+
+/** What is said first to who wants the id or the address of a member. */
+export function whereItRuns({ id, address, isUp }: Holder): string {
+  return isUp
+    ? `Node ${id} runs at ${address} and is up`
+    : `Node ${id} belongs at ${address} and is down`;
+}
+
+/** What every version says where the id of a node is that of a member on another directory. */
+export const ANOTHER_DIRECTORY = "with another data directory";
+
+/** For a node with the id of `holder`; `instance` says which directory that has, where known. */
+export function idInUse(holder: Holder, instance = ""): string {
+  const lost =
+    ": one that was lost must not come back under its id, for it has forgotten its votes";
+  return `${whereItRuns(holder)}; it is a member ${ANOTHER_DIRECTORY}` +
+    `${instance && ` (${instance})`}${holder.isUp ? "" : lost}`;
+}
+
+/**
+ * For a node that wants the id or the address of `holder`, in the cluster that answers at `member`.
+ * No command here ends a node that is up.
+ */
+export function idInUseFix(
+  holder: Holder,
+  { member, start }: { readonly member: Address; readonly start: NewStart },
+): Words[] {
+  const { id, isUp } = holder;
+  const how = ["join", member] as const;
+  const own = `start it with the directory that node ${id} had, which may be moved or not mounted`;
+  const lost = `only if node ${id} is down for good, and its directory lost`;
+  if (!isUp && holder.address === start.address) {
+    // Where it belongs this one runs, so it is not merely out of reach.
+    const at = `-e ${word(member)}`;
+    const program = `${lost}: remove member ${id} with changeMembership`;
+    const replace = `raft member replace ${id} ${start.id} ${word(start.address)} ${at}`;
+    const then = "then, with an empty directory";
+    return [
+      own,
+      { program, command: `${lost}: ${replace}` },
+      ...startAnew(then, { ...start, how }),
+      {
+        program: "or, in that case, keep the id: remove that member all the same",
+        command: `or, only in that case too, keep the id: raft member remove ${id} ${at}`,
+      },
+      ...startAnew(then, { ...start, id, needsCertificate: false, how }),
+    ];
+  }
+  // The member's own address is no place for another node, but where this one listens may be.
+  const isOwn = start.listen !== holder.address &&
+    !/^(?:0\.0\.0\.0|::)$/.test(hostOf(start.listen));
+  const address = isOwn ? start.listen : "HOST:PORT";
+  const place = holder.address === start.address ? { address, listen: address } : {};
+  const free = `is this a new node? give it the free id ${start.id}`;
+  const asNew = startAnew(free, { ...start, ...place, how });
+  if (isUp) return asNew;
+  return [...asNew, `is it node ${id}, at a new address? ${own}`, {
+    program: `${lost}: remove member ${id} with changeMembership, once the new one votes`,
+    command: `${lost}, remove it once the new one votes: raft help member remove`,
+  }];
+}
+
+/** Where a member is, before anything is done to it. */
+function lookFirst(id: NodeId, member: Address): Words {
+  const look = `see first where node ${id} runs, and whether it is up`;
+  return {
+    program: `${look}: statusOfAll() of a client of ${member}`,
+    command: `${look}: raft status -e ${word(member)}`,
+  };
+}
+
+/** How a node takes the place of one of which nobody knows here whether it runs. */
+function replaceIfLost(id: NodeId, member: Address): Words[] {
+  const lost = `only if node ${id} is down for good, and its directory lost`;
+  return [{
+    program: `${lost}: remove member ${id} with changeMembership`,
+    command: `${lost}: raft member replace ${id} NEW HOST:PORT -e ${word(member)}`,
+  }, startJoining("then, with an empty directory", { id: "NEW", data: "DIR", join: member })];
+}
+
+/** For a node whose id is known with another data directory, of which it knows no more. */
 export function lostDirectoryFix(id: NodeId, member: Address): Words[] {
-  const start = (as: NodeId | "NEW") =>
-    startJoining("then, with an empty directory", { id: as, data: "DIR", join: member });
   return [
+    lookFirst(id, member),
+    startJoining("it is up? then this node needs an id of its own, and an empty directory", {
+      id: "NEW",
+      data: "DIR",
+      join: member,
+    }),
     "the directory that the node had is merely moved or not mounted? start it there",
-    {
-      program: `it is lost? put a new node in its place: remove member ${id} with changeMembership`,
-      command: "it is lost? put a new node in its place: " +
-        `raft member replace ${id} NEW HOST:PORT -e ${member}`,
-    },
-    start("NEW"),
-    {
-      program: `or keep the id: remove member ${id} with changeMembership`,
-      command: `or keep the id: raft member remove ${id} -e ${member}`,
-    },
-    start(id),
+    ...replaceIfLost(id, member),
   ];
 }
 
@@ -338,11 +481,8 @@ export function mistakenFounderFix(
 ): Words[] {
   return [
     `mount or find the data directory that node ${id} had, and start it there`,
-    {
-      program: `it is lost? remove member ${id} with changeMembership at ${member}`,
-      command: `it is lost? raft member remove ${id} -e ${member}`,
-    },
-    startJoining("then, with an empty directory", { id, data: "NEW", join: member }),
+    lookFirst(id, member),
+    ...replaceIfLost(id, member),
     byCommand(
       "a new cluster is meant? give it an id or an address that the other one does not use, and " +
         "an empty directory; what was written here is kept",
@@ -351,10 +491,111 @@ export function mistakenFounderFix(
   ];
 }
 
+/** How each note of a node begins that says that it was told of another cluster than its own. */
+export const TWO_CLUSTERS = "two clusters: ";
+
+/** How each begins that is a step of the way out of that. */
+export const TWO_CLUSTERS_FIX = "two clusters, fix: ";
+
+/** How each begins where certificates keep the node from finding out. */
+export const TWO_CLUSTERS_PERHAPS = "two clusters, perhaps: ";
+
+/** Whether a note of a node is one of those. */
+export function isOfTwoClusters(note: string): boolean {
+  return [TWO_CLUSTERS, TWO_CLUSTERS_FIX, TWO_CLUSTERS_PERHAPS].some((one) => note.includes(one));
+}
+
+/** A cluster, as people tell it from others. */
+interface NamedCluster {
+  readonly clusterId: ClusterId;
+  readonly clusterName: string;
+}
+
+/** For a node of the cluster `own` that was told to be with those at `addresses`, of `other`. */
+export function twoClusters(
+  own: NamedCluster & { readonly nodeId: NodeId; readonly path: string },
+  other: NamedCluster & { readonly addresses: readonly Address[] },
+): Words {
+  const say = (by: string): string =>
+    `Node ${own.nodeId} belongs to cluster "${own.clusterName}" (${own.clusterId}) by its data ` +
+    `directory "${own.path}", but ${by} names ${other.addresses.join(", ")}, of cluster ` +
+    `"${other.clusterName}" (${other.clusterId}): what is written to one is not in the other`;
+  return { program: say("its formation"), command: say("--join or --peers") };
+}
+
+/** For such a node whose own cluster is the one that is meant. */
+export const OWN_CLUSTER_FIX: Words = {
+  program: 'is its own cluster meant? start it with formation { kind: "existing" }',
+  command: "is its own cluster meant? start it without --join and --peers (RAFT_JOIN, RAFT_PEERS)",
+};
+
+/** For a node of the cluster `own` that cannot ask one which it was told to be with, and why. */
+export function untrustedNamed(own: NamedCluster, reason: string): Words {
+  const say = (by: string, fix: string): string =>
+    `This node stays in cluster "${own.clusterName}" (${own.clusterId}); ${by} names a node that ` +
+    `it cannot ask for its cluster (${reason}); ${fix}`;
+  return {
+    program: say("its formation", programWords(OWN_CLUSTER_FIX)),
+    command: say("--join or --peers", commandWords(OWN_CLUSTER_FIX)),
+  };
+}
+
+/** For such a node whose member `id` should be where the other cluster answers. */
+export function strayMemberFix(id: NodeId, address: Address): string {
+  return `node ${id} of this cluster belongs at ${address}: was it started there on another data ` +
+    "directory? start it with its own, and keep the other";
+}
+
+/** For such a node whose cluster was restored or recovered from the other one. */
+export const FORMER_CLUSTER_FIX = "this cluster was made to take the place of the other: let " +
+  "programs write to one of them only; if that is this one, stop the nodes of the other, and " +
+  "keep their directories";
+
+/** How such a node gets into the other cluster. */
+export interface WayOver {
+  readonly start: NewStart;
+  /** A member of the other cluster; all of them, as a list, while that has not formed. */
+  readonly how: readonly ["join" | "peers", string];
+  /** Who is known there at the address of this node; null for nobody. */
+  readonly holder: Holder | null;
+}
+
+/**
+ * For such a node where the other cluster is meant. `served` is its own cluster where that goes on
+ * to serve, and may hold something: nothing of it is deleted or written over.
+ */
+export function otherClusterMeantFix(
+  { start, how, holder }: WayOver,
+  served: { readonly clusterId: ClusterId; readonly isAlone: boolean } | null,
+): Words[] {
+  const meant = "is the other one meant?";
+  const stop = served?.isAlone === false ? "every node of this one" : "this node";
+  const before = served === null
+    ? `${meant} join it with an empty directory`
+    : `then stop ${stop}, keep its directory, and join with an empty one`;
+  const join = holder === null ? startAnew(before, { ...start, how }) : [
+    `${before}; the other one says: ${whereItRuns(holder)}`,
+    ...idInUseFix(holder, { member: how[1], start }),
+  ];
+  if (served === null) return join;
+  const file = `cluster-${served.clusterId.slice(0, 8)}.snapshot`;
+  return [
+    byCommand(
+      `${meant} move the programs that write here, and save what is here`,
+      `raft snapshot save ${file} -e ${word(start.address)}`,
+    ),
+    ...join,
+    byCommand(
+      "no key comes along, and an import writes over those of the same name; see them first",
+      `raft export --snapshot ${file}`,
+    ),
+  ];
+}
+
 /** For endpoints of several clusters, of which `endpoint` is one. */
 export function severalClustersFix(endpoint: Address): Words[] {
-  const founded = "on an empty directory has founded a new cluster: stop it, and start it with " +
-    "its own directory";
+  const founded = "on an empty directory has founded a new cluster: if that was a slip, start it " +
+    "with its own directory, and keep the new one";
   return [
     {
       program: "see who is there, one by one: a client with that endpoint alone, and its status()",
@@ -412,10 +653,11 @@ export function holdsFormatFix(id: NodeId): Words {
 
 /** For a disk without room for more of the log. */
 export function diskFullFix(id: NodeId): Words[] {
-  const replace = "or replace it by a node with more room";
+  const replace = `or let a node with more room join, and remove node ${id} only once that votes`;
   return [
     `free room on the disk of node ${id}, or enlarge it: it goes on by itself within seconds`,
-    { program: replace, command: `${replace}: raft member replace ${id} NEW HOST:PORT` },
+    "delete nothing in its data directory",
+    { program: replace, command: `${replace}: raft help member replace` },
   ];
 }
 
@@ -425,7 +667,7 @@ export const PUT_IT_BACK = "put it back, or back up (raft snapshot save FILE) an
 /** The same for a command that it refuses. */
 export function directoryGoneFix(id: NodeId): Words[] {
   const save = "or save what it holds before it ends";
-  const replace = "then stop it, and put a new node in its place";
+  const replace = "only once that is saved, stop it, and put a new node in its place";
   return [
     "put the directory back, if it still exists: the node goes on by itself within seconds",
     byCommand(save, "raft snapshot save FILE"),
@@ -463,18 +705,17 @@ export function quotaUse(usedBytes: number, quotaBytes: number): string {
 
 /** What the status says of a store that is full, or nearly so. */
 export function quotaNote(state: string, use: string): string {
-  return `${state}: ${use}; delete keys, or allow more: raft quota set SIZE`;
+  return `${state}: ${use}; delete keys that nobody needs, or allow more: raft quota set SIZE`;
 }
 
 /** For a store that is full; `bytesToFree` have to go before something is written again. */
 export function quotaFix(bytesToFree: number): Words[] {
-  const free = bytesToFree === 0 ? "delete keys" : `delete keys: ${bytesToFree} bytes have to go`;
+  const more = "the nodes have the memory? allow more";
+  const free = "or delete keys that nobody needs" +
+    (bytesToFree === 0 ? "" : `: ${bytesToFree} bytes have to go`);
   return [
-    { program: free, command: `${free} (raft del KEY, raft del --prefix PREFIX)` },
-    {
-      program: "or allow more: setQuota() of a KeyValueClient",
-      command: "or allow more: raft quota set SIZE",
-    },
+    { program: `${more}: setQuota() of a KeyValueClient`, command: `${more}: raft quota set SIZE` },
+    { program: free, command: `${free}; count them first: raft del --prefix PREFIX --dry-run` },
   ];
 }
 

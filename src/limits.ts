@@ -287,6 +287,15 @@ export const HELLO_TIMEOUT_MS = 5_000;
 /** The time in which a member must answer at the address that it is to be given, twice at most. */
 export const ADDRESS_CHECK_TIMEOUT_MS = 1_500;
 
+/** The pause before a node that a start names is asked again to which cluster it belongs. */
+export const NAMED_NODE_PAUSE_MS = 2_000;
+
+/** So long it counts that such a node has answered for another cluster: it may be restarted. */
+export const NAMED_NODE_MEMORY_MS = 30_000;
+
+/** How many paths are tried for a data directory that is advised. */
+export const FREE_PATH_TRIES_MAX = 9;
+
 /** The most bytes that are kept of the state in which a state machine came, to set it back. */
 export const FIRST_STATE_BYTES_MAX = 1 * MIB;
 

@@ -52,6 +52,12 @@ const errors: readonly (readonly [library.RaftError, string, library.Applied])[]
 /** What is said at the command line alone, or in the status and the log lines of a node. */
 type InCommandsOnly =
   | "AUTHORITY_RENEWAL_FIX"
+  | "ANOTHER_DIRECTORY"
+  | "TWO_CLUSTERS"
+  | "TWO_CLUSTERS_FIX"
+  | "TWO_CLUSTERS_PERHAPS"
+  | "isOfTwoClusters"
+  | "freeId"
   | "certificateRenewalFix"
   | "commandWords"
   | "confirmRecovery"
@@ -83,6 +89,15 @@ type InCommandsOnly =
   | "UNKNOWN_MEMBER_FIX"
   | "WANTED_ON_SHARED_PORT";
 
+const named = { clusterId: "c", clusterName: "blue" };
+const start: advice.NewStart = {
+  ...{ id: 4, data: "d", clusterName: "blue", address: "b:1", listen: "b:1" },
+  ...{ flags: [], needsCertificate: true },
+};
+const holders = ["b:1", "c:1"].flatMap((address) =>
+  [true, false].map((isUp) => ({ id: 3, address, isUp }))
+);
+
 /** Everything else, as an error of the library may say it: a new sentence has to be added. */
 const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly Words[]> = {
   allowFix: [advice.allowFix({ name: "ann", may: "read" })],
@@ -102,6 +117,22 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   foreignLinksFix: advice.foreignLinksFix(7),
   FORMATION_FIX: advice.FORMATION_FIX,
   holdsFormatFix: [advice.holdsFormatFix(3)],
+  FORMER_CLUSTER_FIX: [advice.FORMER_CLUSTER_FIX],
+  idInUse: holders.map((holder) => advice.idInUse(holder)),
+  idInUseFix: holders.flatMap((holder) => advice.idInUseFix(holder, { member: "a:1", start })),
+  otherClusterMeantFix: [null, ...holders].flatMap((holder) =>
+    advice.otherClusterMeantFix({ start, how: ["join", "a:1"], holder }, {
+      clusterId: "c",
+      isAlone: true,
+    })
+  ),
+  OWN_CLUSTER_FIX: [advice.OWN_CLUSTER_FIX],
+  strayMemberFix: [advice.strayMemberFix(3, "a:1")],
+  twoClusters: [
+    advice.twoClusters({ ...named, nodeId: 1, path: "d" }, { ...named, addresses: [] }),
+  ],
+  untrustedNamed: [advice.untrustedNamed(named, "why")],
+  whereItRuns: holders.map(advice.whereItRuns),
   joinAnewFix: advice.joinAnewFix(3, "a:1"),
   joinSuccessorFix: advice.joinSuccessorFix(3, "a:1", "it may matter"),
   LISTEN_FIX: [...advice.LISTEN_FIX.values()],

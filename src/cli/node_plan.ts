@@ -10,6 +10,7 @@ import { checkSettings, type Settings, settings, type SettingValues } from "../c
 import { CLUSTER_DEFAULT, startSettings } from "../config/start_settings.ts";
 import { UsageError } from "../config/usage_error.ts";
 import { deriveClusterId } from "../node/cluster/cluster_id.ts";
+import type { NodeOptions } from "../node/raft_options.ts";
 import { type KnownAs, readKnownAs } from "../storage/directory/identity_file.ts";
 import type { Address, NodeId } from "../types.ts";
 import type { CommandContext } from "./command.ts";
@@ -214,6 +215,24 @@ export function planNode(values: StartValues, known: KnownAs | null = null): Nod
     otherAddresses: known === null ? [] : otherAddressesOf(values),
     formation,
   };
+}
+
+/** The flags that say who a node is, where, and in which cluster. */
+const FLAGS_OF_PLACE: ReadonlySet<string> = new Set(
+  ["id", "data", "listen", "advertise", "cluster", "bootstrap", "peers", "join"],
+);
+
+/** What a node needs of its command line to advise another one. */
+export function commandLineOf(
+  { peers = [], join = [] }: StartValues,
+  resolved: readonly ResolvedField[],
+): NonNullable<NodeOptions["commandLine"]> {
+  const flags = resolved.flatMap(({ field: { flag }, raw, source }) => {
+    if (source !== "flag" || FLAGS_OF_PLACE.has(flag)) return [];
+    if (typeof raw === "boolean") return raw ? [`--${flag}`] : [];
+    return [`--${flag}`, String(raw)];
+  });
+  return { named: [...peers, ...join.map((address) => ({ address }))], flags };
 }
 
 /** How a message calls a setting: as whoever wrote it did. */

@@ -8,11 +8,10 @@
  * @module
  */
 import { splitAddress } from "../address.ts";
-import { lostDirectoryFix, notCaughtUpFix, setAddressFix } from "../advice.ts";
+import { freeId, idInUse, idInUseFix, notCaughtUpFix, setAddressFix } from "../advice.ts";
 import { counted } from "../counted.ts";
 import { MEMBERS_MAX } from "../limits.ts";
 import type {
-  Address,
   Configuration,
   Format,
   Index,
@@ -150,7 +149,7 @@ function apply(drafts: Drafts, change: MemberChange, facts: ChangeFacts): Change
     const since = `index ${facts.joinIndex}`;
     return refuse("not_found", `Node ${id} was a member from ${since} on, and was removed since`);
   }
-  if (action === "add" || action === "addLearner") return add(drafts, change);
+  if (action === "add" || action === "addLearner") return add(drafts, change, facts);
   if (known === undefined) {
     const members = [...drafts.keys()].sort((a, b) => a - b).join(", ");
     return refuse("not_found", `Node ${id} is no member: the members are ${members}`);
@@ -180,7 +179,7 @@ function apply(drafts: Drafts, change: MemberChange, facts: ChangeFacts): Change
 }
 
 /** A new learner; or a known member says which data directory holds its id, and where it is. */
-function add(drafts: Drafts, change: MemberChange): ChangeRefusal | null {
+function add(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRefusal | null {
   const { action, id, address, instanceId } = change;
   const known = drafts.get(id);
   if (known === undefined) {
@@ -199,24 +198,31 @@ function add(drafts: Drafts, change: MemberChange): ChangeRefusal | null {
     };
   }
   if (!isFree(known) && member.instanceId !== instanceId) {
-    return {
-      ...refuse(
-        "refused",
-        `Node ${id} is a member with another data directory (${member.instanceId || "unknown"}): ` +
-          "one that was lost must not come back under its id: it has forgotten what it promised",
-      ),
-      fix: lostDirectoryFix(id, otherAddress(drafts, id)),
-    };
+    return inUse(drafts, { change, facts, instance: member.instanceId || "unknown" });
   }
   drafts.set(id, { ...known, member: { id, address, instanceId } });
   return null;
 }
 
-/** Where another member is reached, a voter if there is one. */
-function otherAddress(drafts: Drafts, id: NodeId): Address {
-  const others = [...drafts.values()].filter(({ member }) => member.id !== id);
-  const other = others.find(({ voter }) => voter) ?? others[0];
-  return other?.member.address || "HOST:PORT";
+/** Another data directory holds the id: says where that runs before anything else. */
+function inUse(
+  drafts: Drafts,
+  { change: { id, address }, facts, instance }: {
+    readonly change: MemberChange;
+    readonly facts: ChangeFacts;
+    readonly instance: string;
+  },
+): ChangeRefusal {
+  const holder = { id, address: drafts.get(id)!.member.address, isUp: facts.isUp(id) };
+  const member = [...drafts.values()].find(({ member }) => facts.isUp(member.id))?.member.address;
+  const free = freeId([...drafts.keys()]);
+  // A node of this version says it anew, with what it knows of its own start.
+  const start = { id: free, data: `raft-data/${free}`, address, listen: address };
+  const unknown = { clusterName: "", flags: [], needsCertificate: false };
+  return {
+    ...refuse("refused", idInUse(holder, instance)),
+    fix: idInUseFix(holder, { member: member || "HOST:PORT", start: { ...start, ...unknown } }),
+  };
 }
 
 /** A voter without a data directory may be one that has voted: nobody can take its place. */
@@ -248,14 +254,9 @@ function rejoin(
     return null;
   }
   if (!facts.replaces.includes(member.instanceId)) {
-    return {
-      ...refuse(
-        "refused",
-        `Node ${id} is known with another data directory (${member.instanceId || "none"}) than ` +
-          `those that this one takes the place of (${facts.replaces.join(", ")})`,
-      ),
-      fix: lostDirectoryFix(id, otherAddress(drafts, id)),
-    };
+    const instance = `${member.instanceId || "none"}, and this one takes the place of ` +
+      facts.replaces.join(", ");
+    return inUse(drafts, { change, facts, instance });
   }
   if (facts.isUp(id)) {
     return refuse(
@@ -348,7 +349,7 @@ function checkVoters(
       `needed; down: node ${ids}`,
     [
       ...[...moved].map((id) => `Node ${id} counts as down until it is reached at its new address`),
-      "Start what is down first, or remove what is down instead",
+      "Start what is down first; remove it instead only if it is gone for good",
     ],
   );
 }

@@ -56,6 +56,7 @@ import { ClientService, type ServedNode } from "./clients/client_service.ts";
 import { createEmbeddedClient } from "./clients/embedded_client.ts";
 import { Birth } from "./cluster/birth.ts";
 import { Members } from "./cluster/members.ts";
+import { NamedNodes } from "./cluster/named_nodes.ts";
 import { checkAdvertised, chooseAddress, OwnAddress } from "./cluster/own_address.ts";
 import type { EtcdPort } from "./gateways/etcd/etcd_port.ts";
 import { Patience, type WaitOptions } from "./patience.ts";
@@ -117,6 +118,7 @@ export class RaftNode implements ServedNode {
   #startPosition: AppliedPosition = NOTHING_APPLIED;
   readonly #members: Members;
   readonly #birth: Birth;
+  readonly #named: NamedNodes;
   /** Null where the state machine is another one than the key-value store. */
   readonly #storeRoom: StoreRoom | null;
   readonly #ownAddress: OwnAddress;
@@ -164,7 +166,9 @@ export class RaftNode implements ServedNode {
     this.#members = new Members(node);
     this.#ownAddress = new OwnAddress(node, this.#members);
     this.#birth = new Birth(node, this.#members, () => this.#run());
+    this.#named = new NamedNodes(node, { members: this.#members, isBlank: () => this.#isBlank });
     this.#peers = new PeerService(node, this.#members, this.#birth);
+    this.#peers.answered = (peer, reply) => this.#named.memberAnswered(peer, reply);
     port.offer(this.#peers);
   }
 
@@ -197,6 +201,7 @@ export class RaftNode implements ServedNode {
       const { version = "" } = options;
       node.#node.logger.note("started", "Started", { version, address: node.address });
       node.#birth.begin();
+      node.#named.begin();
       void checkAdvertised(node.#node, node.#stopping.signal);
     } catch (error) {
       await node.#end(null);
@@ -368,6 +373,7 @@ export class RaftNode implements ServedNode {
       ? formingStatus(this.#node, this.#birth)
       : runningStatus(this.#node, this.#running, [
         ...this.#members.notes,
+        ...this.#named.notes,
         ...this.#storeRoom?.notes ?? [],
       ]);
   }
@@ -509,6 +515,14 @@ export class RaftNode implements ServedNode {
     return this.#node.running;
   }
 
+  /** Whether what is applied has never held a key; of another state machine: anything. */
+  get #isBlank(): boolean {
+    const machine = this.#stateMachine;
+    if (machine instanceof KeyValueStore && machine.hasNeverHadKey) return true;
+    return this.#startPosition.index === 0 &&
+      this.#running?.driver.applyLoop.hasFedMachine === false;
+  }
+
   get #owner(): NodeOwner {
     return {
       membersChanged: () => {
@@ -565,6 +579,7 @@ export class RaftNode implements ServedNode {
         membersChanged: () => this.#followMembers(),
         applied: () => {
           this.#storeRoom?.applied();
+          this.#named.applied();
           if (this.#areMembersUntold) this.#tellMembers();
           this.news?.changed("applied");
         },
@@ -624,6 +639,7 @@ export class RaftNode implements ServedNode {
     }
     this.#stopping.abort();
     this.#birth.close();
+    this.#named.close();
     this.#running?.driver.stop(error);
     this.news?.changed("leader");
     const { options, port, storage, transport } = this.#node;

@@ -45,7 +45,12 @@ import type { GreetedConnection } from "../transport/transport.ts";
 import { type Address, type Format, FORMAT_MAX, FORMAT_MIN, type NodeId } from "../types.ts";
 import type { ConnectionBounds } from "./port/connection_limits.ts";
 
-/** How a node without identity gets one; a node that has one ignores it. */
+/**
+ * How a node without identity gets one. A node that has one keeps its cluster, and starts at once;
+ * if the nodes named here turn out to belong to another, its log and the notes of its status say
+ * so. One that is its cluster's only member, and has never had a key (with a state machine of your
+ * own: a command), then stops with a `DeniedError`.
+ */
 export type ClusterFormation =
   /** This node alone is a new cluster. */
   | { readonly kind: "bootstrap" }
@@ -135,7 +140,7 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds {
   readonly etcd?: EtcdOptions | undefined;
   /** A name for people; nodes with another name do not join each other. */
   readonly clusterName?: string;
-  /** How the node comes to its cluster; one that has a cluster ignores it. */
+  /** How the node comes to its cluster; one that has a cluster keeps that. */
   readonly formation: ClusterFormation;
   /**
    * What the commands are for; the key-value store unless given. It serves one node at a time; one
@@ -190,6 +195,16 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds {
   readonly logger?: Logger;
   /** The version that the node tells its peers and clients. */
   readonly version?: string;
+  /**
+   * What `raft start` was told: the nodes that it names, also where `formation` has none as there
+   * is a cluster already, and the flags that the same node would need in any other cluster.
+   *
+   * @ignore
+   */
+  readonly commandLine?: {
+    readonly named: NonNullable<NodeOptions["otherAddresses"]>;
+    readonly flags: readonly string[];
+  };
   /**
    * Takes the connections of clients, in place of the node.
    *

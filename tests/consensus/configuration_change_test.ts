@@ -165,12 +165,12 @@ describe("planChange", () => {
       assert.equal(show(target!), "1 2 | 3+");
       assert.deepEqual(target!.learners, [{ id: 3, address, instanceId: "fresh" }]);
       const voting = { ...voters123, voters: [...voters123.voters.slice(0, 2), free] };
-      assert.match(ask(voting, {}).refusal!.message, /another data directory \(none\)/);
+      assert.match(ask(voting, {}).refusal!.message, /another data directory \(none, /);
     });
 
     it("is refused for another directory than the one that is known", () => {
       const { refusal } = ask(voters123, { replaces: ["older"] });
-      assert.match(refusal!.message, /known with another data directory/);
+      assert.match(refusal!.message, /with another data directory .* takes the place of older/);
     });
 
     it("is refused while the one that is known answers", () => {
@@ -231,7 +231,8 @@ describe("planChange", () => {
     const { refusal } = planChange(voters123, [change], allUp);
     assert.equal(refusal?.reason, "refused");
     assert.match(refusal!.message, /another data directory \(0.*2\)/);
-    assert.match(refusal!.fix!.map(commandWords).join("\n"), /raft member remove 2 -e node1:7000/);
+    assert.match(refusal!.message, /^Node 2 runs at node2:7000 and is up/);
+    assert.match(refusal!.fix!.map(commandWords).join("\n"), /^[^\n]*raft start --id 4 [^\n]*$/);
   });
 
   it("a member that joins binds its data directory and its address, and keeps its part", () => {

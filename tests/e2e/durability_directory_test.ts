@@ -99,7 +99,7 @@ itWithCluster(
     clearTimeout(timer);
     assert.equal(code, 8, wiped.log);
     assert.match(wiped.log, /another data directory/);
-    assert.match(wiped.log, /raft member replace 3 NEW/);
+    assert.match(wiped.log, /raft member replace 3 4 /);
     assertExit(await cluster.run(["put", "without", "it"]), 0);
   },
 );

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { isOfTwoClusters, TWO_CLUSTERS_FIX } from "../../advice.ts";
 import type { MemberStatus } from "../../client/administration/ask_every_member.ts";
 import type { StatusOfAllOptions } from "../../client/raft_client.ts";
 import { DeniedError, InvalidRequestError, RaftError } from "../../errors.ts";
@@ -57,8 +58,13 @@ export function judgeHealth(view: ClusterView): Health {
   const { voters, leader, leaderContactAgeMs } = view;
   const alarms = view.alarms.map(({ message }) => message);
   const drained = view.drained.map(drainedNote);
-  const troubles = [...alarms, ...votesLost(view), ...memberReasons(view), ...view.notes];
-  const reasons = [...troubles, ...drained];
+  // A flag that names another cluster takes nothing from this one: scripts that wait for it go on.
+  const others = view.notes.filter(isOfTwoClusters).filter((one) =>
+    !one.includes(TWO_CLUSTERS_FIX)
+  );
+  const notes = view.notes.filter((note) => !isOfTwoClusters(note));
+  const troubles = [...alarms, ...votesLost(view), ...memberReasons(view), ...notes];
+  const reasons = [...troubles, ...drained, ...others];
   if (leader === null) {
     return { status: "no_quorum", reasons: [NO_LEADER, votersText(voters), ...reasons] };
   }

@@ -29,7 +29,13 @@ import {
   type GlobalValues,
 } from "../command.ts";
 import { readConfigurationFile, readVariable, resolveSettings } from "../line/resolve_settings.ts";
-import { dataPathOf, type NodePlan, planNode, type StartValues } from "../node_plan.ts";
+import {
+  commandLineOf,
+  dataPathOf,
+  type NodePlan,
+  planNode,
+  type StartValues,
+} from "../node_plan.ts";
 import { styleFor } from "../output/style.ts";
 import { onStopSignals } from "../terminal.ts";
 import { tlsFilesOf } from "../tls_flags.ts";
@@ -182,6 +188,16 @@ function nodeSettingsOf(values: StartValues): Pick<NodeOptions, NodeSettingName>
   return chosen as Pick<StartValues, NodeSettingName>;
 }
 
+/** Where and how clients of etcd are answered; undefined for nowhere. */
+function etcdOptionsOf({ host }: CommandContext, values: StartValues): NodeOptions["etcd"] {
+  return values.etcd === undefined ? undefined : {
+    ...parseAddress(values.etcd),
+    watchProgressMs: values.etcdWatchProgressMs,
+    maxRequestBytes: values.etcdMaxRequestBytes,
+    usage: () => host.usage(),
+  };
+}
+
 /** What the pages are encrypted with; undefined where they are not. */
 async function pageCredentials(
   context: CommandContext,
@@ -206,6 +222,19 @@ async function worldOf(
   return heedParent(host.standardInput, await runtime());
 }
 
+/** What the flags mean for the data directory as it is. */
+async function planStart(
+  runtime: Runtime,
+  { values, logger }: { readonly values: StartValues; readonly logger: LogtapeLogger },
+): Promise<NodePlan> {
+  const known = await readKnownAs(runtime, dataPathOf(values));
+  const plan = planNode(values, known);
+  if (known !== null && (values.bootstrap || values.peers || values.join)) {
+    logger.info("The data directory has a cluster: --bootstrap, --peers and --join decide nothing");
+  }
+  return plan;
+}
+
 /** Runs the node until a signal or a failure stops it. */
 async function runNode(
   context: CommandContext,
@@ -217,7 +246,7 @@ async function runNode(
 ): Promise<CommandResult> {
   const { host, program } = context;
   const { runtime, released } = await worldOf(context, values);
-  const plan = planNode(values, await readKnownAs(runtime, dataPathOf(values)));
+  const plan = await planStart(runtime, { values, logger });
   const trace = values.trace === undefined
     ? null
     : await TraceWriter.open(runtime, values.trace, logger);
@@ -226,13 +255,9 @@ async function runNode(
   const node = await Raft.start({
     runtime,
     ...plan,
+    commandLine: commandLineOf(values, context.resolved),
     listen: parseAddress(plan.listen),
-    etcd: values.etcd === undefined ? undefined : {
-      ...parseAddress(values.etcd),
-      watchProgressMs: values.etcdWatchProgressMs,
-      maxRequestBytes: values.etcdMaxRequestBytes,
-      usage: () => host.usage(),
-    },
+    etcd: etcdOptionsOf(context, values),
     ...nodeSettingsOf(values),
     tls: tlsFilesOf(context.globals),
     tlsOptional: values.tlsOptional,
@@ -290,7 +315,9 @@ export const start = declareCommand({
     "--peers with a list of all nodes, the same on each of them. A node that comes later gets " +
     "--join with nodes of the cluster: it copies the log as a learner, and becomes a voter once " +
     "it has caught up (never with --learner). Later starts need none of these: the data " +
-    "directory knows the cluster and this node's address.\n\nOne port serves the other nodes and " +
+    "directory knows the cluster and this node's address. If they name nodes of another cluster, " +
+    "the log, raft status and raft doctor say so; a node that is alone and has never had a key " +
+    "ends then (exit 8).\n\nOne port serves the other nodes and " +
     "the clients. SIGTERM or Ctrl-C stops the node cleanly within 5 seconds, and a leader hands " +
     "over first; a second one stops it at once. An id belongs to its data directory for ever.",
   examples: {

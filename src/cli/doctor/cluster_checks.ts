@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { TWO_CLUSTERS, TWO_CLUSTERS_FIX, TWO_CLUSTERS_PERHAPS } from "../../advice.ts";
 import type { MemberStatus } from "../../client/administration/ask_every_member.ts";
 import { formatDuration } from "../../config/units.ts";
 import { DeniedError } from "../../errors.ts";
@@ -55,6 +56,7 @@ export async function checkCluster(
     ...await checkAddresses(context, { answers, view }),
     ...silent.map(checkSilence),
     checkIdentity(answers, clusterId),
+    ...answers.flatMap(checkNamedNodes),
     checkVersions(answers),
     checkLogTime(answers),
     ...checkClocks(answers),
@@ -140,6 +142,18 @@ function checkIdentity(answers: readonly Answer[], own: string | null): Check {
     });
   }
   return fine("cluster", `one: "${name}" (${first})`);
+}
+
+/** Whether a node was started with nodes of another cluster than its own. */
+function checkNamedNodes({ status: { notes } }: Answer): Check[] {
+  const behind = (start: string): string[] =>
+    notes.filter((note) => note.startsWith(start)).map((note) => note.slice(start.length));
+  const message = behind(TWO_CLUSTERS).join("; ");
+  const name = "two clusters";
+  if (message === "") return behind(TWO_CLUSTERS_PERHAPS).map((note) => warning(name, note, []));
+  return [
+    problem(name, { message, fix: behind(TWO_CLUSTERS_FIX), exit: ExitCode.denied }),
+  ];
 }
 
 function checkVersions(answers: readonly Answer[]): Check {

@@ -92,6 +92,8 @@ interface Restore {
 
 /** The applying half of a node. */
 export class ApplyLoop {
+  /** Whether the state machine was given anything since the node started. */
+  hasFedMachine = false;
   readonly #options: ApplyLoopOptions;
   readonly #follower: ApplyFollower;
   readonly #cache: TailCache;
@@ -334,6 +336,7 @@ export class ApplyLoop {
       this.#configuration = { index: header.index, configuration };
       this.#options.gate.useFormat(configuration.format);
     } else if (header.kind === EntryKind.command || header.kind === EntryKind.tick) {
+      this.hasFedMachine = true;
       const context = this.#context;
       context.index = header.index;
       context.term = header.term;

@@ -14,6 +14,7 @@ import type { ThisNode } from "../this_node.ts";
 import { Formation } from "./formation.ts";
 import { Joiner, type JoinFormation } from "./join.ts";
 import type { Members } from "./members.ts";
+import { namedNodes } from "./named_nodes.ts";
 
 /** The way of one node into its cluster. */
 export class Birth {
@@ -38,7 +39,8 @@ export class Birth {
     const { born, replaces, members, nodeId } = this.#node.identity;
     if (born) this.#done();
     else if (replaces.length > 0) {
-      const named = formation.kind === "join" ? formation.endpoints : [];
+      const named = namedNodes(this.#node.options).filter(({ id }) => id !== nodeId)
+        .map(({ address }) => address);
       const known = members.filter(({ id }) => id !== nodeId).map(({ address }) => address);
       this.#join({ kind: "join", endpoints: [...new Set([...named, ...known])], learner: false });
     } else if (formation.kind === "join") this.#join(formation);

@@ -12,6 +12,7 @@
  * @module
  */
 import {
+  ANOTHER_DIRECTORY,
   certificateFix,
   findMembersFix,
   joinAnewFix,
@@ -30,6 +31,7 @@ import { type HelloReply, REJOIN_PROTOCOL } from "../../wire/messages/hello.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
 import { type ClusterFormation, formatMaxOf } from "../raft_options.ts";
 import type { ThisNode } from "../this_node.ts";
+import { idInUseError } from "./new_start.ts";
 
 /** The first and the longest pause between two attempts, in milliseconds. */
 const RETRY_FIRST_MS = 100;
@@ -154,7 +156,7 @@ export class Joiner {
         signal: this.#closing.signal,
       });
       if (answer === null) return { reason: objection, hint: "" };
-      if (answer.type === "errorAnswer") return this.#refused(answer, endpoint);
+      if (answer.type === "errorAnswer") return await this.#refused(answer, endpoint);
       if (answer.type !== "membershipAnswer") throw new ProtocolError(`Got a ${answer.type}`);
       const { clusterId, clusterName } = reply;
       const { configurationIndex } = answer;
@@ -191,14 +193,18 @@ export class Joiner {
     return { ...request, changes: [change] };
   }
 
-  #refused(answer: ErrorAnswer, endpoint: Address): Attempt {
+  async #refused(answer: ErrorAnswer, endpoint: Address): Promise<Attempt> {
     const { code, message, leaderAddress } = answer;
     if (code === "notFound" && this.#identity.joinIndex > 0) return { outcome: null };
     if (!FINAL_CODES.has(code)) {
       return { reason: message, hint: code === "notLeader" ? leaderAddress : "" };
     }
+    const what = "The cluster refuses this node";
+    if (message.includes(ANOTHER_DIRECTORY)) {
+      throw await idInUseError(this.#node, { what, reason: message, member: endpoint });
+    }
     const isGone = code === "notFound" && this.#identity.replaces.length > 0;
-    throw new DeniedError(`The cluster refuses this node: ${message}`, {
+    throw new DeniedError(`${what}: ${message}`, {
       fix: isGone ? joinAnewFix(this.#identity.nodeId, endpoint) : answer.fix,
     });
   }

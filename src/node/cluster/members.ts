@@ -10,7 +10,7 @@
  * @module
  */
 import { splitAddress } from "../../address.ts";
-import { certificateFix, lostDirectoryFix, movedFix, WRONG_CLUSTER_FIX } from "../../advice.ts";
+import { certificateFix, movedFix, WRONG_CLUSTER_FIX } from "../../advice.ts";
 import type { MembershipView } from "../../consensus/consensus.ts";
 import { allMembers, isSameMembers, memberOf } from "../../consensus/quorum.ts";
 import { DeniedError } from "../../errors.ts";
@@ -33,6 +33,7 @@ import type { ThisNode } from "../this_node.ts";
 import type { Formation } from "./formation.ts";
 import { IdentityWriter } from "./identity_writer.ts";
 import type { JoinOutcome } from "./join.ts";
+import { idInUseError } from "./new_start.ts";
 import { PeerAddresses } from "./peer_addresses.ts";
 import { removedError } from "./removed_error.ts";
 import { SupersededCluster } from "./superseded_cluster.ts";
@@ -250,15 +251,19 @@ export class Members {
       if (error !== null) this.#node.owner.fail(error);
       return;
     }
-    const { nodeId } = this.#node.options;
-    const fix = isWrongCluster
-      ? [WRONG_CLUSTER_FIX]
-      : isUncertified
-      ? [WRONG_CLUSTER_FIX, certificateFix(nodeId)]
-      : lostDirectoryFix(nodeId, reply.address || "HOST:PORT");
-    this.#node.owner.fail(
-      new DeniedError(`Peer ${peer} refuses this node: ${reply.reason}`, { fix }),
-    );
+    const { options: { nodeId }, owner } = this.#node;
+    const { reason } = reply;
+    const what = `Peer ${peer} refuses this node`;
+    if (isUncertified || reply.refusal === "formerCluster") {
+      const fix = [WRONG_CLUSTER_FIX, ...(isUncertified ? [certificateFix(nodeId)] : [])];
+      owner.fail(new DeniedError(`${what}: ${reason}`, { fix }));
+    } else if (!this.#isLeaving) {
+      // Without this peer the cluster never forms, so there is time to ask it who has the id.
+      this.#isLeaving = true;
+      const member = this.addressOf(peer) || reply.address;
+      const refusal = { what, reason, member, isOtherCluster: isWrongCluster };
+      void idInUseError(this.#node, refusal).then((error) => owner.fail(error));
+    }
   }
 
   /** What is the matter with the members, for people. */

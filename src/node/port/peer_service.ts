@@ -31,6 +31,8 @@ import type { ForeignConnection, Service } from "./port.ts";
 
 /** Takes the connections of peers, and tells what comes on them to the parts that it concerns. */
 export class PeerService implements Service, TransportHandler {
+  /** Hears what is answered where a peer is dialed, be it a refusal. */
+  answered: (peer: NodeId, reply: HelloReply) => void = () => {};
   readonly #node: ThisNode;
   readonly #members: Members;
   readonly #birth: Birth;
@@ -161,6 +163,7 @@ export class PeerService implements Service, TransportHandler {
     members.checkInstance(peer, reply.instanceId);
     members.checkFormat(peer, reply.formatMax);
     members.connected(peer);
+    this.answered(peer, reply);
     this.#node.logger.info("Connected to a peer", {
       event: "connected",
       peer,
@@ -194,6 +197,7 @@ export class PeerService implements Service, TransportHandler {
 
   /** A peer refuses this node. */
   refused(peer: NodeId, reply: HelloReply): void {
+    this.answered(peer, reply);
     this.#members.refused(peer, reply);
     // Its process lives, and has nodes of other clusters alone.
     if (reply.refusal === "notReady" && reply.instanceId === "") this.gone(peer);

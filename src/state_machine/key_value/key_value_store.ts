@@ -163,6 +163,16 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /**
+   * Whether it is sure that there has never been a key: the history knows it, if that is as old as
+   * the store. A program that extends this class may keep more than keys.
+   *
+   * @ignore
+   */
+  get hasNeverHadKey(): boolean {
+    return this.appliesInParts && this.history.isOn && this.history.lastRevision === 0;
+  }
+
+  /**
    * The last changes. Another object after a snapshot was restored, with the same
    * {@linkcode KeyValueHistory.watchedFrom} and {@linkcode KeyValueHistory.beforeForget}.
    *

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { readdir } from "node:fs/promises";
 import { describe, it } from "node:test";
+import { TWO_CLUSTERS, TWO_CLUSTERS_FIX } from "../../../src/advice.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { memberOf, silentNode, statusOf } from "../fake_status.ts";
@@ -37,6 +38,16 @@ describe("raft doctor", () => {
     const { exit, statuses } = await examine([]);
     assert.equal(exit, 0);
     assert.deepEqual(new Set(Object.values(statuses)), new Set(["ok"]));
+  });
+
+  it("says two clusters with the way out, which leave this one healthy", async () => {
+    const notes = [`${TWO_CLUSTERS}a and b`, `${TWO_CLUSTERS_FIX}leave it out`];
+    const cluster = clusterOf(
+      statusOf({ nodeId: 1, role: "leader", notes, members: [memberOf(1)] }),
+    );
+    const { exit, statuses, text } = await examine([], { cluster });
+    assert.deepEqual([exit, statuses["two clusters"], statuses["quorum"]], [8, "problem", "ok"]);
+    assert.match(text, /"a and b",\s*"fix":\s*\[\s*"leave it out"/);
   });
 
   it("looks at a data directory and leaves nothing in it", async () => {

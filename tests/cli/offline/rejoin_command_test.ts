@@ -174,7 +174,7 @@ describe("raft recover rejoin", () => {
       const errors = await assertRefused(world, 9);
       for (const text of [errors, verified.errors]) {
         assert.match(text, /raft member replace ID NEW_ID/);
-        assert.match(text, /raft start --id ID --join/);
+        assert.match(text, /raft recover plan[^]*only if none of them is left/);
         assert.doesNotMatch(text, /recover rejoin --data/);
       }
       await world.dispose();

@@ -102,13 +102,12 @@ describe("members", () => {
     assert.equal(lines.length, 2, "it is news again");
   });
 
-  it("a node that forms a cluster stops at the first such word: it has no cluster yet", () => {
-    const errors: Error[] = [];
-    const { members } = membersOf({ owner: { fail: (error: Error) => void errors.push(error) } });
-    members.refused(
-      2,
-      { refusal: "wrongInstance", reason: "forgotten", address: "" } as HelloReply,
-    );
-    assert.match(errors[0]!.message, /Peer 2 refuses this node: forgotten/);
+  it("a node that forms a cluster stops at the first such word: it has none yet", async () => {
+    const error = await new Promise<Error>((fail) => {
+      const { members } = membersOf({ owner: { fail } });
+      const reply = { refusal: "wrongInstance", reason: "forgotten", address: "" };
+      members.refused(2, reply as HelloReply);
+    });
+    assert.match(error.message, /Peer 2 refuses this node: forgotten/);
   });
 });

@@ -326,7 +326,10 @@ describe("membership of whole nodes", () => {
     assert.ok(node.ended!.error instanceof DeniedError);
     assert.match(node.failure, /another data directory/);
     const fix = commandFixOf(node.ended!.error).join("\n");
-    assert.match(fix, /raft member replace 3 NEW[^]*raft member remove 3[^]*raft start --id 3/);
+    assert.match(
+      fix,
+      /mounted\nonly if .*replace 3 4 [^]*member remove 3[^]*raft start --id 3/,
+    );
     assert.equal(membersSeen(world.leader!), "[[1,2,3],[]]");
   });
 

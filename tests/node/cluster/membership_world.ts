@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { ChangeInProgressError } from "../../../src/errors.ts";
 import { Raft } from "../../../src/node/raft.ts";
 import type { ClusterFormation } from "../../../src/node/raft_options.ts";
+import type { StateMachine } from "../../../src/state_machine/state_machine.ts";
 import { SafetyCheckers } from "../../../src/testing/checkers/safety_checkers.ts";
 import { NodeWatch } from "../../../src/testing/cluster/node_watch.ts";
 import type { SimulatedMachine } from "../../../src/testing/world/simulated_runtime.ts";
@@ -38,6 +39,8 @@ export interface MemberStart {
   readonly holdFormat?: boolean;
   /** Where members may be as well. */
   readonly otherAddresses?: readonly { readonly id: NodeId; readonly address: Address }[];
+  /** A counter unless given. */
+  readonly stateMachine?: StateMachine;
   /** A node of another cluster is not checked with those of this one. */
   readonly isForeign?: boolean;
 }

@@ -133,7 +133,8 @@ describe("SupersededCluster", () => {
       /refused by nodes 1, 2, .*no quorum is left: Node 3 is known with/,
     );
     const fix = commandFixOf(error!).join("\n");
-    assert.match(fix, /raft member replace 3 NEW HOST:PORT -e n1:7238[^]*raft member remove 3/);
+    assert.match(fix, /^see first .*: raft status -e n1:7238[^]*only if .*replace 3 NEW HOST:PORT/);
+    assert.doesNotMatch(fix, /raft member remove/);
     assert.match(fix, /directories of nodes 1, 2 were mixed up\? start them with their own/);
   });
 
