@@ -169,7 +169,7 @@ export function confirmRecoveryFix(path: string, id: NodeId, clusterId: ClusterI
     "do the other voters run, or can they come back with their disks? then recover nothing",
     "else compare what is left of them first: raft recover plan DIR…",
     "only if they are lost for good: " +
-    `raft recover apply --data ${word(path)} --id ${id} --confirm ${clusterId}`,
+    `raft recover apply --data ${shellText(path)} --id ${id} --confirm ${clusterId}`,
   ];
 }
 
@@ -335,11 +335,6 @@ export interface NewStart {
   readonly needsCertificate: boolean;
 }
 
-/** A text as one word of a command line. */
-function word(text: string): string {
-  return /^[\w%+=:,./@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
-}
-
 /** The steps of such a start, behind what `before` says; `how` names nodes of the cluster. */
 function startAnew(
   before: string,
@@ -360,13 +355,13 @@ function startAnew(
     : `of the kind "peers" with ${how[1]}`;
   const certify = byCommand(
     `${before}; its new id needs a certificate first, made where ca.key is`,
-    `raft tls issue ${id} --san ${word(hostOf(address))}`,
+    `raft tls issue ${id} --san ${shellText(hostOf(address))}`,
   );
   const then = start.needsCertificate ? "then, with that certificate" : before;
   return [...(start.needsCertificate ? [certify] : []), {
     program: `${then}: start it with ${id === "NEW" ? "a new nodeId" : `nodeId ${id}`}, ` +
       `dataPath "${data}", clusterName "${clusterName}" and formation ${formation}`,
-    command: `${then}: raft start ${words.map(word).join(" ")}`,
+    command: `${then}: raft start ${words.map(shellText).join(" ")}`,
   }];
 }
 
@@ -409,9 +404,9 @@ export function idInUseFix(
   const lost = `only if node ${id} is down for good, and its directory lost`;
   if (!isUp && holder.address === start.address) {
     // Where it belongs this one runs, so it is not merely out of reach.
-    const at = `-e ${word(member)}`;
+    const at = `-e ${shellText(member)}`;
     const program = `${lost}: remove member ${id} with changeMembership`;
-    const replace = `raft member replace ${id} ${start.id} ${word(start.address)} ${at}`;
+    const replace = `raft member replace ${id} ${start.id} ${shellText(start.address)} ${at}`;
     const then = "then, with an empty directory";
     return [
       own,
@@ -443,7 +438,7 @@ function lookFirst(id: NodeId, member: Address): Words {
   const look = `see first where node ${id} runs, and whether it is up`;
   return {
     program: `${look}: statusOfAll() of a client of ${member}`,
-    command: `${look}: raft status -e ${word(member)}`,
+    command: `${look}: raft status -e ${shellText(member)}`,
   };
 }
 
@@ -452,7 +447,7 @@ function replaceIfLost(id: NodeId, member: Address): Words[] {
   const lost = `only if node ${id} is down for good, and its directory lost`;
   return [{
     program: `${lost}: remove member ${id} with changeMembership`,
-    command: `${lost}: raft member replace ${id} NEW HOST:PORT -e ${word(member)}`,
+    command: `${lost}: raft member replace ${id} NEW HOST:PORT -e ${shellText(member)}`,
   }, startJoining("then, with an empty directory", { id: "NEW", data: "DIR", join: member })];
 }
 
@@ -582,7 +577,7 @@ export function otherClusterMeantFix(
   return [
     byCommand(
       `${meant} move the programs that write here, and save what is here`,
-      `raft snapshot save ${file} -e ${word(start.address)}`,
+      `raft snapshot save ${file} -e ${shellText(start.address)}`,
     ),
     ...join,
     byCommand(
@@ -829,8 +824,8 @@ export function allowFix({ name, may }: { readonly name: string; readonly may: s
 
 // Files of other users.
 
-/** A path as a word of a shell. */
-function pathWord(path: string): string {
+/** A text as one word of a shell. */
+function shellText(path: string): string {
   if (/^[\w%+=:,./@-]+$/.test(path)) return path;
   return `'${path.replace(/\p{Cc}/gu, "?").replaceAll("'", "'\\''")}'`;
 }
@@ -850,10 +845,10 @@ export function foreignFilesFix(
   },
 ): string[] {
   const give = (paths: readonly string[]): string =>
-    `chown -R ${user.userId}:${user.groupId} ${paths.map(pathWord).join(" ")}`;
+    `chown -R ${user.userId}:${user.groupId} ${paths.map(shellText).join(" ")}`;
   const letIn = closedAbove.length === 0
     ? ""
-    : ` && chmod a+x ${closedAbove.map(pathWord).join(" ")}`;
+    : ` && chmod a+x ${closedAbove.map(shellText).join(" ")}`;
   return [
     ...(hasHardLinks
       ? [
@@ -876,7 +871,7 @@ export function foreignFilesFix(
 /** For a data directory that root has made where no user's directory was around it. */
 export function rootsDirectoryNote(path: string): string {
   return "it belongs to root; does the node run as another user? then first: " +
-    `chown -R USER: ${pathWord(path)}`;
+    `chown -R USER: ${shellText(path)}`;
 }
 
 /** For root, in a user's data directory with links to what is not that user's. */

@@ -26,7 +26,7 @@ export interface FormatWait {
   readonly reason: string;
 }
 
-const UNREACHED = "it is not connected: start it, or remove it for good";
+const UNREACHED = "it is not connected: start it; remove it only if it is gone for good";
 const OLDER = "it runs an older raft: upgrade it";
 
 /** The format that the cluster can have now, if it is a later one than it has; else null. */

@@ -78,6 +78,19 @@ describe("the state in one sentence", () => {
     assert.deepEqual(commands, ["restart 3"]);
   });
 
+  it("does not offer to replace a silent member that another one reaches", () => {
+    const cluster = new PaperCluster();
+    const { members: before } = cluster.view();
+    cluster.silence([3]);
+    const remedies = (members: typeof before): string => {
+      const view = { ...cluster.view(), members };
+      return JSON.stringify(judge(view, new LivePicture().take(view, 0, 1)).troubles);
+    };
+    const { members } = cluster.view();
+    assert.match(remedies(members), /member replace 3/);
+    assert.doesNotMatch(remedies([before[0]!, ...members.slice(1)]), /member replace/);
+  });
+
   it("says of each log that is not shown why", () => {
     const cluster = new PaperCluster({ members: 5 });
     cluster.silence([5]);

@@ -34,7 +34,7 @@ describeCluster(options, (clusterIt) => {
     const text = await refused(cluster, ["lease", "grant", "1h"]);
     assert.match(
       text,
-      /127\.0\.0\.1 has as many leases.*: 2\nrevoke some.*\n.*--leases-per-client$/,
+      /127\.0\.0\.1 has as many leases.*: 2\nhave many keys.*\n.*--leases-per-client$/,
     );
     await refused(cluster, ["lease", "grant", "1h"]);
     assert.equal(saidOf(cluster, "leases_per_client"), 1, cluster.node(1).log);
@@ -83,7 +83,7 @@ describeCluster(options, (clusterIt) => {
     assertExit(await cluster.run(["quota", "set", "100KiB"]), 0);
     assertExit(await cluster.feed(new Uint8Array(100 * 1024), ["put", "large", "-"]), 0);
     const text = await refused(cluster, ["put", "more", "1"]);
-    assert.match(text, /the store is full.*\ndelete keys/);
+    assert.match(text, /the store is full.*\n.*allow more.*\nor delete keys/);
     assertExit(await cluster.feed("then put a 1", ["txn"]), 10);
     assertExit(await cluster.feed('{"key":"a","value":"1"}', ["import"]), 10);
     const health = await cluster.run(["health"]);

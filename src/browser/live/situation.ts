@@ -198,10 +198,11 @@ function silence({ id, address, problem }: LiveMember, view: LiveView, isLed: bo
       text: "Start it again on its data directory: it catches up by itself",
       command: `raft start --id ${id} --data DIR`,
     }];
-  // Where nobody leads, none can be replaced.
-  if (isLed && view.servedBy !== null) {
+  // Where nobody leads, none can be replaced; and whom another member reaches is not lost.
+  const isReached = view.members.some(({ status }) => status?.reaches.includes(id));
+  if (isLed && view.servedBy !== null && !isReached) {
     remedies.push({
-      text: "Its disk is lost? Put a new node in its place",
+      text: "Only if its disk is lost for good, put a new node in its place",
       command: atCluster(`raft member replace ${id} NEW HOST:PORT`, view),
     });
   }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { freeId, whereItRuns } from "../../advice.ts";
 import type {
   ClusterMember,
   Membership,
@@ -17,6 +18,7 @@ import type { Address, Index, NodeId } from "../../types.ts";
 import type { MemberAction, MemberChange } from "../../wire/messages/client_messages.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
+import { typedAgain } from "../line/typed_again.ts";
 
 /** The longest pause between two dials of a leader, and a little more, in milliseconds. */
 const REDIAL_MS = 1_200;
@@ -62,9 +64,12 @@ export function checkAddress({ members }: Membership, id: NodeId, address: Addre
   if (holder !== undefined) {
     throw new CommandFailure(`Cannot use ${address} for node ${id}: node ${holder.id} is there`, {
       exit: ExitCode.refused,
+      why: [whereItRuns({ ...holder, isUp: holder.reachable })],
       fix: [
-        "every member has an address of its own",
-        `in place of node ${holder.id}: raft member remove ${holder.id} first`,
+        "every member has an address of its own: name another",
+        ...(holder.reachable ? [] : [
+          `only if node ${holder.id} is gone for good, see: raft help member replace`,
+        ]),
       ],
     });
   }
@@ -79,22 +84,44 @@ export function checkAddress({ members }: Membership, id: NodeId, address: Addre
   }
 }
 
+/** A node that is to become a member. */
+export interface NewMember {
+  readonly membership: Membership;
+  readonly id: NodeId;
+  readonly address: Address;
+  /** The member whose place it takes. */
+  readonly leaving?: NodeId;
+  /** The other flags of the line. */
+  readonly flags?: string;
+}
+
 /** Refuses to add a node that is a member at another address. */
-export function checkNewMember(membership: Membership, id: NodeId, address: Address): void {
+export function checkNewMember(
+  context: CommandContext,
+  { membership, id, address, leaving, flags = "" }: NewMember,
+): void {
   const known = membership.members.find((other) => other.id === id);
   if (known !== undefined && known.address !== address) {
+    const free = freeId(membership.members.map((other) => other.id));
+    // Who mistakes one id may have mistaken the other: a node that is up is not advised away.
+    const isDown = membership.members.some((other) => other.id === leaving && !other.reachable);
+    const verb = isDown ? `replace ${leaving}` : "add";
     throw new CommandFailure(
       `Cannot add node ${id} at ${address}: it is a member at ${known.address}`,
       {
         exit: ExitCode.refused,
+        why: [whereItRuns({ ...known, isUp: known.reachable })],
         fix: [
-          `has it moved, with its data? raft member set ${id} --address ${address}`,
-          `is it another machine? give it an id of its own`,
+          "is it another machine? give it a free id: " +
+          typedAgain(context, [`member ${verb} ${free} ${address}${flags}`]),
+          "has it moved, with its data? " +
+          typedAgain(context, [`member set ${id} --address ${address}`]),
         ],
       },
     );
   }
-  checkAddress(membership, id, address);
+  const members = membership.members.filter((other) => other.id !== leaving);
+  checkAddress({ ...membership, members }, id, address);
 }
 
 /** What to change, and what to type where that is refused as unsafe. */
@@ -226,9 +253,10 @@ function quorumWouldBeLost(
       ...down.map(({ id, address }) => `node ${id} at ${address} is not connected to the leader`),
     ],
     fix: [
-      `start node ${ids} first, or remove what is down instead`,
+      `start node ${ids} first; remove what is down instead only if it is gone for good`,
       ...(forceCommand === undefined ? [] : [
-        `do it all the same, and be without a quorum until they are up: ${forceCommand}`,
+        "only if the node that you named is to end for good, and nobody needs to write until " +
+        `they are up: ${forceCommand}`,
       ]),
     ],
     cause: error,

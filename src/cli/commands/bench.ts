@@ -24,6 +24,7 @@ import {
   parseAcknowledged,
 } from "../bench/acknowledged_writes.ts";
 import { benchKey, commonPrefix, KeyPicker, OwnKeys } from "../bench/bench_keys.ts";
+import { typedAgain } from "../line/typed_again.ts";
 import { BenchTarget } from "../bench/bench_target.ts";
 import {
   generateLoad,
@@ -145,9 +146,14 @@ function progressLine({ seconds, operations, errors, histogram }: LoadReport): s
   return `  ${Math.round(seconds)}s  ${rate} ops/s  p99 ${millis}ms${failed}`;
 }
 
+/** The command that deletes the keys of the benchmark. */
+function cleanUp(context: CommandContext, { keys }: BenchOptions): string {
+  return typedAgain(context, [`del --prefix ${commonPrefix(keys)}`]);
+}
+
 function resultOf(
   operation: Operation,
-  values: BenchOptions,
+  values: BenchOptions & { readonly cleanUp: string },
   report: LoadReport,
 ): CommandResult {
   const { operations, errors, firstError } = report;
@@ -169,7 +175,7 @@ function resultOf(
   ];
   const notes = operation === "get" || operations === 0 ? [] : [
     `left in the cluster: up to ${counted(values.keys, "key")} from ${keyText(0)} on`,
-    `take them away: raft del --prefix ${commonPrefix(values.keys)}`,
+    `take them away: ${values.cleanUp}`,
   ];
   const measured = { document: { ...document }, text: lines, notes };
   if (firstError === null) return measured;
@@ -236,11 +242,11 @@ async function measure(
         ? { onSecond: (sofar: LoadReport) => context.talk(progressLine(sofar)) }
         : {}),
     });
-    return resultOf(operation, values, report);
+    return resultOf(operation, { ...values, cleanUp: cleanUp(context, values) }, report);
   } finally {
     await ownKeys?.remove().catch(() => {
       context.talk(
-        `not all keys could be taken away: raft del --prefix ${commonPrefix(values.keys)}`,
+        `not all keys could be taken away: ${cleanUp(context, values)}`,
       );
     });
     release();

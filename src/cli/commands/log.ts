@@ -296,7 +296,7 @@ function needsConsent(tail: BadTail, directory: string): CommandFailure {
         "it is what a crash leaves of a write that nobody was told of: nothing that was " +
         `acknowledged is lost, and the log ends at index ${tail.lastIndexKept}`,
       ],
-      fix: [`cut it: ${command}`, "or start the node: it does the same by itself"],
+      fix: ["start the node: it cuts that by itself", `or cut it now: ${command}`],
     });
   }
   const first = tail.lastIndexKept + 1;

@@ -28,6 +28,7 @@ import {
 } from "../cluster/member_change.ts";
 import { surveyTimes } from "../cluster/survey_times.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
+import { typedAgain } from "../line/typed_again.ts";
 import { alignColumns } from "../output/style.ts";
 
 const COLUMNS = ["id", "address", "voter"];
@@ -115,11 +116,11 @@ export const memberAdd = declareCommand({
   options: settings({ learner: toggle({ summary: "It stays a learner" }) }),
   async run(context, { arguments: { id, address }, options: { learner } }) {
     const membership = await membersOf(context);
-    checkNewMember(membership, id, address);
+    const flags = learner ? " --learner" : "";
+    checkNewMember(context, { membership, id, address, flags });
     const known = membership.members.find((member) => member.id === id);
     const changes = [memberChange(learner ? "addLearner" : "add", id, address)];
     const configurationIndex = await changeMembers(context, { membership, changes });
-    const flags = learner ? " --learner" : "";
     const next = startNext(membership, { id, address, flags });
     const becomes = learner ? "" : ", and becomes a voter once it has caught up";
     return {
@@ -201,7 +202,7 @@ export const memberRemove = declareCommand({
       membership,
       changes: [memberChange("remove", id)],
       force,
-      ...(force ? {} : { forceCommand: `raft member remove ${id} --force` }),
+      ...(force ? {} : { forceCommand: typedAgain(context, [`member remove ${id} --force`]) }),
     });
     return {
       document: { id, address, configurationIndex },
@@ -232,14 +233,19 @@ export const memberReplace = declareCommand({
   async run(context, { arguments: { old, id, address } }) {
     if (old === id) {
       throw new UsageError(`Cannot replace node ${old} by itself: want another id`, {
-        fix: [`to use the id again: raft member remove ${old}, then join with an empty directory`],
+        fix: [
+          `see where node ${old} runs, and which ids are in use: ${
+            typedAgain(context, ["status"])
+          }`,
+          "to use the id again, only if that node is gone for good, see: raft help member remove",
+        ],
       });
     }
     const membership = await membersOf(context);
     requireMember(membership, old);
     const members = membership.members.filter((member) => member.id !== old);
     const others = { ...membership, members };
-    checkNewMember(others, id, address);
+    checkNewMember(context, { membership, id, address, leaving: old });
     const changes = [memberChange("remove", old), memberChange("add", id, address)];
     const configurationIndex = await changeMembers(context, { membership, changes });
     const next = startNext(others, { id, address });
@@ -281,7 +287,9 @@ export const memberSet = declareCommand({
       membership,
       changes,
       force,
-      ...(force ? {} : { forceCommand: `raft member set ${id} --address ${address} --force` }),
+      ...(force ? {} : {
+        forceCommand: typedAgain(context, [`member set ${id} --address ${address} --force`]),
+      }),
     });
     return {
       document: { id, address, configurationIndex },

@@ -82,7 +82,11 @@ function faultsOf({ problems, excluded, isInUse }: Survivor): string[] {
   return [
     ...problems,
     ...(excluded === null ? [] : [excluded]),
-    ...(isInUse ? ["a process uses it: stop the node, for what it holds may change"] : []),
+    ...(isInUse
+      ? [
+        "a process uses it: what it holds may change; stop the node only if its cluster is lost",
+      ]
+      : []),
   ];
 }
 
@@ -193,6 +197,13 @@ export const recoverPlan = declareCommand({
     const { clusterId, clusterName: cluster } = survivors[0]!.identity;
     const rows = survivors.map((survivor) => rowOf(survivor, plan));
     const commands = nextCommands(survivors, plan);
+    const addresses = plan.keep?.identity.members.map(({ address }) => address).filter(Boolean);
+    // One directory of a healthy cluster looks like the only one that is left.
+    if (!plan.hasQuorum && addresses !== undefined && !context.isJson) {
+      context.talk(
+        `see first whether the cluster still runs: raft status -e ${addresses.join(",")}`,
+      );
+    }
     const faults = survivors.flatMap((survivor) =>
       faultsOf(survivor).map((fault) => `node ${survivor.identity.nodeId}: ${fault}`)
     );

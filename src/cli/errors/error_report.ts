@@ -283,10 +283,12 @@ const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Tol
   [BadDataError, { exit: ExitCode.badData }],
   [LockedError, (error) => {
     const { holderPid } = error as LockedError;
-    const stop = holderPid === null
-      ? "another process uses the data directory: stop it"
-      : `stop process ${holderPid}`;
-    return { exit: ExitCode.badData, fix: [`${stop}, or choose another --data`] };
+    const holder = holderPid === null ? "another process" : `process ${holderPid}`;
+    const fix = [
+      `${holder} uses it, most likely a node that serves: choose another --data`,
+      "is that node to stop? see first that the others are a quorum without it: raft status",
+    ];
+    return { exit: ExitCode.badData, fix };
   }],
   [StorageError, (error) =>
     fileFailureOf(error) ?? {

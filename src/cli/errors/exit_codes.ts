@@ -137,7 +137,7 @@ export const exitCodeMeanings: readonly ExitCodeMeaning[] = [
       "or the data directory is in use",
     retry: "no",
     advice: [
-      "in use? stop the other process, or choose another --data",
+      "in use? most likely by a node that serves: choose another --data, unless that is to stop",
       "damaged? leave that node stopped and keep its directory as it is: an older copy or an " +
       "empty directory has forgotten votes and acknowledged writes",
       "see all that is damaged, and what to do about it: raft log verify DIR",

@@ -44,11 +44,11 @@ const FAILURES: ReadonlyMap<string, FileFailure> = new Map([
   ["ENOTDIR", NOT_THERE],
   ["EISDIR", {
     exit: ExitCode.badData,
-    fix: ["there is a directory where a file must be: move it away, or name a file"],
+    fix: ["there is a directory where a file must be: name a file, or move it if nobody uses it"],
   }],
   ["EEXIST", {
     exit: ExitCode.refused,
-    fix: ["move away what is there, or name another path"],
+    fix: ["name another path, or move away what is there if nobody uses it"],
   }],
   ["ENAMETOOLONG", { exit: ExitCode.usage, fix: ["name a shorter path"] }],
   ["ENOSPC", DISK_FULL],

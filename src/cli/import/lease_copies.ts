@@ -107,7 +107,10 @@ export class LeaseCopies {
     if (id !== undefined) return id;
     throw new CommandFailure(`lease ${etcdId} of an etcd has the number of another one here`, {
       exit: ExitCode.refused,
-      fix: [`revoke that one, if nobody needs it: raft lease revoke ${etcdId}`],
+      fix: [
+        `wait until that one has ended; see its keys: raft lease show ${etcdId}`,
+        "only if nobody needs those, end it now: raft help lease revoke",
+      ],
     });
   }
 }

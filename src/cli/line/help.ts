@@ -182,8 +182,8 @@ const recoverSteps: Rows = [
   ],
   [
     "2 a backup?",
-    "raft snapshot restore FILE makes a new cluster of what was saved, with an id " +
-    "of its own; what was written since is not in it",
+    "Only if no directory is left: raft snapshot restore FILE makes a new cluster of what was " +
+    "saved, with an id of its own; what was written since is not in it",
   ],
   ["3 stop", "Stop the remaining nodes, and bring their data directories (or copies) together"],
   [

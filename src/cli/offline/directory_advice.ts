@@ -66,13 +66,14 @@ function unreadableObstacle(problem: Problem): Obstacle {
 /** The ways out of damage that the others cannot mend. */
 function withoutOthers(path: string, { isAlone }: Menders): string[] {
   return [
-    "restore a backup: raft snapshot restore FILE --data NEW_DIR --id N",
-    "bad at the very end of the log alone? see what a cut would lose: " +
-    `raft log repair ${path} --truncate-tail`,
     ...(isAlone ? [] : [
       "no majority is left? go on with the directory of another member: " +
       "raft recover plan DIR…, then raft recover apply",
     ]),
+    "bad at the very end of the log alone? see what a cut would lose: " +
+    `raft log repair ${path} --truncate-tail`,
+    "else restore a backup, which lacks what was written since: " +
+    "raft snapshot restore FILE --data NEW_DIR --id N",
     "members were added that this directory knows nothing of? replace this one there: " +
     "raft member replace OLD NEW HOST:PORT",
   ];
@@ -123,7 +124,10 @@ export function directoryAdvice(report: DirectoryReport, path: string): readonly
   if (obstacle !== null) return obstacle.fix;
   if (problems.every(({ isHarmless }) => isHarmless === true)) return harmlessAdvice(problems);
   const keep = [
-    ...(holder === null ? [] : ["stop the node first: it still answers from what it has read"]),
+    ...(holder === null ? [] : [
+      "it still answers from what it has read: save that (raft snapshot save FILE), then " +
+      "stop the node",
+    ]),
     "keep the directory as it is: an older copy, or an empty one, has forgotten votes and writes",
   ];
   const menders = mendersOf(report);

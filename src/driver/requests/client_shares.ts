@@ -197,6 +197,6 @@ const GRANT_WORDS: Readonly<Record<Grant, BoundWords>> = {
     limit: "leases_per_client",
     option: "leasesPerClient",
     what: "leases",
-    fix: "revoke some, or have many keys belong to one",
+    fix: "have many keys belong to one, or revoke some whose keys nobody needs",
   },
 };

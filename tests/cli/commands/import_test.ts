@@ -106,7 +106,7 @@ describe("raft import of leases", () => {
     const lease = '{"id":7,"etcdId":"0000000000000007","ttlMs":60000}';
     host.standardInput.bytes = new TextEncoder().encode(leased("a", lease));
     const { errors } = await runLine(["import"], { host, cluster });
-    assert.match(errors, /line 1 was not imported: lease 7 .*raft lease revoke 7\n/s);
+    assert.match(errors, /line 1 was not imported: lease 7 .*raft lease show 7\n/s);
   });
 
   it("says what is wrong with one", async () => {

@@ -191,6 +191,25 @@ describe("raft member promote, demote, remove, replace and set", () => {
     assert.equal((await runLine("member replace 2 3 127.0.0.1:7268".split(" "))).exit, 10);
   });
 
+  it("advises no command that ends a node which is up", async () => {
+    for (
+      const line of ["add 4 127.0.0.1:7258", "add 3 127.0.0.1:7268", "replace 2 3 127.0.0.1:7268"]
+    ) {
+      const { errors } = await runLine(["member", ...line.split(" ")]);
+      assert.match(errors, /Node 3 runs at 127\.0\.0\.1:7258 and is up/, line);
+      assert.doesNotMatch(errors, /member (?:remove|replace)/, line);
+      if (!line.includes("7258")) assert.match(errors, /raft member add 4 127\.0\.0\.1:7268\n/);
+    }
+  });
+
+  it("advises --force for the cluster that was meant, and no other", async () => {
+    const cluster = withoutNode2();
+    cluster.adminError = new RefusedError("Cannot change the voters", []);
+    const words = ["member", "remove", "3", "-e", "prod:7238", "--cluster", "my prod"];
+    const { errors } = await runLine(words, { cluster });
+    assert.match(errors, /remove 3 --force -e prod:7238 --cluster 'my prod'\n/);
+  });
+
   it("remove that loses the quorum ends with 10, the numbers and the flag", async () => {
     const cluster = withoutNode2();
     const why = "of the 2 voters afterwards 1 would be up, and 2 are needed; down: node 2";

@@ -211,7 +211,7 @@ describe("recoverDirectory", () => {
           const why = error.why.join("\n");
           assert.match(why, /its last entry is 14, of term 3; what the others have behind it is/);
           assert.match(why, /voters: 1, 2, 3; all but node 2 are locked out for good/);
-          assert.match(error.fix[1]!, new RegExp(`raft recover apply .* --confirm ${OLD}$`));
+          assert.match(error.fix[2]!, new RegExp(`raft recover apply .* --confirm ${OLD}$`));
           return true;
         });
         assert.equal(await look(runtime, true), "old");
