@@ -85,6 +85,18 @@ describe("a node whose start names another cluster", () => {
     }
   }
 
+  it("goes on where the answer comes before its log is applied", async () => {
+    const world = await MembershipWorld.grown("early", 1);
+    const { raft } = await start(world, { formation: ALONE });
+    await world.result(raft!.propose(Uint8Array.of(1)));
+    const node = world.start(7, { formation: joining(1), isForeign: true });
+    await world.until(() => node.raft !== null);
+    node.machine.disk.stall(1_000);
+    await world.until(() => node.ended !== null || notesOf(node).includes("two clusters"));
+    assert.equal(node.raft!.status().appliedIndex, 0);
+    await checkWarned(world, node);
+  });
+
   it("goes on where it was restored, if only from a backup of nothing", async () => {
     const world = await MembershipWorld.grown("restored", 1);
     const store = () => ({ stateMachine: new KeyValueStore() });
