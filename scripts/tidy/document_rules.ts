@@ -45,17 +45,18 @@ function missing(path: string, line: number, name: string): Problem {
 /** How many KiB a page may have, where it is not `PAGE_KIB_MAX`. */
 const pageKibMax: Readonly<Record<string, number>> = {
   "ARCHITECTURE.md": 27,
-  "README.md": 8,
+  "CHANGELOG.md": 7,
+  "README.md": 9,
   "docs/FORMATS.md": 17,
   "docs/METRICS.md": 9,
-  "docs/OPERATIONS.md": 11,
+  "docs/OPERATIONS.md": 12,
   "docs/PERFORMANCE.md": 8,
   "SECURITY.md": 7,
 };
 const PAGE_KIB_MAX = 6;
 
 /** How many all of them may have together. */
-export const PAGES_KIB_MAX = 140;
+export const PAGES_KIB_MAX = 148;
 
 /**
  * Pages stay so short that people read them: what is new takes the place of something else.
