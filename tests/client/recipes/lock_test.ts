@@ -9,7 +9,7 @@ import {
   lockPlaces,
   tryLock,
 } from "../../../src/client/recipes/lock.ts";
-import { AbortedError } from "../../../src/errors.ts";
+import { AbortedError, NoQuorumError } from "../../../src/errors.ts";
 import { encodeKvCommand } from "../../../src/wire/messages/kv_codec.ts";
 import { type ClientMachine, RecipeWorld } from "./recipe_world.ts";
 
@@ -181,6 +181,19 @@ describe("where the cluster is away for longer than a lease lives", () => {
       assert.ok(next !== null && world.world.scheduler.nowMs - startMs < TTL_MS / 2);
     });
   }
+
+  it("nobody begins with a lock that is about to be lost", async () => {
+    const world = new RecipeWorld(14);
+    const holder = given(await world.settle(waitFor(world.client("holder"))));
+    const machine = world.client("waiting");
+    const renew = machine.store.keepLeaseAlive;
+    machine.store.keepLeaseAlive = () => Promise.reject(new NoQuorumError("Nobody leads"));
+    const waiting = waitFor(machine).then(({ lease }) => lease.remainingMs);
+    await world.pass(TTL_MS * 0.61);
+    machine.store.keepLeaseAlive = renew;
+    void holder.release();
+    assert.ok(given(await world.settle(waiting)) > TTL_MS * 0.9);
+  });
 
   it("a lease that was waited for is not lost when it comes", async () => {
     const world = new RecipeWorld(13);

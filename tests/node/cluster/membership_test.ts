@@ -19,6 +19,16 @@ describe("membership of whole nodes", () => {
     assert.equal(world.node(5).raft!.clusterId, world.node(1).raft!.clusterId);
   });
 
+  it("nobody logs what looks like a fault where a node joins by a follower", async () => {
+    const world = await MembershipWorld.grown("calm", 2);
+    world.start(3, { formation: { kind: "join", endpoints: [addressOf(2)], learner: false } });
+    await world.settled([1, 2, 3]);
+    for (const id of [1, 2, 3]) {
+      const lines = world.node(id).text.split("\n").filter((line) => !/^debug/i.test(line));
+      assert.doesNotMatch(lines.join("\n"), /^warn|failed|refused|cannot/im);
+    }
+  });
+
   it("a node that joined is a member after a restart, with or without --join", async () => {
     const world = await MembershipWorld.grown("restart", 3);
     world.start(3);
