@@ -877,8 +877,8 @@ export function rootsDirectoryNote(path: string): string {
 /** For root, in a user's data directory with links to what is not that user's. */
 export function foreignLinksFix(userId: number): string[] {
   return [
-    "see where they lead (ls -l), and remove those that are not the node's",
-    `what is the node's has to belong to user ${userId}; or run this as that user`,
+    `run this as that user: sudo -u '#${userId}' raft …`,
+    `or look where they lead (ls -li), and give what is the node's to user ${userId}`,
   ];
 }
 

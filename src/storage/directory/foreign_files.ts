@@ -51,6 +51,9 @@ export async function findUnusable(files: FileSystem, path: string): Promise<Fil
 export async function checkLinks(files: FileSystem, path: string): Promise<void> {
   const owners = await ownersOf(files, path);
   if (owners === null || !owners.isRoot || owners.user.userId === ROOT_ID) return;
+  // A node of root's own, as in a container with a folder of the host: it has always run so.
+  const identity = owners.entries.find(({ name }) => name === "identity");
+  if (identity?.userId === ROOT_ID && identity.leadsTo === null) return;
   const { userId } = owners.user;
   const links = owners.entries.filter((entry) =>
     entry.userId !== userId && (entry.userId === null || entry.leadsTo !== null ||

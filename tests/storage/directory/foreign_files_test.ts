@@ -91,9 +91,16 @@ describe("checkLinks", () => {
 
   it("keeps root from what is not the user's", async () => {
     await assert.rejects(
-      checkLinks(filesWith([...links, roots("identity")], { isRoot: true }), "d"),
+      checkLinks(filesWith([...links, roots("identity", { userId: 7 })], { isRoot: true }), "d"),
       /as root: it belongs to user 7, .*: identity\.new, rejoining, spare\/$/,
     );
+  });
+
+  it("lets root go on with a node of its own, which is no link", async () => {
+    const check = (identity: OwnedEntry) =>
+      checkLinks(filesWith([...links, identity], { isRoot: true }), "d");
+    await check(roots("identity", { hasOtherNames: true }));
+    await assert.rejects(check(roots("identity", { leadsTo: "/other/identity" })), /has links/);
   });
 
   it("minds neither a user's own links, nor other users, nor root's directory", async () => {
