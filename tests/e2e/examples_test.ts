@@ -11,6 +11,7 @@ import process from "node:process";
 import { after, describe, it } from "node:test";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
+import { Raft } from "../../src/node/raft.ts";
 import { sliceOf } from "../slice.ts";
 import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
@@ -139,14 +140,16 @@ describe("the examples", () => {
 
   it("cron.ts has one process of three run each task of node-cron", limit, async () => {
     const [address = ""] = await chooseNodes();
-    const node = Program.start(3, ["groups.ts", "1", "raft", address]);
+    const dataPath = join(project.path, "cron-data");
+    const formation = { kind: "bootstrap" } as const;
+    const node = await Raft.start({ nodeId: 1, dataPath, listen: address, formation });
     const programs = [1, 2, 3].map((id) => Program.start(id, ["cron.ts", address, "* * * * * *"]));
-    await node.prints(/is ready/);
     for (const program of programs) await program.prints(/waits for its time/);
     const reports = () => programs.flatMap(({ printed }) => printed.match(/^report of .*/gm) ?? []);
     const before = reports().length;
     await eventually({ what: "two reports", look: () => reports().length >= before + 2 || null });
-    await Promise.all([...programs, node].map((program) => program.kill()));
+    await Promise.all(programs.map((program) => program.kill()));
+    await node.stop();
     assert.deepEqual(reports(), [...new Set(reports())]);
   });
 

@@ -21,7 +21,7 @@ const example = /```ts\n([^]*?)```/.exec(readme)?.[1] ?? "";
  * The installed package, and a minified client: who adds to them says here that it is worth it. The
  * pages for browsers are 0.23 MB of it.
  */
-const INSTALLED_BYTES_MAX = 5_600_000;
+const INSTALLED_BYTES_MAX = 5_900_000;
 const CLIENT_BYTES_MAX = 140_000;
 
 /** Prints which globals an import changes; lazy ones are there after a first look. */

@@ -18,7 +18,7 @@ describe("raft lease", () => {
       raft put ${prefix}late a --lease "$id"
     `);
     assertExit(answer, 3);
-    assert.match(answer.stdout, /\n3600000\n1\n\S+\/freed +b\n$/);
+    assert.match(answer.stdout, /^3600000\n1\n\S+\/freed +b\n$/);
     assert.match(answer.stderr, /lease \d+ does not exist/);
   });
 });
