@@ -125,6 +125,8 @@ export interface CommandContext {
   remainingMs(): number;
   /** Says something to the person at the terminal: a line on stderr, silent with `--quiet`. */
   talk(line: string): void;
+  /** The same for what may cost data where nobody reads it: also with `--quiet`. */
+  warn(line: string): void;
   /**
    * What this command waits for by now, other than an answer of the cluster, and why that is not
    * there yet: what is seen of the nodes unless given. A person at a terminal is told of it once it

@@ -351,6 +351,7 @@ export class Session {
       cluster: connect,
       remainingMs,
       talk,
+      warn: (text) => this.#say(text),
       waitsFor: (what, why) => line.notice?.waitsFor(what, why),
       detail: (text) => globals.verbose ? talk(text) : undefined,
       show: (text) => {

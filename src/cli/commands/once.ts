@@ -33,6 +33,9 @@ import { signalExitCode } from "../terminal.ts";
 /** The codes of a program that SIGHUP, SIGINT, SIGKILL or SIGTERM has ended, as in a shutdown. */
 const KILLED = [129, 130, 137, 143];
 
+/** How long it may take to leave the queue, or tell the end of a run, after a signal. */
+const STOP_MS = 3_000;
+
 /** A program has ended with another code than 0. */
 class JobFailure extends Error {
   override readonly name = "JobFailure";
@@ -64,7 +67,8 @@ function resultOf(
   outcome: OnceOutcome<void>,
 ): CommandResult {
   if (outcome.state === "ran") {
-    if (!outcome.isKnown) context.talk(`the cluster did not hear that "${name}" is done`);
+    const unknown = `warning: the cluster did not hear that "${name}" is done: it may run again`;
+    if (!outcome.isKnown) context.warn(unknown);
     return endWith(ExitCode.ok);
   }
   const { state } = outcome;
@@ -92,7 +96,10 @@ async function runIt(context: CommandContext, wanted: WantedRun): Promise<Comman
   let isAtWork = false;
   const releases = ENDING_SIGNALS.map((signal) =>
     host.onSignal(signal, () => {
-      if (stoppedBy !== null && !isAtWork) host.exitNow(signalExitCode(signal));
+      // A cluster that is away may be waited for much longer.
+      const end = (): void => host.exitNow(signalExitCode(signal));
+      const { clock } = runtime;
+      if (!isAtWork) clock.unref?.(clock.setTimer(end, stoppedBy === null ? STOP_MS : 0));
       stoppedBy ??= signal;
       stop.abort();
     })
@@ -111,6 +118,8 @@ async function runIt(context: CommandContext, wanted: WantedRun): Promise<Comman
       }).finally(() => isAtWork = false);
     // That is no failure of the job: the next machine begins anew.
     if (KILLED.includes(exit)) stop.abort();
+    // Who is asked to end, and does so with 0, need not have done its work.
+    if (stoppedBy !== null) throw new JobFailure(exit || signalExitCode(stoppedBy));
     if (exit !== 0) throw new JobFailure(exit);
   };
   try {
@@ -144,17 +153,19 @@ export const once = declareCommand({
   isForShell: false,
   summary: "Run a command on one machine of many, once per occasion",
   description: "The first machine runs CMD, and ends with its exit code. Whoever comes --within " +
-    "that time of its start, by the cluster's clock, waits for that run and ends with 0. Choose " +
-    "more than the machines come apart, and less than the time to the next run. Who comes later " +
-    "begins the next occasion, once this run has ended.\n\nIf the machine dies, or CMD is " +
-    "killed, the next one begins anew, twice at most; then the others end with 123. A job " +
-    "that was cut short may have been done: RAFT_ONCE_ATTEMPT is above 1 then. A job that fails " +
-    "is not repeated, unless --retries asks for it.\n\nCMD holds the lock NAME: see raft help " +
-    "lock for what it gets, how it is stopped, and how long a leader is waited for. The key " +
-    "NAME.once says how the last run stands.",
+    "that time of its start waits for that run and ends with 0. Who comes later begins the next " +
+    "occasion, once this run has ended. Choose more than the machines come apart, and far less " +
+    "than the time to the next run: it is the cluster's time, which stands still while there is " +
+    "no leader.\n\nIf the machine dies, this command is stopped, or CMD ends by SIGHUP, SIGINT, " +
+    "SIGTERM or SIGKILL, the next one begins anew, twice at most; then the others end with 123. " +
+    "A job that was cut short may have been done: RAFT_ONCE_ATTEMPT is above 1 then. A job that " +
+    "fails is not repeated, unless --retries asks for it.\n\nCMD holds the lock NAME: see raft " +
+    "help lock for what it gets, how it is stopped, and how long a leader is waited for. The key " +
+    "NAME.once says how the last run stands; access rules have to allow all keys that begin with " +
+    "NAME.",
   examples: {
     "raft once backup --within 1h -q -- ./backup.sh": "for a nightly cron job on many machines",
-    "raft once report --within 4m --retries 1 -- ./report.sh": "every 5 minutes; one more try",
+    "raft once report --within 1m --retries 1 -- ./report.sh": "every 5 minutes; one more try",
   },
   arguments: settings({
     name: text({ placeholder: "NAME", summary: "The job" }),

@@ -32,7 +32,8 @@ const TELL_MS_MAX = 10 * 60 * 1000;
 export interface OnceOptions extends LockOptions {
   /**
    * The span of an occasion from the start of a run, in milliseconds of the cluster's clock: more
-   * than the machines come apart, and less than the time to the next occasion.
+   * than the machines come apart, and far less than the time to the next occasion, for that clock
+   * stands still while the cluster has no leader.
    */
   readonly withinMs: number;
   /** How often a job that throws is begun again, by who waits next; never unless given. */
@@ -54,7 +55,7 @@ export type OnceOutcome<Result> =
     readonly state: "ran";
     /** What it has returned. */
     readonly result: Result;
-    /** False where the cluster did not hear of that in ten minutes: it may run again. */
+    /** False where the cluster has not heard of that in time: it may run again. */
     readonly isKnown: boolean;
   }
   | {
@@ -103,9 +104,11 @@ class Occasion {
       { then: [{ get: this.#key }, { get: `${this.#key}.span` }] },
       { signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) },
     );
-    const [last = null, span] = results;
-    this.#from = span?.revision ?? revision + 1;
-    return this.#parse(last);
+    const [item = null, span] = results;
+    const last = this.#parse(item);
+    // Not the revision of the span: that is another one where the keys were deleted and put back.
+    this.#from = span && last ? last.startedAt : revision + 1;
+    return last;
   }
 
   /** The last run of this name. */
@@ -141,13 +144,14 @@ class Occasion {
     return succeeded ? { ...run, startedAt: revision, revision } : null;
   }
 
-  /** Tells how a run has ended, unless another one has begun: the lock need not be held for it. */
-  async end({ revision, ...run }: ReadRun, send: QueryOptions): Promise<void> {
+  /** Tells how a run has ended, without need of the lock; false where another one has begun. */
+  async end({ revision, ...run }: ReadRun, send: QueryOptions): Promise<boolean> {
     const ttlMs = this.#options.withinMs + KEPT_MS;
-    await this.#store.transaction({
+    const { succeeded } = await this.#store.transaction({
       compare: [{ key: this.#key, revision }],
       then: [{ put: this.#key, value: JSON.stringify(run), lifetime: { type: "ttl", ttlMs } }],
     }, send);
+    return succeeded;
   }
 
   #counts(last: ReadRun | null): last is ReadRun {
@@ -200,7 +204,7 @@ async function takeTurn<Result>(
     throw error;
   }
   const tell = (ended: ReadRun): Promise<boolean> =>
-    occasion.end(ended, { timeoutMs: TELL_MS_MAX }).then(() => true, (error) => {
+    occasion.end(ended, { timeoutMs: TELL_MS_MAX }).catch((error) => {
       if (error instanceof RaftError) return false;
       throw error;
     });

@@ -33,10 +33,10 @@ describe("raft once", () => {
   const ends: Readonly<Record<string, (scene: Scene) => void>> = {
     "its machine dies": ({ first }) => first.machine.crash("kill"),
     "CMD is killed": ({ work }) => work.signal("SIGKILL"),
-    "it is stopped, and CMD fails by that": ({ world, first, work }) => {
+    "it is stopped, and CMD ends with 0 by that": ({ world, first, work }) => {
       world.isDeaf = true;
       first.host.signal("SIGTERM");
-      world.world.scheduler.schedule(() => work.end(1), 100);
+      world.world.scheduler.schedule(() => work.end(0), 100);
     },
   };
   for (const [fate, befall] of Object.entries(ends)) {
@@ -68,6 +68,28 @@ describe("raft once", () => {
     await world.run(/for another try: raft (.*)/.exec(errors)![1]!);
     world.start(LINE);
     await world.until(() => world.programs.length === 4, "another try");
+  });
+
+  it("does not run again where its keys were deleted and put back", async () => {
+    const { world, second, work } = await working(5);
+    work.end(0);
+    await world.outcome(second);
+    const { errors } = await world.run("del --prefix job");
+    await world.run(/raft (undelete .*)/.exec(errors)![1]!);
+    assert.deepEqual([(await world.run(LINE)).exit, world.programs.length], [0, 1]);
+  });
+
+  it("ends soon after a signal, though the cluster has not heard that CMD is done", async () => {
+    const { world, first, work } = await working(6);
+    world.cutOff(first);
+    work.end(0);
+    await world.pass(500);
+    const signalledMs = world.nowMs;
+    first.host.signal("SIGTERM");
+    assert.deepEqual([(await world.outcome(first)).exit, world.nowMs - signalledMs < 4_000], [
+      143,
+      true,
+    ]);
   });
 
   it("waits no longer than it is told, and needs a span and a command", async () => {
