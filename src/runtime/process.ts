@@ -206,6 +206,8 @@ export interface FileStream {
 
 /** The files that people name on the command line; errors are FileErrors. */
 export interface UserFiles {
+  /** The same path from the root, for use in another working directory. */
+  absolute(path: string): string;
   /** The whole file. */
   read(path: string): Promise<Uint8Array>;
   /** The file from its start to its end, also a pipe (`<(zcat FILE)`). */

@@ -66,6 +66,10 @@ export class FakeInput implements InputStream {
 class FakeFiles implements UserFiles {
   readonly contents = new Map<string, Uint8Array>();
 
+  absolute(path: string): string {
+    return path.startsWith("/") ? path : `/here/${path}`;
+  }
+
   read(path: string): Promise<Uint8Array> {
     const bytes = this.contents.get(path);
     if (bytes !== undefined) return Promise.resolve(bytes);

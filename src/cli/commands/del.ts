@@ -26,8 +26,9 @@ import {
   writeOptions,
 } from "../key_value_requests.ts";
 import { typedAgain } from "../line/typed_again.ts";
+import type { JsonObject } from "../output/json.ts";
 import { askPerson } from "../terminal.ts";
-import { needsSaving, SavedDeletion } from "../undelete/saved_deletion.ts";
+import { roomInHistory, SavedDeletion } from "../undelete/saved_deletion.ts";
 
 type Deleted = KvDeleteResult & AppliedCommand;
 
@@ -83,7 +84,7 @@ async function save(context: CommandContext, prefix: Uint8Array): Promise<SavedD
     const why = `the history cannot hold the keys, and they cannot be saved: ${cause.message}`;
     // Who names a prefix means it, perhaps because a disk is full.
     if (prefix.length > 0 || context.globals.yes) {
-      context.talk(why);
+      context.warn(`warning: there is no way back: ${why}`);
       return null;
     }
     throw new CommandFailure("nothing was deleted", {
@@ -104,11 +105,6 @@ function undoOfFile(context: CommandContext, { path }: SavedDeletion): string {
   return typedAgain(context, ["undelete", "--file", toBytes(path)]);
 }
 
-/** Says something about a file, also to who wants silence: it would be there unknown. */
-async function tell({ host }: CommandContext, line: string): Promise<void> {
-  await host.standardError.write(`${line}\n`);
-}
-
 /** Deletes what was saved; the file stays unless it is known that nothing went. */
 async function deleteSaved(
   context: CommandContext,
@@ -117,13 +113,13 @@ async function deleteSaved(
   const finish = (revision: number | null): Promise<void> =>
     saved.finish(revision).catch((error) => {
       if (!(error instanceof FileError)) throw error;
-      context.talk(`the file may lack the writes of the last moment: ${error.message}`);
+      context.warn(`the file may lack the writes of the last moment: ${error.message}`);
     });
   const deleted = await send().catch(async (error) => {
     if (error instanceof RaftError && error.applied === "no") await saved.discard();
     else {
       await finish(null);
-      await tell(context, `if the keys are gone, put them back: ${undoOfFile(context, saved)}`);
+      context.warn(`if the keys are gone, put them back: ${undoOfFile(context, saved)}`);
     }
     throw error;
   });
@@ -131,41 +127,67 @@ async function deleteSaved(
   return deleted;
 }
 
+/** The way back from a deletion: the lines that say it, and the fields. */
+function wayBack(
+  context: CommandContext,
+  { prefix, deleted: { count, revision, duplicate }, saved }: {
+    readonly prefix: Uint8Array;
+    readonly deleted: Deleted;
+    readonly saved: SavedDeletion | null;
+  },
+): { readonly lines: readonly string[]; readonly fields: JsonObject } {
+  const them = count === 1 ? "it" : "them";
+  // An earlier attempt has deleted them, and may have saved a file.
+  if (duplicate) {
+    return { lines: [`to put ${them} back, see: ${listing(context, prefix)}`], fields: {} };
+  }
+  if (saved === null) {
+    const undo = typedAgain(context, [
+      "undelete",
+      "--prefix",
+      prefix,
+      "--revision",
+      `${revision - 1}`,
+    ]);
+    return { lines: [`put ${them} back while the history lasts: ${undo}`], fields: { undo } };
+  }
+  const { path: file, hasLifetimes } = saved;
+  const undo = undoOfFile(context, saved);
+  const lack = hasLifetimes ? "" : " (older nodes did not tell when keys end)";
+  const kept = `the history cannot hold ${them}: saved to ${file} for ${DELETED_FILE_DAYS} days`;
+  return { lines: [kept + lack, `put ${them} back: ${undo}`], fields: { undo, file } };
+}
+
+function listing(context: CommandContext, prefix: Uint8Array): string {
+  return typedAgain(context, ["undelete", "--prefix", prefix]);
+}
+
 async function deletePrefix(
   context: CommandContext,
   { dryRun, force, requestId, ...flags }: DeleteFlags & { readonly prefix: string },
 ): Promise<CommandResult> {
   const { keyValue } = await context.cluster();
+  const { quiet, yes, timeoutMs } = context.globals;
   const prefix = toBytes(flags.prefix);
   const options = { ...await writeOptions(context, requestId), dryRun };
   if (dryRun) return resultOf(await keyValue.deletePrefix(prefix, options), dryRun);
-  if (prefix.length === 0) await confirmAll(context);
-  const isHeld = !force && !await needsSaving(context, prefix);
-  const saved = isHeld || force ? null : await save(context, prefix);
+  const isAll = prefix.length === 0;
+  if (isAll) await confirmAll(context);
+  const room = force ? null : await roomInHistory(context, prefix);
+  const saved = room === null || room === "enough" ? null : await save(context, prefix);
   // How long a person thinks, or the keys are read, is not the time of the deletion.
-  const { timeoutMs } = context.globals;
   const send = (): Promise<Deleted> => keyValue.deletePrefix(prefix, { ...options, timeoutMs });
   const deleted = saved === null ? await send() : await deleteSaved(context, { saved, send });
-  const { count, revision, duplicate } = deleted;
+  const { count } = deleted;
   const result = resultOf(deleted, dryRun);
   if (count === 0) return result;
-  const [all, them] = count === 1 ? ["the only key", "it"] : [`all ${count} keys`, "them"];
-  const notes = prefix.length === 0 ? [`the prefix is empty, so this deleted ${all}`] : [];
-  if (duplicate || (saved === null && !isHeld)) return { ...result, notes };
-  if (saved === null) {
-    const words = ["undelete", "--prefix", prefix, "--revision", String(revision - 1)];
-    const undo = typedAgain(context, words);
-    notes.push(`put ${them} back while the history lasts: ${undo}`);
-    return { ...result, document: { ...result.document, undo }, notes };
-  }
-  const undo = undoOfFile(context, saved);
-  const lack = saved.hasLifetimes ? "" : " (older nodes did not tell when keys end)";
-  notes.push(
-    `the history cannot hold ${them}: saved to ${saved.path} for ${DELETED_FILE_DAYS} days${lack}`,
-    `put ${them} back: ${undo}`,
-  );
-  if (context.globals.quiet) await tell(context, notes.join("\n"));
-  return { ...result, document: { ...result.document, undo, file: saved.path }, notes };
+  const hasWay = room === "enough" || saved !== null;
+  const { lines = [], fields = {} } = hasWay ? wayBack(context, { prefix, deleted, saved }) : {};
+  const all = count === 1 ? "the only key" : `all ${count} keys`;
+  const notes = [...(isAll ? [`the prefix is empty, so this deleted ${all}`] : []), ...lines];
+  // What looks like a slip, or has left a large file, is no mere confirmation.
+  if (quiet && ((isAll && !yes && !force) || room === "too little")) notes.forEach(context.warn);
+  return { ...result, document: { ...result.document, ...fields }, notes };
 }
 
 async function deleteKey(

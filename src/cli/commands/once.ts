@@ -92,14 +92,14 @@ async function runIt(context: CommandContext, wanted: WantedRun): Promise<Comman
   const { keyValue } = await context.cluster();
   const stop = new AbortController();
   const timer = waitMs === undefined ? null : runtime.clock.setTimer(() => stop.abort(), waitMs);
+  const timers = timer === null ? [] : [timer];
   let stoppedBy: SignalName | null = null;
   let isAtWork = false;
   const releases = ENDING_SIGNALS.map((signal) =>
     host.onSignal(signal, () => {
       // A cluster that is away may be waited for much longer.
       const end = (): void => host.exitNow(signalExitCode(signal));
-      const { clock } = runtime;
-      if (!isAtWork) clock.unref?.(clock.setTimer(end, stoppedBy === null ? STOP_MS : 0));
+      if (!isAtWork) timers.push(runtime.clock.setTimer(end, stoppedBy === null ? STOP_MS : 0));
       stoppedBy ??= signal;
       stop.abort();
     })
@@ -140,7 +140,7 @@ async function runIt(context: CommandContext, wanted: WantedRun): Promise<Comman
       isRetryable: true,
     });
   } finally {
-    if (timer !== null) runtime.clock.clearTimer(timer);
+    timers.forEach((one) => runtime.clock.clearTimer(one));
     releases.forEach((release) => release());
   }
 }

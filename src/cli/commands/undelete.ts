@@ -18,6 +18,7 @@ import { reportError } from "../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { typedAgain } from "../line/typed_again.ts";
 import { withProgress } from "../output/progress_bar.ts";
+import { onStopSignals, signalExitCode } from "../terminal.ts";
 import {
   DeletedFileWriter,
   findDeletedFiles,
@@ -25,7 +26,7 @@ import {
   readOrigin,
 } from "../undelete/deleted_file.ts";
 import { type CopiedPage, HistoryShare } from "../undelete/key_copies.ts";
-import { PutBack, type PutBackOptions } from "../undelete/put_back.ts";
+import { type Entries, PutBack, type PutBackOptions } from "../undelete/put_back.ts";
 import {
   fatesSince,
   findDeletions,
@@ -37,9 +38,12 @@ import {
 /** How many deletions, and how many files, are offered. */
 const OFFERS_MAX = 5;
 
+/** What was asked for. */
+type Wanted = MeantKeys & Pick<PutBackOptions, "withPlaces" | "dryRun">;
+
 /** Keys to put back. */
 interface Source extends PutBackOptions {
-  readonly entries: AsyncIterable<KvCopiedEntry> | Iterable<KvCopiedEntry>;
+  readonly entries: Entries;
   readonly count: number;
   /** What the source lacks. */
   readonly notes: readonly string[];
@@ -51,6 +55,10 @@ async function putBack(context: CommandContext, source: Source): Promise<Command
   const { entries, count, dryRun, again } = source;
   const work = new PutBack(context, (await context.cluster()).keyValue, source);
   const show = (count: number): string => counted(count, "key");
+  const release = onStopSignals(context, (signal) => {
+    if (!dryRun) context.warn(`stopped, and not all keys are back: ${again}`);
+    if (!context.isInShell) context.host.exitNow(signalExitCode(signal));
+  });
   try {
     await withProgress(
       context,
@@ -69,12 +77,15 @@ async function putBack(context: CommandContext, source: Source): Promise<Command
       isRetryable: report.retryable,
       cause,
     });
+  } finally {
+    release();
   }
   const { restored, written, ended, places } = work.counts;
+  const place = printable(work.firstPlace ?? new Uint8Array());
   const left: readonly [number, string][] = [
     [written, "written since"],
     [ended, "whose lease or lifetime has ended"],
-    [places, "in the queues of locks and elections"],
+    [places, `in the queues of locks and elections, such as "${place}" (else: --with-places)`],
   ];
   return {
     document: { ...work.counts, ...(dryRun ? { dryRun } : {}) },
@@ -118,7 +129,8 @@ async function offers(context: CommandContext, keys: MeantKeys): Promise<string[
   });
   const clusterId = await clusterIdOf(context);
   const files: string[] = [];
-  for (const { path, madeAtMs } of await findDeletedFiles(context)) {
+  for (const { path, madeAtMs, isPartial } of await findDeletedFiles(context)) {
+    if (isPartial) continue;
     const origin = await readOrigin(context, path).catch(() => null);
     if (origin?.clusterId !== clusterId) continue;
     files.push(`what was saved ${new Date(madeAtMs).toISOString()}: ${fileCommand(context, path)}`);
@@ -127,21 +139,23 @@ async function offers(context: CommandContext, keys: MeantKeys): Promise<string[
 }
 
 const NO_LIFETIMES = "an older node did not tell when keys end: those that had a --ttl now stay";
+const BLIND = "the history does not go back to the deletion: keys that somebody has deleted once " +
+  "more since then may be back";
 const BACKUP_FIX = "a backup has what was: raft export --snapshot FILE";
 
 /** Saves keys that the history forgets while they are put back; null where that fails. */
 async function saveFirst(
   context: CommandContext,
-  { entries, revision, logTimeMs }: CopiedPage,
+  { entries, revision, logTimeMs, prefix }: CopiedPage & { readonly prefix: Uint8Array },
 ): Promise<DeletedFileWriter | null> {
   const clusterId = await clusterIdOf(context);
   let file: DeletedFileWriter | null = null;
   try {
-    file = await DeletedFileWriter.create(context, { clusterId, revision });
+    file = await DeletedFileWriter.create(context, { clusterId, revision, prefix });
     for (let at = 0; at < entries.length; at += LIST_ITEMS_MAX) {
       file.add(entries.slice(at, at + LIST_ITEMS_MAX));
     }
-    file.complete({ hasLifetimes: logTimeMs !== null });
+    await file.complete({ hasLifetimes: logTimeMs !== null });
     file.deletedAt(revision);
     await file.sync();
     context.talk(`should this be cut short, go on with: ${fileCommand(context, file.path)}`);
@@ -156,7 +170,7 @@ async function saveFirst(
 
 async function fromHistory(
   context: CommandContext,
-  { revision, dryRun, ...keys }: MeantKeys & { readonly revision: Index; readonly dryRun: boolean },
+  { revision, dryRun, withPlaces, ...keys }: Wanted & { readonly revision: Index },
 ): Promise<CommandResult> {
   const read = async () => {
     const fates = await fatesSince(context, { ...keys, after: revision, mayBeFewer: false });
@@ -176,7 +190,7 @@ async function fromHistory(
   const share = new HistoryShare();
   share.add(entries);
   const isSaved = !dryRun && share.exceeds(found);
-  const file = isSaved ? await saveFirst(context, { ...found, revision }) : null;
+  const file = isSaved ? await saveFirst(context, { ...found, revision, prefix: keys.key }) : null;
   const notes = entries.length === 0
     ? [`no key of revision ${revision} was deleted since: leave out --revision to see what was`]
     : logTimeMs === null
@@ -190,6 +204,7 @@ async function fromHistory(
     count: entries.length,
     created,
     isForeign: false,
+    withPlaces,
     dryRun,
     notes,
     again,
@@ -204,10 +219,9 @@ async function fromHistory(
 
 async function fromFile(
   context: CommandContext,
-  { path, force, dryRun, ...keys }: MeantKeys & {
+  { path, force, dryRun, withPlaces, ...named }: Wanted & {
     readonly path: string;
     readonly force: boolean;
-    readonly dryRun: boolean;
   },
 ): Promise<CommandResult> {
   const file = await openDeletedFile(context, path);
@@ -223,7 +237,14 @@ async function fromFile(
       ],
     });
   }
-  const wanted = { ...keys, after: file.revision, mayBeFewer: true };
+  const keys = named.key.length === 0 ? { ...named, key: file.prefix } : named;
+  let isBlind = false;
+  const wanted = {
+    ...keys,
+    after: file.revision,
+    mayBeFewer: true,
+    onForgotten: () => isBlind = true,
+  };
   const fates = isForeign ? null : await fatesSince(context, wanted).catch((error) => {
     // No history, or none for this user: keys that are there stay all the same.
     if (error instanceof RefusedError || error instanceof DeniedError) return null;
@@ -238,9 +259,11 @@ async function fromFile(
     count: file.count,
     created: fates?.created ?? new Set(),
     isForeign,
+    withPlaces,
     dryRun,
     notes: [
       ...(file.isExact ? [] : ["the file may lack writes of the last moment before the deletion"]),
+      ...(isBlind || fates === null ? [BLIND] : []),
       ...(file.hasLifetimes ? [] : [NO_LIFETIMES]),
     ],
     again: "then run the same command again",
@@ -256,11 +279,11 @@ export const undelete = declareCommand({
   description: "Puts back what KEY, or the keys with --prefix, held at --revision, if anybody " +
     "has deleted them since. Without --revision it lists the latest deletions, each with its " +
     "command. That works while the history lasts: see raft history. Of a larger deletion raft " +
-    "del has saved a file.\n\nWhat was written since stays, also a key that was created anew and " +
-    "deleted again. Keys keep their lease, and end when they would have; they get new revisions. " +
-    "Keys whose lease or lifetime has ended, and places in the queues of locks and elections, do " +
-    "not come back.\n\nThe keys come one by one, and the command may be repeated. --timeout is " +
-    "the time for each request.",
+    "del has saved a file.\n\nWhat was written since stays, and so does a later deletion, as far " +
+    "as the history tells. Keys keep their lease, and end when they would have; they get new " +
+    "revisions. Keys whose lease or lifetime has ended, and places in the queues of locks and " +
+    "elections, do not come back.\n\nThe keys come one by one, and the command may be repeated. " +
+    "--timeout is the time for each request.",
   examples: {
     "raft undelete --prefix users/": "what was deleted there, and when?",
     "raft undelete --prefix users/ --revision 1200": "put back what was there then",
@@ -276,9 +299,12 @@ export const undelete = declareCommand({
     })),
     file: optional(text({ placeholder: "FILE", summary: "The file that raft del has saved" })),
     dryRun: toggle({ summary: "Only say how many keys would come back" }),
+    withPlaces: toggle({
+      summary: "Also keys that are named for their lease, as those of locks are",
+    }),
     force: toggle({ summary: "Take a file of another cluster" }),
   }),
-  async run(context, { arguments: { key }, options: { prefix, revision, file, dryRun, force } }) {
+  async run(context, { arguments: { key }, options: { prefix, revision, file, force, ...how } }) {
     if (key !== undefined && prefix !== undefined) {
       throw new UsageError("Cannot use both KEY and --prefix: want one of them");
     }
@@ -286,8 +312,8 @@ export const undelete = declareCommand({
       throw new UsageError("Cannot use both --file and --revision: want one of them");
     }
     const isPrefix = key === undefined;
-    const keys = { key: isPrefix ? toBytes(prefix ?? "") : keyBytes(key), isPrefix };
-    if (file !== undefined) return await fromFile(context, { ...keys, path: file, force, dryRun });
+    const keys = { key: isPrefix ? toBytes(prefix ?? "") : keyBytes(key), isPrefix, ...how };
+    if (file !== undefined) return await fromFile(context, { ...keys, path: file, force });
     if (revision === undefined) {
       const fix = await offers(context, keys);
       if (fix.length > 0) throw new UsageError("Say which deletion to take back", { fix });
@@ -301,6 +327,6 @@ export const undelete = declareCommand({
         fix: ["every key there was: --prefix ''"],
       });
     }
-    return await fromHistory(context, { ...keys, revision, dryRun });
+    return await fromHistory(context, { ...keys, revision });
   },
 });

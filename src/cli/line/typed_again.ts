@@ -19,9 +19,8 @@ export function typedAgain(
   const flags = new Map<string, string>();
   for (const { field: { flag }, raw, source } of resolved) {
     if (!REACH.test(flag) || source === "default" || typeof raw !== "string") continue;
-    const here = host.environment["PWD"];
-    const isRelative = PATH.test(flag) && !raw.startsWith("/") && here?.startsWith("/");
-    flags.set(flag === "endpoints" ? "-e" : `--${flag}`, isRelative ? `${here}/${raw}` : raw);
+    const value = PATH.test(flag) ? host.files.absolute(raw) : raw;
+    flags.set(flag === "endpoints" ? "-e" : `--${flag}`, value);
   }
   const quoted = (word: string | Uint8Array): string =>
     typeof word === "string" ? word : shellWord(word);

@@ -2,7 +2,7 @@
  * A file of keys that were deleted, as lines of JSON:
  *
  * ```
- * {"deletedKeys":1,"clusterId":"…","revision":7}    the format, whose keys, and as of when
+ * {"deletedKeys":1,"clusterId":"…","revision":7,"key":"PREFIX"}    whose keys, and as of when
  * {"key":"a","value":"1","lease":5}                 the keys; or "deadlineMs", in log time
  * {"isComplete":true,"hasLifetimes":true}
  * {"key":"a","isGone":true}                         what became of keys while those were read,
@@ -34,7 +34,9 @@ const FORMAT = 1;
 const READ_BYTES = 256 * 1024;
 const DAY_MS = 24 * 60 * 60 * 1000;
 /** With the time at which it was made. */
-const NAME = /^deleted-(\d{4}-\d\d-\d\dT\d\d)(\d\d)(\d\d)Z-[0-9a-f]{8}\.jsonl$/;
+const NAME = /^deleted-(\d{4}-\d\d-\d\dT\d\d)(\d\d)(\d\d)Z-[0-9a-f]{8}\.jsonl(\.partial)?$/;
+/** Behind the name of one that does not have all keys yet. */
+const PARTIAL = ".partial";
 
 /** A key as it is, or without a value where it is gone. */
 export type KeyState = KvCopiedEntry | { readonly key: Uint8Array; readonly value: null };
@@ -44,6 +46,8 @@ export interface DeletedOrigin {
   readonly clusterId: string;
   /** Whatever was written behind this one is newer than the file. */
   readonly revision: Index;
+  /** What all its keys begin with: the user may have no right to others. */
+  readonly prefix: Uint8Array;
 }
 
 /** Where the files are kept; null for a user without a home. */
@@ -54,16 +58,24 @@ function folderOf({ environment }: HostProcess): string | null {
   return windows ? `${windows}/raft` : null;
 }
 
-/** The files of this user, the newest first. */
+/** A file of this user. */
+interface FoundFile {
+  readonly path: string;
+  readonly madeAtMs: number;
+  readonly isPartial: boolean;
+}
+
+/** Those that there are, the newest first. */
 export async function findDeletedFiles(
   context: CommandContext,
-): Promise<{ readonly path: string; readonly madeAtMs: number }[]> {
+): Promise<FoundFile[]> {
   const { files } = await context.runtime();
   const folder = folderOf(context.host);
   const names = folder === null ? [] : await files.readDirectory(folder).catch(() => []);
   return names.filter((name) => NAME.test(name)).reverse().map((name) => ({
     path: `${folder}/${name}`,
     madeAtMs: Date.parse(name.replace(NAME, "$1:$2:$3Z")),
+    isPartial: name.endsWith(PARTIAL),
   }));
 }
 
@@ -83,6 +95,7 @@ export class DeletedFileWriter {
   readonly #files: FileSystem;
   readonly #file: File;
   #bytes = 0;
+  #isComplete = false;
 
   private constructor(files: FileSystem, file: File) {
     this.#files = files;
@@ -90,7 +103,10 @@ export class DeletedFileWriter {
   }
 
   /** Begins one, among the temporary files if need be, and removes those that are too old. */
-  static async create(context: CommandContext, origin: DeletedOrigin): Promise<DeletedFileWriter> {
+  static async create(
+    context: CommandContext,
+    { prefix, ...origin }: DeletedOrigin,
+  ): Promise<DeletedFileWriter> {
     const { files, random } = await context.runtime();
     const now = new Date();
     for (const { path, madeAtMs } of await findDeletedFiles(context)) {
@@ -102,14 +118,14 @@ export class DeletedFileWriter {
     const name = `deleted-${time}-${random.uint32().toString(16).padStart(8, "0")}.jsonl`;
     const openIn = async (folder: string): Promise<File> => {
       await files.makeDirectory(folder);
-      return await files.open(`${folder}/${name}`, "create", { staysOwn: true });
+      return await files.open(`${folder}/${name}${PARTIAL}`, "create", { staysOwn: true });
     };
     const folder = folderOf(context.host);
     const file = (folder === null ? null : await openIn(folder).catch(() => null)) ??
       await openIn(await context.host.files.makeTemporaryDirectory("raft-deleted-"));
     const writer = new DeletedFileWriter(files, file);
     try {
-      writer.#write([{ deletedKeys: FORMAT, ...origin }]);
+      writer.#write([{ deletedKeys: FORMAT, ...origin, ...keyFields(prefix) }]);
     } catch (error) {
       await writer.discard();
       throw error;
@@ -119,7 +135,7 @@ export class DeletedFileWriter {
 
   /** Where it is. */
   get path(): string {
-    return this.#file.path;
+    return this.#isComplete ? this.#file.path.slice(0, -PARTIAL.length) : this.#file.path;
   }
 
   /** Appends keys; once it is complete, what has become of them. */
@@ -128,8 +144,10 @@ export class DeletedFileWriter {
   }
 
   /** Says that all keys are there, and whether the nodes have told when they end. */
-  complete({ hasLifetimes }: { readonly hasLifetimes: boolean }): void {
+  async complete({ hasLifetimes }: { readonly hasLifetimes: boolean }): Promise<void> {
     this.#write([{ isComplete: true, hasLifetimes }]);
+    await this.#files.rename(this.path, this.path.slice(0, -PARTIAL.length));
+    this.#isComplete = true;
   }
 
   /** Says that it has all that went at a revision. */
@@ -208,7 +226,8 @@ function originOf(text: string): DeletedOrigin | null {
     const line = parseObject(text);
     const { deletedKeys, clusterId } = line;
     if (deletedKeys !== FORMAT || typeof clusterId !== "string") return null;
-    return { clusterId, revision: numberOf(line, "revision") };
+    const prefix = bytesOf(line, { field: "key", encoding: "keyEncoding" });
+    return { clusterId, revision: numberOf(line, "revision"), prefix };
   } catch (error) {
     if (error instanceof UsageError) return null;
     throw error;
@@ -267,7 +286,7 @@ export async function openDeletedFile(context: CommandContext, path: string): Pr
     for await (const { text } of numberLines(chunksOf(context, path))) {
       const line = parseObject(text);
       if ("isComplete" in line) break;
-      const state = "key" in line ? stateOf(line) : null;
+      const state = "deletedKeys" in line ? null : stateOf(line);
       if (state?.value && !later.has(toByteString(state.key))) yield state;
     }
     for (const state of later.values()) if (state.value !== null) yield state;

@@ -2,7 +2,9 @@
  * Puts keys back that were deleted, each only where it is absent and its time is not over.
  *
  * A place in the queue of a lock stays away: who had it has heard that it is gone, and would stand
- * in the way of all others for as long as the lease lives.
+ * in the way of all others for as long as the lease lives. It is known by its name, which ends with
+ * the id of its lease, and by having no key of that lease beside it: of `users/1` to `users/9`, one
+ * may be named so by chance.
  *
  * @module
  */
@@ -30,8 +32,18 @@ export interface PutBackOptions {
   readonly created: ReadonlySet<string>;
   /** Whether they are of another cluster, whose leases and clock mean nothing here. */
   readonly isForeign: boolean;
+  /** To put back also what looks like a place in a queue. */
+  readonly withPlaces: boolean;
   /** To count, and write nothing. */
   readonly dryRun: boolean;
+}
+
+/** Keys, in any order. */
+export type Entries = AsyncIterable<KvCopiedEntry> | Iterable<KvCopiedEntry>;
+
+/** The same for the keys of one lease that differ behind their last slash alone. */
+function folderOf({ key, leaseId }: KvCopiedEntry): string {
+  return `${leaseId} ${toByteString(key).replace(/[^/]*$/, "")}`;
 }
 
 /** A lease that has keys which this user may not read is that of no lock alone. */
@@ -44,10 +56,18 @@ function unlessDenied(error: unknown): false {
 export class PutBack {
   /** How many keys had each outcome so far. */
   readonly counts: Record<Outcome, number> = { restored: 0, written: 0, ended: 0, places: 0 };
+  /** The first key that was taken for a place. */
+  firstPlace: Uint8Array | null = null;
+  /** What is named like a place, and waits until all other keys were seen. */
+  readonly #doubtful: KvCopiedEntry[] = [];
+  /** Where leases have other keys: see {@linkcode folderOf}. */
+  readonly #folders = new Set<string>();
   readonly #context: CommandContext;
   readonly #store: KeyValueAccess;
   readonly #options: PutBackOptions;
   readonly #send: { readonly timeoutMs: number };
+  /** Whether no key is taken for a place any more. */
+  #isSorted: boolean;
   /** How far log time is ahead of this process's; asked for with the first key that needs it. */
   #aheadMs: Promise<number> | null = null;
 
@@ -56,14 +76,21 @@ export class PutBack {
     this.#context = context;
     this.#store = store;
     this.#options = options;
+    this.#isSorted = options.withPlaces;
     this.#send = { timeoutMs: context.globals.timeoutMs };
   }
 
   /** Puts them back, many at a time; throws what the first one throws that fails. */
-  async run(
-    entries: AsyncIterable<KvCopiedEntry> | Iterable<KvCopiedEntry>,
-    progress: (done: number) => void,
-  ): Promise<void> {
+  async run(entries: Entries, progress: (done: number) => void): Promise<void> {
+    await this.#putAll(entries, progress);
+    const others = this.#doubtful.filter((entry) => this.#folders.has(folderOf(entry)));
+    this.#isSorted = true;
+    await this.#putAll(others, () => {});
+    this.counts.places = this.#doubtful.length - others.length;
+    this.firstPlace = this.#doubtful.find((one) => !this.#folders.has(folderOf(one)))?.key ?? null;
+  }
+
+  async #putAll(entries: Entries, progress: (done: number) => void): Promise<void> {
     const window = new PutWindow();
     let number = 0;
     try {
@@ -71,7 +98,7 @@ export class PutBack {
         const { key, value } = entry;
         const send = async (): Promise<void> => {
           const outcome = await this.#putBack(entry);
-          this.counts[outcome] += 1;
+          if (outcome !== "places") this.counts[outcome] += 1;
         };
         number += 1;
         if (!await window.add({ number, key, bytes: key.length + value.length, send })) break;
@@ -98,8 +125,8 @@ export class PutBack {
     }
     try {
       if (leaseId > 0) {
-        if (await belongsToQueue(store, entry, this.#send).catch(unlessDenied)) return "places";
-        if (dryRun) await store.lease(leaseId, { ...this.#send, limit: 1 });
+        if (await this.#isDoubtful(entry)) return "places";
+        if (dryRun) await store.lease(leaseId, { ...this.#send, limit: 1 }).catch(unlessDenied);
         lifetime = { lifetime: { type: "lease", leaseId } };
       }
       if (dryRun) return await store.getItem(key, this.#send) === null ? "restored" : "written";
@@ -110,6 +137,14 @@ export class PutBack {
       if (error instanceof LeaseNotFoundError) return "ended";
       throw error;
     }
+  }
+
+  async #isDoubtful(entry: KvCopiedEntry): Promise<boolean> {
+    if (this.#isSorted) return false;
+    const isNamedSo = await belongsToQueue(this.#store, entry, this.#send).catch(unlessDenied);
+    if (isNamedSo) this.#doubtful.push(entry);
+    else this.#folders.add(folderOf(entry));
+    return isNamedSo;
   }
 
   async #readClock(key: Uint8Array): Promise<number> {

@@ -30,6 +30,8 @@ interface WantedChanges extends MeantKeys {
   /** Whether those are enough that the history still has. */
   readonly mayBeFewer: boolean;
   readonly withPrevious?: boolean;
+  /** Called where they are fewer. */
+  readonly onForgotten?: () => void;
 }
 
 /**
@@ -39,7 +41,7 @@ interface WantedChanges extends MeantKeys {
  */
 async function* changesSince(
   context: CommandContext,
-  { key, isPrefix, after, mayBeFewer, withPrevious = false }: WantedChanges,
+  { key, isPrefix, after, mayBeFewer, withPrevious = false, onForgotten }: WantedChanges,
 ): AsyncGenerator<KvChange, void> {
   const { keyValue } = await context.cluster();
   const { timeoutMs } = context.globals;
@@ -53,6 +55,7 @@ async function* changesSince(
       return;
     } catch (error) {
       if (!mayBeFewer || !(error instanceof RevisionCompactedError)) throw error;
+      onForgotten?.();
       from = Math.max(from + 1, error.keptFrom);
     }
   }

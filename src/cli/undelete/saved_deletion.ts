@@ -17,14 +17,17 @@ import { withProgress } from "../output/progress_bar.ts";
 import { DeletedFileWriter, type KeyState } from "./deleted_file.ts";
 import { copyPrefix, HistoryShare } from "./key_copies.ts";
 
-/** Whether the history cannot hold the keys that have a prefix now. */
-export async function needsSaving(context: CommandContext, prefix: Uint8Array): Promise<boolean> {
+/** Whether the history holds the keys that have a prefix now, or why not. */
+export async function roomInHistory(
+  context: CommandContext,
+  prefix: Uint8Array,
+): Promise<"enough" | "too little" | "none"> {
   const share = new HistoryShare();
   for await (const page of copyPrefix(context, prefix)) {
     share.add(page.entries);
-    if (share.exceeds(page)) return true;
+    if (share.exceeds(page)) return page.changesMax === 0 ? "none" : "too little";
   }
-  return false;
+  return "enough";
 }
 
 /** See the comment of this module. */
@@ -56,12 +59,16 @@ export class SavedDeletion {
     const cluster = await context.cluster();
     const { timeoutMs } = context.globals;
     const { clusterId } = await cluster.status({ timeoutMs });
-    const { revision } = await cluster.keyValue.list(prefix, { limit: 1, timeoutMs });
-    const file = await DeletedFileWriter.create(context, { clusterId, revision });
+    // Who may not delete them is told so before anything is written.
+    const { revision, count } = await cluster.keyValue.deletePrefix(prefix, {
+      dryRun: true,
+      timeoutMs,
+    });
+    const file = await DeletedFileWriter.create(context, { clusterId, revision, prefix });
     const watch = cluster.keyValue.watchPrefix(prefix, { timeoutMs });
     const saved = new SavedDeletion(context, file, watch);
     try {
-      await saved.#save(prefix);
+      await saved.#save(prefix, count);
       return saved;
     } catch (error) {
       await saved.discard();
@@ -102,21 +109,21 @@ export class SavedDeletion {
     await this.#file.discard();
   }
 
-  async #save(prefix: Uint8Array): Promise<void> {
+  async #save(prefix: Uint8Array, total: number): Promise<void> {
     const context = this.#context;
     // A cluster without a history has no watches either.
     const isWatched = await this.#watch.ready().then(() => true, () => false);
     if (isWatched) this.#followed = this.#follow();
     await withProgress(context, "saving the keys", async (progress) => {
       let count = 0;
-      for await (const { entries, more, logTimeMs } of copyPrefix(context, prefix)) {
+      for await (const { entries, logTimeMs } of copyPrefix(context, prefix)) {
         this.#file.add(entries);
         if (logTimeMs === null) this.hasLifetimes = false;
         count += entries.length;
-        progress(count, more ? count + entries.length : count);
+        progress(count, Math.max(count, total));
       }
     }, (count) => counted(count, "key"));
-    this.#file.complete(this);
+    await this.#file.complete(this);
     this.#file.add(this.#changed.values());
     this.#changed.clear();
     await this.#file.sync();

@@ -120,9 +120,10 @@ export async function belongsToQueue(
   if (`/${parts.at(-1)}` === ASKED) parts.pop();
   const text = parts.at(-1)!;
   if (leaseId === 0 || parts.length < 2) return false;
-  // The elections of etcd's client for Node write the id as a decimal.
+  // The elections of etcd's client for Node have election/NAME/ID, with a decimal id.
+  const mayBeDecimal = parts.slice(0, -2).some((part) => part.endsWith("election"));
   const isSpelled = (id: number | bigint | null): boolean =>
-    text === id?.toString(16) || text === id?.toString();
+    text === id?.toString(16) || (mayBeDecimal && text === id?.toString());
   return isSpelled(leaseId) || isSpelled(await etcdIdFor(store, { text, leaseId }, options));
 }
 

@@ -5,7 +5,7 @@
  */
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
 import { plainBytes } from "../../bytes.ts";
@@ -31,6 +31,15 @@ export function openToAppend(path: string): number {
 
 /** Files of the local machine. */
 export class SystemUserFiles implements UserFiles {
+  /** The path as it is where the working directory is gone. */
+  absolute(path: string): string {
+    try {
+      return resolve(path);
+    } catch {
+      return path;
+    }
+  }
+
   /** The whole file. */
   read(path: string): Promise<Uint8Array> {
     return explain(

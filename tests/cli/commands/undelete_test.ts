@@ -92,7 +92,7 @@ for (const [source, changesMax] of [["the history", 1_000], ["a file", 20]] as c
       const lifetimes = {
         kept: { type: "lease", leaseId: kept.id },
         revoked: { type: "lease", leaseId: revoked.id },
-        [`election/${kept.id}`]: { type: "lease", leaseId: kept.id },
+        [`election/a/${kept.id}`]: { type: "lease", leaseId: kept.id },
         short: { type: "ttl", ttlMs: 5_000 },
         long: { type: "ttl", ttlMs: 20_000 },
       } as const;
@@ -160,7 +160,7 @@ describe("raft del --prefix, of more than the history holds", () => {
     assert.deepEqual([refused.exit, world.files], [10, []]);
     assert.match(refused.errors, /cannot be saved[^]*--force/);
     assert.equal(Object.keys(await world.content()).length, 30);
-    const named = await world.type("del --prefix k");
+    const named = await world.type("del --prefix k -q");
     assert.deepEqual([named.exit, await world.content()], [0, {}]);
     assert.match(named.errors, /cannot be saved/);
   });
@@ -192,6 +192,32 @@ describe("raft undelete", () => {
     await world.undo({ ...listed, errors: listed.errors.split("10 more")[1]! });
     assert.deepEqual(await world.content(), rest);
     assert.equal((await world.undo(listed)).output, "put back 1 key\n");
+  });
+
+  it("takes no key for a place that has others of its lease beside it, or is meant", async () => {
+    const world = await new UndoWorld(10).fill({ keys: 0 });
+    const { id } = await world.must(world.store.grantLease(1e6));
+    const lifetime = { type: "lease", leaseId: id } as const;
+    const [alone, ...others] = [`service/${id.toString(16)}`, `user/${id.toString(16)}`, "user/x"];
+    for (const key of [alone!, ...others]) {
+      await world.must(world.store.put(key, "x", { lifetime }));
+    }
+    const deleted = await world.type([...ALL, "-q"]);
+    assert.match(
+      (await world.undo(deleted)).errors,
+      /1 key in the queues .*"service.*--with-places/,
+    );
+    assert.deepEqual(Object.keys(await world.content()), others);
+    assert.equal((await world.undo(deleted, "--with-places")).output, "put back 1 key\n");
+    assert.equal((await world.type([...ALL, "-q", "--yes"])).errors, "");
+  });
+
+  it("asks for no more than the file has, and says where the history cannot tell", async () => {
+    const world = await new UndoWorld(11).fill({ keys: 30, changesMax: 20 });
+    const deleted = await world.type("del --prefix k");
+    assert.match(decoder.decode(world.desk.disk.content(world.files[0]!)!), /^.*"key":"k"\}\n/);
+    assert.equal((await world.undo(deleted)).errors, "");
+    assert.match((await world.undo(deleted)).errors, /history does not go back to the deletion/);
   });
 
   it("saves first what the history would forget while it is put back", async () => {

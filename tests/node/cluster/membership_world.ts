@@ -141,7 +141,12 @@ export class MembershipWorld extends WaitingWorld {
       // What a snapshot covers is forgotten, so that who comes late needs a snapshot.
       trailingEntries: 0,
       ...others,
-      logger: { debug: note, info: note, warn: note, error: note },
+      logger: {
+        debug: (message, fields) => note(`debug: ${message}`, fields),
+        info: note,
+        warn: note,
+        error: note,
+      },
       ...(isForeign ? {} : { observer: watch }),
     }).then((raft) => {
       if (node.life === life) node.raft = raft;
