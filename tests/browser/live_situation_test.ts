@@ -68,15 +68,26 @@ describe("the state in one sentence", () => {
     ]);
   });
 
-  it("says of a node of a demo how the demo brings it back", () => {
-    const cluster = new PaperCluster();
-    cluster.silence([3]);
-    cluster.also = { servedBy: null };
-    const view = cluster.view();
-    const { troubles } = judge(view, new LivePicture().take(view, 0, 1));
-    const commands = troubles.flatMap(({ remedies }) => remedies.map(({ command }) => command));
-    assert.deepEqual(commands, ["restart 3"]);
-  });
+  const faults: Record<string, [string[], (cluster: PaperCluster) => void]> = {
+    "a node that is dead": [["restart 3"], (cluster) => cluster.silence([3])],
+    "one that is paused": [
+      ["resume 3"],
+      (cluster) => cluster.silence([3], "no sign of life for 2005 ms"),
+    ],
+    "one that is cut off": [["heal"], (cluster) => cluster.split([[1, 2], [3]])],
+    "a lost majority": [["restart 1", "restart 2"], (cluster) => cluster.silence([1, 2])],
+  };
+  for (const [fault, [wanted, happens]] of Object.entries(faults)) {
+    it(`answers ${fault} in a demo with the words of its prompt`, () => {
+      const cluster = new PaperCluster();
+      happens(cluster);
+      cluster.also = { servedBy: null };
+      const view = cluster.view();
+      const { troubles } = judge(view, new LivePicture().take(view, 0, 1));
+      const commands = troubles.flatMap(({ remedies }) => remedies.map(({ command }) => command));
+      assert.deepEqual(commands, wanted);
+    });
+  }
 
   it("does not offer to replace a silent member that another one reaches", () => {
     const cluster = new PaperCluster();

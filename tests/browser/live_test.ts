@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { Browser, Page } from "playwright-core";
+import { sliceOf } from "../slice.ts";
 import { assertOpenToAll } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenOptions, openPage } from "./kit/browser.ts";
 import { PaperCluster } from "./kit/live_views.ts";
@@ -15,7 +16,72 @@ async function look(
   return opened;
 }
 
+interface Places {
+  readonly fixed: readonly object[];
+  readonly outOfSight: readonly string[];
+}
+
+/** In the page: where the picture is and what is above it, and which nodes are not whole in view. */
+const PLACES = `({
+  fixed: [".top", "h1", ".headline p", ".cluster h2", ".drawing"]
+    .map((name) => document.querySelector(name).getBoundingClientRect().toJSON()),
+  outOfSight: [...document.querySelectorAll(".node")].filter((node) => {
+    const { top, left, bottom, right } = node.getBoundingClientRect();
+    return top < 0 || left < 0 || bottom > innerHeight || right > innerWidth;
+  }).map((node) => node.ariaLabel),
+})`;
+
+/** A desk, what a browser leaves of it, a telephone, and one that lies on its side. */
+const windows = [[1280, 720], [1280, 560], [360, 560], [740, 340]] as const;
+
+/** The leader dies, then a follower, then the quorum: each with the headline that follows. */
+function* deaths(cluster: PaperCluster): Generator<RegExp> {
+  cluster.silence([2]);
+  cluster.elect(null);
+  yield /An election/;
+  // It stands at the foot of the picture.
+  cluster.elect(3);
+  yield /Node.3 leads, but node.2 does/;
+  const isLarge = cluster.ids.length > 3;
+  cluster.silence(isLarge ? [1, 2] : [1]);
+  yield /Node.3 leads, but nodes?.1/;
+  cluster.silence(isLarge ? [1, 2, 4] : [1, 2]);
+  cluster.also = { alarms: ["an alarm"], notes: ["a note"] };
+  yield /Nobody can lead/;
+}
+
 describeInBrowser("the live page", (test) => {
+  const scenes = windows.flatMap(([width, height]) =>
+    [3, 5].map((members) => ({ members, width, height }))
+  );
+  for (const { members, ...viewport } of sliceOf(scenes, { oneIn: 4 })) {
+    const where = `${members} nodes in ${viewport.width}×${viewport.height}`;
+    test(`keeps its picture in place and in sight while nodes die: ${where}`, async (browser) => {
+      const cluster = new PaperCluster({ members });
+      const { page, close } = await look(browser, cluster, { viewport });
+      await page.getByRole("button", { name: "Node 2: leader" }).waitFor();
+      const { fixed } = await page.evaluate<Places>(PLACES);
+      for (const name of deaths(cluster)) {
+        await page.getByRole("heading", { level: 1, name }).waitFor();
+        assert.deepEqual(await page.evaluate(PLACES), { fixed, outOfSight: [] }, `${name}`);
+      }
+      await close();
+    });
+  }
+
+  test("marks a node by a ring, and its focus only for who uses keys", async (browser) => {
+    const { page, close } = await look(browser, new PaperCluster());
+    const focus = `[
+      getComputedStyle(document.activeElement).outlineStyle,
+      getComputedStyle(document.activeElement.querySelector(".mark")).strokeDasharray,
+    ]`;
+    await page.getByRole("button", { name: "Node 1" }).click();
+    assert.deepEqual(await page.evaluate(focus), ["none", "none"]);
+    await page.keyboard.press("ArrowRight");
+    assert.deepEqual(await page.evaluate(focus), ["none", "9px, 5px"]);
+    await close();
+  });
+
   test("tells who leads, and who does after a leader has died", async (browser) => {
     const cluster = new PaperCluster({ members: 3, leader: 2 });
     const { page, close } = await look(browser, cluster);
@@ -75,8 +141,12 @@ describeInBrowser("the live page", (test) => {
     const { page, close } = await look(browser, cluster, {
       answers: () => isSilent ? new Promise(() => {}) : cluster.view(),
     });
+    await page.getByRole("button", { name: "Node 2: leader" }).waitFor();
+    const places = await page.evaluate(PLACES);
     isSilent = true;
     await page.getByRole("heading", { name: "No answer from node 1" }).waitFor();
+    await page.getByRole("region", { name: "To do" }).getByText("status -e 10.0.0.2").waitFor();
+    assert.deepEqual(await page.evaluate(PLACES), places);
     isSilent = false;
     await page.getByRole("heading", { name: "Node 2 leads" }).waitFor();
     await close();

@@ -11,6 +11,7 @@ import { Notice } from "../parts/notice.tsx";
 import { Panel } from "../parts/panel.tsx";
 import { Ring } from "../parts/ring.tsx";
 import { pictureSentence } from "../parts/sentences.ts";
+import { SteadyText } from "../parts/steady_text.tsx";
 import { Controls } from "./controls.tsx";
 import { KeyList, useKeys } from "./keys.tsx";
 import type { Lesson } from "./lesson.ts";
@@ -92,8 +93,9 @@ export function LearnPage(): JSX.Element {
         <div class="stage">
           <section class="world" aria-label="The cluster">
             <p class="state">
-              {session.isSolved && <span class="solved" aria-hidden="true">✓ Solved.</span>}
-              {state}
+              <SteadyText text={state}>
+                {session.isSolved && <span class="solved" aria-hidden="true">✓ Solved.</span>}
+              </SteadyText>
             </p>
             <Announcement text={state} />
             <Ring

@@ -3,29 +3,27 @@
  *
  * @module
  */
-import type { ComponentChildren, JSX } from "preact";
+import type { JSX } from "preact";
 import { Command } from "../parts/command.tsx";
 import { Panel } from "../parts/panel.tsx";
+import { SteadyText } from "../parts/steady_text.tsx";
 import { commandsIn, type Remedy, type Situation, type Tone } from "./situation.ts";
 import "./headline.css";
 
-/** The state in a few words. */
-export function Headline(
-  { tone, headline, meaning, children }: Omit<Situation, "troubles"> & {
-    readonly children?: ComponentChildren;
-  },
-): JSX.Element {
+/** The state in a few words. It is as high in every state, so that the picture stays in place. */
+export function Headline({ tone, headline, meaning }: Omit<Situation, "troubles">): JSX.Element {
   return (
     <div class={`headline ${tone}`}>
       <svg viewBox="0 0 24 24" aria-hidden="true">
         <circle cx="12" cy="12" r="11" />
         <path d={signs[tone]} />
       </svg>
-      <div>
-        <h1>{keepTogether(headline)}</h1>
-        <p>{meaning}</p>
-        {children}
-      </div>
+      <h1>
+        <SteadyText text={keepTogether(headline)} />
+      </h1>
+      <p>
+        <SteadyText text={meaning} />
+      </p>
     </div>
   );
 }

@@ -7,7 +7,6 @@ import { type JSX, render } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { LiveView } from "../../wire/messages/live_view.ts";
 import { Announcement } from "../parts/announcement.tsx";
-import { Command } from "../parts/command.tsx";
 import { Panel } from "../parts/panel.tsx";
 import { Ring } from "../parts/ring.tsx";
 import { useFeed } from "./feed.ts";
@@ -17,7 +16,7 @@ import { Members } from "./members.tsx";
 import { NodeDetails } from "./node_details.tsx";
 import { Numbers } from "./numbers.tsx";
 import { Observer, type Seen } from "./observer.ts";
-import { atCluster, leaderOf } from "./situation.ts";
+import { atCluster, leaderOf, serverSilent } from "./situation.ts";
 import { Changes, Events, timeOf, TokenForm } from "./story.tsx";
 import { useTab } from "./tab.ts";
 import { useToken } from "./token.ts";
@@ -57,18 +56,17 @@ interface ClusterProps {
 }
 
 function Cluster({ seen, isSilent, token, setToken }: ClusterProps): JSX.Element {
-  const { view, picture, situation, samples, entriesPerBox } = seen;
+  const { view, picture, samples, entriesPerBox } = seen;
+  const situation = isSilent
+    ? serverSilent(view, timeOf(view.atMs))
+    : { ...seen.situation, meaning: `${seen.situation.meaning} ${sayLeadership(view)}` };
   const [selected, setSelected] = useState<number | null>(null);
   const commandFor = (command: string) => atCluster(command, view);
   const [follow, watch] = [commandFor("raft events --follow"), commandFor("raft watch")];
   return (
     <>
-      {isSilent
-        ? <ServerSilent view={view} />
-        : <Headline {...situation} meaning={`${situation.meaning} ${sayLeadership(view)}`} />}
+      <Headline {...situation} />
       <div class={isSilent ? "parts old" : "parts"}>
-        <Troubles {...situation} />
-        <Notes notes={view.notes} />
         <div class="column">
           <Panel title="The cluster" command={commandFor("raft status")} class="cluster">
             <Ring
@@ -85,6 +83,8 @@ function Cluster({ seen, isSilent, token, setToken }: ClusterProps): JSX.Element
         </div>
         <div class="column">
           <LiveLogs {...{ view, picture, entriesPerBox }} />
+          <Troubles {...situation} />
+          <Notes notes={view.notes} />
           <Numbers samples={samples} selected={selected} command={commandFor("raft top")} />
           <div class="story">
             {view.events !== null && <Events events={view.events} command={follow} />}
@@ -113,22 +113,6 @@ function sayLeadership(view: LiveView): string {
   if (leader === null) return "";
   const since = elected?.nodes.includes(leader.id) ? ` since ${timeOf(elected.atMs)}` : "";
   return `Term ${leader.status!.term}${since}.`;
-}
-
-function ServerSilent({ view }: { readonly view: LiveView }): JSX.Element {
-  const { servedBy, members, endpoints, atMs } = view;
-  const server = members.find(({ id }) => id === servedBy);
-  const others = endpoints.filter((endpoint) => endpoint !== server?.address);
-  const who = server === undefined ? "the server of this page" : `node ${server.id}`;
-  return (
-    <Headline
-      tone="waiting"
-      headline={`No answer from ${who}`}
-      meaning={`What you see is from ${timeOf(atMs)}. The page goes on by itself.`}
-    >
-      <Command text={atCluster("raft status", { ...view, endpoints: others })} />
-    </Headline>
-  );
 }
 
 render(<Page />, document.body);

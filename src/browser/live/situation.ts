@@ -46,6 +46,9 @@ interface Votes {
   readonly silent: readonly LiveMember[];
 }
 
+/** A headline names so many nodes, and counts more. */
+const NAMED_MAX = 2;
+
 /** Judges what was seen. */
 export function judge(view: LiveView, { nodes }: Pick<Picture, "nodes">): Situation {
   const voters = view.members.filter(({ isVoter }) => isVoter);
@@ -67,11 +70,36 @@ export function judge(view: LiveView, { nodes }: Pick<Picture, "nodes">): Situat
     ...view.alarms.map(sayAlarm),
     ...cutOff(view, votes),
     ...votes.silent.map((member) => silence(member, view, isLed)),
-    ...lostMajority(votes),
+    ...lostMajority(view, votes),
   ];
   return isLed
     ? { ...led(leader, votes, { view, troubles }), troubles }
     : { ...leaderless(view, votes), troubles };
+}
+
+/** The situation where the server of the page has not answered since `view`, seen at `time`. */
+export function serverSilent(view: LiveView, time: string): Situation {
+  const server = view.members.find(({ id }) => id === view.servedBy);
+  const endpoints = view.endpoints.filter((endpoint) => endpoint !== server?.address);
+  const who = isDemo(view)
+    ? "the demo"
+    : server === undefined
+    ? "the server of this page"
+    : `node ${server.id}`;
+  const remedy = isDemo(view)
+    ? { text: "Has it ended? Another one has a link of its own", command: "raft demo" }
+    : { text: "Ask on a shell", command: atCluster("raft status", { ...view, endpoints }) };
+  return {
+    tone: "waiting",
+    headline: `No answer from ${who}`,
+    meaning: `What you see is from ${time}. The page goes on by itself.`,
+    troubles: [{ key: "server", what: "This page hears nothing new.", remedies: [remedy] }],
+  };
+}
+
+/** Whether `raft demo` serves the page. A node that starts names neither itself nor anybody. */
+function isDemo({ servedBy, endpoints }: LiveView): boolean {
+  return servedBy === null && endpoints.length > 0;
 }
 
 /** Whether the nodes wait for each other: there was no term yet. */
@@ -150,7 +178,8 @@ function led(
   const [who, what] = silent.length > 0
     ? [silent.map(({ id }) => id), ["does not answer", "do not answer"]]
     : [apart, ["is cut off", "are cut off"]];
-  const but = `${nodesOf(who)} ${what[who.length === 1 ? 0 : 1]}`;
+  const subject = who.length > NAMED_MAX ? `${who.length} nodes` : nodesOf(who);
+  const but = `${subject} ${what[who.length === 1 ? 0 : 1]}`;
   return { tone: "warning", headline: `${leads}, but ${but}`, meaning };
 }
 
@@ -191,16 +220,22 @@ function leaderless({ members }: LiveView, votes: Votes): Judgement {
   };
 }
 
-function silence({ id, address, problem }: LiveMember, view: LiveView, isLed: boolean): Trouble {
-  const remedies = view.servedBy === null
-    ? [{ text: "Bring it back, at the prompt of the demo", command: `restart ${id}` }]
-    : [{
-      text: "Start it again on its data directory: it catches up by itself",
-      command: `raft start --id ${id} --data DIR`,
-    }];
+/** What brings a silent node of the demo back. A paused one keeps its connections, and is mute. */
+function atPrompt({ id, problem }: LiveMember): Remedy {
+  return /^no (?:answer|hello|sign of life)/.test(problem ?? "")
+    ? { text: "Paused? Have it go on, at the prompt of the demo", command: `resume ${id}` }
+    : { text: "Bring it back, at the prompt of the demo", command: `restart ${id}` };
+}
+
+function silence(member: LiveMember, view: LiveView, isLed: boolean): Trouble {
+  const { id, address, problem } = member;
+  const remedies = isDemo(view) ? [atPrompt(member)] : [{
+    text: "Start it again on its data directory: it catches up by itself",
+    command: `raft start --id ${id} --data DIR`,
+  }];
   // Where nobody leads, none can be replaced; and whom another member reaches is not lost.
   const isReached = view.members.some(({ status }) => status?.reaches.includes(id));
-  if (isLed && view.servedBy !== null && !isReached) {
+  if (isLed && !isDemo(view) && !isReached) {
     remedies.push({
       text: "Only if its disk is lost for good, put a new node in its place",
       command: atCluster(`raft member replace ${id} NEW HOST:PORT`, view),
@@ -219,16 +254,16 @@ function cutOff(view: LiveView, { sides }: Votes): Trouble[] {
   return [{
     key: "split",
     what: `The cluster is split: ${groups}. They answer here, and do not reach each other.`,
-    remedies: [{
-      text: "See to the network between them",
-      command: atCluster("raft doctor", view),
-    }],
+    remedies: isDemo(view)
+      ? [{ text: "Connect them again, at the prompt of the demo", command: "heal" }]
+      : [{ text: "See to the network between them", command: atCluster("raft doctor", view) }],
   }];
 }
 
-function lostMajority({ voters, silent, needed }: Votes): Trouble[] {
+function lostMajority(view: LiveView, { voters, silent, needed }: Votes): Trouble[] {
   const left = voters.length - silent.filter(({ isVoter }) => isVoter).length;
-  if (left >= needed || left === 0) return [];
+  // A demo loses no disks.
+  if (left >= needed || left === 0 || isDemo(view)) return [];
   return [{
     key: "majority",
     what: "A majority of the voters is away. Bring them back with their disks if you can.",
