@@ -144,11 +144,15 @@ describe("raft demo", () => {
     };
     await shown("node 3 goes on");
     const dialogue = [
-      ["raft> ", "get greeting\r"],
+      ["removes everything.", ""],
+      ["Watch it live: http://", ""],
+      ["raft> ", "link\r"],
+      ["Watch it live: http://", "get greeting\r"],
       ["hello, script", "iso"],
       ["iso", "\t"],
       ["late ", "2\r"],
-      ["node 2 is cut off from the others", "kill 1 3\r"],
+      ["node 2 is cut off from the others", "health\r"],
+      ["in this demo: node 2 is cut off from the others; heal ends that", "kill 1 3\r"],
       ["no majority is left", "pause 2\r"],
       ["node 2 stands still", "\x03"],
     ] as const;

@@ -165,7 +165,7 @@ async function play(
     steps: steps.map((step) => ({ ...step })),
     ...(page === null ? {} : { page: page.link }),
   };
-  const visit = { context, ...stage, tlsDir };
+  const visit = { context, ...stage, tlsDir, page };
   if (lines !== null) {
     const exit = await Promise.race([stopped, runScript(visit, lines), died]);
     if (headless || exit !== 0) return { document: { exit }, exit, isPrinted: true };
@@ -186,9 +186,10 @@ export const demo = declareCommand({
   description: "Starts real processes of this same program on loopback, writes, reads through " +
     "every node, kills the leader, shows that nothing is lost, brings the node back, hands " +
     "leadership over, adds a node and removes it again. A page in the browser, whose link comes " +
-    "first, shows all of it live.\n\nThen the cluster is yours until Ctrl-C: the prompt takes " +
-    "the commands of raft shell, and kill, restart, pause, resume and isolate, each with ids or " +
-    "the word leader, and heal. So does a script. Everything is removed at the end.",
+    "first and last, shows all of it live.\n\nThen the cluster is yours until Ctrl-C: the prompt " +
+    "takes the commands of raft shell, and kill, restart, pause, resume and isolate, each with " +
+    "ids or the word leader, heal, story, and link, which says the link again. So does a script. " +
+    "Everything is removed at the end.",
   examples: {
     "raft demo": "then, at its prompt: kill leader",
     "raft demo --headless": "the same, then exit: with 0 if no step failed",

@@ -6,6 +6,7 @@
  */
 import { settings, texts } from "../../config/settings.ts";
 import { UsageError } from "../../config/usage_error.ts";
+import type { ClusterPages } from "../../node/pages/cluster_pages.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { Address, NodeId } from "../../types.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -18,6 +19,7 @@ import {
   type Examples,
 } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
+import { pageLines } from "./demo_page.ts";
 import { STEP_TIMEOUT_MS, tellStory } from "./demo_story.ts";
 import type { LocalCluster, NodeState } from "./local_cluster.ts";
 
@@ -37,6 +39,8 @@ export interface DemoStage {
   readonly runtime: Runtime;
   /** Where another node may listen. */
   readonly spareAddress: Address;
+  /** Null in a demo that is headless. */
+  readonly page: ClusterPages | null;
 }
 
 /** `2`, `2 and 3`, `2, 3 and 4` */
@@ -192,6 +196,17 @@ const declarations: readonly FaultDeclaration[] = [
   },
 ];
 
+/** What was done to nodes and is still so, each with the word that ends it. */
+export function standingFaults(nodes: LocalCluster): string[] {
+  const all = nodes.nodes.map(({ id }) => id);
+  return declarations.filter(({ state }) => state !== "running").flatMap(({ state, outcome }) => {
+    const ids = state === "isolated"
+      ? nodes.isolated()
+      : all.filter((id) => nodes.stateOf(id) === state);
+    return ids.length === 0 ? [] : [outcome(ids)];
+  });
+}
+
 /** The command that does it to the nodes that are named. */
 function faultCommand(declaration: FaultDeclaration, stage: DemoStage): Command {
   const { name, summary, description, examples, outcome, state, act } = declaration;
@@ -242,12 +257,32 @@ function storyCommand(stage: DemoStage): Command {
   });
 }
 
+function linkCommand({ page }: DemoStage): Command {
+  return declareCommand({
+    name: "link",
+    summary: "Say the link of the live page again",
+    description: "The page shows the cluster in a browser for as long as this demo runs.",
+    examples: { link: "then open it in a browser" },
+    run({ host }): Promise<CommandResult> {
+      if (page === null) {
+        throw new CommandFailure("this demo has no page, as it is headless", {
+          exit: ExitCode.notFound,
+          fix: ["leave out --headless"],
+        });
+      }
+      const text = pageLines(page, host).join("\n");
+      return Promise.resolve({ document: { page: page.link }, text });
+    },
+  });
+}
+
 /** The commands, for the nodes that there are when one of them is run. */
 export function demoCatalogue(stage: DemoStage): Catalogue {
   const commands = [
     ...declarations.map((declaration) => () => faultCommand(declaration, stage)),
     () => healCommand(stage),
     () => storyCommand(stage),
+    () => linkCommand(stage),
   ];
   return commands.map((make) => ({
     name: make().name,

@@ -40,7 +40,7 @@ export async function openDemoPage(
   });
 }
 
-/** What to say of it; over SSH also how to see it from there, as it is on this machine alone. */
+/** What to say of it, the link last; over SSH also how to reach it, as it is on loopback alone. */
 export function pageLines(
   { address, link }: ClusterPages,
   { environment, machineName }: HostProcess,
@@ -48,7 +48,7 @@ export function pageLines(
   const port = splitAddress(address)!.port;
   const isRemote = (environment["SSH_CONNECTION"] ?? "") !== "";
   return [
-    `Watch it live: ${link}`,
     ...(isRemote ? [`From your machine, first: ssh -L ${port}:${address} ${machineName}`] : []),
+    `Watch it live: ${link}`,
   ];
 }

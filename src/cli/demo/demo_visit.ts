@@ -5,11 +5,14 @@
  *
  * @module
  */
+import type { ClusterPages } from "../../node/pages/cluster_pages.ts";
 import type { CommandContext } from "../command.ts";
 import { runBatch } from "../shell/run_batch.ts";
 import type { Address } from "../../types.ts";
 import type { ConnectedCluster } from "../cluster/cluster.ts";
-import { demoCatalogue } from "./demo_commands.ts";
+import { ExitCode } from "../errors/exit_codes.ts";
+import { demoCatalogue, standingFaults } from "./demo_commands.ts";
+import { pageLines } from "./demo_page.ts";
 import { DEMO_CLUSTER, type LocalCluster } from "./local_cluster.ts";
 
 /** The cluster that is visited. */
@@ -21,20 +24,30 @@ export interface DemoVisitOptions {
   readonly spareAddress: Address;
   /** What commands prove themselves with; nothing is encrypted where there is none. */
   readonly tlsDir: string | undefined;
+  /** Null in a demo that is headless. */
+  readonly page: ClusterPages | null;
 }
+
+/** The commands that ask how the cluster is, and how others end where it is not well. */
+const INQUIRIES: readonly string[] = ["status", "health", "doctor"];
+const UNWELL: readonly number[] = [
+  ExitCode.unreachable,
+  ExitCode.noQuorum,
+  ExitCode.unknownOutcome,
+];
 
 /** The context of a command that runs lines on the cluster of the demo, faults included. */
 async function insideDemo(
-  { context, nodes, cluster, spareAddress, tlsDir }: DemoVisitOptions,
+  { context, nodes, cluster, spareAddress, tlsDir, page }: DemoVisitOptions,
 ): Promise<CommandContext> {
-  const stage = { nodes, cluster, spareAddress, runtime: await context.runtime() };
+  const stage = { nodes, cluster, spareAddress, page, runtime: await context.runtime() };
   const catalogue = [...context.catalogue, ...demoCatalogue(stage)];
   return {
     ...context,
     catalogue,
     cluster: () => Promise.resolve(cluster),
-    runLine: (words, options) =>
-      context.runLine(words, {
+    async runLine(words, options) {
+      const outcome = await context.runLine(words, {
         ...options,
         catalogue,
         flags: {
@@ -42,7 +55,13 @@ async function insideDemo(
           cluster: DEMO_CLUSTER,
           ...(tlsDir === undefined ? {} : { tlsDir }),
         },
-      }),
+      });
+      // Their advice is for real machines and networks.
+      if (options.print && (INQUIRIES.includes(words[0]!) || UNWELL.includes(outcome.exit))) {
+        for (const fault of standingFaults(nodes)) context.talk(`in this demo: ${fault}`);
+      }
+      return outcome;
+    },
   };
 }
 
@@ -52,6 +71,11 @@ export async function runScript(
   lines: Iterable<string> | AsyncIterable<string>,
 ): Promise<number> {
   return await runBatch(await insideDemo(options), { lines });
+}
+
+/** The link of the page, set off: what is said last is still in sight when all is said. */
+function lastWords({ context, page }: DemoVisitOptions): string[] {
+  return page === null ? [] : ["", ...pageLines(page, context.host)];
 }
 
 /** Whether somebody is there to type. */
@@ -71,6 +95,7 @@ export async function openPrompt(
     ["kill leader", "another one takes over"],
     ["isolate 2", "it is cut off from the others, until: heal"],
     ["put color green", "and whatever else raft can do"],
+    ["link", "says where the page is"],
     ["help", "all there is; TAB completes it"],
   ] as const;
   const greeting = [
@@ -79,12 +104,14 @@ export async function openPrompt(
     ...examples.map(([line, does]) => `  ${style.cyan(line.padEnd(17))} ${style.dim(does)}`),
     "",
     "Ctrl-C or Ctrl-D ends it, and removes everything.",
+    ...lastWords(options),
   ];
   await runInteractive(await insideDemo(options), { greeting, endsWithInterrupt: true, ended });
 }
 
 /** What to try in another terminal. */
-export function invitation({ context: { style }, nodes, tlsDir }: DemoVisitOptions): string[] {
+export function invitation(options: DemoVisitOptions): string[] {
+  const { context: { style }, nodes, tlsDir } = options;
   const endpoints = nodes.endpoints.join(",");
   const isDefault = nodes.endpoints[0] === "127.0.0.1:7238";
   const commands = [
@@ -102,5 +129,6 @@ export function invitation({ context: { style }, nodes, tlsDir }: DemoVisitOptio
     ...commands.map((command) => `  ${style.cyan(command)}`),
     "",
     `Ctrl-C stops it.`,
+    ...lastWords(options),
   ];
 }

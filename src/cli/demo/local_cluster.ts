@@ -165,9 +165,14 @@ export class LocalCluster {
     for (const id of this.running()) this.#tellSides(id);
   }
 
+  /** The ids of the nodes that are cut off. */
+  isolated(): readonly NodeId[] {
+    return [...this.#sides.keys()].sort((a, b) => a - b);
+  }
+
   /** All reach each other again; returns those that did not. */
   heal(): readonly NodeId[] {
-    const cutOff = [...this.#sides.keys()].sort((a, b) => a - b);
+    const cutOff = this.isolated();
     this.#sides.clear();
     for (const id of this.running()) this.#tellSides(id);
     return cutOff;
