@@ -31,7 +31,9 @@ export async function bundlePage(name: PageName): Promise<string> {
     minify: true,
     // A comment in the bundle would name the folder that it was made in.
     legalComments: "none",
-    charset: "utf8",
+    // A web server may name another encoding than the page does, and is believed: the digests
+    // below would not fit then, and nothing would run.
+    charset: "ascii",
     format: "iife",
     platform: "browser",
     target: ["chrome123", "firefox128", "safari17.5"],

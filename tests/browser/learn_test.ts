@@ -3,8 +3,10 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { describe, it } from "node:test";
 import type { Locator, Page } from "playwright-core";
 import { lessons } from "../../src/browser/learn/lessons.ts";
+import { isOnThisMachine } from "../../src/browser/learn/link.ts";
 import { sharedText } from "../browser_world/shared_text.ts";
 import { sliceOf } from "../slice.ts";
 import { assertOpenToAll } from "./kit/accessibility.ts";
@@ -119,6 +121,24 @@ async function solveAll(page: Page, hand: Hand): Promise<void> {
   }
 }
 
+/** What was copied last, as somebody would paste it. */
+async function pasted(page: Page): Promise<string> {
+  await page.evaluate("document.body.appendChild(document.createElement('textarea')).focus()");
+  await page.keyboard.press("Control+V");
+  return await page.locator("textarea").last().inputValue();
+}
+
+describe("isOnThisMachine", () => {
+  it("knows files and every name of loopback from what others reach", () => {
+    const own = ["127.0.0.1:9238", "127.1", "localhost", "a.localhost", "[::1]", "0.0.0.0"];
+    const others = ["10.0.0.1:9238", "localhost.example.org", "127.0.0.1.example.org", "[fd00::1]"];
+    const hosts = [...own, "[::ffff:127.0.1.1]", ...others];
+    const isShared = (host: string) => !isOnThisMachine(new URL(`http://${host}/learn`));
+    assert.deepEqual(hosts.filter(isShared), others);
+    assert.ok(isOnThisMachine(new URL("file:///raft-learn.html")));
+  });
+});
+
 describeInBrowser("learn", (test) => {
   const hands = [
     { title: "by clicks", hand: mouse, isMoving: true },
@@ -157,6 +177,40 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
+  test("shares a moment from any folder of a plain web server", async (browser) => {
+    const address = "http://raft.test/a%20b/c/raft.html?d=e";
+    const contentType = "text/html; charset=iso-8859-1";
+    const options = { address, contentType, fragment: "minority" };
+    const { page, close } = await openPage(browser, "learn", options);
+    assert.equal(await page.evaluate("navigator.clipboard"), undefined);
+    assert.equal(await page.getByText("The Raft paper: §").count(), 1);
+    await page.keyboard.press("c");
+    await page.getByRole("button", { name: "Copy link" }).click();
+    await page.getByText("Copied. It opens this very moment.").waitFor();
+    const link = await pasted(page);
+    assert.ok(link.startsWith(`${address}#minority/`), link);
+    await page.goto("about:blank");
+    await page.goto(link);
+    await page.getByText("Node 1 takes x=1").waitFor();
+
+    await page.evaluate("document.execCommand = () => false");
+    await page.getByRole("button", { name: "Copy link" }).click();
+    await page.getByText("copy it from above").waitFor();
+    await close();
+  });
+
+  test("says of a link to loopback that it is none for others", async (browser) => {
+    const address = "http://127.0.0.1:29901/learn";
+    const { page, close } = await openPage(browser, "learn", { address });
+    await page.getByRole("button", { name: "Copy link" }).click();
+    await page.getByText("It opens on this machine alone").waitFor();
+    await page.getByText("put the file that raft learn writes into any folder").waitFor();
+    await page.getByRole("button", { name: "Copy: #elect/" }).click();
+    await page.getByText("Copied", { exact: true }).waitFor();
+    assert.equal(address + await pasted(page), page.url());
+    await close();
+  });
+
   test("a file without a server plays, and shares a moment by its address", async (browser) => {
     const folder = await mkdtemp(join(tmpdir(), "learn-"));
     const path = join(folder, "learn.html");
@@ -170,6 +224,7 @@ describeInBrowser("learn", (test) => {
     await page.getByText("asks for votes in term 1").waitFor();
     await page.getByRole("button", { name: "Pause" }).click();
     await page.getByRole("button", { name: "Copy link" }).click();
+    await page.getByText("To publish the page, put this file").waitFor();
     const [address, moment] = [page.url(), await page.getByRole("slider").inputValue()];
     assert.notEqual(moment, "0");
 

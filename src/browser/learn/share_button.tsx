@@ -1,29 +1,61 @@
 /**
- * Copies the address of this very moment.
+ * Copies the address of this very moment, and says for whom it opens.
  *
  * @module
  */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { copyText } from "../parts/command.tsx";
+import { Command, copyText } from "../parts/command.tsx";
+import { isOnThisMachine } from "./link.ts";
 import type { OpenSession } from "./use_session.ts";
+
+/** So much of the end of a link is shown; all of it is copied. */
+const SHOWN_CHARACTERS_MAX = 20;
+
+/** What came of a click. */
+interface Shared {
+  readonly link: URL;
+  readonly isCopied: boolean;
+}
 
 /** See the comment of this module. */
 export function ShareButton({ share }: OpenSession): JSX.Element {
-  const [answer, setAnswer] = useState("");
+  const [shared, setShared] = useState<Shared | null>(null);
   const copy = async () => {
     const link = share();
-    try {
-      await copyText(link);
-      setAnswer("Copied: it opens this very moment.");
-    } catch {
-      setAnswer("The address of this page now opens this very moment: copy it from above.");
-    }
+    setShared({ link: new URL(link), isCopied: await copyText(link) });
   };
   return (
     <>
       <button type="button" onClick={copy}>Copy link to this moment</button>
-      <span role="status">{answer}</span>
+      <div class="shared" role="status">{shared !== null && <Answer {...shared} />}</div>
+    </>
+  );
+}
+
+function Answer({ link, isCopied }: Shared): JSX.Element {
+  const done = isCopied ? "Copied" : "The link is the address of this page now: copy it from above";
+  if (!isOnThisMachine(link)) return <p>{done}. It opens this very moment.</p>;
+  const { hash, protocol } = link;
+  const shown = hash.length > SHOWN_CHARACTERS_MAX
+    ? `${hash.slice(0, SHOWN_CHARACTERS_MAX)}…`
+    : hash;
+  const file = protocol === "file:" ? "this file" : (
+    <>
+      the file that <code>raft learn</code> writes
+    </>
+  );
+  return (
+    <>
+      <p>
+        {done}. <b>It opens on this machine alone.</b>
+      </p>
+      <p>
+        To publish the page, put {file}{" "}
+        into any folder of any web server: links that are copied there open for others, too. For
+        this moment, add this to the address of any copy:
+      </p>
+      <Command text={shown} copied={hash} />
     </>
   );
 }

@@ -20,10 +20,7 @@ export function Command({ text, copied = text }: CommandProps): JSX.Element {
     const timer = setTimeout(() => setCopied(false), 2000);
     return () => clearTimeout(timer);
   }, [isCopied]);
-  const copy = async () => {
-    await copyText(copied);
-    setCopied(true);
-  };
+  const copy = async () => setCopied(await copyText(copied));
   return (
     <div class="command">
       <code>{text}</code>
@@ -34,15 +31,27 @@ export function Command({ text, copied = text }: CommandProps): JSX.Element {
   );
 }
 
-/** Copies a text, also on a page that came without encryption, where browsers have no clipboard. */
-export async function copyText(text: string): Promise<void> {
-  if (navigator.clipboard !== undefined) return await navigator.clipboard.writeText(text);
+/** Copies a text, and tells whether the browser let it. */
+export async function copyText(text: string): Promise<boolean> {
+  try {
+    await navigator.clipboard.writeText(text);
+    return true;
+  } catch {
+    // A page that came without encryption has no clipboard, and one in a frame may not use it.
+    return copySelected(text);
+  }
+}
+
+function copySelected(text: string): boolean {
   const focused = document.activeElement;
   const area = document.createElement("textarea");
   area.value = text;
+  // At the end of the page it would have some browsers scroll there.
+  Object.assign(area.style, { position: "fixed", top: "0" });
   document.body.append(area);
   area.select();
-  document.execCommand("copy");
+  const isCopied = document.execCommand("copy");
   area.remove();
   if (focused instanceof HTMLElement) focused.focus();
+  return isCopied;
 }

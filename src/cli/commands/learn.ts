@@ -16,10 +16,13 @@ export const learn = declareCommand({
   description: "A cluster that runs in the page itself, by the same rules as a real one: kill " +
     "nodes, cut them off, write, and wind time back. Five lessons end in a task each. The file " +
     "needs no server and no network. Every node that has --http shows the same page at /learn." +
+    "\n\nTo publish it, put the file into any folder of any web server, under any name. A link " +
+    "to a moment begins with the address of the page where it was copied: one from a file or " +
+    "from 127.0.0.1 opens on that machine alone." +
     "\n\nAn existing file is not replaced without --overwrite. A FILE of - means standard output.",
   examples: {
     "raft learn": "then open raft-learn.html in a browser",
-    "raft learn - > /var/www/html/raft.html": "for others to see",
+    "raft learn - > /var/www/html/raft.html": "publish it: links copied there open for others",
   },
   arguments: settings({
     file: optional(text({
@@ -38,6 +41,13 @@ export const learn = declareCommand({
     const { checkFree } = await import("../backup/saved_file.ts");
     await checkFree(await context.runtime(), { path: file, overwrite });
     await context.host.files.replace(file, page);
-    return { document, text: `${file} is written: open it in a browser` };
+    return {
+      document,
+      text: `${file} is written: open it in a browser`,
+      notes: [
+        "to publish it, put it into any folder of any web server: links to a moment that are " +
+        "copied there open for others, too",
+      ],
+    };
   },
 });

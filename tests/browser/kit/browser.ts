@@ -46,6 +46,9 @@ export interface OpenOptions extends Pick<BrowserContextOptions, "viewport"> {
   readonly isMoving?: boolean;
   /** The text behind the # of its address. */
   readonly fragment?: string;
+  /** Where it is, and what its server says that it is. */
+  readonly address?: string;
+  readonly contentType?: string;
   /** What its server answers, by path; 404 unless given. A promise holds the answer up. */
   readonly answers?: (path: string, headers: Readonly<Record<string, string>>) => unknown;
   /** Whether the test changes more than the page, such as its clock: nobody else gets its tab. */
@@ -106,6 +109,8 @@ export async function openPage(
   options: OpenOptions = {},
 ): Promise<OpenedPage> {
   const { fragment = "", answers = () => undefined, viewport, isMoving = false } = options;
+  const { address = `${ORIGIN}/`, contentType = "text/html" } = options;
+  const own = new URL(address);
   const text = await textOfPage(name);
   const tab = tabs.get(browser) ?? await openTab(browser);
   // Whoever opens a second page meanwhile gets another tab.
@@ -115,11 +120,11 @@ export async function openPage(
   tab.complaints = complaints;
   await context.route("**", async (route) => {
     const { origin, pathname } = new URL(route.request().url());
-    if (origin !== ORIGIN) {
+    if (origin !== own.origin) {
       complaints.push(`asked ${route.request().url()}`);
       return await route.abort();
     }
-    if (pathname === "/") return await route.fulfill({ contentType: "text/html", body: text });
+    if (pathname === own.pathname) return await route.fulfill({ contentType, body: text });
     const answer = await answers(pathname, route.request().headers());
     if (answer === undefined) return await route.fulfill({ status: 404, body: "" });
     await route.fulfill({ json: answer });
@@ -127,7 +132,7 @@ export async function openPage(
   await page.setViewportSize(viewport ?? DESK);
   const reducedMotion = isMoving ? "no-preference" : "reduce";
   await page.emulateMedia({ reducedMotion, colorScheme: null });
-  await page.goto(`${ORIGIN}/${fragment === "" ? "" : `#${fragment}`}`);
+  await page.goto(`${address}${fragment === "" ? "" : `#${fragment}`}`);
   return {
     page,
     async close() {
