@@ -12,6 +12,7 @@
  * @module
  */
 import { hostOf } from "./address.ts";
+import { counted } from "./counted.ts";
 import type { Address, ClusterId, Index, NodeId } from "./types.ts";
 
 /**
@@ -706,8 +707,9 @@ export function quotaNote(state: string, use: string): string {
 /** For a store that is full; `bytesToFree` have to go before something is written again. */
 export function quotaFix(bytesToFree: number): Words[] {
   const more = "the nodes have the memory? allow more";
+  const bytes = `${counted(bytesToFree, "byte")} ${bytesToFree === 1 ? "has" : "have"}`;
   const free = "or delete keys that nobody needs" +
-    (bytesToFree === 0 ? "" : `: ${bytesToFree} bytes have to go`);
+    (bytesToFree === 0 ? "" : `: ${bytes} to go`);
   return [
     { program: `${more}: setQuota() of a KeyValueClient`, command: `${more}: raft quota set SIZE` },
     { program: free, command: `${free}; count them first: raft del --prefix PREFIX --dry-run` },

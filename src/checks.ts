@@ -5,6 +5,7 @@
  * @module
  */
 import { splitAddress } from "./address.ts";
+import { counted } from "./counted.ts";
 import { InvalidRequestError } from "./errors.ts";
 import type { Bytes, MemberChange, MemberChangeRequest, NodeId } from "./types.ts";
 
@@ -29,7 +30,7 @@ export function isBytes(value: unknown): value is Uint8Array {
 export function describeValue(value: unknown): string {
   if (typeof value === "string") return JSON.stringify(value.slice(0, 64));
   if (value === null || typeof value !== "object") return String(value);
-  if (isBytes(value)) return `a Uint8Array of ${value.length} bytes`;
+  if (isBytes(value)) return `a Uint8Array of ${counted(value.length, "byte")}`;
   if (typeof (value as { then?: unknown }).then === "function") return "a promise";
   return Array.isArray(value) ? "an array" : `an object (${value.constructor?.name ?? "no class"})`;
 }

@@ -1,9 +1,14 @@
-/** How many of something there are: `1 key`, `2 keys`. */
+/** How many of something there are: `1 key`, `2 keys`, `2 entries`. */
 export function counted(count: number, what: string): string {
   return `${count} ${wordFor(count, what)}`;
 }
 
 /** The word for so many: `key`, `keys`; for a number that is written in another way. */
 export function wordFor(count: number, what: string): string {
-  return count === 1 ? what : `${what}s`;
+  return count === 1 ? what : `${what.replace(/(?<![aeou])y$/, "ie")}s`;
+}
+
+/** The verb for so many: `is`, `are`. */
+export function isOrAre(count: number): string {
+  return count === 1 ? "is" : "are";
 }

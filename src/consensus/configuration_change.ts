@@ -9,7 +9,7 @@
  */
 import { splitAddress } from "../address.ts";
 import { freeId, idInUse, idInUseFix, notCaughtUpFix, setAddressFix } from "../advice.ts";
-import { counted } from "../counted.ts";
+import { counted, isOrAre } from "../counted.ts";
 import { MEMBERS_MAX } from "../limits.ts";
 import type {
   Configuration,
@@ -325,12 +325,13 @@ function checkVoters(
   if (lost.size > 0 && left.length < majority(current.voters.length)) {
     // Others may be on their way: whoever asks to rejoin waits for them, if they are enough.
     const others = current.voters.length - lost.size;
-    const mayCome = others >= majority(current.voters.length);
+    const needed = majority(current.voters.length);
+    const mayCome = others >= needed;
     return refuse(
       mayCome ? "in_progress" : "refused",
       `Cannot let node ${[...lost].join(", ")} rejoin as the others have no quorum: of the ` +
-        `${current.voters.length} voters ${left.length} others are up, and ` +
-        `${majority(current.voters.length)} are needed to agree on it`,
+        `${counted(current.voters.length, "voter")} ${counted(left.length, "other")} ` +
+        `${isOrAre(left.length)} up, and ${needed} ${isOrAre(needed)} needed to agree on it`,
       ["Start the other voters first"],
     );
   }
@@ -345,8 +346,8 @@ function checkVoters(
   return refuse(
     "refused",
     `Cannot change the voters as the quorum would be lost: of the ` +
-      `${counted(target.voters.length, "voter")} afterwards ${up} would be up, and ${needed} are ` +
-      `needed; down: node ${ids}`,
+      `${counted(target.voters.length, "voter")} afterwards ${up} would be up, and ${needed} ` +
+      `${isOrAre(needed)} needed; down: node ${ids}`,
     [
       ...[...moved].map((id) => `Node ${id} counts as down until it is reached at its new address`),
       "Start what is down first; remove it instead only if it is gone for good",

@@ -20,6 +20,7 @@ import {
 import { assert } from "../assert.ts";
 import { formatSize } from "../config/units.ts";
 import type { Append, Effects, LogChange } from "../consensus/effects.ts";
+import { counted } from "../counted.ts";
 import { RefusedError } from "../errors.ts";
 import { DurationHistogram } from "../observability/node_readings.ts";
 import type { TimerHandle } from "../runtime/runtime.ts";
@@ -302,7 +303,7 @@ export class LogWriter {
     const full = voters.filter(({ id }) => withoutRoom.includes(id)).map(({ id }) => id);
     return new RefusedError(
       "Cannot take the command as too few nodes have room for it: it was not applied",
-      [`${full.length} of ${voters.length} voters can store no more: ${nodes(full)}`],
+      [`${full.length} of ${counted(voters.length, "voter")} can store no more: ${nodes(full)}`],
       {
         fix: [
           SEE_STATUS_FIX,

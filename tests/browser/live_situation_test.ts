@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { LivePicture } from "../../src/browser/live/live_picture.ts";
+import { sayRate } from "../../src/browser/live/measures.ts";
 import { sayMissing } from "../../src/browser/live/missing_logs.ts";
 import { commandsIn, judge } from "../../src/browser/live/situation.ts";
 import { PaperCluster } from "./kit/live_views.ts";
@@ -114,6 +115,11 @@ describe("the state in one sentence", () => {
       "Node 5 has not answered since this page was opened.",
       "Nodes 1 and 3 run an older version, which does not tell its log.",
     ]);
+  });
+
+  it("counts one entry as one, also where it is rounded to that", () => {
+    const rates = [0, 0.96, 2, null].map(sayRate);
+    assert.deepEqual(rates, ["0 entries/s", "1 entry/s", "2 entries/s", "– entries/s"]);
   });
 
   it("finds the command lines in what nodes say", () => {

@@ -21,7 +21,7 @@ interface Places {
   readonly outOfSight: readonly string[];
 }
 
-/** In the page: where the picture is and what is above it, and which nodes are not whole in view. */
+/** In the page: where the picture is and what is above it, and which nodes are out of sight. */
 const PLACES = `({
   fixed: [".top", "h1", ".headline p", ".cluster h2", ".drawing"]
     .map((name) => document.querySelector(name).getBoundingClientRect().toJSON()),
@@ -31,8 +31,8 @@ const PLACES = `({
   }).map((node) => node.ariaLabel),
 })`;
 
-/** A desk, what a browser leaves of it, a telephone, and one that lies on its side. */
-const windows = [[1280, 720], [1280, 560], [360, 560], [740, 340]] as const;
+/** A desk, a telephone, what a browser leaves of a desk, and a telephone on its side. */
+const windows = [[1280, 720], [360, 560], [1280, 560], [740, 340]] as const;
 
 /** The leader dies, then a follower, then the quorum: each with the headline that follows. */
 function* deaths(cluster: PaperCluster): Generator<RegExp> {
@@ -131,7 +131,7 @@ describeInBrowser("the live page", (test) => {
     const { page, close } = await openPage(browser, "live", { answers, spoilsTab: true });
     await page.clock.setFixedTime(0);
     begin();
-    await page.getByText(/^\d+ entries\/s/).waitFor();
+    await page.getByText(/^\d+ entr(?:y|ies)\/s/).waitFor();
     await close();
   });
 

@@ -179,7 +179,7 @@ describe("planChange", () => {
 
     it("is refused where the others are no majority of the voters, the lost one among them", () => {
       const { refusal } = ask(voters123, { isUp: (id) => id === 1 });
-      assert.match(refusal!.message, /of the 3 voters 1 others are up, and 2 are needed/);
+      assert.match(refusal!.message, /of the 3 voters 1 other is up, and 2 are needed/);
       assert.equal(refusal!.reason, "in_progress", "the other one may come up");
       const two = configurationOf([2, 3]);
       assert.equal(ask(two, {}).refusal!.reason, "refused", "nobody else can come up");

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { wordFor } from "../../counted.ts";
 import type { LiveView } from "../../wire/messages/live_view.ts";
 import { leaderOf } from "./situation.ts";
 
@@ -53,6 +54,18 @@ export class Measures {
     ];
     return this.#samples;
   }
+}
+
+/** 1,240 or 98.3k: what the eye takes in at once. */
+export function countOf(count: number | null | undefined): string {
+  if (count === null || count === undefined) return "–";
+  if (count < 10_000) return Math.round(count).toLocaleString("en");
+  return count < 1e6 ? `${(count / 1e3).toFixed(0)}k` : `${(count / 1e6).toFixed(1)}M`;
+}
+
+/** "1 entry/s", "12 entries/s". */
+export function sayRate(entriesPerSecond: number | null | undefined): string {
+  return `${countOf(entriesPerSecond)} ${wordFor(Math.round(entriesPerSecond ?? 0), "entry")}/s`;
 }
 
 function medianOf(numbers: readonly number[]): number | null {

@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import type { LiveMember } from "../../wire/messages/live_view.ts";
 import { Panel } from "../parts/panel.tsx";
-import { countOf } from "./numbers.tsx";
+import { countOf } from "./measures.ts";
 import "./members.css";
 
 interface MembersProps {

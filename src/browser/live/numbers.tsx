@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import { Panel } from "../parts/panel.tsx";
 import { Chart } from "./chart.tsx";
-import type { Sample } from "./measures.ts";
+import { countOf, type Sample, sayRate } from "./measures.ts";
 
 interface NumbersProps {
   readonly samples: readonly Sample[];
@@ -29,7 +29,7 @@ export function Numbers({ samples, selected, command }: NumbersProps): JSX.Eleme
             isMarked: true,
             valueOf: ({ entriesPerSecond }) => entriesPerSecond,
           }]}
-          say={(sample) => `${countOf(sample?.entriesPerSecond)} entries/s`}
+          say={(sample) => sayRate(sample?.entriesPerSecond)}
           format={countOf}
         />
         <Chart
@@ -64,11 +64,4 @@ function sayLag(sample: Sample | undefined): string {
   if (lags.length === 0) return "–";
   const [id, lag] = lags.reduce((worst, one) => one[1]! > worst[1]! ? one : worst);
   return lag === 0 ? "nobody" : `node ${id}: ${countOf(lag)}`;
-}
-
-/** 1,240 or 98.3k: what the eye takes in at once. */
-export function countOf(count: number | null | undefined): string {
-  if (count === null || count === undefined) return "–";
-  if (count < 10_000) return Math.round(count).toLocaleString("en");
-  return count < 1e6 ? `${(count / 1e3).toFixed(0)}k` : `${(count / 1e6).toFixed(1)}M`;
 }

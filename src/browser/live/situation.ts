@@ -210,6 +210,8 @@ function leaderless({ members }: LiveView, votes: Votes): Judgement {
   }
   const why = sides.length > 1 && sides.flat().length >= needed
     ? `the cluster is split, and no side has ${needed} of ${voters.length} voters`
+    : voters.length === 1
+    ? "the only voter does not answer"
     : `${together.length} of ${voters.length} voters ${
       together.length === 1 ? "answers" : "answer"
     }, and ${needed} are needed`;

@@ -46,7 +46,8 @@ function votesLost({ drained, voters }: ClusterView): string[] {
 /** How many voters answer. */
 export function votersText({ reachable, count, needed }: ClusterView["voters"]): string {
   if (count === 1) return `the only voter ${reachable === 1 ? "answers" : "does not answer"}`;
-  return `${reachable} of ${count} voters answer, ${needed} are needed`;
+  const answer = reachable === 1 ? "answers" : "answer";
+  return `${reachable} of ${count} voters ${answer}, ${needed} are needed`;
 }
 
 /**

@@ -13,6 +13,7 @@ import type {
 import { requestReportOf } from "../../client/pending/request_report.ts";
 import { isLoopback, isWildcard, parseAddress } from "../../config/address.ts";
 import { UsageError } from "../../config/usage_error.ts";
+import { counted, isOrAre } from "../../counted.ts";
 import { RefusedError, UnknownOutcomeError } from "../../errors.ts";
 import type { Address, Index, NodeId } from "../../types.ts";
 import type { MemberAction, MemberChange } from "../../wire/messages/client_messages.ts";
@@ -232,8 +233,9 @@ function quorumWithout(membership: Membership, id: NodeId): CommandFailure | nul
   const needed = Math.floor(others.length / 2) + 1;
   if (up >= needed) return null;
   const error = new RefusedError(
-    `Cannot take the vote of node ${id} as the quorum would be lost: of the ${others.length} ` +
-      `voters afterwards ${up} would be up, and ${needed} are needed`,
+    `Cannot take the vote of node ${id} as the quorum would be lost: of the ` +
+      `${counted(others.length, "voter")} afterwards ${up} would be up, and ` +
+      `${needed} ${isOrAre(needed)} needed`,
     [],
   );
   return quorumWouldBeLost(error, down);

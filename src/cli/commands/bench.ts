@@ -16,7 +16,7 @@ import {
   toggle,
 } from "../../config/settings.ts";
 import { UsageError } from "../../config/usage_error.ts";
-import { counted } from "../../counted.ts";
+import { counted, isOrAre } from "../../counted.ts";
 import { VALUE_BYTES_MAX } from "../../limits.ts";
 import {
   AcknowledgedRecorder,
@@ -142,7 +142,7 @@ function starterOf(
 function progressLine({ seconds, operations, errors, histogram }: LoadReport): string {
   const rate = Math.round(operations / seconds).toLocaleString("en");
   const millis = (histogram.percentile(99) / 1000).toFixed(1);
-  const failed = errors === 0 ? "" : `, ${errors} errors`;
+  const failed = errors === 0 ? "" : `, ${counted(errors, "error")}`;
   return `  ${Math.round(seconds)}s  ${rate} ops/s  p99 ${millis}ms${failed}`;
 }
 
@@ -185,7 +185,8 @@ function resultOf(
     exit,
     notes: [
       ...notes,
-      `failed: ${errors} of ${operations + errors} operations, the first: ${firstError.message}`,
+      `failed: ${errors} of ${counted(operations + errors, "operation")}, ` +
+      `the first: ${firstError.message}`,
       ...fix.map((step) => `fix: ${step}`),
     ],
   };
@@ -266,7 +267,8 @@ async function verify(
   const { timeoutMs } = context.globals;
   const lost = await findLostWrites(keyValue, acknowledged, { inFlight, timeoutMs });
   if (lost.length > 0) {
-    throw new CommandFailure(`${lost.length} acknowledged writes are lost`, {
+    const writes = counted(lost.length, "acknowledged write");
+    throw new CommandFailure(`${writes} ${isOrAre(lost.length)} lost`, {
       exit: ExitCode.failed,
       applied: "yes",
       why: lost.slice(0, LOST_SHOWN_MAX).map(({ key, acknowledgedIndex, revision }) =>
@@ -276,7 +278,10 @@ async function verify(
     });
   }
   const document = { operation: "verify", keys: acknowledged.size, lost: 0 };
-  return { document, text: `${acknowledged.size} acknowledged keys are all there` };
+  const text = acknowledged.size === 1
+    ? "the only acknowledged key is there"
+    : `${acknowledged.size} acknowledged keys are all there`;
+  return { document, text };
 }
 
 /** `raft bench` */

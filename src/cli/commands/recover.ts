@@ -5,6 +5,7 @@
  */
 import { integer, optional, settings, text, texts, toggle } from "../../config/settings.ts";
 import { UsageError } from "../../config/usage_error.ts";
+import { isOrAre, wordFor } from "../../counted.ts";
 import { recoverDirectory, type RecoverOutcome } from "../../storage/repair/recover_directory.ts";
 import { rejoinDirectory, type SoundParts } from "../../storage/repair/rejoin_directory.ts";
 import {
@@ -236,7 +237,10 @@ export const recoverPlan = declareCommand({
 function describe(outcome: RecoverOutcome, { id, data }: { id: number; data: string }): string[] {
   const { clusterId, clusterName, formerClusterId, lastIndex, lastTerm } = outcome;
   const { lockedOut, revision, wasDone } = outcome;
-  const others = lockedOut.length === 0 ? "" : `; nodes ${lockedOut.join(", ")} are locked out`;
+  const { length } = lockedOut;
+  const others = length === 0
+    ? ""
+    : `; ${wordFor(length, "node")} ${lockedOut.join(", ")} ${isOrAre(length)} locked out`;
   const first = wasDone
     ? `cluster ${formerClusterId} was recovered as ${clusterId} before: nothing was changed`
     : `cluster ${formerClusterId} is over: node ${id} is the new cluster ${clusterId}, with ` +

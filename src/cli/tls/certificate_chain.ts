@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { counted } from "../../counted.ts";
 import type { Certificate } from "./certificate.ts";
 
 /** Where a certificate leads. */
@@ -54,7 +55,8 @@ export function authorityFaults({ certificates }: Chain): string[] {
     if (!one.isAuthority) return [`${nameOf(one)} has signed, and is no authority`];
     if (!one.isForCertificates) return [`${nameOf(one)} may not sign certificates (key usage)`];
     if (one.pathLengthMax < below) {
-      return [`${nameOf(one)} allows ${one.pathLengthMax} authorities below it, not ${below}`];
+      const allowed = counted(one.pathLengthMax, "authority");
+      return [`${nameOf(one)} allows ${allowed} below it, not ${below}`];
     }
     return [];
   });

@@ -47,9 +47,11 @@ export class RequestQueue {
     const isFull = count >= REQUESTS_QUEUED_MAX ||
       (count > 0 && this.#bytes + operation.bytes > REQUESTS_QUEUED_BYTES_MAX);
     if (isFull) {
-      const message =
-        `Cannot take the request: ${counted(count, "request")} with ${this.#bytes} bytes wait ` +
-        `in this client already; await answers before you send more`;
+      const message = `Cannot take the request: ${counted(count, "request")} with ` +
+        `${counted(this.#bytes, "byte")} ${
+          count === 1 ? "waits" : "wait"
+        } in this client already; ` +
+        "await answers before you send more";
       return operation.fail(new OverloadedError(message, operation.causedBy()));
     }
     this.#operations.add(operation);

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { counted, isOrAre } from "../../counted.ts";
 import { DeniedError, OverloadedError, saidOf } from "../../errors.ts";
 import { CLIENT_REQUESTS_MAX, PROPOSALS_WAITING_BYTES_MAX } from "../../limits.ts";
 import type { Clock, DialingRuntime } from "../../runtime/runtime.ts";
@@ -177,9 +178,9 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     // Where nothing is answered, that is the reason.
     if (this.finder.leader?.isOpen !== true) return operation.giveUp();
     const span = formatSpan(this.clock.nowMs() - operation.startedMs);
-    const message =
-      `Not sent within ${span}, as ${this.#count} requests of this client are under ` +
-      "way: give it more time, or await answers before you send more";
+    const message = `Not sent within ${span}, as ${counted(this.#count, "request")} of this ` +
+      `client ${isOrAre(this.#count)} under way: give it more time, or await answers before you ` +
+      "send more";
     operation.fail(new OverloadedError(message, operation.causedBy()));
   }
 

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { counted } from "../../counted.ts";
+import { counted, isOrAre } from "../../counted.ts";
 import type { Address, NodeId } from "../../types.ts";
 
 /** What was last seen at one endpoint. */
@@ -149,8 +149,8 @@ function countVoters({ observations, elapsedMs }: RequestReportFields): string {
   const leader = unreachedLeader(observations);
   if (leader !== null) {
     const answered = voters.filter(({ reached }) => reached).length;
-    return `${answered} of ${voters.length} voters answered ${within}, and their leader, node ` +
-      `${leader.id}, cannot be reached from here`;
+    return `${answered} of ${counted(voters.length, "voter")} answered ${within}, and their ` +
+      `leader, node ${leader.id}, cannot be reached from here`;
   }
   // Where all of them wait, the cluster has yet to form, and they are its voters.
   const isFormed = voters.some(({ waits }) => waits !== true);
@@ -160,7 +160,8 @@ function countVoters({ observations, elapsedMs }: RequestReportFields): string {
   const needed = Math.floor(voters.length / 2) + 1;
   const others = waiting === 0 ? "" : `, and ${waiting} without a vote, to be taken in first`;
   const unled = leaderlessMajority(observations).length > 0 ? ", and none of them leads" : others;
-  return `${needed} of ${voters.length} voters are needed, ${answered} answered ${within}${unled}`;
+  return `${needed} of ${counted(voters.length, "voter")} ${isOrAre(needed)} needed, ` +
+    `${answered} answered ${within}${unled}`;
 }
 
 function formatObservation({ id, address, text }: EndpointObservation): string {

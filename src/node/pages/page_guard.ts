@@ -7,6 +7,7 @@
  * @module
  */
 import { NO_TOKEN, operatorWanted, TOKEN_WANTED } from "../../advice.ts";
+import { counted } from "../../counted.ts";
 import type { HttpAnswer, HttpRequest } from "../../runtime/process.ts";
 import type { Clock } from "../../runtime/runtime.ts";
 import { Sha256 } from "../../runtime/sha256.ts";
@@ -31,7 +32,7 @@ export class PageGuard {
     if (this.#readToken === null) return null;
     const { length } = textOf(await this.#readToken());
     if (length >= TOKEN_CHARACTERS_MIN) return null;
-    return `the token has ${length} characters: want at least ${TOKEN_CHARACTERS_MIN}`;
+    return `the token has ${counted(length, "character")}: want at least ${TOKEN_CHARACTERS_MIN}`;
   }
 
   /** Whether there is a token that opens the pages. */

@@ -17,6 +17,7 @@
  *
  * @module
  */
+import { isOrAre } from "../../counted.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../limits.ts";
 import type { Index } from "../../types.ts";
 import { fromByteString, toByteString } from "../byte_string.ts";
@@ -112,7 +113,9 @@ export class HistoryRestorer {
    * @throws {BadDataError} If changes are missing, or are not of these keys.
    */
   finish(): void {
-    if (this.#left !== 0 || !this.#reader.isEmpty) throw this.#bad(`${this.#left} are missing`);
+    if (this.#left !== 0 || !this.#reader.isEmpty) {
+      throw this.#bad(`${this.#left} ${isOrAre(this.#left)} missing`);
+    }
     const table = this.#table;
     for (const [key, number] of this.#lastOf) {
       const id = table.find(fromByteString(key));

@@ -12,6 +12,7 @@
  * @module
  */
 import { assert } from "../../assert.ts";
+import { counted } from "../../counted.ts";
 import { Prng } from "../prng.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 
@@ -605,7 +606,7 @@ function describeCounterexample<State, Input, Output>(
   const key = operations[0]?.key;
   assert(key !== undefined, "a violation has operations");
   const lines = [
-    `no order explains ${operations.length} of the ${total} operations on key "${key}"`,
+    `no order explains ${operations.length} of the ${counted(total, "operation")} on key "${key}"`,
   ];
   const skipped = Math.max(0, operations.length - LINES_MAX);
   if (skipped > 0) lines.push(`  … ${skipped} earlier operations`);

@@ -20,6 +20,7 @@
  */
 import { assert } from "../../assert.ts";
 import { getUint32, joinBytes, putUint32 } from "../../bytes.ts";
+import { counted } from "../../counted.ts";
 import { ProtocolError } from "../../errors.ts";
 import { FRAME_BYTES_MAX } from "../../limits.ts";
 import { crc32 } from "../../runtime/checksum.ts";
@@ -187,7 +188,7 @@ export class FrameDecoder {
     const words = getUint32(bytes, start + 4);
     if (words < SEGMENT_WORDS_MIN) {
       throw new ProtocolError(
-        `Cannot read a message of ${words} words: want at least ${SEGMENT_WORDS_MIN}`,
+        `Cannot read a message of ${counted(words, "word")}: want at least ${SEGMENT_WORDS_MIN}`,
       );
     }
     const frameBytes = FRAME_HEADER_BYTES + words * 8;

@@ -4,6 +4,7 @@
  * @module
  */
 import { assert } from "../../assert.ts";
+import { counted } from "../../counted.ts";
 import { ProtocolError } from "../../errors.ts";
 
 /** The bytes of an id. */
@@ -37,7 +38,9 @@ export function idToBytes(id: string): Uint8Array {
 export function bytesToId(bytes: Uint8Array): string {
   if (bytes.length === 0) return "";
   if (bytes.length !== ID_BYTES) {
-    throw new ProtocolError(`Cannot read an id of ${bytes.length} bytes: want ${ID_BYTES}`);
+    throw new ProtocolError(
+      `Cannot read an id of ${counted(bytes.length, "byte")}: want ${ID_BYTES}`,
+    );
   }
   let id = "";
   for (let i = 0; i < ID_BYTES; i += 1) id += DIGITS[bytes[i]!]!;

@@ -6,6 +6,7 @@
  */
 import { commandWords, type Words } from "../../advice.ts";
 import { assert } from "../../assert.ts";
+import { counted } from "../../counted.ts";
 import { type Lack, ProtocolError } from "../../errors.ts";
 import { MEMBERS_MAX, SNAPSHOT_SEND_BYTES_MAX } from "../../limits.ts";
 import type { ByteBuilder } from "../format/byte_builder.ts";
@@ -128,7 +129,7 @@ const checkedCommandId: Field<Uint8Array> = {
     const commandId = struct.data(0);
     if (commandId.length === ID_BYTES) return commandId;
     throw new ProtocolError(
-      `Cannot use a command id of ${commandId.length} bytes: want ${ID_BYTES}`,
+      `Cannot use a command id of ${counted(commandId.length, "byte")}: want ${ID_BYTES}`,
     );
   },
   write: data(0).write,

@@ -8,6 +8,7 @@
  */
 import { assert } from "../../assert.ts";
 import { joinBytes } from "../../bytes.ts";
+import { counted } from "../../counted.ts";
 import { ProtocolError } from "../../errors.ts";
 import { LIST_BYTES_MAX, MESSAGE_DEPTH_MAX, MESSAGE_ITEMS_MAX } from "../../limits.ts";
 import { EncodedItems } from "./encoded_items.ts";
@@ -264,7 +265,7 @@ class Reader {
   #chunkEnd(): number {
     this.#varint();
     const end = this.#at + this.#high * TWO_POW_32 + this.#low;
-    if (end > this.#end) this.#refuse(`it ends ${end - this.#end} bytes too soon`);
+    if (end > this.#end) this.#refuse(`it ends ${counted(end - this.#end, "byte")} too soon`);
     return end;
   }
 
@@ -279,7 +280,9 @@ class Reader {
     else if (layout === FIXED_32) this.#at += 4;
     else if (layout === GROUP_START) this.#skipGroup(plan, number);
     else this.#refuse(`field ${number} of ${plan.name} has layout ${layout}`);
-    if (this.#at > this.#end) this.#refuse(`it ends ${this.#at - this.#end} bytes too soon`);
+    if (this.#at > this.#end) {
+      this.#refuse(`it ends ${counted(this.#at - this.#end, "byte")} too soon`);
+    }
   }
 
   /** An old way to have a message in another one; it ends with a tag. */

@@ -17,7 +17,7 @@ describe("judgeHealth", () => {
     assert.match(degraded.reasons[0] ?? "", /voter 3 at 127\.0\.0\.1:7258 does not answer/);
     const lost = judge([follower, silentNode(1), silentNode(3)]);
     assert.equal(lost.status, "no_quorum");
-    assert.match(lost.reasons.join("\n"), /1 of 3 voters answer, 2 are needed/);
+    assert.match(lost.reasons.join("\n"), /1 of 3 voters answers, 2 are needed/);
   });
 
   it("counts no voter that waits to be taken in: it has no vote", () => {
@@ -32,7 +32,7 @@ describe("judgeHealth", () => {
     assert.deepEqual(view.members.map(voteOf), ["yes", "soon", "yes"]);
     const { status, reasons } = judgeHealth(view);
     assert.equal(status, "no_quorum");
-    assert.equal(reasons[1], "1 of 3 voters answer, 2 are needed");
+    assert.equal(reasons[1], "1 of 3 voters answers, 2 are needed");
     assert.match(reasons[2] ?? "", /^voter 2 at \S+ waits to be taken in: it has no vote yet$/);
     const forming = [1, 2, 3].map((nodeId) =>
       statusOf({ nodeId, role: "follower", members, configurationIndex: 0, leaderId: 0 })
@@ -169,7 +169,7 @@ describe("raft health", () => {
     assert.deepEqual(JSON.parse(output), {
       status: "degraded",
       reasons: [
-        "1 of 3 voters answer, 2 are needed",
+        "1 of 3 voters answers, 2 are needed",
         "voter 1 at 127.0.0.1:7238 does not answer",
         "voter 3 at 127.0.0.1:7258 does not answer",
         "node 2 follows leader 1, which does not answer here",

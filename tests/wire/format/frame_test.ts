@@ -92,7 +92,7 @@ test("FrameDecoder says what foreign bytes look like (trap 55)", () => {
 
 test("FrameDecoder refuses zeros, and lengths beyond its limit, by the header alone", () => {
   assert.match(refusal(0, 0, 0, 0, 0, 0, 0, 0), /0 words: want at least 2/);
-  assert.match(refusal(0, 0, 0, 0, 1, 0, 0, 0), /1 words: want at least 2/);
+  assert.match(refusal(0, 0, 0, 0, 1, 0, 0, 0), /1 word: want at least 2/);
   assert.match(refusal(0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff), /34359738368 bytes: want at most/);
   assert.match(refusal(0, 0, 0, 0, 0, 0, 0x20, 0), /16777224 bytes: want at most 16777216/);
   assert.equal(refusal(0, 0, 0, 0, 0xff, 0xff, 0x1f, 0), "accepted");

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { counted } from "../../../../counted.ts";
 import { Flag, type Frame, FrameType } from "./frames.ts";
 import { ErrorCode, Http2Error } from "./http2_error.ts";
 
@@ -40,7 +41,8 @@ export function checkFrame({ type, streamId, start, end }: Frame): void {
     throw new Http2Error(ErrorCode.protocol, `A frame of type ${type} has the stream ${streamId}`);
   }
   if (!rule.fits(end - start)) {
-    throw new Http2Error(ErrorCode.frameSize, `A frame of type ${type} has ${end - start} bytes`);
+    const size = counted(end - start, "byte");
+    throw new Http2Error(ErrorCode.frameSize, `A frame of type ${type} has ${size}`);
   }
 }
 
