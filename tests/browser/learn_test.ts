@@ -169,6 +169,17 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
+  test("keeps the ring in place where more is said above it", async (browser) => {
+    const viewport = { width: 360, height: 640 };
+    const { page, close } = await openPage(browser, "learn", { fragment: "minority", viewport });
+    const ring = page.getByRole("group", { name: "Nodes" });
+    const before = await ring.boundingBox();
+    await page.keyboard.press("i");
+    await page.locator(".state").getByText("The network is split").waitFor();
+    assert.deepEqual(await ring.boundingBox(), before);
+    await close();
+  });
+
   test("is open to all", async (browser) => {
     const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
     await solutions["minority"]!(mouse(page), page);

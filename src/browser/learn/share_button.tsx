@@ -4,7 +4,7 @@
  * @module
  */
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Command, copyText } from "../parts/command.tsx";
 import { isOnThisMachine } from "./link.ts";
 import type { OpenSession } from "./use_session.ts";
@@ -21,6 +21,11 @@ interface Shared {
 /** See the comment of this module. */
 export function ShareButton({ share }: OpenSession): JSX.Element {
   const [shared, setShared] = useState<Shared | null>(null);
+  const answer = useRef<HTMLDivElement>(null);
+  // Below a button at the foot of the window nobody would read it.
+  useLayoutEffect(() => {
+    answer.current!.firstElementChild?.scrollIntoView({ block: "nearest" });
+  }, [shared]);
   const copy = async () => {
     const link = share();
     setShared({ link: new URL(link), isCopied: await copyText(link) });
@@ -28,7 +33,9 @@ export function ShareButton({ share }: OpenSession): JSX.Element {
   return (
     <>
       <button type="button" onClick={copy}>Copy link to this moment</button>
-      <div class="shared" role="status">{shared !== null && <Answer {...shared} />}</div>
+      <div class="shared" role="status" ref={answer}>
+        {shared !== null && <Answer {...shared} />}
+      </div>
     </>
   );
 }

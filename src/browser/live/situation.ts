@@ -87,7 +87,7 @@ export function serverSilent(view: LiveView, time: string): Situation {
     ? "the server of this page"
     : `node ${server.id}`;
   const remedy = isDemo(view)
-    ? { text: "Has it ended? Another one has a link of its own", command: "raft demo" }
+    ? { text: "Has the demo ended? Another one has a link of its own", command: "raft demo" }
     : { text: "Ask on a shell", command: atCluster("raft status", { ...view, endpoints }) };
   return {
     tone: "waiting",
