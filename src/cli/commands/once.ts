@@ -16,6 +16,7 @@ import { UsageError } from "../../config/usage_error.ts";
 import { AbortedError } from "../../errors.ts";
 import { TTL_MS_MAX } from "../../limits.ts";
 import type { SignalName } from "../../runtime/process.ts";
+import type { TimerHandle } from "../../runtime/runtime.ts";
 import { shellWord, toBytes } from "../bytes_text.ts";
 import { ENDING_SIGNALS } from "../child/child.ts";
 import { runWithLease } from "../child/run_with_lease.ts";
@@ -92,7 +93,7 @@ async function runIt(context: CommandContext, wanted: WantedRun): Promise<Comman
   const { keyValue } = await context.cluster();
   const stop = new AbortController();
   const timer = waitMs === undefined ? null : runtime.clock.setTimer(() => stop.abort(), waitMs);
-  const timers = timer === null ? [] : [timer];
+  const timers: TimerHandle[] = timer === null ? [] : [timer];
   let stoppedBy: SignalName | null = null;
   let isAtWork = false;
   const releases = ENDING_SIGNALS.map((signal) =>
