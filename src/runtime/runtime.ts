@@ -105,6 +105,8 @@ export interface TlsFacts {
   readonly authority: CertificateFacts;
   /** Whether that one is in the list: whoever trusts the same authorities takes the certificate. */
   readonly isTrusted: boolean;
+  /** The authorities that vouch for it now, from the lowest up, as far as they are known. */
+  readonly signers?: readonly CertificateFacts[];
 }
 
 /**

@@ -7,3 +7,17 @@
 
 /** Of a certificate whose authority one side does not know. */
 export const UNTRUSTED_AUTHORITY = "which is none of the trusted authorities";
+
+/** Of a certificate that is not valid yet, or whose authority is not. */
+export const CLOCK_QUESTION = "is the clock of a machine wrong?";
+
+/** Of a certificate that has ended. */
+export const EXPIRED_AT = "expired at";
+
+/** Of one whose authority has. */
+export const EXPIRED_AUTHORITY = "an authority whose own certificate has expired";
+
+/** Whether a reason is one that time or a renewal mends. */
+export function isAboutDates(reason: string): boolean {
+  return [CLOCK_QUESTION, EXPIRED_AT, EXPIRED_AUTHORITY].some((words) => reason.includes(words));
+}

@@ -1,5 +1,6 @@
 /**
- * The way from a certificate to a root that is trusted, as both sides of a connection look for it.
+ * The way from a certificate to an authority that is trusted, as both sides of a connection look
+ * for it.
  *
  * @module
  */
@@ -10,7 +11,7 @@ import type { Certificate } from "./certificate.ts";
 export interface Chain {
   /** From the certificate itself up to the last that was found. */
   readonly certificates: readonly Certificate[];
-  /** Why it leads to no root that is trusted; null where it does. */
+  /** Why it leads to no authority that is trusted; null where it does. */
   readonly gap: string | null;
 }
 
@@ -21,7 +22,7 @@ export interface ChainParts {
   readonly trusted: readonly Certificate[];
 }
 
-/** Goes from one certificate to the one that has signed it, until a root. */
+/** Goes from one certificate to the one that has signed it, until a root or the last trusted. */
 export async function findChain({ shown, trusted }: ChainParts): Promise<Chain> {
   const certificates = [shown[0]!];
   const pool = [...trusted, ...shown.slice(1)];
@@ -35,6 +36,8 @@ export async function findChain({ shown, trusted }: ChainParts): Promise<Chain> 
     const named = pool.filter((one) => one.subject === last.issuer && !certificates.includes(one));
     const signers = await Promise.all(named.map((one) => last.isSignedBy(one)));
     const next = named.find((_, position) => signers[position]);
+    const isTop = trusted.includes(last) && (next === undefined || !trusted.includes(next));
+    if (isTop) return { certificates, gap: null };
     if (next === undefined) {
       const gap = named.length === 0
         ? `"${last.issuer}" has signed ${nameOf(last)}, and is not there`

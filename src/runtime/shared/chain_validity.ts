@@ -15,6 +15,12 @@ export interface Validity {
   readonly expiresAtMs: number;
 }
 
+/** That of a chain. */
+export interface ChainValidity extends Validity {
+  /** The authorities on the way that counts, from the lowest up. */
+  readonly signers: readonly X509Certificate[];
+}
+
 /** What a chain is judged by. */
 export interface ChainOptions {
   readonly authorities: readonly X509Certificate[];
@@ -25,30 +31,38 @@ export interface ChainOptions {
 export function chainValidity(
   chain: readonly Uint8Array[],
   { authorities, nowMs }: ChainOptions,
-): Validity | null {
+): ChainValidity | null {
   const [own] = chain.slice(0, 1).flatMap(readable);
   const between = chain.slice(1).flatMap(readable).filter(({ ca }) => ca);
   /** Null while it is looked at, so that no way goes in a circle. */
-  const known = new Map<X509Certificate, Validity | null>();
-  const validityOf = (certificate: X509Certificate): Validity | null => {
+  const known = new Map<X509Certificate, ChainValidity | null>();
+  const validityOf = (certificate: X509Certificate): ChainValidity | null => {
     if (known.has(certificate)) return known.get(certificate)!;
     known.set(certificate, null);
     const isTrusted = authorities.includes(certificate);
-    const isRoot = certificate.subject === certificate.issuer;
-    const issuers = !isTrusted ? [...authorities, ...between] : isRoot ? [] : authorities;
-    const ways = issuers.filter((issuer) => hasSigned(issuer, certificate))
-      .flatMap((issuer) => validityOf(issuer) ?? []);
+    const above = isRoot(certificate) ? [] : authorities;
+    const issuers = isTrusted ? above : [...authorities, ...between];
+    const ways = issuers.filter((issuer) => hasSigned(issuer, certificate)).flatMap((issuer) => {
+      const way = validityOf(issuer);
+      return way === null ? [] : { ...way, signers: [issuer, ...way.signers] };
+    });
     const begun = ways.filter(({ startsAtMs }) => startsAtMs <= nowMs);
     const [best] = (begun.length > 0 ? begun : ways).sort((a, b) => b.expiresAtMs - a.expiresAtMs);
     if (best === undefined && !isTrusted) return null;
     const validity = {
       startsAtMs: Math.max(Date.parse(certificate.validFrom), best?.startsAtMs ?? -Infinity),
       expiresAtMs: Math.min(Date.parse(certificate.validTo), best?.expiresAtMs ?? Infinity),
+      signers: best?.signers ?? [],
     };
     known.set(certificate, validity);
     return validity;
   };
   return own === undefined ? null : validityOf(own);
+}
+
+/** Whether it names itself as its issuer. */
+export function isRoot({ subject, issuer }: X509Certificate): boolean {
+  return subject === issuer;
 }
 
 /** These are bytes of the other side: an error here would end the process. */
@@ -60,7 +74,8 @@ function readable(raw: Uint8Array): X509Certificate[] {
   }
 }
 
-function hasSigned(issuer: X509Certificate, certificate: X509Certificate): boolean {
+/** Whether the key of `issuer` has signed it. */
+export function hasSigned(issuer: X509Certificate, certificate: X509Certificate): boolean {
   try {
     return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
   } catch {

@@ -34,7 +34,7 @@ const IP_ADDRESS = 0x87;
 const ADDRESS_BYTES: readonly number[] = [4, 16];
 
 /** The uses of a key: serverAuth and clientAuth, 1.3.6.1.5.5.7.3.1 and .2, and any, 2.5.29.37.0. */
-const USES = { listener: "43,6,1,5,5,7,3,1", dialer: "43,6,1,5,5,7,3,2" } as const;
+export const USES = { listener: "43,6,1,5,5,7,3,1", dialer: "43,6,1,5,5,7,3,2" } as const;
 const ANY_USE = "85,29,37,0";
 
 /** The side of a connection that somebody is on. */

@@ -31,10 +31,10 @@ import { type Dialing, SocketStream, watchAccepted } from "./socket_stream.ts";
 import { networkError } from "./system_error.ts";
 import { readAuthorities, readTlsFacts } from "./tls_facts.ts";
 import { type Handshake, isFailure, judgeHandshake, type TlsFailure } from "./tls_reasons.ts";
+import { type TrustAnchors, trustAnchors } from "./trust_anchors.ts";
 
 /** What each runtime is told to prove, and whom to trust. */
-export interface SecureOptions {
-  readonly ca: string;
+export interface SecureOptions extends TrustAnchors {
   readonly cert: string;
   readonly key: string;
   readonly requestCert: true;
@@ -51,7 +51,8 @@ export function secureOptions(options: TlsOptions): SecureOptions {
   readTlsFacts(options);
   const { ca, certificate, key } = options;
   const policy = { requestCert: true, rejectUnauthorized: false } as const;
-  return { ca, cert: certificate, key, ...policy, secureOptions: constants.SSL_OP_NO_TICKET };
+  const own = { cert: certificate, key };
+  return { ...trustAnchors(ca), ...own, ...policy, secureOptions: constants.SSL_OP_NO_TICKET };
 }
 
 const MIN_VERSION = "TLSv1.3";

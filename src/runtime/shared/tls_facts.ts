@@ -6,6 +6,7 @@
  */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { type CertificateFacts, NetworkError, type TlsFacts, type TlsOptions } from "../runtime.ts";
+import { chainValidity, isRoot } from "./chain_validity.ts";
 import { readPeerCertificate } from "./peer_certificate.ts";
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g;
@@ -17,7 +18,7 @@ const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g
  */
 export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
   const chain = readAll("certificate", certificate);
-  const authorities = readAuthorities(ca);
+  const authorities = readAll("certificate authority", ca);
   const own = chain[0]!;
   const privateKey = read("private key", () => createPrivateKey(key));
   if (!own.checkPrivateKey(privateKey)) {
@@ -28,7 +29,10 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
     );
   }
   // While an authority is replaced both are listed: the one that counts is that of this side.
-  const issuers = authorities.filter((one) => chain.at(-1)!.checkIssued(one));
+  // The file may go on above it, where it is an intermediate one.
+  const issuers = chain.map((below) => authorities.filter((one) => below.checkIssued(one)))
+    .findLast(({ length }) => length > 0) ?? [];
+  const way = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs: Date.now() });
   const ends = (issuers.length > 0 ? issuers : authorities).map(factsOf);
   return {
     own: factsOf(own),
@@ -36,12 +40,17 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
     expiresAtMs: Math.min(...chain.map((one) => Date.parse(one.validTo))),
     authority: ends.reduce((last, one) => one.expiresAtMs > last.expiresAtMs ? one : last),
     isTrusted: issuers.length > 0,
+    signers: (way?.signers ?? chain.slice(1)).map(factsOf),
   };
 }
 
-/** The authorities of a PEM text; throws as {@linkcode readTlsFacts} does. */
+/**
+ * The authorities of a PEM text; throws as {@linkcode readTlsFacts} does. The certificate of a node
+ * or a client among them is left out: Deno would let it sign others.
+ */
 export function readAuthorities(ca: string): X509Certificate[] {
-  return readAll("certificate authority", ca);
+  // An old root does not say that it is an authority.
+  return readAll("certificate authority", ca).filter((one) => one.ca || isRoot(one));
 }
 
 function factsOf(certificate: X509Certificate): CertificateFacts {

@@ -10,7 +10,12 @@
  */
 import type { X509Certificate } from "node:crypto";
 import type { PeerCertificate } from "../runtime.ts";
-import { UNTRUSTED_AUTHORITY } from "../tls_words.ts";
+import {
+  CLOCK_QUESTION,
+  EXPIRED_AT,
+  EXPIRED_AUTHORITY,
+  UNTRUSTED_AUTHORITY,
+} from "../tls_words.ts";
 import { chainValidity, type Validity } from "./chain_validity.ts";
 import {
   chainOf,
@@ -56,13 +61,14 @@ export function judgeHandshake(handshake: Handshake): PeerCertificate | TlsFailu
   const refuse = (problem: string): TlsFailure =>
     refusal(`the certificate of "${name}" ${problem}`);
   const refuseFor = (verdict: string): TlsFailure =>
-    refuse(whyRefused({ ...handshake, verdict }, shown, certificate));
+    refuse(whyRefused({ ...handshake, verdict }, chain, certificate));
   if (!hasExtensions(shown.raw)) {
     return refuse(
       "says neither for which names nor for what it is: make one of version 3, with extensions",
     );
   }
   if (verdict !== null) return refuseFor(verdict);
+  if (authorities.length === 0) return refuseFor("UNABLE_TO_VERIFY");
   const nowMs = Date.now();
   const found = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs });
   const showing = { raw: shown.raw, side, authorities };
@@ -96,15 +102,15 @@ function refusal(reason: string): TlsFailure {
 
 /** What is wrong with a certificate that is not trusted. */
 function whyRefused(
-  { verdict, side, host }: Handshake & { readonly verdict: string },
-  shown: RawCertificate,
+  { verdict, side, host, authorities }: Handshake & { readonly verdict: string },
+  chain: readonly RawCertificate[],
   { hosts, expiresAtMs }: PeerCertificate,
 ): string {
+  const shown = chain[0]!;
+  const nowMs = Date.now();
   const startsAtMs = Date.parse(shown.valid_from);
-  if (expiresAtMs <= Date.now()) return `expired at ${timeOf(expiresAtMs)}`;
-  if (startsAtMs > Date.now()) {
-    return `is not valid before ${timeOf(startsAtMs)}: is the clock of a machine wrong?`;
-  }
+  if (expiresAtMs <= nowMs) return `${EXPIRED_AT} ${timeOf(expiresAtMs)}`;
+  if (startsAtMs > nowMs) return `is not valid before ${timeOf(startsAtMs)}: ${CLOCK_QUESTION}`;
   if (!isFor(side, shown.raw)) {
     const use = side === "dialer" ? "clientAuth" : "serverAuth";
     return `is not for a ${side}: its extended key usage lacks ${use}`;
@@ -112,15 +118,30 @@ function whyRefused(
   if (/ALTNAME|HOSTNAME/.test(verdict)) {
     return `is not for "${host}": it names ${hosts.join(", ") || "no host"}`;
   }
-  if (/EXPIRED/.test(verdict)) return "comes from an authority whose own certificate has expired";
-  if (/NOT_YET_VALID/.test(verdict)) {
-    return "comes from an authority that is not valid yet: is the clock of a machine wrong?";
+  // A runtime may call an authority unknown that is out of its time.
+  const way = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs });
+  if (way === null ? /EXPIRED/.test(verdict) : way.expiresAtMs <= nowMs) {
+    return `comes from ${EXPIRED_AUTHORITY}`;
+  }
+  if (way === null ? /NOT_YET_VALID/.test(verdict) : way.startsAtMs > nowMs) {
+    return `comes from an authority that is not valid yet: ${CLOCK_QUESTION}`;
   }
   if (/ISSUER|SELF_SIGNED|UNABLE_TO_VERIFY|SIGNATURE/.test(verdict)) {
     return `comes from "${commonNameOf(shown.issuer)}", ${UNTRUSTED_AUTHORITY}; ` +
-      "an intermediate one must stand behind it in its file";
+      whatIsMissing(chain, authorities);
   }
   return `is refused (${verdict})`;
+}
+
+/** Who has shown an intermediate authority is not told to show it. */
+function whatIsMissing(
+  chain: readonly RawCertificate[],
+  trusted: Handshake["authorities"],
+): string {
+  const [lowest, top] = [chain[0]!, chain.at(-1)!].map(({ issuer }) => commonNameOf(issuer));
+  return lowest === top || trusted.some(({ subject }) => subject.split("\n").includes(`CN=${top}`))
+    ? "an intermediate one must stand behind it in its file"
+    : `its root "${top}" is missing, too: to trust it, append one of the two to ca.crt`;
 }
 
 function timeOf(ms: number): string {

@@ -9,6 +9,7 @@ import {
   BasicConstraintsExtension,
   ExtendedKeyUsage,
   ExtendedKeyUsageExtension,
+  type Extension,
   PemConverter,
   SubjectAlternativeNameExtension,
   type X509Certificate,
@@ -46,6 +47,15 @@ export interface AuthorityOrder {
   readonly toDays?: number;
   /** Whose key it has; a new one unless given. */
   readonly renews?: TestAuthority;
+}
+
+/** What an authority below another one says. */
+export interface IntermediateOrder {
+  readonly name?: string;
+  /** Days from now; yesterday unless given. */
+  readonly fromDays?: number;
+  /** That it may sign others unless given. */
+  readonly extensions?: readonly Extension[];
 }
 
 /** The texts of a certificate. */
@@ -94,17 +104,19 @@ export class TestAuthority {
   }
 
   /** Makes an authority below this one, which is valid for so many days. */
-  async intermediate(toDays: number): Promise<TestAuthority> {
+  async intermediate(toDays: number, order: IntermediateOrder = {}): Promise<TestAuthority> {
+    const { name = "test intermediate", fromDays = -1 } = order;
+    const { extensions = [new BasicConstraintsExtension(true, undefined, true)] } = order;
     const keys = await newKeys();
     const certificate = await X509CertificateGenerator.create({
-      subject: "CN=test intermediate",
+      subject: `CN=${name}`,
       issuer: this.#certificate.subjectName,
-      notBefore: new Date(Date.now() - DAY_MS),
+      notBefore: new Date(Date.now() + fromDays * DAY_MS),
       notAfter: new Date(Date.now() + toDays * DAY_MS),
       signingAlgorithm: CURVE,
       publicKey: keys.publicKey,
       signingKey: this.#keys.privateKey,
-      extensions: [new BasicConstraintsExtension(true, undefined, true)],
+      extensions: [...extensions],
     });
     return new TestAuthority(keys, certificate, this);
   }

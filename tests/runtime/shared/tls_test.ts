@@ -1,4 +1,10 @@
 /** The network's contract over mutual TLS, and who is kept out. */
+import "reflect-metadata";
+import {
+  BasicConstraintsExtension,
+  ExtendedKeyUsage,
+  ExtendedKeyUsageExtension,
+} from "@peculiar/x509";
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,6 +19,7 @@ import {
   NetworkError,
   type TlsOptions,
 } from "../../../src/runtime/runtime.ts";
+import { isAboutDates } from "../../../src/runtime/tls_words.ts";
 import { runtimeContract } from "../../../src/testing/runtime_contract.ts";
 import { foreignCertificates } from "../../cli/tls/foreign_certificates.ts";
 import { type CertificateTexts, TestAuthority } from "../../e2e/kit/certificates.ts";
@@ -157,6 +164,104 @@ test(
   },
 );
 
+/** A node of an intermediate authority, which trusts that one alone. */
+async function company() {
+  const root = await TestAuthority.create({ name: "root" });
+  const servers = await root.intermediate(30, { name: "servers" });
+  const node = { ...await servers.issue(NODE), ca: servers.ca };
+  /** What is said of these, as a dialer and as a listener, by one who trusts `ca`. */
+  const meet = async (texts: CertificateTexts, ca = node.ca): Promise<string[]> => {
+    const [other, own] = [{ ...texts, ca: root.ca }, { ...node, ca }];
+    return [(await dial(own, other)).listener, (await dial(other, own)).dialer];
+  };
+  return { root, servers, node, meet };
+}
+
+const NODE = { name: "node-1", isForServers: true };
+const LET_IN = ["hello", "welcome, node-1"];
+
+/** The same with these behind its certificate. */
+function showing(texts: CertificateTexts, ...above: readonly TestAuthority[]): CertificateTexts {
+  return { ...texts, certificate: [texts.certificate, ...above.map(({ ca }) => ca)].join("\n") };
+}
+
+test("tls trusts an intermediate authority without its root", async () => {
+  const { root, servers, node, meet } = await company();
+  const alone = { ...node, certificate: node.certificate.replace(servers.ca, "") };
+  assert.deepEqual(await dial(alone, alone), { listener: LET_IN[0], dialer: LET_IN[1] });
+  const below = await servers.intermediate(30, { name: "below" });
+  for (const texts of [node, showing(node, root), showing(await below.issue(NODE), servers)]) {
+    assert.deepEqual(await meet(texts), LET_IN);
+  }
+  const { network } = await detectRuntime();
+  const { isTrusted, authority, signers } = await network.examineTls!(showing(node, root));
+  const names = [authority, ...signers!].map(({ commonName }) => commonName);
+  assert.deepEqual([isTrusted, ...names], [true, "servers", "servers"]);
+});
+
+test("tls trusts nothing beside or above an intermediate authority, and no forgery", async () => {
+  const { root, servers, node, meet } = await company();
+  const sibling = await root.intermediate(30, { name: "sibling" });
+  const falseRoot = await TestAuthority.create({ name: "root" });
+  const impostors = [
+    await root.intermediate(30, { name: "servers" }),
+    await falseRoot.intermediate(30, { name: "servers" }),
+    await TestAuthority.create({ name: "servers" }),
+  ];
+  const leaves = await Promise.all(
+    [[], [new BasicConstraintsExtension(false)]].map((extensions) =>
+      servers.intermediate(30, { name: "leaf", extensions })
+    ),
+  );
+  // At a false signature Node may end the handshake by itself.
+  const refusal = /^ (?:ETLSCERTIFICATE|ERR_SSL_\w+):/;
+  const refused = async (texts: CertificateTexts, ca = node.ca, why = refusal) => {
+    for (const said of await meet(texts, ca)) assert.match(said, why);
+  };
+  await refused(await sibling.issue(NODE), node.ca, /"sibling".*its root "root" is missing/);
+  for (const signer of [root, sibling, ...impostors, ...leaves]) {
+    const texts = await signer.issue(NODE);
+    await refused(texts);
+    await refused(showing(texts, servers, root));
+  }
+  // Nor does a leaf sign that has got among the authorities.
+  for (const leaf of leaves) {
+    const texts = showing(await leaf.issue(NODE), servers);
+    for (const ca of [leaf.ca, `${sibling.ca}\n${leaf.ca}`]) await refused(texts, ca);
+  }
+});
+
+test("tls holds an intermediate authority without its root to its dates", async () => {
+  const { root, node, meet } = await company();
+  const cases = [[-9, -1, /own certificate has expired/], [1, 9, /is not valid yet/]] as const;
+  for (const [fromDays, toDays, why] of cases) {
+    const untimely = await root.intermediate(toDays, { fromDays });
+    const texts = await untimely.issue(NODE);
+    for (const ca of [untimely.ca, root.ca]) {
+      // The other side trusts this one, so that the refusal is of this side.
+      const own = { ...node, ca: `${node.ca}\n${ca}` };
+      const { listener } = await dial(own, { ...texts, ca: node.ca });
+      assert.match(listener, why);
+      assert.ok(isAboutDates(listener));
+    }
+    assert.match((await meet(texts, untimely.ca))[1]!, why);
+  }
+});
+
+test("tls holds an intermediate authority without its root to its uses", {
+  skip: "Deno" in globalThis && "Deno looks at the uses of no authority that it is given",
+}, async () => {
+  const { root, meet } = await company();
+  const extensions = [
+    new BasicConstraintsExtension(true, undefined, true),
+    new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth]),
+  ];
+  const forServers = await root.intermediate(30, { extensions });
+  const [asDialer, asListener] = await meet(await forServers.issue(NODE), forServers.ca);
+  assert.match(asDialer!, /ETLSCERTIFICATE/);
+  assert.equal(asListener, LET_IN[1]);
+});
+
 test("tls refuses whoever cannot prove who he is, and both sides hear why", async () => {
   const [ours, theirs] = await Promise.all([TestAuthority.create(), TestAuthority.create()]);
   const node = await ours.issue({ name: "node-1", isForServers: true });
@@ -173,6 +278,7 @@ test("tls refuses whoever cannot prove who he is, and both sides hear why", asyn
     const { dialer, listener } = await dial(node, tls);
     assert.match(dialer, reason);
     assert.equal(listener, ` ETLSCERTIFICATE: ${dialer.replace("refused: ", "")}`);
+    assert.equal(isAboutDates(dialer), reason !== foreign);
   }
   const isForServers = true;
   const listeners: readonly (readonly [CertificateTexts, RegExp])[] = [
