@@ -784,6 +784,32 @@ export function certificateRenewalFix(id: NodeId): string {
     "by itself";
 }
 
+/** For who meets a certificate that is not valid at the time that this machine shows. */
+export function clockFix(nowMs: number): string {
+  const time = `${new Date(nowMs).toISOString().slice(0, -5)}Z`;
+  return `the clock of this machine may be wrong: it shows ${time}; if so, set it`;
+}
+
+/** For a node whose certificate, or an authority above it, is not valid now. */
+export function certificateDatesFix(
+  id: NodeId,
+  { hasExpired, isOfAuthority, nowMs }: {
+    readonly hasExpired: boolean;
+    readonly isOfAuthority: boolean;
+    readonly nowMs: number;
+  },
+): Words[] {
+  if (!hasExpired) return [clockFix(nowMs)];
+  const own = byCommand("renew it where it was made", `raft tls issue ${id} --renew`);
+  return [isOfAuthority ? EXPIRED_AUTHORITY_FIX : own, clockFix(nowMs)];
+}
+
+/** For an authority that has ended. */
+export const EXPIRED_AUTHORITY_FIX: Words = byCommand(
+  "have the authority renewed, and copy its new certificate to every node and client",
+  "raft tls ca --renew",
+);
+
 /** For an authority that ends soon. */
 export const AUTHORITY_RENEWAL_FIX = "copy a new one to every node and client before that: " +
   '"raft tls ca --renew"';

@@ -448,6 +448,12 @@ export const CHAIN_CERTIFICATES_MAX = 10;
 /** The most certificates whose holders may resume a session of TLS; the oldest are forgotten. */
 export const VERIFIED_CERTIFICATES_MAX = 65_536;
 
+/** How often a node that waits for a valid certificate looks at files and clock, in ms. */
+export const CERTIFICATE_WAIT_LOOK_MS = 1_000;
+
+/** How often it says again that it waits, in milliseconds. */
+export const CERTIFICATE_WAIT_REMIND_MS = 60_000;
+
 /**
  * How long answers that are under way may take once the certificate of their client has expired, in
  * milliseconds.

@@ -11,6 +11,7 @@ import { UsageError } from "../config/usage_error.ts";
 import { RaftError } from "../errors.ts";
 import type { HostProcess, OutputStream } from "../runtime/process.ts";
 import { FileError, type Runtime } from "../runtime/runtime.ts";
+import type { TlsFiles } from "../transport/credentials.ts";
 import type { Cluster, ConnectOptions, Reach } from "./cluster/cluster.ts";
 import type {
   Catalogue,
@@ -21,7 +22,12 @@ import type {
   LineOutcome,
   ProgramVersion,
 } from "./command.ts";
-import { errorDocument, type FailedCommand, reportError } from "./errors/error_report.ts";
+import {
+  errorDocument,
+  type ErrorReport,
+  type FailedCommand,
+  reportError,
+} from "./errors/error_report.ts";
 import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
 import { helpPage } from "./line/help.ts";
 import { beginsAtHome, findHomePaths, type HomePaths } from "./line/home_paths.ts";
@@ -134,6 +140,7 @@ export class Session {
     };
     let color: GlobalValues["color"] = "auto";
     let failed: FailedCommand = { isWrite: false };
+    let tls: TlsFiles | undefined;
     try {
       const parsed = await parseCommandLine(words, catalogue, (command, runsProgram) => {
         const { name, isWrite = false, returnsProgramCode = false } = command;
@@ -148,6 +155,7 @@ export class Session {
       const sources = { ...given, paths: await this.#findHomePaths(parsed, given) };
       const globals = resolveSettings(globalSettings, sources);
       color = globals.color;
+      tls = tlsFilesOf(globals);
       output = {
         format: globals.json ? "json" : globals.output,
         field: globals.field,
@@ -167,7 +175,7 @@ export class Session {
         document: printed instanceof CollectedOutput ? printed.addTo(document) : document,
       };
     } catch (error) {
-      const report = reportError(error, failed);
+      const report = await this.#doubtClock(reportError(error, failed), { ...failed, tls });
       const renderer = this.#renderer(color);
       // Before anything is printed: where nobody reads it, the process may be ended meanwhile.
       if (options.isInShell !== true) host.setExitCode(report.exit);
@@ -191,6 +199,20 @@ export class Session {
     await this.close();
     // What a client has begun, such as the look-up of a name, is nothing to wait for.
     if (hasConnected) this.#options.host.endOnceWritten();
+  }
+
+  /** Where nobody answers, a wrong clock may keep the node of this machine waiting. */
+  async #doubtClock(
+    report: ErrorReport,
+    { name = "", tls }: FailedCommand & { readonly tls: TlsFiles | undefined },
+  ): Promise<ErrorReport> {
+    const isUnanswered = report.code === "unreachable" ||
+      (report.code === "condition" && name.startsWith("wait"));
+    if (tls === undefined || !isUnanswered) return report;
+    const { doubtClock } = await import("./certificate_dates.ts");
+    const doubt = await doubtClock(await this.#detect(), tls);
+    if (doubt === null) return report;
+    return { ...report, why: [...report.why, doubt.reason], fix: [...doubt.fix, ...report.fix] };
   }
 
   #renderer(color: GlobalValues["color"]): Renderer {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { PeerCertificate } from "../runtime/runtime.ts";
+import type { PeerCertificate, TlsFacts } from "../runtime/runtime.ts";
 
 const HOUR_MS = 60 * 60 * 1000;
 const DAY_MS = 24 * HOUR_MS;
@@ -24,6 +24,35 @@ export function isRenewalDue(
 ): boolean {
   const warnMsMax = isAuthority ? AUTHORITY_WARN_MS_MAX : WARN_MS_MAX;
   return expiresAtMs - nowMs < Math.min(warnMsMax, (expiresAtMs - startsAtMs) * WARN_SHARE);
+}
+
+/** Why the certificate of this side is not valid at some moment. */
+export interface DateObjection {
+  readonly reason: string;
+  /** Whether a renewal mends it; else time does. */
+  readonly hasExpired: boolean;
+  /** Whether that is so of an authority above it. */
+  readonly isOfAuthority: boolean;
+}
+
+/** What dates say against the certificate of this side, or one above it; null for nothing. */
+export function dateObjection(facts: TlsFacts, nowMs: number): DateObjection | null {
+  const { own, signers = [] } = facts;
+  // What stands in its file counts also where no way leads through it.
+  for (const one of [own, ...signers, { ...own, expiresAtMs: facts.expiresAtMs }]) {
+    const hasExpired = one.expiresAtMs <= nowMs;
+    if (!hasExpired && one.startsAtMs <= nowMs) continue;
+    const who = one === own
+      ? "it"
+      : signers.includes(one)
+      ? `its authority "${one.commonName}"`
+      : "an authority behind it in its file";
+    const reason = hasExpired
+      ? `${who} has expired on ${dayOf(one.expiresAtMs)}`
+      : `${who} is not valid before ${new Date(one.startsAtMs).toISOString()}`;
+    return { reason, hasExpired, isOfAuthority: one !== own };
+  }
+  return null;
 }
 
 /** How long a certificate is still valid: `364 days`, `5 hours`. */

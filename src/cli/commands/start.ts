@@ -22,6 +22,7 @@ import { checkUsable } from "../../storage/directory/foreign_files.ts";
 import { readKnownAs } from "../../storage/directory/identity_file.ts";
 import { directoryHolder } from "../../storage/inspection/directory_contents.ts";
 import { Credentials } from "../../transport/credentials.ts";
+import { awaitValidCertificate } from "../certificate_dates.ts";
 import {
   type CommandContext,
   type CommandResult,
@@ -247,6 +248,9 @@ async function runNode(
   const { host, program } = context;
   const { runtime, released } = await worldOf(context, values);
   const plan = await planStart(runtime, { values, logger });
+  const { nodeId } = plan;
+  const stopped = { document: { nodeId, stopped: true }, isPrinted: true };
+  if (!await awaitValidCertificate(context, { nodeId, logger, http, released })) return stopped;
   const trace = values.trace === undefined
     ? null
     : await TraceWriter.open(runtime, values.trace, logger);
@@ -274,10 +278,7 @@ async function runNode(
     void host.notifyServiceManager("STOPPING=1");
     stopInTime(context, { node, logger, values });
   });
-  const releaseReload = host.onSignal("SIGHUP", () => {
-    void reloadLogLevel(context, logger);
-    void reloadCertificate(node, logger);
-  });
+  const releaseReload = host.onSignal("SIGHUP", () => void reloadCertificate(node, logger));
   released?.then(() => stopInTime(context, { node, logger, values }));
   const ready = node.ready(values.ready).then(() => {
     logger.info("READY", { node: node.nodeId, address: node.address, kind: values.ready });
@@ -295,7 +296,7 @@ async function runNode(
     await Promise.race([ready, node.stopped]);
     const { error } = await node.stopped;
     if (error !== null) throw error;
-    return { document: { nodeId: node.nodeId, stopped: true }, isPrinted: true };
+    return stopped;
   } catch (error) {
     await node.stop({ handOver: false });
     throw explainMachineFailure(path, error);
@@ -347,12 +348,15 @@ export const start = declareCommand({
       clock: (await context.runtime()).clock,
       logger,
     });
+    // Before the node is there: who has renewed the certificate that it waits for sends one.
+    const release = context.host.onSignal("SIGHUP", () => void reloadLogLevel(context, logger));
     try {
       return await runNode(context, { values, logger, http });
     } finally {
       // Also where the node stopped by itself: a supervisor waits for the end of the process.
       context.host.endWithin(LEFTOVERS_TIMEOUT_MS);
       await http.close();
+      release();
     }
   },
 });

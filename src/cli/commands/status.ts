@@ -17,6 +17,7 @@ import { liveTimes, surveyTimes } from "../cluster/survey_times.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { liveSettings, showLive } from "../output/live_view.ts";
 import { alignColumns, type Style } from "../output/style.ts";
+import { tlsFilesOf } from "../tls_flags.ts";
 
 const COLUMNS = [
   "id",
@@ -127,6 +128,15 @@ function colored(status: Health["status"], style: Style): string {
   return status === "degraded" ? style.yellow(status) : style.red(status);
 }
 
+/** What the clock of this machine may have to do with it that nobody answers. */
+async function clockDoubts({ globals, runtime }: CommandContext): Promise<readonly string[]> {
+  const files = tlsFilesOf(globals);
+  if (files === undefined) return [];
+  const { doubtClock } = await import("../certificate_dates.ts");
+  const doubt = await doubtClock(await runtime(), files);
+  return doubt === null ? [] : [doubt.reason, ...doubt.fix];
+}
+
 /** `raft health` */
 export const health = declareCommand({
   name: "health",
@@ -140,7 +150,8 @@ export const health = declareCommand({
     "raft health -o json": "with the reasons",
   },
   async run(context) {
-    const { status, reasons } = await checkHealth(context);
+    const { status, reasons: found } = await checkHealth(context);
+    const reasons = status === "unknown" ? [...found, ...await clockDoubts(context)] : found;
     return {
       document: { status, reasons },
       text: [colored(status, context.style), ...reasons.map((reason) => `  - ${reason}`)],

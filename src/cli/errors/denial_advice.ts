@@ -4,8 +4,15 @@
  *
  * @module
  */
-import { TLS_ONLY } from "../../advice.ts";
-import { UNTRUSTED_AUTHORITY } from "../../runtime/tls_words.ts";
+import { clockFix, commandWords, EXPIRED_AUTHORITY_FIX, TLS_ONLY } from "../../advice.ts";
+import { SystemClock } from "../../runtime/system_clock.ts";
+import {
+  CLOCK_QUESTION,
+  EXPIRED_AT,
+  EXPIRED_AUTHORITY,
+  isAboutDates,
+  UNTRUSTED_AUTHORITY,
+} from "../../runtime/tls_words.ts";
 
 /** What the reason has in it, and the way out. */
 const WAYS_OUT: readonly (readonly [reason: string, fix: readonly string[]])[] = [
@@ -22,13 +29,14 @@ const WAYS_OUT: readonly (readonly [reason: string, fix: readonly string[]])[] =
     "client NAME",
     "each raft tls ca makes another authority, although its name is the same: raft tls check DIR",
   ]],
-  ["is the clock of a machine wrong?", [
+  [CLOCK_QUESTION, [
     "compare the clocks (date -u) of this machine and the node, and set the one that is wrong",
   ]],
-  ["expired at", [
+  [EXPIRED_AUTHORITY, [commandWords(EXPIRED_AUTHORITY_FIX)]],
+  [EXPIRED_AT, [
     "renew it where ca.key is: raft tls client NAME --renew, that of a node: raft tls issue ID " +
     "--renew",
-    "is it not that old? then the clock of this machine or of the node is wrong: see date -u",
+    "is it not that old? then a clock is wrong, perhaps that of the node: see date -u there",
   ]],
   ["the node belongs to cluster", [
     "name that cluster, or leave out --cluster; or ask a node of the one that you mean: -e " +
@@ -43,5 +51,7 @@ const CHECK =
 /** The way out of a refusal, by the reasons that were given. */
 export function denialAdvice(reasons: readonly string[]): readonly string[] {
   const known = WAYS_OUT.find(([part]) => reasons.some((reason) => reason.includes(part)));
-  return known?.[1] ?? [CHECK];
+  const fix = known?.[1] ?? [CHECK];
+  // A handshake goes by the clock of the system, whichever one the runtime has.
+  return reasons.some(isAboutDates) ? [...fix, clockFix(new SystemClock().wallMs())] : fix;
 }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { clockFix } from "../../advice.ts";
 import { roleOf } from "../../node/clients/caller.ts";
 import type { PrivateKeyForms } from "../../runtime/shared/private_key.ts";
 import { dayOf, formatTimeLeft, isRenewalDue } from "../../transport/certificate_expiry.ts";
@@ -69,13 +70,14 @@ function judgeTime(
 ): Check {
   const { startsAtMs, expiresAtMs } = certificate;
   if (expiresAtMs <= nowMs) {
-    return refusal(name, `${holder}: expired on ${dayOf(expiresAtMs)}`, renewalOf(certificate));
+    const message = `${holder}: expired on ${dayOf(expiresAtMs)}`;
+    return refusal(name, message, renewalOf(certificate), clockFix(nowMs));
   }
   if (startsAtMs > nowMs) {
     return refusal(
       name,
       `${holder}: not valid before ${new Date(startsAtMs).toISOString()}`,
-      "is the clock of this machine right? see: date -u",
+      clockFix(nowMs),
     );
   }
   const text = `${holder}; ${timeLeft(certificate, nowMs)}`;

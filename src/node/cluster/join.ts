@@ -22,6 +22,7 @@ import {
 import { DeniedError, ProtocolError } from "../../errors.ts";
 import { HELLO_TIMEOUT_MS, MEMBERS_MAX } from "../../limits.ts";
 import { NetworkError, type TimerHandle } from "../../runtime/runtime.ts";
+import { isAboutDates } from "../../runtime/tls_words.ts";
 import { askNode } from "../../transport/ask_node.ts";
 import { Backoff } from "../../transport/backoff.ts";
 import { helloOfClient } from "../../transport/dial.ts";
@@ -254,12 +255,14 @@ export class ForeignAnswers {
   }
 
   /**
-   * There is no connection with whoever is there for the sake of a certificate.
+   * There is no connection with whoever is there for the sake of a certificate. Where that is for
+   * its dates it may be the own cluster, and time or a renewal mends it.
    *
    * @throws {DeniedError} As for another cluster.
    */
   untrusted(endpoint: Address, what: string, nowMs: number): void {
-    this.#refused(endpoint, what, nowMs, [certificateFix(this.#identity.nodeId)]);
+    if (isAboutDates(what)) this.#sinceMs = null;
+    else this.#refused(endpoint, what, nowMs, [certificateFix(this.#identity.nodeId)]);
   }
 
   #refused(endpoint: Address, what: string, nowMs: number, fix: readonly Words[] = []): void {

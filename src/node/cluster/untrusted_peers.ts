@@ -7,7 +7,7 @@
  */
 import { certificateFix } from "../../advice.ts";
 import { DeniedError, type RaftError } from "../../errors.ts";
-import { UNTRUSTED_AUTHORITY } from "../../runtime/tls_words.ts";
+import { isAboutDates, UNTRUSTED_AUTHORITY } from "../../runtime/tls_words.ts";
 import type { NodeId } from "../../types.ts";
 
 /** Who is to be reached, and whether they are to form a cluster. */
@@ -49,8 +49,9 @@ export class UntrustedPeers {
     if (this.#hasReachedSome || ids.length === 0) return null;
     const isFinal = ids.every((id) => {
       const reason = this.#reasons.get(id);
-      // Members whose certificates have expired will get new ones: nothing is wrong with this node.
-      return reason !== undefined && (isForming || reason.includes(UNTRUSTED_AUTHORITY));
+      // A clock will be set, and what has expired will be renewed.
+      if (reason === undefined || isAboutDates(reason)) return false;
+      return isForming || reason.includes(UNTRUSTED_AUTHORITY);
     });
     if (!isFinal) return null;
     return new DeniedError(`This node and the others do not trust each other: ${error.message}`, {

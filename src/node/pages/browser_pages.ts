@@ -26,6 +26,8 @@ export interface BrowserPagesOptions {
    * everything or for somebody else; null while the node starts.
    */
   readonly view: (isTrusted: boolean, seen: number) => Promise<LiveView | null>;
+  /** What the node waits for before it starts; nothing unless given. */
+  readonly waiting?: () => string | null;
   /** Whether a certificate that the guard lets in may read all keys; none does unless given. */
   readonly mayReadEverything?: (certificate: PeerCertificate) => boolean;
 }
@@ -72,7 +74,8 @@ export class BrowserPages {
     const refusal = await guard.refusal(request);
     const isTrusted = refusal === null;
     const seen = Number(new URLSearchParams(request.query).get("after"));
-    const view = await this.#options.view(isTrusted, seen) ?? startingView(clock.wallMs());
+    const view = await this.#options.view(isTrusted, seen) ??
+      startingView(clock.wallMs(), this.#options.waiting?.() ?? STARTING);
     const withheld: Withheld = !isTrusted
       ? {
         events: null,
@@ -112,7 +115,7 @@ function html(body: string): HttpAnswer {
 }
 
 /** What there is to see before the node knows its cluster. */
-function startingView(atMs: number): LiveView {
+function startingView(atMs: number, note: string): LiveView {
   return {
     look: 0,
     atMs,
@@ -121,7 +124,7 @@ function startingView(atMs: number): LiveView {
     endpoints: [],
     members: [],
     alarms: [],
-    notes: [STARTING],
+    notes: [note],
     events: null,
     changes: null,
     refusal: null,

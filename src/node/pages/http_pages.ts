@@ -33,6 +33,8 @@ interface ShownNode {
 export interface HttpPages {
   /** Where they are; null for nowhere. */
   readonly address: Address | null;
+  /** Why the node does not start yet; null once it does. */
+  waits(reason: string | null): void;
   /** From now on they show this node. */
   shows(node: ShownNode): void;
   /** Listens no more. */
@@ -55,7 +57,12 @@ export interface HttpPagesOptions {
 /** For how long `/live` may go by a token that was replaced, in milliseconds. */
 const TOKEN_MS = 1_000;
 
-const nowhere: HttpPages = { address: null, shows: () => {}, close: () => Promise.resolve() };
+const nowhere: HttpPages = {
+  address: null,
+  waits: () => {},
+  shows: () => {},
+  close: () => Promise.resolve(),
+};
 
 /**
  * Listens for requests of the pages, where it is told to.
@@ -82,7 +89,9 @@ export async function openHttpPages(
   const fault = await guard.fault();
   if (fault !== null) throw new InvalidRequestError(`Cannot use "${tokenPath}": ${fault}`);
   let node: ShownNode | null = null;
+  let waiting: string | null = null;
   const pages = new NodePages({
+    waiting: () => waiting,
     guard,
     events: async () => await node?.eventsSince(0) ?? [],
     readings: () => node?.readings() ?? null,
@@ -90,6 +99,7 @@ export async function openHttpPages(
   });
   let watcher: ClusterWatcher | null = null;
   const browserPages = new BrowserPages({
+    waiting: () => waiting,
     // Each page that somebody looks at asks several times a second.
     guard: new PageGuard(readToken && rememberFor(TOKEN_MS, { read: readToken, clock })),
     clock,
@@ -109,6 +119,7 @@ export async function openHttpPages(
   logger.info("Answers /metrics, /health and /status, and browsers", { [scheme]: address });
   return {
     address,
+    waits: (reason) => void (waiting = reason),
     shows(started) {
       node = started;
       const { client, nodeId } = started;

@@ -36,6 +36,8 @@ export interface NodePagesOptions {
   readonly events?: () => Promise<readonly ToldEvent[]>;
   /** Null while the node starts. */
   readonly readings: () => NodeReadings | null;
+  /** What it waits for before that; nothing unless given. */
+  readonly waiting?: () => string | null;
   /** Null where nobody can tell. */
   readonly usage: () => ProcessUsage | null;
   /** Told beside the metrics that every node has; none unless given. */
@@ -86,9 +88,15 @@ export class NodePages {
     }
   }
 
+  get #starting(): string {
+    return this.#options.waiting?.() ?? STARTING;
+  }
+
   async #metricsPage(): Promise<HttpAnswer> {
     const readings = this.#options.readings();
-    if (readings === null) return { status: 503, contentType: TEXT_TYPE, body: `${STARTING}\n` };
+    if (readings === null) {
+      return { status: 503, contentType: TEXT_TYPE, body: `${this.#starting}\n` };
+    }
     this.#metrics ??= loadPrometheusMetrics(() => ({
       ...this.#readings!,
       process: this.#options.usage(),
@@ -101,7 +109,7 @@ export class NodePages {
   #healthPage(): HttpAnswer {
     const readings = this.#options.readings();
     const { serves, ...health }: NodeHealth = readings === null
-      ? { status: "unknown", reasons: [STARTING], serves: false }
+      ? { status: "unknown", reasons: [this.#starting], serves: false }
       : judgeNode(readings);
     return json(serves ? 200 : 503, health);
   }
@@ -119,7 +127,7 @@ export class NodePages {
   #statusPage(): HttpAnswer {
     const readings = this.#options.readings();
     return readings === null
-      ? json(503, { error: STARTING })
+      ? json(503, { error: this.#starting })
       : json(200, statusDocument(readings.status));
   }
 }

@@ -4,13 +4,25 @@
  *
  * @module
  */
-import { AUTHORITY_RENEWAL_FIX, certificateFix, certificateRenewalFix } from "../../advice.ts";
+import {
+  AUTHORITY_RENEWAL_FIX,
+  certificateDatesFix,
+  certificateFix,
+  certificateRenewalFix,
+  programWords,
+  type Words,
+} from "../../advice.ts";
 import { splitAddress } from "../../address.ts";
 import { DeniedError } from "../../errors.ts";
 import type { Logger } from "../../observability/logger.ts";
 import type { CertificateReadings } from "../../observability/node_readings.ts";
 import type { Clock, Runtime, TimerHandle, TlsFacts } from "../../runtime/runtime.ts";
-import { dayOf, formatTimeLeft, isRenewalDue } from "../../transport/certificate_expiry.ts";
+import {
+  dateObjection,
+  dayOf,
+  formatTimeLeft,
+  isRenewalDue,
+} from "../../transport/certificate_expiry.ts";
 import { Credentials, type TlsSource } from "../../transport/credentials.ts";
 import { hostObjection, nameObjection } from "../../transport/node_identity.ts";
 import { securedNetwork } from "../../transport/secured_network.ts";
@@ -87,7 +99,7 @@ export class NodeCertificate {
    */
   reachedAt(address: Address): void {
     this.#address = address;
-    if (this.facts !== null) this.#check(this.facts);
+    if (this.facts !== null) this.#checkHolder(this.facts);
   }
 
   /**
@@ -190,27 +202,42 @@ export class NodeCertificate {
   }
 
   /** Refuses a certificate that no other node would take for that of this one. */
-  #check({ own, expiresAtMs, isTrusted }: TlsFacts): void {
+  #check(facts: TlsFacts): void {
+    this.#checkHolder(facts);
+    this.#checkDates(facts);
+  }
+
+  #checkHolder({ own, isTrusted }: TlsFacts): void {
     const { nodeId } = this.#options;
-    const nowMs = this.#clock.wallMs();
     const objection = nameObjection(own, nodeId) ??
       (this.#isHostChecked ? hostObjection(own, this.#address) : null) ??
-      (expiresAtMs <= nowMs ? `it has expired on ${dayOf(expiresAtMs)}` : null) ??
-      (own.startsAtMs > nowMs
-        ? `it is not valid before ${timeOf(own.startsAtMs)}, and the clock of this machine says ` +
-          timeOf(nowMs)
-        : null) ??
       // The others have such a list, too, and took the former one by it.
       (this.facts?.isTrusted && !isTrusted
         ? "its authority is not among the new ones that this node is to trust"
         : null);
+    if (objection !== null) throw this.#denial(objection, [certificateFix(nodeId)]);
+  }
+
+  #checkDates(facts: TlsFacts): void {
+    const { nodeId, logger } = this.#options;
+    const nowMs = this.#clock.wallMs();
+    const objection = dateObjection(facts, nowMs);
     if (objection === null) return;
-    throw new DeniedError(`Cannot use this certificate for node ${nodeId}: ${objection}`, {
-      fix: [expiresAtMs <= nowMs ? certificateRenewalFix(nodeId) : certificateFix(nodeId)],
+    const { reason } = objection;
+    const fix = certificateDatesFix(nodeId, { ...objection, nowMs });
+    // An authority out of its time keeps no program from starting, but takes no good one's place.
+    const isFormerValid = this.facts !== null && dateObjection(this.facts, nowMs) === null;
+    if (isFormerValid || dateObjection({ ...facts, signers: [] }, nowMs) !== null) {
+      throw this.#denial(reason, fix);
+    }
+    logger.warn("Nobody takes its certificate for now", {
+      reason,
+      fix: fix.map(programWords).join("; or "),
     });
   }
-}
 
-function timeOf(wallMs: number): string {
-  return new Date(wallMs).toISOString();
+  #denial(objection: string, fix: readonly Words[]): DeniedError {
+    const { nodeId } = this.#options;
+    return new DeniedError(`Cannot use this certificate for node ${nodeId}: ${objection}`, { fix });
+  }
 }

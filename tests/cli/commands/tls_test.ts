@@ -16,6 +16,7 @@ import { parseCertificates } from "../../../src/cli/tls/certificate.ts";
 import { judgeCertificate } from "../../../src/cli/tls/judge_certificate.ts";
 import { systemMachine } from "../../../src/runtime/shared/system_machine.ts";
 import { SystemUserFiles } from "../../../src/runtime/shared/system_user_files.ts";
+import { TestAuthority } from "../../e2e/kit/certificates.ts";
 import { needsTool } from "../../tools.ts";
 import { FakeHost } from "../fake_host.ts";
 import { type Ran, runLine } from "../run_line.ts";
@@ -217,6 +218,32 @@ describe("raft tls check", () => {
       assert.equal(exit, 8, name);
     }
   }, skip);
+
+  itAtDesk("takes an intermediate authority without its root, and none beside it", async (desk) => {
+    const root = await TestAuthority.create({ name: "root" });
+    const servers = await root.intermediate(300, { name: "servers" });
+    const check = async (signer: TestAuthority, more = "") => {
+      const directory = await signer.node(desk.path("node"), 1);
+      writeFileSync(join(directory, "ca.crt"), servers.ca);
+      writeFileSync(join(directory, "node.crt"), `\n${more}`, { flag: "a" });
+      return await desk.check("@node");
+    };
+    assert.equal((await check(servers)).exit, 0);
+    assert.equal((await check(servers, root.ca)).exit, 0);
+    for (const other of [root, await root.intermediate(300, { name: "servers" })]) {
+      assert.equal((await check(other, root.ca)).exit, 8);
+    }
+  });
+
+  itAtDesk("says what the clock shows where a certificate is not valid", async (desk) => {
+    const authority = await TestAuthority.create();
+    for (const [fromDays, toDays] of [[1, 9], [-9, -1]] as const) {
+      await authority.node(desk.path("node"), 1, { fromDays, toDays });
+      const { exit, output } = await desk.run("check @node");
+      assert.equal(exit, 8);
+      assert.match(output, /clock of this machine may be wrong: it shows/);
+    }
+  });
 
   itAtDesk("finds that a node is reached by a name that it has not proved", async (desk) => {
     await desk.make("issue 1 --san db1.example,*.db.example --ca @tls");

@@ -32,7 +32,12 @@ import {
   UnreachableError,
 } from "../../../src/errors.ts";
 import { FileError, LockedError, NetworkError } from "../../../src/runtime/runtime.ts";
-import { UNTRUSTED_AUTHORITY } from "../../../src/runtime/tls_words.ts";
+import {
+  CLOCK_QUESTION,
+  EXPIRED_AT,
+  EXPIRED_AUTHORITY,
+  UNTRUSTED_AUTHORITY,
+} from "../../../src/runtime/tls_words.ts";
 import { NoRoomError } from "../../../src/storage/storage_errors.ts";
 
 const report = new RequestReport({
@@ -135,6 +140,15 @@ describe("reportError", () => {
     for (const [reason, fix] of Object.entries(cases)) {
       assert.match(reportError(new DeniedError(reason)).fix[0] ?? "", fix);
     }
+  });
+
+  it("says what the clock shows where a refusal is for dates", () => {
+    const fixOf = (reason: string): string => reportError(new DeniedError(reason)).fix.join();
+    const clock = /the clock of this machine may be wrong: it shows \d{4}-.*Z/;
+    for (const words of [CLOCK_QUESTION, EXPIRED_AT, EXPIRED_AUTHORITY]) {
+      assert.match(fixOf(words), clock);
+    }
+    assert.doesNotMatch(fixOf(UNTRUSTED_AUTHORITY), clock);
   });
 
   it("gives every error its exit code", () => {

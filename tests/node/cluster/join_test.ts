@@ -3,6 +3,12 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandFixOf, DeniedError } from "../../../src/errors.ts";
 import { FOREIGN_PATIENCE_MS, ForeignAnswers } from "../../../src/node/cluster/join.ts";
+import {
+  CLOCK_QUESTION,
+  EXPIRED_AT,
+  EXPIRED_AUTHORITY,
+  UNTRUSTED_AUTHORITY,
+} from "../../../src/runtime/tls_words.ts";
 import type { HelloReply } from "../../../src/wire/messages/hello.ts";
 import type { Identity } from "../../../src/wire/messages/storage_codec.ts";
 
@@ -18,6 +24,7 @@ function answersOf(endpoints: readonly string[]) {
   let nowMs = 1;
   return {
     after: (ms: number): void => void (nowMs += ms),
+    untrusted: (endpoint: string, what: string): void => answers.untrusted(endpoint, what, nowMs),
     /** Asks an endpoint that does not answer, or so. */
     ask: (endpoint: string, reply: HelloReply | null = null): string | DeniedError | null => {
       try {
@@ -46,6 +53,17 @@ describe("ForeignAnswers", () => {
     assert.match(error.message, /for cluster "raft" \(own\).*nobody of its own cluster has answer/);
     assert.match(error.fix.join(), /members of its own cluster, .*endpoints: \["HOST:PORT"\]/);
     assert.doesNotMatch(error.fix.join(), /n1:1/);
+  });
+
+  it("gives up for a certificate, unless it is for its dates", () => {
+    const { untrusted, after } = answersOf(["n1:1"]);
+    const twice = (what: string): void => {
+      untrusted("n1:1", what);
+      after(FOREIGN_PATIENCE_MS);
+      untrusted("n1:1", what);
+    };
+    for (const what of [CLOCK_QUESTION, EXPIRED_AT, EXPIRED_AUTHORITY]) twice(what);
+    assert.throws(() => twice(UNTRUSTED_AUTHORITY), DeniedError);
   });
 
   it("never gives up for a stranger once it has met its own cluster", () => {

@@ -41,6 +41,7 @@ async function opened(
     own: factsOf("node-3", own),
     expiresAtMs: NOW_MS + own[1],
     authority: factsOf("our CA", authority),
+    signers: [factsOf("our CA", ca.includes(btoa("early")) ? [DAY_MS, 9 * DAY_MS] : authority)],
   });
   const world: Runtime = {
     ...{ name: "test", version: "", files: runtime.files, random: runtime.random },
@@ -85,6 +86,11 @@ describe("NodeCertificate", () => {
     await assert.rejects(opened([DAY_MS, 2 * DAY_MS]), /not valid before 2030-01-02/);
   });
 
+  it("lets a program start whose authority is out of its time", async () => {
+    (await opened([0, DAY_MS], [DAY_MS, 2 * DAY_MS])).close();
+    (await opened([0, DAY_MS], [-2 * DAY_MS, -DAY_MS])).close();
+  });
+
   it("stays with the former authorities where its own is not among the new ones", async () => {
     const directory = mkdtempSync(join(tmpdir(), "raft-certificate-"));
     const write = (name: string, text: string): void => {
@@ -99,6 +105,8 @@ describe("NodeCertificate", () => {
     assert.match(certificate.notes.join(), /the former one stays/);
     write("node.crt", "theirs");
     assert.equal(await certificate.renew(), true);
+    for (const name of ["ca.crt", "node.crt"]) write(name, "early");
+    await assert.rejects(certificate.renew(), /its authority "our CA" is not valid before/);
     certificate.close();
     rmSync(directory, { recursive: true });
   });

@@ -1,0 +1,130 @@
+/**
+ * The certificate of this side while it is not valid by the clock of this machine. A board without
+ * a clock of its own boots in the past, and one that was off for long wakes with a certificate that
+ * has expired. Time or a renewal mends both, and no supervisor starts a node again that has ended
+ * with 8: so a node waits, and a client that reaches nobody says what the clock shows.
+ *
+ * @module
+ */
+import { certificateDatesFix, clockFix, commandWords } from "../advice.ts";
+import { CERTIFICATE_WAIT_LOOK_MS, CERTIFICATE_WAIT_REMIND_MS } from "../limits.ts";
+import type { HttpPages } from "../node/pages/http_pages.ts";
+import type { Logger } from "../observability/logger.ts";
+import type { Runtime, TlsFacts } from "../runtime/runtime.ts";
+import { dateObjection } from "../transport/certificate_expiry.ts";
+import { Credentials, type TlsFiles } from "../transport/credentials.ts";
+import { nameObjection } from "../transport/node_identity.ts";
+import type { NodeId } from "../types.ts";
+import type { CommandContext } from "./command.ts";
+import { onStopSignals } from "./terminal.ts";
+import { tlsFilesOf } from "./tls_flags.ts";
+
+/** Who waits. */
+export interface CertificateWaitOptions {
+  readonly nodeId: NodeId;
+  readonly logger: Logger;
+  /** Resolves when a parent lets go of the node. */
+  readonly released?: Promise<void> | undefined;
+  readonly http: Pick<HttpPages, "waits">;
+}
+
+/** Why a node cannot start yet, and the ways out. */
+interface Obstacle {
+  readonly reason: string;
+  readonly fix: readonly string[];
+}
+
+/**
+ * Waits while dates alone speak against the certificate of a node. Whatever else is wrong with it
+ * is left to the start, which refuses it.
+ *
+ * @returns Whether the node is to start; false where it was stopped meanwhile.
+ */
+export async function awaitValidCertificate(
+  context: CommandContext,
+  { nodeId, logger, released, http }: CertificateWaitOptions,
+): Promise<boolean> {
+  const files = tlsFilesOf(context.globals);
+  if (files === undefined) return true;
+  const runtime = await context.runtime();
+  const { clock } = runtime;
+  const look = (): Promise<Obstacle | null> => findObstacle(runtime, { files, nodeId });
+  let obstacle = await look().catch(() => null);
+  if (obstacle === null) return true;
+  const waits = (why: string | null): void => {
+    http.waits(why);
+    void context.host.notifyServiceManager(`STATUS=${why ?? "the node is starting"}`);
+  };
+  let isStopped = false;
+  let wake = (): void => {};
+  const stop = (): void => {
+    isStopped = true;
+    wake();
+  };
+  const release = onStopSignals(context, (signal) => {
+    logger.info("Stopping", { signal });
+    stop();
+  });
+  released?.then(stop);
+  let said = { reason: "", atMs: 0 };
+  while (obstacle !== null && !isStopped) {
+    const { reason, fix } = obstacle;
+    if (reason !== said.reason || clock.nowMs() - said.atMs >= CERTIFICATE_WAIT_REMIND_MS) {
+      said = { reason, atMs: clock.nowMs() };
+      logger.warn("Waits until its certificate is valid", { reason, fix: fix.join("; or ") });
+      waits(`the node waits until its certificate is valid: ${reason}`);
+    }
+    await new Promise<void>((resolve) => {
+      const timer = clock.setTimer(resolve, CERTIFICATE_WAIT_LOOK_MS);
+      wake = () => {
+        clock.clearTimer(timer);
+        resolve();
+      };
+    });
+    // Who renews may bring the certificate now, and its key a minute later.
+    obstacle = await look().catch(({ message }: Error) => ({
+      reason: message,
+      fix: ["bring the files that belong together"],
+    }));
+  }
+  release();
+  if (isStopped) return false;
+  logger.info("Waits for its certificate no longer");
+  waits(null);
+  return true;
+}
+
+/** What to tell a client that has reached nobody; null where its certificate is valid here. */
+export async function doubtClock(runtime: Runtime, files: TlsFiles): Promise<Obstacle | null> {
+  const facts = await readFacts(runtime, { files, holder: "client" }).catch(() => null);
+  const nowMs = runtime.clock.wallMs();
+  const objection = facts === null ? null : dateObjection(facts, nowMs);
+  if (objection === null) return null;
+  return {
+    reason: `the certificate of this client cannot be used now: ${objection.reason}`,
+    fix: [clockFix(nowMs), "a node whose certificate is not valid waits, and says so in its log"],
+  };
+}
+
+async function findObstacle(
+  runtime: Runtime,
+  { files, nodeId }: { readonly files: TlsFiles; readonly nodeId: NodeId },
+): Promise<Obstacle | null> {
+  const facts = await readFacts(runtime, { files, holder: "node" });
+  if (facts === null || nameObjection(facts.own, nodeId) !== null) return null;
+  const nowMs = runtime.clock.wallMs();
+  const objection = dateObjection(facts, nowMs);
+  if (objection === null) return null;
+  const fix = certificateDatesFix(nodeId, { ...objection, nowMs }).map(commandWords);
+  return { reason: objection.reason, fix };
+}
+
+/** Anew each time: which of two authorities counts depends on the time, too. */
+async function readFacts(
+  { clock, network, files: disk }: Runtime,
+  { files, holder }: { readonly files: TlsFiles; readonly holder: "node" | "client" },
+): Promise<TlsFacts | null> {
+  const credentials = new Credentials(files, { holder, clock, network, files: disk });
+  await credentials.read();
+  return credentials.facts;
+}
