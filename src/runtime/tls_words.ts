@@ -17,7 +17,12 @@ export const EXPIRED_AT = "expired at";
 /** Of one whose authority has. */
 export const EXPIRED_AUTHORITY = "an authority whose own certificate has expired";
 
+/** All that older nodes say of an authority that is not valid yet: the code of their runtime. */
+const NOT_YET_VALID = "CERT_NOT_YET_VALID";
+
 /** Whether a reason is one that time or a renewal mends. */
 export function isAboutDates(reason: string): boolean {
-  return [CLOCK_QUESTION, EXPIRED_AT, EXPIRED_AUTHORITY].some((words) => reason.includes(words));
+  return [CLOCK_QUESTION, EXPIRED_AT, EXPIRED_AUTHORITY, NOT_YET_VALID].some((words) =>
+    reason.includes(words)
+  );
 }

@@ -19,6 +19,7 @@ describe("UntrustedPeers", () => {
       };
       const reasons = [UNTRUSTED_AUTHORITY, CLOCK_QUESTION, EXPIRED_AT, EXPIRED_AUTHORITY];
       assert.deepEqual(reasons.map(ends), [true, false, false, false]);
+      assert.equal(ends("is refused (CERT_NOT_YET_VALID)"), false);
     }
   });
 });
