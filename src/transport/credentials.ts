@@ -90,6 +90,12 @@ export class Credentials {
     return this.#reading;
   }
 
+  /** The same for who knows of a change: a reading that is under way may have missed it. */
+  async readAfresh(): Promise<boolean> {
+    const wasNew = await this.#reading?.catch(() => false) ?? false;
+    return await this.read() || wasNew;
+  }
+
   /** What there is now, or what could be used last. */
   async latest(): Promise<TlsOptions> {
     try {

@@ -156,7 +156,7 @@ export class NodeCertificate {
   async #renew(): Promise<boolean> {
     const { logger } = this.#options;
     try {
-      const isNew = await this.#credentials.read();
+      const isNew = await this.#credentials.readAfresh();
       this.#refusal = "";
       return isNew;
     } catch (error) {

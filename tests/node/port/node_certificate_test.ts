@@ -30,11 +30,17 @@ function factsOf(commonName: string, [fromMs, toMs]: Span): CertificateFacts {
   };
 }
 
+/** Where the certificate is, and what happens while it is examined. */
+interface Source {
+  readonly tls?: TlsSource;
+  readonly examined?: () => void;
+}
+
 /** Node 3 with a certificate and an authority of such spans. */
 async function opened(
   own: Span,
   authority: Span = [-DAY_MS, 3650 * DAY_MS],
-  tls: TlsSource = { ca: "", certificate: "", key: "" },
+  { tls = { ca: "", certificate: "", key: "" }, examined }: Source = {},
 ) {
   const factsFor = ({ ca, certificate }: TlsOptions): TlsFacts => ({
     isTrusted: ca === certificate,
@@ -51,7 +57,13 @@ async function opened(
       setTimer: (callback, delayMs) => runtime.clock.setTimer(callback, delayMs),
       clearTimer: (timer) => runtime.clock.clearTimer(timer),
     },
-    network: { ...runtime.network, examineTls: (tls) => Promise.resolve(factsFor(tls)) },
+    network: {
+      ...runtime.network,
+      examineTls: (tls) => {
+        examined?.();
+        return Promise.resolve(factsFor(tls));
+      },
+    },
   };
   const certificate = new NodeCertificate(world, { nodeId: 3, tls, logger: silentLogger });
   await certificate.open();
@@ -99,12 +111,25 @@ describe("NodeCertificate", () => {
       writeFileSync(join(directory, name), lines.join("\n"));
     };
     for (const name of ["ca.crt", "node.crt", "node.key"]) write(name, "ours");
-    const certificate = await opened([0, 365 * DAY_MS], undefined, { directory });
+    let examined = (): void => {};
+    const source = { tls: { directory }, examined: () => examined() };
+    const certificate = await opened([0, 365 * DAY_MS], undefined, source);
     write("ca.crt", "theirs");
     await assert.rejects(certificate.renew(), /its authority is not among the new ones/);
     assert.match(certificate.notes.join(), /the former one stays/);
     write("node.crt", "theirs");
     assert.equal(await certificate.renew(), true);
+    // Who asks while others are read already gets those that he has written.
+    const renewed = new Promise<boolean>((resolve) => {
+      examined = () => {
+        examined = () => {};
+        for (const name of ["ca.crt", "node.crt"]) write(name, "last");
+        resolve(certificate.renew());
+      };
+    });
+    write("node.key", "other");
+    await Promise.all([certificate.renew(), renewed]);
+    assert.equal(await certificate.renew(), false);
     for (const name of ["ca.crt", "node.crt"]) write(name, "early");
     await assert.rejects(certificate.renew(), /its authority "our CA" is not valid before/);
     certificate.close();
