@@ -100,6 +100,7 @@ export type {
   PeerCertificate,
   Random,
   RefusalWriter,
+  Routes,
   Runtime,
   TimerHandle,
   TlsFacts,

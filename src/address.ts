@@ -41,9 +41,22 @@ export function hostOf(address: string): string {
   return splitAtPort(address)?.host ?? address;
 }
 
+/** What `localhost` stands for. */
+export const LOOPBACKS: readonly string[] = ["127.0.0.1", "::1"];
+
+/** Whether a host is `localhost`, however that is written. */
+export function isLocalhost(host: string): boolean {
+  return /^localhost\.?$/i.test(host);
+}
+
 /** Whether only programs of the same machine reach a host. */
 export function isLoopbackHost(host: string): boolean {
-  return host === "localhost" || host === "::1" || /^127\./.test(host);
+  return isLocalhost(host) || host === "::1" || /^(?:::ffff:)?127\./i.test(host);
+}
+
+/** Whether whoever wrote a host meant loopback, as with `ip6-localhost`: it names no machine. */
+export function isNameOfLoopback(host: string): boolean {
+  return isLoopbackHost(host) || /(?:^|[.-])(?:localhost|loopback)\d?(?:\.|$)/i.test(host);
 }
 
 /** `HOST:PORT`, with brackets where the host is an IPv6 address. */

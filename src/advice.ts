@@ -818,6 +818,11 @@ export const AUTHORITY_RENEWAL_FIX = "copy a new one to every node and client be
 export const PLAIN_TOKEN_FIX = "encrypt the pages (--http-tls), let them listen on a loopback " +
   "address, or say that nobody else reaches this network (--insecure)";
 
+/** For a node whose name leads to loopback alone, and that other machines are to reach. */
+export function ownNameFix(name: string): string {
+  return `give ${name} the address of this machine in /etc/hosts, and start the node again`;
+}
+
 /** For a node that takes connections from other machines without knowing whose. */
 export const PLAIN_FIX = "give the node certificates (--tls-dir, option tls), or say that nobody " +
   "else reaches this network (--insecure, option insecure)";

@@ -395,6 +395,12 @@ export const SEGMENT_BYTES_DEFAULT = 16 * MIB;
 /** A segment file has a multiple of this, in bytes: what a disk writes whole. */
 export const SEGMENT_BYTES_STEP = 512;
 
+/** How soon a node looks again for the way to another that it has not found, in milliseconds. */
+export const ROUTE_RETRY_MS = 1_000;
+
+/** For how long it goes by a way that it has found, in milliseconds. */
+export const ROUTE_KEPT_MS = 10_000;
+
 /** How soon a node whose disk is full looks whether there is room again, in milliseconds. */
 export const ROOM_RETRY_MS = 1_000;
 /** How late it looks at most, where the file system does not say that it is full. */

@@ -151,6 +151,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   otherClusterFix: advice.otherClusterFix("blue"),
   otherNodeFix: advice.otherNodeFix(3),
   OTHER_MACHINE_FIX: [advice.OTHER_MACHINE_FIX],
+  ownNameFix: [advice.ownNameFix("n1")],
   quotaFix: [...advice.quotaFix(0), ...advice.quotaFix(9)],
   recoveryCutShort: advice.recoveryCutShort("data/3", 3, "c").flat(),
   rejoinCutShort: advice.rejoinCutShort("data/3").flat(),

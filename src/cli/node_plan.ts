@@ -4,13 +4,14 @@
  *
  * @module
  */
-import { joinAddress } from "../address.ts";
+import { hostOf, isLoopbackHost, joinAddress } from "../address.ts";
 import { isLoopback, isWildcard, parseAddress, type Peer } from "../config/address.ts";
 import { checkSettings, type Settings, settings, type SettingValues } from "../config/settings.ts";
 import { CLUSTER_DEFAULT, startSettings } from "../config/start_settings.ts";
 import { UsageError } from "../config/usage_error.ts";
 import { deriveClusterId } from "../node/cluster/cluster_id.ts";
 import type { NodeOptions } from "../node/raft_options.ts";
+import type { Routes } from "../runtime/runtime.ts";
 import { type KnownAs, readKnownAs } from "../storage/directory/identity_file.ts";
 import type { Address, NodeId } from "../types.ts";
 import type { CommandContext } from "./command.ts";
@@ -233,6 +234,25 @@ export function commandLineOf(
     return [`--${flag}`, String(raw)];
   });
   return { named: [...peers, ...join.map((address) => ({ address }))], flags };
+}
+
+/**
+ * Where a node listens. One that joins with --advertise alone is not reached at the default: where
+ * that address is this machine's it listens there, as it will at every later start.
+ */
+export async function listenOf(
+  { listen, advertise, formation }: NodePlan,
+  { values, routes }: { readonly values: StartValues; readonly routes: Routes | undefined },
+): Promise<Address> {
+  if (formation.kind !== "join" || values.listen !== undefined || routes === undefined) {
+    return listen;
+  }
+  // A tunnel may lead from another port of loopback to the default.
+  if (isLoopback(advertise)) return listen;
+  for (const address of await routes.lookUp(hostOf(advertise)).catch(() => [])) {
+    if (isLoopbackHost(address) || await routes.sourceFor(address) === address) return advertise;
+  }
+  return listen;
 }
 
 /** How a message calls a setting: as whoever wrote it did. */

@@ -195,6 +195,8 @@ export class RaftNode implements ServedNode {
       await options.observer?.opened(nodeStart(storage));
       await port.listen((hello) => node.helloReply(hello));
       await chooseAddress(node.#node);
+      const neighbours = { own: node.address, all: () => node.#nodeAddresses() };
+      await Promise.all([port.follow(neighbours), etcd?.follow(neighbours)]);
       port.certificate?.reachedAt(node.address);
       port.offer(node.#clientService());
       node.#answerEtcd(etcd);
@@ -501,6 +503,18 @@ export class RaftNode implements ServedNode {
     const serve = ({ stream, hello, decoder, handOver }: GreetedConnection): void =>
       handOver(clients.accept({ stream, hello, bufferedBytes: decoder.takeRest() }));
     return { ...clientService(serve), stop: () => clients.close() };
+  }
+
+  /** Wherever nodes of its cluster are, or were said to be. */
+  #nodeAddresses(): Address[] {
+    const { formation, otherAddresses = [] } = this.#node.options;
+    const members = this.#members.all;
+    const first = members.length === 0
+      ? [...this.#birth.members, ...this.#node.identity.members]
+      : [];
+    const known = [...members, ...first, ...otherAddresses];
+    const asked = formation.kind === "join" && !this.#members.isMember ? formation.endpoints : [];
+    return [...known.map(({ address }) => address), ...asked].filter((address) => address !== "");
   }
 
   #answerEtcd(etcd: EtcdPort | null): void {

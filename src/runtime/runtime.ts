@@ -126,6 +126,16 @@ export interface Network {
    * without it uses them as they are.
    */
   examineTls?(tls: TlsOptions): Promise<TlsFacts>;
+  /** Where hosts are. On a network without it a name is listened on as it is. */
+  readonly routes?: Routes;
+}
+
+/** What a machine knows of the way to hosts. */
+export interface Routes {
+  /** The addresses of a host, the best one first; rejects where it has none. */
+  lookUp(host: string): Promise<readonly string[]>;
+  /** The address of this machine from which it reaches another; null for none. Sends nothing. */
+  sourceFor(address: string): Promise<string | null>;
 }
 
 /** The options of {@linkcode Network.listen}. */

@@ -32,6 +32,7 @@ export function securedNetwork(
         : connectSecured(network, credentials, options),
     listen: (options) =>
       listenSecured(network, credentials, { ...options, isTlsOptional: isOptional }),
+    ...network.routes === undefined ? {} : { routes: network.routes },
   };
 }
 

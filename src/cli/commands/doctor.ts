@@ -10,7 +10,7 @@ import { surveyTimes } from "../cluster/survey_times.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { type Check, fine } from "../doctor/check.ts";
 import { reportChecks } from "../doctor/check_report.ts";
-import { checkCluster } from "../doctor/cluster_checks.ts";
+import { checkCluster, type StoredCluster } from "../doctor/cluster_checks.ts";
 import { checkDirectory } from "../doctor/directory_checks.ts";
 import { checkOpenFiles, checkSpace, checkSync, ClockCheck } from "../doctor/machine_checks.ts";
 import { ExitCode } from "../errors/exit_codes.ts";
@@ -20,7 +20,7 @@ import { tlsFilesOf } from "../tls_flags.ts";
 async function checkSecured(
   context: CommandContext,
   files: TlsFiles,
-  clusterId: string | null,
+  stored: StoredCluster,
 ): Promise<readonly Check[]> {
   const { CredentialChecks } = await import("../tls/credential_checks.ts");
   const checks = new CredentialChecks(context, (await context.runtime()).clock.wallMs());
@@ -30,7 +30,7 @@ async function checkSecured(
     exit !== ExitCode.badData && exit !== ExitCode.notFound
   );
   if (!isUsable) return checks.found;
-  checks.found.push(...await checkCluster(context, clusterId));
+  checks.found.push(...await checkCluster(context, stored));
   const statuses = await (await context.cluster()).statusOfAll(surveyTimes(context));
   const answers = statuses.filter(({ status }) => status !== null);
   for (const { id, address } of answers) {
@@ -64,10 +64,10 @@ export const doctor = declareCommand({
       fine("program", `raft ${program.version} on ${runtime.name} ${runtime.version}`),
       await checkOpenFiles(host),
     ];
-    let clusterId: string | null = null;
+    let stored: StoredCluster = { clusterId: null, addresses: [] };
     if (data !== undefined) {
       const directory = await checkDirectory(context, data);
-      clusterId = directory.clusterId;
+      stored = directory;
       checks.push(...directory.checks);
       if (directory.isThere) {
         checks.push(await checkSpace(host, data), await checkSync(runtime, data));
@@ -75,8 +75,8 @@ export const doctor = declareCommand({
     }
     const files = tlsFilesOf(context.globals);
     const answers = files === undefined
-      ? await checkCluster(context, clusterId)
-      : await checkSecured(context, files, clusterId);
+      ? await checkCluster(context, stored)
+      : await checkSecured(context, files, stored);
     checks.push(...answers, clock.end());
     return reportChecks(checks, style);
   },

@@ -33,6 +33,7 @@ import { readConfigurationFile, readVariable, resolveSettings } from "../line/re
 import {
   commandLineOf,
   dataPathOf,
+  listenOf,
   type NodePlan,
   planNode,
   type StartValues,
@@ -260,7 +261,7 @@ async function runNode(
     runtime,
     ...plan,
     commandLine: commandLineOf(values, context.resolved),
-    listen: parseAddress(plan.listen),
+    listen: parseAddress(await listenOf(plan, { values, routes: runtime.network.routes })),
     etcd: etcdOptionsOf(context, values),
     ...nodeSettingsOf(values),
     tls: tlsFilesOf(context.globals),
@@ -345,6 +346,7 @@ export const start = declareCommand({
       tokenPath: values.httpToken,
       tls: await pageCredentials(context, values),
       insecure: values.insecure,
+      routes: (await context.runtime()).network.routes,
       clock: (await context.runtime()).clock,
       logger,
     });

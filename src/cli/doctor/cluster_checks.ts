@@ -17,6 +17,7 @@ import { denialAdvice } from "../errors/denial_advice.ts";
 import { ExitCode } from "../errors/exit_codes.ts";
 import { unanswered } from "../errors/unanswered.ts";
 import { type Check, fine, problem, warning } from "./check.ts";
+import { checkNames } from "./name_checks.ts";
 
 /** A heartbeat is due every 100 ms unless told otherwise: it should not travel for longer. */
 const ROUND_TRIP_MS_HIGH = 100;
@@ -36,10 +37,18 @@ interface Answer {
   readonly clockAheadMs: number | null;
 }
 
-/** Asks every node; `clusterId` is that of the data directory, where it is known. */
+/** What a data directory says of its cluster. */
+export interface StoredCluster {
+  /** Null where it is not known. */
+  readonly clusterId: string | null;
+  /** Where its members were. */
+  readonly addresses: readonly string[];
+}
+
+/** Asks every node. */
 export async function checkCluster(
   context: CommandContext,
-  clusterId: string | null,
+  { clusterId, addresses }: StoredCluster,
 ): Promise<Check[]> {
   const cluster = await context.cluster();
   // Twice: the first answer has the time for dialing in it.
@@ -49,12 +58,18 @@ export async function checkCluster(
     status === null ? [] : [{ status, address, roundTripMs: roundTripMs ?? 0, clockAheadMs }]
   );
   const silent = statuses.filter(({ status }) => status === null);
-  if (answers.length === 0) return [nobody(context, silent)];
+  const names = await checkNames(await context.runtime(), [
+    ...statuses.map(({ address }) => address),
+    ...answers.flatMap(({ status }) => status.members.map(({ address }) => address)),
+    ...answers.length === 0 ? addresses : [],
+  ]);
+  if (answers.length === 0) return [nobody(context, silent), ...names];
   const view = viewCluster(statuses);
   return [
     ...answers.map(checkAnswer),
     ...await checkAddresses(context, { answers, view }),
     ...silent.map(checkSilence),
+    ...names,
     checkIdentity(answers, clusterId),
     ...answers.flatMap(checkNamedNodes),
     checkVersions(answers),

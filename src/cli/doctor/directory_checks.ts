@@ -14,14 +14,14 @@ import { problemText, readReport } from "../offline/data_directory.ts";
 import { obstacleOf } from "../offline/directory_advice.ts";
 import { logText, tailText } from "../offline/report_fields.ts";
 import { type Check, fine, problem, warning } from "./check.ts";
+import type { StoredCluster } from "./cluster_checks.ts";
 
 /** The bits of a mode that let others in. */
 const OTHERS = 0o077;
 
 /** What was found, and the cluster that the directory belongs to, where it says so. */
-export interface DirectoryChecks {
+export interface DirectoryChecks extends StoredCluster {
   readonly checks: readonly Check[];
-  readonly clusterId: string | null;
   /** Whether there is a directory at all. */
   readonly isThere: boolean;
 }
@@ -40,7 +40,8 @@ export async function checkDirectory(
     const { exit, message, fix } = reportError(error);
     if (exit === ExitCode.failed) throw error;
     const check = problem("data directory", { message, fix, exit });
-    return { checks: owners ?? [check], clusterId: null, isThere: exit !== ExitCode.notFound };
+    const isThere = exit !== ExitCode.notFound;
+    return { checks: owners ?? [check], clusterId: null, addresses: [], isThere };
   }
   // What could not be read would be told once more, as damage.
   const checks = owners !== null && report.problems.some(({ kind }) => kind === "unreadable")
@@ -50,7 +51,8 @@ export async function checkDirectory(
       ...owners ?? await checkOwner(context.host, path),
       checkContents(report, path),
     ];
-  return { checks, clusterId: report.identity?.clusterId || null, isThere: true };
+  const addresses = report.identity?.members.map(({ address }) => address) ?? [];
+  return { checks, clusterId: report.identity?.clusterId || null, addresses, isThere: true };
 }
 
 /** Who the directory belongs to, and who uses it. */

@@ -5,7 +5,6 @@
  *
  * @module
  */
-import { joinAddress } from "../../address.ts";
 import { PLAIN_TOKEN_FIX } from "../../advice.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import { isLoopback, parseAddress } from "../../config/address.ts";
@@ -13,15 +12,17 @@ import { InvalidRequestError } from "../../errors.ts";
 import type { Logger } from "../../observability/logger.ts";
 import type { NodeReadings } from "../../observability/node_readings.ts";
 import type { HostProcess } from "../../runtime/process.ts";
-import type { Clock, PeerCertificate } from "../../runtime/runtime.ts";
+import type { Clock, PeerCertificate, Routes } from "../../runtime/runtime.ts";
 import type { Credentials } from "../../transport/credentials.ts";
 import type { Address, NodeId } from "../../types.ts";
 import type { ToldEvent } from "../../wire/messages/client_messages.ts";
+import { NamedListener } from "../port/named_listener.ts";
 import type { ClusterWatcher } from "./live/cluster_watcher.ts";
 
 /** What the pages are of. */
 interface ShownNode {
   readonly nodeId: NodeId;
+  readonly address: Address;
   /** Asks the cluster. */
   readonly client: RaftClient;
   readings(): NodeReadings;
@@ -50,6 +51,8 @@ export interface HttpPagesOptions {
   readonly tls?: Credentials | undefined;
   /** Whether a token may be seen on its way. */
   readonly insecure: boolean;
+  /** Where hosts are; see {@linkcode NamedListener}. */
+  readonly routes?: Routes | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -71,7 +74,7 @@ const nowhere: HttpPages = {
  */
 export async function openHttpPages(
   host: HostProcess,
-  { listen, tokenPath, tls, insecure, clock, logger }: HttpPagesOptions,
+  { listen, tokenPath, tls, insecure, routes, clock, logger }: HttpPagesOptions,
 ): Promise<HttpPages> {
   if (listen === undefined) return nowhere;
   const isSecret = tls !== undefined || insecure || isLoopback(listen);
@@ -106,15 +109,18 @@ export async function openHttpPages(
     view: async (isTrusted, seen) => await watcher?.view(isTrusted, seen) ?? null,
     mayReadEverything: (certificate) => node?.mayReadEverything(certificate) === true,
   });
-  const wanted = parseAddress(listen);
-  const server = await host.listenHttp({
-    ...wanted,
-    answer: async (path, request) =>
-      await browserPages.answer(path, request) ?? await pages.answer(path, request),
-    tls: tls === undefined ? undefined : () => tls.latest(),
-    clock,
+  const server = await NamedListener.open(parseAddress(listen), {
+    ...{ routes, clock, logger },
+    open: (at) =>
+      host.listenHttp({
+        ...at,
+        answer: async (path, request) =>
+          await browserPages.answer(path, request) ?? await pages.answer(path, request),
+        tls: tls === undefined ? undefined : () => tls.latest(),
+        clock,
+      }),
   });
-  const address = joinAddress({ ...wanted, port: server.port });
+  const { address } = server;
   const scheme = tls === undefined ? "http" : "https";
   logger.info("Answers /metrics, /health and /status, and browsers", { [scheme]: address });
   return {
@@ -124,6 +130,8 @@ export async function openHttpPages(
       node = started;
       const { client, nodeId } = started;
       watcher = new ClusterWatcher({ client, clock, servedBy: nodeId });
+      const all = (): Address[] => started.readings().status.members.map((one) => one.address);
+      void server.follow({ own: started.address, all });
     },
     async close() {
       watcher?.close();

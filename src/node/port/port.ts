@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { hostOf, isLoopbackHost, joinAddress } from "../../address.ts";
+import { type HostAndPort, hostOf, joinAddress } from "../../address.ts";
 import { NO_TLS, PLAIN_FIX } from "../../advice.ts";
 import { HELLO_TIMEOUT_MS, MEMBERS_MAX } from "../../limits.ts";
 import { LimitReports } from "../../observability/limit_reports.ts";
@@ -14,6 +14,7 @@ import {
   type ByteStream,
   type ByteStreamHandler,
   type Listener,
+  type ListenOptions,
   NetworkError,
   type Runtime,
 } from "../../runtime/runtime.ts";
@@ -31,6 +32,7 @@ import {
 } from "../../wire/messages/hello_codec.ts";
 import { type ConnectionBounds, ConnectionLimits, ServedClients } from "./connection_limits.ts";
 import { MemoryLimit } from "./memory_limit.ts";
+import { NamedListener, type Neighbours } from "./named_listener.ts";
 import { NodeCertificate } from "./node_certificate.ts";
 
 /** A connection that begins with something else than a hello; the decoder holds all of it. */
@@ -95,7 +97,7 @@ export class Port {
   readonly clients = new ServedClients();
   /** Answers a hello, whoever says it; there from the moment when somebody listens. */
   greet!: (hello: Hello) => HelloReply;
-  #listener: Listener | null = null;
+  #listener: NamedListener<Listener> | null = null;
   /** Why each id or host was refused last: it dials again and again. A stranger may claim any. */
   readonly #refusals = new Map<NodeId | string, string>();
 
@@ -115,8 +117,7 @@ export class Port {
 
   /** The address in use. */
   get address(): Address {
-    const { host, port } = this.#options.listen;
-    return joinAddress({ host, port: this.#listener?.port ?? port });
+    return this.#listener?.address ?? joinAddress(this.#options.listen);
   }
 
   /** Hands connections to a further service from now on, where those before it do not want them. */
@@ -127,19 +128,33 @@ export class Port {
   /** Listens; `greet` answers the hellos that no service takes. Rejects with a NetworkError. */
   async listen(greet: (hello: Hello) => HelloReply): Promise<void> {
     this.greet = greet;
-    this.#listener = await this.runtime.network.listen({
-      ...this.#options.listen,
+    this.#listener = await this.openListener(this.#options.listen, {
       refusal: writeTlsRefusal,
       onConnection: (stream) => this.#accept(stream),
     });
-    this.warnOfStrangers(this.address);
-    this.connections.allowFiles(this.#listener.openFilesMax);
+    this.#listener.onExposed((address) => this.warnOfStrangers(address));
+    this.connections.allowFiles(this.#listener.first.openFilesMax);
+  }
+
+  /** Listens on all that a host stands for, for this port or another one of its node. */
+  openListener(
+    where: HostAndPort,
+    options: Omit<ListenOptions, keyof HostAndPort>,
+  ): Promise<NamedListener<Listener>> {
+    const { network, clock } = this.runtime;
+    const open = (at: HostAndPort): Promise<Listener> => network.listen({ ...options, ...at });
+    return NamedListener.open(where, { open, routes: network.routes, clock, logger: this.#logger });
+  }
+
+  /** Sees to it that the other nodes reach this one by its name; see {@linkcode NamedListener}. */
+  async follow(neighbours: Neighbours): Promise<void> {
+    await this.#listener?.follow(neighbours);
   }
 
   /** Whoever reaches a port without TLS may do everything: that should be meant. */
   warnOfStrangers(address: Address): void {
     const { insecure = false } = this.#options;
-    if (this.certificate !== null || insecure || isLoopbackHost(hostOf(address))) return;
+    if (this.certificate !== null || insecure) return;
     this.#logger.warn(
       "Takes connections of other machines without TLS: whoever reaches it can " +
         "read and write everything",

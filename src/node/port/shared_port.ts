@@ -18,6 +18,7 @@ import { helloOfClient } from "../../transport/dial.ts";
 import type { GreetedConnection } from "../../transport/transport.ts";
 import type { Address } from "../../types.ts";
 import { type Hello, type HelloReply, refuseHello } from "../../wire/messages/hello.ts";
+import type { Neighbours } from "./named_listener.ts";
 import { Port, type PortOptions } from "./port.ts";
 
 /** What all groups have in common. */
@@ -47,6 +48,7 @@ export class SharedPort extends Port {
   /** The names of those that start. */
   readonly #starting = new Set<string>();
   readonly #nodes = new Set<Promise<Stoppable>>();
+  #following: Promise<void> | null = null;
   #stopping: Promise<void> | null = null;
 
   /** Creates a port that does not listen yet. */
@@ -70,6 +72,12 @@ export class SharedPort extends Port {
       await this.close();
       throw error;
     }
+  }
+
+  /** Sees to it that the nodes of all groups reach it, from the first group on. */
+  followGroups(): Promise<void> {
+    const all = (): Address[] => [...this.groups].flatMap((group) => group.nodes());
+    return this.#following ??= this.follow({ own: this.reachedAt, all });
   }
 
   /** Has `begin` start one more node, on a port of its own; it is stopped with this one. */
@@ -156,6 +164,8 @@ export class SharedPort extends Port {
 
 /** The port as one group has it: what belongs to all of them stays when the group goes. */
 class GroupPort extends Port {
+  /** Where the nodes of its cluster are. */
+  nodes: Neighbours["all"] = () => [];
   readonly #shared: SharedPort;
   readonly #clusterName: string | undefined;
   readonly #streams = new WeakSet<ByteStream>();
@@ -185,6 +195,11 @@ class GroupPort extends Port {
     this.connections.share(this.clients);
     this.#shared.groups.add(this);
     return Promise.resolve();
+  }
+
+  override follow({ all }: Neighbours): Promise<void> {
+    this.nodes = all;
+    return this.#shared.followGroups();
   }
 
   override greeted(connection: GreetedConnection): void {

@@ -8,7 +8,14 @@
  *
  * @module
  */
-import type { ByteStream, ConnectOptions, Listener, ListenOptions, Network } from "../runtime.ts";
+import type {
+  ByteStream,
+  ConnectOptions,
+  Listener,
+  ListenOptions,
+  Network,
+  Routes,
+} from "../runtime.ts";
 import { cannotListen, examineTls, SocketNetwork } from "../shared/socket_network.ts";
 import { openFilesMax } from "../shared/system_machine.ts";
 import { BunLookUp } from "./bun_look_up.ts";
@@ -21,6 +28,7 @@ const names = new BunLookUp();
 export class BunNetwork implements Network {
   readonly #sockets = new SocketNetwork((host) => names.find(host));
   readonly examineTls = examineTls;
+  readonly routes: Routes = this.#sockets.routes;
 
   /** Listens. */
   async listen(options: ListenOptions): Promise<Listener> {

@@ -16,7 +16,7 @@ import { ADDRCONFIG, lookup } from "node:dns";
 import { clearTimeout, setTimeout } from "node:timers";
 import { joinAddress } from "../../address.ts";
 import { type ByteStream, type ConnectOptions, NetworkError } from "../runtime.ts";
-import { networkError } from "./system_error.ts";
+import { networkError, systemErrorCode } from "./system_error.ts";
 
 /** Finds the addresses of a host, the best one first; rejects with what the system says. */
 export type LookUp = (host: string) => Promise<readonly string[]>;
@@ -32,6 +32,9 @@ const LOOK_UP_PATIENCE_MS = 1_000;
 
 /** How many names' addresses are remembered. */
 const NAMES_MAX = 256;
+
+/** What a dial ends with that has not left this machine. */
+const NO_WAY_CODES = ["EADDRNOTAVAIL", "EAFNOSUPPORT", "ENETUNREACH"];
 
 /** See the comment of this module. */
 export class NameDialer {
@@ -107,6 +110,7 @@ export class NameDialer {
       let next = 0;
       let underWay = 0;
       let isOver = false;
+      let failure: unknown = null;
       let timer: ReturnType<typeof setTimeout> | null = null;
       const dialNext = (): void => {
         if (timer !== null) clearTimeout(timer);
@@ -123,7 +127,9 @@ export class NameDialer {
           resolve(stream);
         }, (error) => {
           underWay -= 1;
-          if (underWay === 0 && next === addresses.length) reject(error);
+          // That this machine has no IPv6 says less than what another address has answered.
+          if (failure === null || !NO_WAY_CODES.includes(systemErrorCode(error))) failure = error;
+          if (underWay === 0 && next === addresses.length) reject(failure);
           else dialNext();
         });
       };

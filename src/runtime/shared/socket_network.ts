@@ -14,6 +14,7 @@ import {
   type ListenOptions,
   type Network,
   NetworkError,
+  type Routes,
   type TlsFacts,
   type TlsOptions,
 } from "../runtime.ts";
@@ -21,6 +22,7 @@ import { type LookUp, lookUpBySystem, NameDialer } from "./name_dialer.ts";
 import { type Dialing, SocketStream, watchAccepted } from "./socket_stream.ts";
 import { networkError } from "./system_error.ts";
 import { openFilesMax } from "./system_machine.ts";
+import { systemRoutes } from "./system_routes.ts";
 import type { TlsAcceptor } from "./tls.ts";
 
 /** Connections that wait in the kernel to be accepted. */
@@ -30,10 +32,12 @@ const BACKLOG = 511;
 export class SocketNetwork implements Network {
   readonly #names: NameDialer;
   readonly examineTls = examineTls;
+  readonly routes: Routes;
 
   /** Finds hosts by `lookUp`. */
   constructor(lookUp: LookUp = lookUpBySystem) {
-    this.#names = new NameDialer(lookUp, dialAddress);
+    this.routes = systemRoutes(lookUp);
+    this.#names = new NameDialer(this.routes.lookUp, dialAddress);
   }
 
   /** Listens; connections are given to `onConnection` with TCP_NODELAY on. */

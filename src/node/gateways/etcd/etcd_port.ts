@@ -13,11 +13,11 @@
  *
  * @module
  */
-import { joinAddress } from "../../../address.ts";
 import { assert } from "../../../assert.ts";
 import type { CallReadings } from "../../../observability/node_readings.ts";
 import type { ByteStream, Listener, TimerHandle } from "../../../runtime/runtime.ts";
 import type { Address } from "../../../types.ts";
+import type { NamedListener, Neighbours } from "../../port/named_listener.ts";
 import type { Port, Service } from "../../port/port.ts";
 import type { ThisNode } from "../../this_node.ts";
 import { EtcdConnection } from "./etcd_connection.ts";
@@ -34,18 +34,16 @@ const LOOK_MS = 1_000;
 /** See the comment of this module. */
 export class EtcdPort implements Service {
   readonly #port: Port;
-  readonly #host: string;
   readonly #connections = new Set<EtcdConnection>();
-  #listener: Listener | null = null;
+  #listener: NamedListener<Listener> | null = null;
   /** Null before the node is there. */
   #gateway: EtcdGateway | null = null;
   /** Calls are sent away, as the node cannot follow. */
   #isStuck = false;
   #timer: TimerHandle | null = null;
 
-  private constructor(port: Port, host: string) {
+  private constructor(port: Port) {
     this.#port = port;
-    this.#host = host;
   }
 
   /**
@@ -57,9 +55,8 @@ export class EtcdPort implements Service {
     port: Port,
     listen: { readonly host: string; readonly port: number },
   ): Promise<EtcdPort> {
-    const opened = new EtcdPort(port, listen.host);
-    opened.#listener = await port.runtime.network.listen({
-      ...listen,
+    const opened = new EtcdPort(port);
+    opened.#listener = await port.openListener(listen, {
       protocols: () => opened.#isStuck ? PROTOCOLS_OF_PAGES : PROTOCOLS,
       hearsRefused: true,
       onConnection: (stream) => opened.#accept(stream),
@@ -70,7 +67,7 @@ export class EtcdPort implements Service {
   /** Where it listens. */
   get address(): Address {
     assert(this.#listener !== null, "a port that was opened listens");
-    return joinAddress({ host: this.#host, port: this.#listener.port });
+    return this.#listener.address;
   }
 
   /** Clients that are connected. */
@@ -85,9 +82,14 @@ export class EtcdPort implements Service {
 
   /** Has this node answer from now on. */
   serve(node: AnsweringNode): void {
-    this.#port.warnOfStrangers(this.address);
+    this.#listener?.onExposed((address) => this.#port.warnOfStrangers(address));
     this.#gateway = new EtcdGateway(node);
     this.#look(node.node);
+  }
+
+  /** Listens where the node's own port does, if it has the same name. */
+  async follow(neighbours: Neighbours): Promise<void> {
+    await this.#listener?.follow(neighbours);
   }
 
   /** Wants no connection of the node's own port. */
