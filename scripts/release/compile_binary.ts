@@ -43,6 +43,9 @@ export function compileBinary(root: string, file: string, foreign?: ForeignMachi
     ...["--no-compile-autoload-dotenv", "--no-compile-autoload-bunfig"],
     // A state machine of the user's own finds the packages by it that it imports.
     "--compile-autoload-package-json",
+    // With any argument of its own Bun starts where the working directory was deleted. This one
+    // changes nothing: a binary installs no packages.
+    "--compile-exec-argv=--no-install",
     ...defines,
     ...(foreign
       ? [`--target=${foreign.name}`, `--compile-executable-path=${foreign.runtime}`]

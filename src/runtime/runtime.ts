@@ -432,6 +432,9 @@ export interface File {
   close(): Promise<void>;
 }
 
+/** The code of a {@linkcode FileError} for a relative path where the working directory is gone. */
+export const NO_WORKING_DIRECTORY = "ENOCWD";
+
 /** A failed file call. `code` is the system's word, such as `ENOSPC`. */
 export class FileError extends RaftError {
   /** The class name, stable under minification. */

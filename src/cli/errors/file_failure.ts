@@ -4,7 +4,7 @@
  * @module
  */
 import { BadDataError } from "../../errors.ts";
-import { FileError } from "../../runtime/runtime.ts";
+import { FileError, NO_WORKING_DIRECTORY } from "../../runtime/runtime.ts";
 import { ExitCode } from "./exit_codes.ts";
 
 /** What is said of it, besides the message, which names the file and the reason. */
@@ -42,6 +42,13 @@ const NOT_ALLOWED: FileFailure = {
 const FAILURES: ReadonlyMap<string, FileFailure> = new Map([
   ["ENOENT", NOT_THERE],
   ["ENOTDIR", NOT_THERE],
+  [NO_WORKING_DIRECTORY, {
+    exit: ExitCode.notFound,
+    fix: [
+      "give the whole path, or change to a directory that exists",
+      'was the directory made anew? enter the new one: cd "$PWD"',
+    ],
+  }],
   ["EISDIR", {
     exit: ExitCode.badData,
     fix: ["there is a directory where a file must be: name a file, or move it if nobody uses it"],

@@ -5,6 +5,7 @@
  * @module
  */
 import { FileError, NetworkError } from "../runtime.ts";
+import { checkReachable } from "./working_directory.ts";
 
 /** The parts of a system error that Node, Deno and Bun all fill. */
 interface SystemErrorParts {
@@ -110,6 +111,7 @@ export async function explain<Result>(
   what: { readonly verb: string; readonly path: string },
   call: () => Promise<Result>,
 ): Promise<Result> {
+  checkReachable(what.path);
   try {
     return await call();
   } catch (error) {

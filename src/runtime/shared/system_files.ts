@@ -20,6 +20,7 @@ import { acquireFileLock, findLockHolder, type KernelLock } from "./file_lock.ts
 import { createFile, createFolders } from "./owned_folder.ts";
 import { explain, fileError, systemErrorCode } from "./system_error.ts";
 import { mayGiveAway } from "./this_user.ts";
+import { checkReachable } from "./working_directory.ts";
 
 /** New files are for their owner only: they hold other people's data. */
 const FILE_MODE = 0o600;
@@ -116,6 +117,7 @@ export class SystemFileSystem implements FileSystem {
 
   /** Replaces `to` by `from` in one step. */
   async rename(from: string, to: string): Promise<void> {
+    checkReachable(to);
     await explain({ verb: `rename to "${to}" the file`, path: from }, () => rename(from, to));
   }
 
@@ -126,6 +128,7 @@ export class SystemFileSystem implements FileSystem {
 
   /** The size of a file in bytes, or null where there is none. */
   async size(path: string): Promise<number | null> {
+    checkReachable(path);
     try {
       return (await stat(path)).size;
     } catch (error) {
@@ -165,17 +168,20 @@ export class SystemFileSystem implements FileSystem {
 
   /** Takes the lock at `path`; file_lock.ts says how. */
   async lock(path: string): Promise<FileLock> {
+    checkReachable(path);
     return await acquireFileLock(path, await this.#calls.loadKernelLock());
   }
 
   /** Looks at the lock at `path`. */
   async lockHolder(path: string): Promise<LockHolder | null> {
+    checkReachable(path);
     return await findLockHolder(path, await this.#calls.loadKernelLock());
   }
 
   /** Looks whose the directory at `path` is, and what is in it. */
-  owners(path: string, isWanted: (name: string) => boolean): Promise<DirectoryOwners | null> {
-    return readOwners(path, isWanted);
+  async owners(path: string, isWanted: (name: string) => boolean): Promise<DirectoryOwners | null> {
+    checkReachable(path);
+    return await readOwners(path, isWanted);
   }
 }
 

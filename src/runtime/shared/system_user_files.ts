@@ -12,6 +12,7 @@ import { plainBytes } from "../../bytes.ts";
 import type { AppendFile, FileStream, UserFiles } from "../process.ts";
 import { createFolders, createSuccessor } from "./owned_folder.ts";
 import { explain, fileError } from "./system_error.ts";
+import { checkReachable } from "./working_directory.ts";
 
 /** How much of a file is read at a time. */
 const READ_BYTES = 64 * 1024;
@@ -22,6 +23,7 @@ const closeFile = promisify(fs.close);
 
 /** Opens a file to append to, and creates it if need be; returns its descriptor. */
 export function openToAppend(path: string): number {
+  checkReachable(path);
   try {
     return fs.openSync(path, "a");
   } catch (error) {
@@ -157,6 +159,7 @@ export class SystemUserFiles implements UserFiles {
 
   /** Removes a directory with all it holds. */
   removeDirectory(path: string): void {
+    checkReachable(path);
     fs.rmSync(path, { recursive: true, force: true });
   }
 }

@@ -7,6 +7,7 @@
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { UserModuleOptions } from "../process.ts";
+import { checkReachable } from "./working_directory.ts";
 
 /** The part of the global `Bun` that is used here. */
 interface BunPlugins {
@@ -27,6 +28,7 @@ interface BunPlugins {
 export async function importUserModule(
   { path, libraryName, library }: UserModuleOptions,
 ): Promise<Readonly<Record<string, unknown>>> {
+  checkReachable(path);
   if ("Bun" in globalThis) {
     const { Bun } = globalThis as unknown as { Bun: BunPlugins };
     const load = async () => ({ exports: await library(), loader: "object" as const });
