@@ -157,6 +157,25 @@ export function unseenEnds(environment: SettingSources["environment"]): string[]
     );
 }
 
+/**
+ * What Kubernetes, and a link of Docker, make of a service such as `raft` or `raft-client`: its
+ * name, and one of these ends. No setting may have such a name.
+ */
+const SERVICE_VARIABLE = new RegExp(
+  "^_(?:SERVICE_HOST|SERVICE_PORT(?:_\\w+)?|NAME|ENV_\\w+|" +
+    "PORT(?:_\\d+_(?:TCP|UDP|SCTP)(?:_PROTO|_PORT|_ADDR)?)?)$",
+);
+
+/** Whether a variable tells of a service beside this container, and was not meant for raft. */
+export function isOfService(name: string, environment: SettingSources["environment"]): boolean {
+  return [...name.matchAll(/_/g)].some(({ index }) => {
+    const service = name.slice(0, index);
+    const isService = environment[`${service}_SERVICE_HOST`] !== undefined ||
+      /^(?:tcp|udp|sctp):\/\//.test(environment[`${service}_PORT`] ?? "");
+    return isService && SERVICE_VARIABLE.test(name.slice(index));
+  });
+}
+
 /** A line for each `RAFT_…` variable that nothing reads, with the nearest that exists. */
 export function unknownVariables(
   environment: Readonly<Record<string, string | undefined>>,
@@ -168,6 +187,7 @@ export function unknownVariables(
   return Object.keys(environment)
     .filter((name) => name.startsWith("RAFT_") && !known.has(name))
     .filter((name) => !CHILD_VARIABLES.some((prefix) => name.startsWith(prefix)))
+    .filter((name) => !isOfService(name, environment))
     .map((name) => {
       const near = nearestMatch(name, known);
       const hint = near === undefined ? "see raft config show --explain" : `did you mean ${near}?`;

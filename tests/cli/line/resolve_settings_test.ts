@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
   checkConfigurationFile,
+  isOfService,
   parseConfigurationFile,
   resolveFields,
   resolveSettings,
@@ -10,6 +11,7 @@ import {
   unseenEnds,
 } from "../../../src/cli/line/resolve_settings.ts";
 import { configurationJsonSchema } from "../../../src/config/configuration_file.ts";
+import { configurableFields } from "../../../src/config/configuration_file.ts";
 import { globalSettings } from "../../../src/config/global_settings.ts";
 import type { Settings } from "../../../src/config/settings.ts";
 import { startSettings } from "../../../src/config/start_settings.ts";
@@ -155,6 +157,28 @@ describe("unknownVariables", () => {
     const [line, ...rest] = unknownVariables({ RAFT_ENDPOINT: "x", RAFT_TIMEOUT: "5s", HOME: "/" });
     assert.match(line ?? "", /RAFT_ENDPOINT is not a variable.*did you mean RAFT_ENDPOINTS\?/);
     assert.deepEqual(rest, []);
+  });
+
+  it("passes over what Kubernetes makes of services, and over no typo beside them", () => {
+    const environment: Record<string, string> = { RAFT_ENDPOINT: "x", RAFT_ETCD_PORT: "2379" };
+    for (const service of ["RAFT", "RAFT_CLIENT", "RAFT_HTTP", "RAFT_TLS"]) {
+      environment[`${service}_SERVICE_HOST`] = "10.96.0.7";
+      for (const end of ["", "_RAFT", "_HTTP_PAGES"]) {
+        environment[`${service}_SERVICE_PORT${end}`] = "7238";
+      }
+      for (const end of ["", "_7238_TCP", "_7238_TCP_PROTO", "_7238_TCP_PORT", "_53_UDP_ADDR"]) {
+        environment[`${service}_PORT${end}`] = "tcp://10.96.0.7:7238";
+      }
+    }
+    const named = unknownVariables(environment).map((line) => line.split(" ")[1]);
+    assert.deepEqual(named, ["RAFT_ENDPOINT", "RAFT_ETCD_PORT"]);
+    assert.equal(unknownVariables({ RAFT_PORT: "7238", RAFT_NAME: "a" }).length, 2);
+  });
+
+  it("has no setting that a service of any name would set", () => {
+    const everyService = new Proxy({}, { get: () => "10.96.0.7" });
+    const names = configurableFields().flatMap(({ environment }) => environment ?? []);
+    assert.deepEqual(names.filter((name) => isOfService(name, everyService)), []);
   });
 
   it("knows the variables that raft gives to its children", () => {
