@@ -657,6 +657,12 @@ export function diskFullFix(id: NodeId): Words[] {
   ];
 }
 
+/** For a disk that has bytes to spare, and takes no more files. */
+export function noInodesFix(id: NodeId): string {
+  return `remove files of other programs from the disk of node ${id}, however small: df -i ` +
+    "counts its inodes";
+}
+
 /** For a node that runs on although its data directory is gone, as its status says it. */
 export const PUT_IT_BACK = "put it back, or back up (raft snapshot save FILE) and replace the node";
 

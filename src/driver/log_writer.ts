@@ -13,6 +13,7 @@ import {
   commandWords,
   directoryGoneFix,
   diskFullFix,
+  noInodesFix,
   PUT_IT_BACK,
   SEE_STATUS_FIX,
   type Words,
@@ -277,6 +278,7 @@ export class LogWriter {
     logger.error("There is no room for more of the log: this node takes no more commands", {
       event: "disk_full",
       reason: shortage.reason,
+      ...(shortage.lacksInodes === true ? { lacks: "inodes" } : {}),
       neededBytes: shortage.neededBytes,
       ...(shortage.freeBytes === null ? {} : { freeBytes: shortage.freeBytes }),
       fix: commandWords(fixOf(shortage, consensus.nodeId)[0]!),
@@ -307,10 +309,8 @@ export class LogWriter {
       {
         fix: [
           SEE_STATUS_FIX,
-          `free room on the disk of ${
-            nodes(full)
-          }, or put its data directory back: it goes on by ` +
-          "itself within seconds",
+          `free room on the disk of ${nodes(full)} (bytes or inodes), or put its data directory ` +
+          "back: it goes on by itself within seconds",
         ],
         lacks: "room",
       },
@@ -323,20 +323,21 @@ export class LogWriter {
 }
 
 /** What is lacking, with the numbers. */
-function describe({ reason, neededBytes, freeBytes, isDisk }: LogShortage): string {
+function describe({ reason, neededBytes, freeBytes, isDisk, lacksInodes }: LogShortage): string {
   assert(neededBytes > 0, () => `${neededBytes} bytes are lacking`);
   if (!isDisk) return reason;
+  if (lacksInodes === true) return `${reason}: it goes on once files there are removed`;
   const free = freeBytes === null ? "" : `${formatSize(freeBytes)} are free, `;
   // For the next segment, and what a snapshot needs.
   return `${reason}: ${free}it goes on once there are ${formatSize(neededBytes)}`;
 }
 
 /** The way out of it. */
-function fixOf({ isDisk }: LogShortage, nodeId: NodeId): readonly Words[] {
+function fixOf({ isDisk, lacksInodes }: LogShortage, nodeId: NodeId): readonly Words[] {
   if (!isDisk) {
     return [`raise the limit of open files of node ${nodeId} (ulimit -n), or close some`];
   }
-  return diskFullFix(nodeId);
+  return lacksInodes === true ? [noInodesFix(nodeId)] : diskFullFix(nodeId);
 }
 
 function nodes(ids: readonly NodeId[]): string {

@@ -246,12 +246,18 @@ export interface UserModuleOptions {
   readonly library: () => Promise<object>;
 }
 
+/** The room in a file system. */
+export interface DiskSpace {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+  /** How many files it takes; left out where it makes inodes as it goes. */
+  readonly inodes?: { readonly free: number; readonly total: number };
+}
+
 /** What this machine gives to programs; null where that cannot be known. */
 export interface MachineFacts {
   /** The room in the file system of `path`, for this user. */
-  diskSpace(
-    path: string,
-  ): Promise<{ readonly freeBytes: number; readonly totalBytes: number } | null>;
+  diskSpace(path: string): Promise<DiskSpace | null>;
   /** Whether `path` belongs to this user, and who may read it (the low bits of its mode). */
   ownership(path: string): Promise<{ readonly isOwn: boolean; readonly mode: number } | null>;
   /** How many files one process may hold open. */

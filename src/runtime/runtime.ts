@@ -454,6 +454,9 @@ export class FileError extends RaftError {
   }
 }
 
+/** An `ENOSPC` of a file system that has bytes to spare, and takes no more files. */
+export class NoInodesError extends FileError {}
+
 /** A lock that another live process holds. */
 export class LockedError extends RaftError {
   /** The class name, stable under minification. */

@@ -6,7 +6,7 @@
  */
 import { assert } from "../assert.ts";
 import { BadDataError, StorageError } from "../errors.ts";
-import { FileError } from "../runtime/runtime.ts";
+import { FileError, NoInodesError } from "../runtime/runtime.ts";
 
 /** A full disk, or a quota. */
 const DISK_CODES: readonly string[] = ["ENOSPC", "EDQUOT"];
@@ -30,12 +30,15 @@ export class NoRoomError extends StorageError {
   readonly neededBytes: number;
   /** Whether they are lacking on the disk. */
   readonly isDisk: boolean;
+  /** Whether the disk has them, and takes no more files. */
+  readonly lacksInodes: boolean;
 
   /** Creates the error around what the system said. */
   constructor(neededBytes: number, cause: FileError) {
     super(cause.message, { cause });
     this.neededBytes = neededBytes;
     this.isDisk = isDiskFull(cause);
+    this.lacksInodes = cause instanceof NoInodesError;
   }
 }
 

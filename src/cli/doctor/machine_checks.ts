@@ -6,13 +6,19 @@
 import { formatDuration, formatSize } from "../../config/units.ts";
 import type { HostProcess } from "../../runtime/process.ts";
 import { FileError, type Runtime } from "../../runtime/runtime.ts";
+import { isDiskFull } from "../../storage/storage_errors.ts";
 import { syncFile } from "../../storage/sync_file.ts";
+import { fileFailureOf } from "../errors/file_failure.ts";
 import { type Check, fine, problem, warning } from "./check.ts";
 
 const FREE_BYTES_LOW = 1024 ** 3;
 const FREE_SHARE_LOW = 0.05;
 /** A node keeps the next segment ready beside the open one, and needs room for a snapshot. */
 const FREE_BYTES_LEAST = 64 * 1024 ** 2;
+
+/** Segments, snapshots, and the files that replace others. */
+const FREE_INODES_LEAST = 16;
+const FREE_INODES_LOW = 1_000;
 
 const OPEN_FILES_LOW = 4096;
 const OPEN_FILES_LEAST = 256;
@@ -30,10 +36,19 @@ const CLOCK_DRIFT_MS = 100;
 export async function checkSpace(host: HostProcess, path: string): Promise<Check> {
   const space = await host.machine.diskSpace(path);
   if (space === null) return fine("disk space", "not known on this system");
-  const { freeBytes, totalBytes } = space;
+  const { freeBytes, totalBytes, inodes } = space;
   const text = `${formatSize(freeBytes)} of ${formatSize(totalBytes)} are free`;
   const fix = ["make room: a node whose disk is full takes no writes until there is some"];
   if (freeBytes < FREE_BYTES_LEAST) return problem("disk space", { message: text, fix });
+  if (inodes !== undefined && inodes.free < FREE_INODES_LOW) {
+    const message = `${inodes.free} of ${inodes.total} inodes are free, and each file takes one; ` +
+      text;
+    const fix = [
+      "remove files from that disk, however small: without inodes a node takes no writes",
+    ];
+    if (inodes.free < FREE_INODES_LEAST) return problem("disk space", { message, fix });
+    return warning("disk space", message, fix);
+  }
   const isLow = freeBytes < FREE_BYTES_LOW || freeBytes < totalBytes * FREE_SHARE_LOW;
   return isLow ? warning("disk space", text, fix) : fine("disk space", text);
 }
@@ -70,7 +85,9 @@ export async function checkSync(runtime: Runtime, directory: string): Promise<Ch
     if (!(error instanceof FileError)) throw error;
     return problem("disk sync", {
       message: `a file cannot be written and synced: ${error.message}`,
-      fix: ["let the user of the node own the directory, and look after the disk"],
+      fix: isDiskFull(error)
+        ? fileFailureOf(error)?.fix ?? []
+        : ["let the user of the node own the directory, and look after the disk"],
     });
   }
   return judgeSync(times.sort((one, other) => one - other));

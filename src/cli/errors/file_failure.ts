@@ -4,7 +4,7 @@
  * @module
  */
 import { BadDataError } from "../../errors.ts";
-import { FileError, NO_WORKING_DIRECTORY } from "../../runtime/runtime.ts";
+import { FileError, NO_WORKING_DIRECTORY, NoInodesError } from "../../runtime/runtime.ts";
 import { ExitCode } from "./exit_codes.ts";
 
 /** What is said of it, besides the message, which names the file and the reason. */
@@ -25,6 +25,14 @@ const DISK_FULL: FileFailure = {
     "what was stored before is unharmed",
   ],
   retryable: true,
+};
+
+const NO_INODES: FileFailure = {
+  ...DISK_FULL,
+  fix: [
+    "remove files from that disk, however small (df -i PATH counts its inodes); then try again",
+    "what was stored before is unharmed",
+  ],
 };
 
 const NOT_THERE: FileFailure = {
@@ -100,6 +108,7 @@ export function fileFailureOf(error: Error): FileFailure | null {
   for (let depth = 0; depth < CAUSES_MAX && cause instanceof Error; depth += 1) {
     // What stands there was read, and says more.
     if (cause instanceof BadDataError) return null;
+    if (cause instanceof NoInodesError) return NO_INODES;
     if (cause instanceof FileError) return FAILURES.get(cause.code) ?? null;
     cause = cause.cause;
   }

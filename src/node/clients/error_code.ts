@@ -4,7 +4,9 @@
  *
  * @module
  */
+import { noInodesFix } from "../../advice.ts";
 import { InternalError, RaftError, RefusedError, StorageError } from "../../errors.ts";
+import { NoInodesError } from "../../runtime/runtime.ts";
 import { isDiskFull } from "../../storage/storage_errors.ts";
 import type { NodeId } from "../../types.ts";
 import type { ErrorCode } from "../../wire/messages/client_messages.ts";
@@ -43,7 +45,11 @@ export function snapshotError(error: unknown, nodeId: NodeId): RaftError {
       [error.message],
       {
         cause: error,
-        fix: [`free room on the disk of node ${nodeId}, or enlarge it; then try again`],
+        fix: [
+          error.cause instanceof NoInodesError
+            ? noInodesFix(nodeId)
+            : `free room on the disk of node ${nodeId}, or enlarge it; then try again`,
+        ],
       },
     );
   }

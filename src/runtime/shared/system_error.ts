@@ -4,13 +4,16 @@
  *
  * @module
  */
-import { FileError, NetworkError } from "../runtime.ts";
+import { statfsSync } from "node:fs";
+import { dirname } from "node:path";
+import { FileError, NetworkError, NoInodesError } from "../runtime.ts";
 import { checkReachable } from "./working_directory.ts";
 
 /** The parts of a system error that Node, Deno and Bun all fill. */
 interface SystemErrorParts {
   readonly code?: unknown;
   readonly message?: unknown;
+  readonly syscall?: unknown;
   readonly errors?: readonly unknown[];
 }
 
@@ -95,6 +98,22 @@ export function networkError(what: string, error: unknown): NetworkError {
   return new NetworkError(code, `${what}: ${reason(error)}`, { cause: error });
 }
 
+/** Whether it is inodes that a call has lacked: the system has one word for them and for bytes. */
+function lacksInodes(path: string, error: unknown): boolean {
+  if (systemErrorCode(error) !== "ENOSPC") return false;
+  // A file that is open has its inode.
+  if (/write|sync/.test(String((error as SystemErrorParts).syscall))) return false;
+  for (let place = path;; place = dirname(place)) {
+    try {
+      const { files, ffree, bavail } = statfsSync(place);
+      // File systems that make inodes as they go say zero of both.
+      return files > 0 && ffree === 0 && bavail > 0;
+    } catch {
+      if (dirname(place) === place) return false;
+    }
+  }
+}
+
 /** A failed file call: `Cannot VERB "PATH": reason`; `error` is what the system's call threw. */
 export function fileError({ verb, path, error }: {
   readonly verb: string;
@@ -102,6 +121,10 @@ export function fileError({ verb, path, error }: {
   readonly error: unknown;
 }): FileError {
   if (error instanceof FileError) return error;
+  if (lacksInodes(path, error)) {
+    const lack = "no inodes are left on the device, so it takes no more files (ENOSPC)";
+    return new NoInodesError("ENOSPC", path, `Cannot ${verb} "${path}": ${lack}`, { cause: error });
+  }
   const message = `Cannot ${verb} "${path}": ${reason(error)}`;
   return new FileError(systemErrorCode(error), path, message, { cause: error });
 }

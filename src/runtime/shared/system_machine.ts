@@ -22,8 +22,9 @@ async function orNull<Result>(read: () => Promise<Result>): Promise<Result | nul
 export const systemMachine: MachineFacts = {
   diskSpace: (path) =>
     orNull(async () => {
-      const { bavail, blocks, bsize } = await statfs(path);
-      return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+      const { bavail, blocks, bsize, ffree, files } = await statfs(path);
+      const inodes = files > 0 ? { inodes: { free: ffree, total: files } } : {};
+      return { freeBytes: bavail * bsize, totalBytes: blocks * bsize, ...inodes };
     }),
 
   ownership: (path) =>

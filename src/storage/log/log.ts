@@ -62,6 +62,8 @@ export interface LogShortage {
   readonly reason: string;
   /** Whether room on the disk is lacking, and not, say, a file that may be opened. */
   readonly isDisk: boolean;
+  /** Whether that room is for files, and bytes would not help; false unless told. */
+  readonly lacksInodes?: boolean;
   /** The bytes that it needs. */
   readonly neededBytes: number;
   /** The bytes that were free of late; null where the file system does not say. */

@@ -565,11 +565,11 @@ class RoomWatch {
   }
 
   /** There was no room. */
-  lacks({ message: reason, isDisk, neededBytes }: NoRoomError): void {
+  lacks({ message: reason, isDisk, lacksInodes, neededBytes }: NoRoomError): void {
     assert(neededBytes > 0, () => `${neededBytes} bytes are lacking`);
     const isNew = this.#shortage === null;
     const freeBytes = this.#shortage?.freeBytes ?? null;
-    this.#shortage = { reason, isDisk, neededBytes, freeBytes };
+    this.#shortage = { reason, isDisk, lacksInodes, neededBytes, freeBytes };
     if (this.#isClosed) return;
     // Whether to look sooner is known once the file system was asked.
     if (this.#timer === null) this.#arm();
@@ -610,7 +610,8 @@ class RoomWatch {
     this.#timer = null;
     const isFull = await this.#look();
     if (this.#isClosed || this.#shortage === null || this.#timer !== null) return;
-    if (isFull) this.#pauseMs = ROOM_RETRY_MS;
+    // Without an inode a try ends before anything is written.
+    if (isFull || this.#shortage.lacksInodes === true) this.#pauseMs = ROOM_RETRY_MS;
     else this.#pauseMs = Math.min(2 * this.#pauseMs, ROOM_RETRY_MS_MAX);
     if (isFull) this.#arm();
     else this.#options.retry();

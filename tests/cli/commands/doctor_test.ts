@@ -82,12 +82,13 @@ describe("raft doctor", () => {
   });
 
   it("warns of a machine that gives too little", async () => {
-    const hostWith = (freeBytes: number): FakeHost => {
+    const hostWith = (freeBytes: number, free = 1e6): FakeHost => {
       const host = new FakeHost();
       Object.assign(host.machine, {
         openFilesMax: () => Promise.resolve(1024),
         ownership: () => Promise.resolve({ isOwn: true, mode: 0o755 }),
-        diskSpace: () => Promise.resolve({ freeBytes, totalBytes: 100e9 }),
+        diskSpace: () =>
+          Promise.resolve({ freeBytes, totalBytes: 100e9, inodes: { free, total: 1e6 } }),
       });
       return host;
     };
@@ -98,6 +99,9 @@ describe("raft doctor", () => {
     assert.equal(exit, 8, "the directory is of another cluster than the endpoints");
     const full = await examine(["--data", world.path], { host: hostWith(1e6) });
     assert.equal(full.statuses["disk space"], "problem");
+    const noInodes = await examine(["--data", world.path], { host: hostWith(50e9, 0) });
+    assert.equal(noInodes.statuses["disk space"], "problem");
+    assert.match(noInodes.text, /0 of 1000000 inodes are free/);
     await world.dispose();
   });
 
