@@ -187,7 +187,8 @@ export const startSettings = settings({
     isConfigurable: true,
   }),
   http: optional(address({
-    summary: "Where to serve the page of the cluster, /metrics (Prometheus), /health and /status",
+    summary: "Where to serve the page of the cluster, /metrics (Prometheus), /health, /status, " +
+      "/readyz and /livez",
     defaultNote: "nowhere",
     isConfigurable: true,
   })),

@@ -23,6 +23,7 @@ import type { ClusterWatcher } from "./live/cluster_watcher.ts";
 interface ShownNode {
   readonly nodeId: NodeId;
   readonly address: Address;
+  readonly stopped: Promise<unknown>;
   /** Asks the cluster. */
   readonly client: RaftClient;
   readings(): NodeReadings;
@@ -93,9 +94,11 @@ export async function openHttpPages(
   if (fault !== null) throw new InvalidRequestError(`Cannot use "${tokenPath}": ${fault}`);
   let node: ShownNode | null = null;
   let waiting: string | null = null;
+  let hasStopped = false;
   const pages = new NodePages({
     waiting: () => waiting,
     guard,
+    hasStopped: () => hasStopped,
     events: async () => await node?.eventsSince(0) ?? [],
     readings: () => node?.readings() ?? null,
     usage: () => host.usage(),
@@ -128,6 +131,7 @@ export async function openHttpPages(
     waits: (reason) => void (waiting = reason),
     shows(started) {
       node = started;
+      void started.stopped.then(() => hasStopped = true);
       const { client, nodeId } = started;
       watcher = new ClusterWatcher({ client, clock, servedBy: nodeId });
       const all = (): Address[] => started.readings().status.members.map((one) => one.address);

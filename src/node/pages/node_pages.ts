@@ -6,6 +6,11 @@
  * decides whom to send clients to. What is wrong with a node that serves all the same is in its
  * text.
  *
+ * `/readyz` and `/livez` are for what starts and restarts nodes, and ask for no leader: who starts
+ * the second node only when the first is ready would wait for ever, and a restart brings no quorum
+ * back. A node is ready while it takes connections, and alive from before it reads its disk, however
+ * long that takes, until it has stopped.
+ *
  * @module
  */
 import type { Metric } from "../../observability/metric_catalogue.ts";
@@ -38,6 +43,8 @@ export interface NodePagesOptions {
   readonly readings: () => NodeReadings | null;
   /** What it waits for before that; nothing unless given. */
   readonly waiting?: () => string | null;
+  /** Whether the node has stopped; never unless given. */
+  readonly hasStopped?: () => boolean;
   /** Null where nobody can tell. */
   readonly usage: () => ProcessUsage | null;
   /** Told beside the metrics that every node has; none unless given. */
@@ -74,6 +81,10 @@ export class NodePages {
         return await this.#metricsPage();
       case "/health":
         return this.#healthPage();
+      case "/readyz":
+        return this.#probePage(this.#options.readings() === null ? this.#starting : null);
+      case "/livez":
+        return this.#probePage(null);
       case "/status":
         return this.#statusPage();
       case "/events":
@@ -83,7 +94,7 @@ export class NodePages {
           status: 404,
           contentType: TEXT_TYPE,
           body: "There is / (the cluster, in a browser), /learn, /metrics (Prometheus), /health, " +
-            "/status and /live (JSON); with a token /events\n",
+            "/status and /live (JSON); /readyz and /livez (probes); with a token /events\n",
         };
     }
   }
@@ -112,6 +123,12 @@ export class NodePages {
       ? { status: "unknown", reasons: [this.#starting], serves: false }
       : judgeNode(readings);
     return json(serves ? 200 : 503, health);
+  }
+
+  #probePage(objection: string | null): HttpAnswer {
+    const reason = this.#options.hasStopped?.() === true ? "the node has stopped" : objection;
+    const body = `${reason ?? "ok"}\n`;
+    return { status: reason === null ? 200 : 503, contentType: TEXT_TYPE, body };
   }
 
   /** The last events, each with what belongs to it. */

@@ -37,6 +37,16 @@ describe("NodePages", () => {
     assert.deepEqual(await healthOf(forming), [503, "no_quorum", ["waits for 2"]]);
   });
 
+  it("is ready without a leader, and alive from its start to its stop", async () => {
+    const probe = (pages: NodePages): Promise<number[]> =>
+      Promise.all(["/readyz", "/livez"].map(async (path) => (await pages.answer(path)).status));
+    const forming = nodeReadings({ status: { leaderId: 0 }, raft: null });
+    assert.deepEqual(await probe(pagesOf(null)), [503, 200]);
+    assert.deepEqual(await probe(pagesOf(forming)), [200, 200]);
+    const stopped = { readings: () => forming, usage: () => null, hasStopped: () => true };
+    assert.deepEqual(await probe(new NodePages(stopped)), [503, 503]);
+  });
+
   it("says that the node starts, until it is there", async () => {
     assert.deepEqual((await healthOf(null)).slice(0, 2), [503, "unknown"]);
     for (const path of ["/metrics", "/status"]) {
