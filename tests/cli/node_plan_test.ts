@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { resolveSettings } from "../../src/cli/line/resolve_settings.ts";
-import { type NodePlan, planNode } from "../../src/cli/node_plan.ts";
+import { listenOf, type NodePlan, planNode } from "../../src/cli/node_plan.ts";
 import { startSettings } from "../../src/config/start_settings.ts";
 import { deriveClusterId } from "../../src/node/cluster/cluster_id.ts";
 import type { KnownAs } from "../../src/storage/directory/identity_file.ts";
+import { FakeMachine } from "../node/port/fake_machine.ts";
 
 function plan(flags: Record<string, unknown>, known: KnownAs | null = null): NodePlan {
   return planNode(
@@ -125,5 +126,19 @@ describe("planNode", () => {
       () => plan({ heartbeatMs: "500ms" }),
       /Cannot use --election-timeout 1000ms with --heartbeat 500ms/,
     );
+  });
+});
+
+describe("listenOf", () => {
+  it("is what a node that joins advertises, if that is on this machine", async () => {
+    const listen = (more: Record<string, string>): Promise<string> => {
+      const flags = { id: "1", join: "n2:7", ...more };
+      const values = resolveSettings(startSettings, { flags, environment: {}, file: null });
+      return listenOf(planNode(values), { values, routes: new FakeMachine().routes });
+    };
+    assert.equal(await listen({ advertise: "n1:7" }), "n1:7");
+    assert.equal(await listen({ advertise: "10.0.0.1:7" }), "10.0.0.1:7");
+    assert.equal(await listen({ advertise: "n3:7" }), "127.0.0.1:7238");
+    assert.equal(await listen({ advertise: "n1:7", listen: "127.0.0.1:8" }), "127.0.0.1:8");
   });
 });

@@ -8,8 +8,8 @@
  *
  * `/readyz` and `/livez` are for what starts and restarts nodes, and ask for no leader: who starts
  * the second node only when the first is ready would wait for ever, and a restart brings no quorum
- * back. A node is ready while it takes connections, and alive from before it reads its disk, however
- * long that takes, until it has stopped.
+ * back. A node is ready while it takes connections, and alive from before it reads its disk,
+ * however long that takes, until it has stopped.
  *
  * @module
  */

@@ -39,6 +39,14 @@ class Addresses {
 }
 
 describe("NameDialer", () => {
+  it("tells a refusal, and not that this machine lacks the kind of a later address", async () => {
+    const dialer = new NameDialer(async () => ["127.0.0.1", "::1"], ({ host }) => {
+      const code = host === "::1" ? "EADDRNOTAVAIL" : "ECONNREFUSED";
+      return Promise.reject(new NetworkError(code, code));
+    });
+    await assert.rejects(dialer.dial(OPTIONS), { code: "ECONNREFUSED" });
+  });
+
   it("tries the next address beside one that takes no packets", async () => {
     const addresses = new Addresses();
     addresses.answering = ["::3"];

@@ -1,0 +1,128 @@
+/** Listening on names: `localhost`, and a machine's own name where that leads to loopback. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { ROUTE_KEPT_MS, ROUTE_RETRY_MS } from "../../../src/limits.ts";
+import { NamedListener, type Opened } from "../../../src/node/port/named_listener.ts";
+import { TransportWorld } from "../../transport/transport_world.ts";
+import { FakeMachine } from "./fake_machine.ts";
+
+class NameWorld extends TransportWorld {
+  readonly machine = new FakeMachine();
+  readonly exposed: string[] = [];
+  /** Warnings and errors. */
+  readonly said: string[] = [];
+  readonly #clock = this.boot(1).clock;
+
+  constructor() {
+    super("names");
+  }
+
+  get listening(): string[] {
+    return [...this.machine.listening];
+  }
+
+  /** Listens on port 7, as the node that is known at `own` among these. */
+  async listen(
+    host: string,
+    { nodes = [], own = `${host}:7`, port = 7 }: { nodes?: string[]; own?: string; port?: number },
+  ): Promise<NamedListener<Opened>> {
+    const say = (message: string): void => void this.said.push(message);
+    const logger = { debug: () => {}, info: () => {}, warn: say, error: say };
+    const { open, routes } = this.machine;
+    const options = { open, routes, clock: this.#clock, logger };
+    const listener = await NamedListener.open({ host, port }, options);
+    listener.onExposed((address) => this.exposed.push(address));
+    const following = listener.follow({ own, all: () => [own, ...nodes] });
+    await this.pass(ROUTE_RETRY_MS + 1);
+    await following;
+    return listener;
+  }
+}
+
+describe("NamedListener", () => {
+  it("takes both loopbacks for localhost, on one port, as far as there are two", async () => {
+    const world = new NameWorld();
+    const listener = await world.listen("localhost", { port: 0, nodes: ["n2:7"] });
+    assert.deepEqual(world.listening, ["127.0.0.1:40000", "[::1]:40000"]);
+    assert.equal(listener.address, "localhost:40000");
+    await listener.close();
+    world.machine.addresses = ["127.0.0.1"];
+    await world.listen("localhost", {});
+    assert.deepEqual([world.listening, world.exposed, world.said], [["127.0.0.1:7"], [], []]);
+  });
+
+  it("takes neither where another program has one", async () => {
+    const world = new NameWorld();
+    world.machine.listening.add("[::1]:7");
+    await assert.rejects(world.listen("localhost", {}), { code: "EADDRINUSE" });
+    assert.deepEqual(world.listening, ["[::1]:7"]);
+  });
+
+  it("listens toward the others, and on no other interface", async () => {
+    const world = new NameWorld();
+    const listener = await world.listen("n1", { nodes: ["n2:7", "n3:7", "10.0.0.4:7"] });
+    assert.deepEqual(world.listening, ["127.0.1.1:7", "10.0.0.1:7", "[fd00::1]:7"]);
+    assert.deepEqual([world.exposed, world.said], [["10.0.0.1:7", "[fd00::1]:7"], []]);
+    await listener.close();
+    await world.pass(2 * ROUTE_KEPT_MS);
+    assert.deepEqual(world.listening, []);
+  });
+
+  it("stays on loopback where that was meant, or all nodes are there", async () => {
+    const far = { nodes: ["n2:7"] };
+    for (
+      const [host, options] of [
+        ["127.0.1.1", far],
+        ["ip6-localhost", far],
+        ["n1", { ...far, own: "proxy:7" }],
+        ["n1", { nodes: ["n1:8", "localhost:9"] }],
+      ] as const
+    ) {
+      const world = new NameWorld();
+      await world.listen(host, { ...options, nodes: [...options.nodes] });
+      assert.deepEqual([world.listening.length, world.exposed, world.said], [1, [], []], host);
+    }
+  });
+
+  it("takes the real address too where the name has both", async () => {
+    const world = new NameWorld();
+    world.machine.names["n1"] = ["127.0.1.1", "10.9.0.1"];
+    await world.listen("n1", { nodes: ["n2:7"] });
+    assert.deepEqual(world.listening, ["127.0.1.1:7", "10.9.0.1:7"]);
+  });
+
+  it("waits for names, outlasts their failure, and follows the way to them", async () => {
+    const world = new NameWorld();
+    const { names } = world.machine;
+    await world.listen("n1", { nodes: ["late:7"] });
+    assert.match(world.said.join(), /^Only this machine reaches this node/);
+    assert.deepEqual(world.exposed, []);
+    names["late"] = ["10.0.0.5"];
+    await world.pass(2 * ROUTE_RETRY_MS);
+    delete names["late"];
+    await world.pass(2 * ROUTE_KEPT_MS);
+    assert.deepEqual(world.listening, ["127.0.1.1:7", "10.0.0.1:7"]);
+    names["late"] = ["10.9.0.5"];
+    await world.pass(2 * ROUTE_KEPT_MS);
+    assert.deepEqual(world.listening, ["127.0.1.1:7", "10.9.0.1:7"]);
+  });
+
+  it("is not held up by a name that hangs", async () => {
+    const world = new NameWorld();
+    const { routes } = world.machine;
+    const { lookUp } = routes;
+    routes.lookUp = (host) => host === "n3" ? new Promise(() => {}) : lookUp(host);
+    await world.listen("n1", { nodes: ["n3:7", "n2:7"] });
+    assert.deepEqual(world.exposed, ["10.0.0.1:7"]);
+  });
+
+  it("says once that an address is taken, and takes it when it is free", async () => {
+    const world = new NameWorld();
+    world.machine.listening.add("10.0.0.1:7");
+    await world.listen("n1", { nodes: ["n2:7"] });
+    await world.pass(2 * ROUTE_KEPT_MS);
+    world.machine.listening.delete("10.0.0.1:7");
+    await world.pass(2 * ROUTE_KEPT_MS);
+    assert.deepEqual([world.said.length, world.exposed], [1, ["10.0.0.1:7"]]);
+  });
+});
