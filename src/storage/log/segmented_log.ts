@@ -598,7 +598,8 @@ class RoomWatch {
     const freeBytes = await this.#runtime.files.freeBytes(directory).catch(() => null);
     if (this.#shortage === null) return false;
     this.#shortage = { ...this.#shortage, freeBytes };
-    return this.#shortage.isDisk && freeBytes !== null && freeBytes < this.#shortage.neededBytes;
+    const { isDisk, lacksInodes = false, neededBytes } = this.#shortage;
+    return isDisk && !lacksInodes && freeBytes !== null && freeBytes < neededBytes;
   }
 
   #arm(): void {
