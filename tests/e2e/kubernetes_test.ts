@@ -1,0 +1,158 @@
+/**
+ * The manifests of ops/kubernetes, played on one machine: each pod is a process with the words and
+ * variables that it would get. Only its names, ports and volume are others.
+ */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { describe, it } from "node:test";
+import { KeyValueClient, RaftClient } from "../../mod.ts";
+import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { findFreePorts } from "./kit/free_ports.ts";
+import { KeyWriter } from "./kit/key_writer.ts";
+import type { OwnProcess } from "./kit/own_process.ts";
+import { assertExit, type Json, runRaft } from "./kit/run_raft.ts";
+import { assertStopped } from "./kit/test_node.ts";
+import { plainVariables } from "./kit/tls_everywhere.ts";
+import { Workbench } from "./kit/workbench.ts";
+
+const NAMESPACE = "shop";
+
+/** The objects of the manifests, by their kinds. */
+function readManifests(): Record<string, Json> {
+  const { Bun } = globalThis as unknown as { Bun: { YAML: { parse(text: string): Json[] } } };
+  const text = readFileSync(new URL("../../ops/kubernetes/raft.yaml", import.meta.url), "utf8");
+  return Object.fromEntries(Bun.YAML.parse(text).map((object) => [object.kind, object]));
+}
+
+const { Service: service, StatefulSet: set, PodDisruptionBudget: budget } = readManifests();
+const [container] = set.spec.template.spec.containers;
+const ordinals = Array.from({ length: set.spec.replicas }, (_, at) => at + set.spec.ordinals.start);
+
+function portNamed(name: string): number {
+  return container.ports.find((port: Json) => port.name === name).containerPort;
+}
+
+/** The variables of a pod, as the kubelet makes them. */
+function variablesOf(ordinal: number): Record<string, string> {
+  const fields: Record<string, string> = {
+    "metadata.namespace": NAMESPACE,
+    "metadata.labels['apps.kubernetes.io/pod-index']": String(ordinal),
+  };
+  const variables: Record<string, string> = {};
+  for (const { name, value, valueFrom } of container.env) {
+    variables[name] = value?.replace(/\$\((\w+)\)/g, (all: string, other: string) => {
+      return variables[other] ?? all;
+    }) ?? fields[valueFrom.fieldRef.fieldPath];
+  }
+  return variables;
+}
+
+/** The pods of the StatefulSet, on ports of loopback. */
+class Pods {
+  readonly bench = new Workbench();
+  readonly #ports: readonly number[];
+  readonly #running = new Map<number, OwnProcess>();
+
+  constructor(ports: readonly number[]) {
+    this.#ports = ports;
+  }
+
+  /** Where a port of a pod is here. */
+  address(ordinal: number, port: number): string {
+    const at = container.ports.findIndex((one: Json) => one.containerPort === port);
+    assert.notEqual(at, -1, `the container has no port ${port}`);
+    return `127.0.0.1:${this.#ports[at * ordinals.length + ordinals.indexOf(ordinal)]}`;
+  }
+
+  /** Starts a pod, and waits until it is ready. */
+  async start(ordinal: number): Promise<void> {
+    assert.deepEqual(container.args, ["start"]);
+    const pod = this.bench.start(`${ordinal}`, [], this.#variables(ordinal));
+    this.#running.set(ordinal, pod);
+    await eventually({
+      what: `pod ${ordinal} to be ready`,
+      look: async () => {
+        assert.ok(pod.isRunning, this.bench.log(`${ordinal}`));
+        const status = await this.#probe(ordinal, container.readinessProbe);
+        assert.ok([null, 200, 503].includes(status), `the probe is answered with ${status}`);
+        return status === 200 || null;
+      },
+    });
+    assert.equal(await this.#probe(ordinal, container.livenessProbe), 200);
+  }
+
+  /** Runs its hook, and ends it. */
+  async stop(ordinal: number): Promise<void> {
+    const [program, ...words] = container.lifecycle.preStop.exec.command;
+    assert.equal(program, "raft");
+    const hook = await runRaft(words, { environment: this.#variables(ordinal) });
+    assertExit(hook, 0);
+    assert.doesNotMatch(hook.stderr, /warning/);
+    const pod = this.#running.get(ordinal)!;
+    pod.signal("SIGTERM");
+    assertStopped(await pod.ended, this.bench.log(`${ordinal}`));
+  }
+
+  #probe(ordinal: number, { httpGet: { path, port } }: Json): Promise<number | null> {
+    const url = `http://${this.address(ordinal, portNamed(port))}${path}`;
+    return fetch(url).then((answer) => answer.text().then(() => answer.status), () => null);
+  }
+
+  #variables(ordinal: number): Record<string, string> {
+    const domain = `${service.metadata.name}\\.${NAMESPACE}\\.svc`;
+    const podName = new RegExp(`${set.metadata.name}-(\\d+)\\.${domain}:(\\d+)`, "g");
+    const variables = Object.entries(variablesOf(ordinal)).map(([name, value]) => {
+      const here = value
+        .replace(podName, (_, pod, port) => this.address(Number(pod), Number(port)))
+        .replace(/^0\.0\.0\.0:(\d+)$/, (_, port) => this.address(ordinal, Number(port)))
+        .replace(container.volumeMounts[0].mountPath, this.bench.path(`volume-${ordinal}`));
+      // Nothing is to be dialed, listened on or written outside of this test.
+      if (name.startsWith("RAFT_")) assert.doesNotMatch(here, /(?<!127\.0\.0\.1):\d/, name);
+      if (name === "RAFT_DATA") assert.ok(here.startsWith(this.bench.folder), "not in the volume");
+      return [name, here];
+    });
+    // The timeout of the manifests, not that of other tests.
+    return { ...plainVariables, RAFT_ELECTION_TIMEOUT: "", ...Object.fromEntries(variables) };
+  }
+}
+
+describe("the manifests for Kubernetes", () => {
+  it("name each other", () => {
+    const { labels } = set.spec.template.metadata;
+    const selectors = [set, budget].map(({ spec }) => spec.selector.matchLabels);
+    assert.deepEqual([...selectors, service.spec.selector], [labels, labels, labels]);
+    assert.deepEqual([set.spec.serviceName, service.spec.clusterIP], [
+      service.metadata.name,
+      "None",
+    ]);
+    for (const { port, targetPort } of service.spec.ports) {
+      assert.equal(port, portNamed(targetPort));
+    }
+    assert.equal(container.volumeMounts[0].name, set.spec.volumeClaimTemplates[0].metadata.name);
+    assert.ok(budget.spec.maxUnavailable < set.spec.replicas / 2, "the budget costs the quorum");
+  });
+
+  const options = { timeout: TEST_TIMEOUT_MS };
+  it("start one pod after the other, and roll without a failed write", options, async () => {
+    const pods = new Pods(await findFreePorts(ordinals.length * container.ports.length));
+    const endpoints = ordinals.map((ordinal) => pods.address(ordinal, portNamed("raft")));
+    const client = new RaftClient({ endpoints, timeoutMs: PATIENCE_MS });
+    try {
+      for (const ordinal of ordinals) await pods.start(ordinal);
+      const store = new KeyValueClient(client);
+      const writer = new KeyWriter(store, { prefix: "load/", count: 4, pauseMs: 5 });
+      for (const ordinal of ordinals.toReversed()) {
+        const before = writer.acknowledged.size;
+        await eventually({ what: "writes", look: () => writer.acknowledged.size > before || null });
+        await pods.stop(ordinal);
+        await pods.start(ordinal);
+      }
+      await writer.stop();
+      assert.deepEqual([...writer.refused, ...writer.unknown], []);
+      await writer.assertKept(store);
+    } finally {
+      client.close();
+      await pods.bench.dispose();
+    }
+  });
+});
