@@ -151,6 +151,31 @@ describe("a full disk", () => {
   });
 });
 
+describe("a disk without inodes", () => {
+  const options = { name: "is told as that", nodeCount: 1, flags: FLAGS, skip: mountSkip };
+  itWithCluster(options, async (cluster) => {
+    const node = cluster.node(1);
+    const disk = SmallDisk.mount(node.dataPath, { mebibytes: 16 });
+    try {
+      await cluster.start();
+      await use(cluster);
+      disk.takeInodes();
+      assert.notEqual((await load(cluster, "key")).refusal, null);
+      for (const words of [["put", "key", "value"], ["status"], ["snapshot", "trigger"]]) {
+        const { stdout, stderr } = await cluster.run(words);
+        assert.match(stdout + stderr, /no inodes are left/);
+        assert.doesNotMatch(stdout + stderr, /are free|free room/);
+      }
+      disk.free();
+      const look = async () => (await load(cluster, "later", 1)).refusal === null || null;
+      await eventually({ what: "the node to take writes again", look });
+    } finally {
+      if (node.isRunning) await node.kill();
+      disk.unmount();
+    }
+  });
+});
+
 describe("raft start where nothing can be written", () => {
   const skip = mountSkip;
   const start = (path: string) =>

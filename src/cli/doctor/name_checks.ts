@@ -109,6 +109,9 @@ async function checkOwnName(
   if (open.length === 0) return [fine(name, `${text}; its node will listen on ${where(sources)}`)];
   return [problem(name, {
     message: `${text}, and nothing listens toward the others, on ${where(closed)}`,
-    fix: [`start the node with --listen ${joinAddress({ host, port })}`, `or ${ownNameFix(host)}`],
+    fix: [
+      `start the node with this raft and --listen ${joinAddress({ host, port })}`,
+      `or ${ownNameFix(host)}`,
+    ],
   })];
 }

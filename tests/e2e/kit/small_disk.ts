@@ -12,6 +12,7 @@ import {
   mkdtempSync,
   openSync,
   rmSync,
+  statfsSync,
   truncateSync,
   writeFileSync,
   writeSync,
@@ -51,7 +52,8 @@ export class SmallDisk {
     truncateSync(image, mebibytes * 1024 * 1024);
     mkdirSync(path, { recursive: true });
     // Nothing is kept back for a privileged user, who may run the tests.
-    const made = run("mkfs.ext4", "-q", "-m", "0", "-O", "^has_journal", image);
+    // Few inodes are soon taken.
+    const made = run("mkfs.ext4", "-q", "-m", "0", "-N", "128", "-O", "^has_journal", image);
     const mounted = made ?? run("mount", "-o", "loop", image, path);
     return mounted === null ? new SmallDisk(path) : mounted;
   }
@@ -76,9 +78,16 @@ export class SmallDisk {
     }
   }
 
+  /** Takes every inode that is free, and no byte to speak of. */
+  takeInodes(): void {
+    mkdirSync(this.#ballast);
+    const { ffree } = statfsSync(this.#path);
+    for (let name = 0; name < ffree; name += 1) writeFileSync(join(this.#ballast, `${name}`), "");
+  }
+
   /** Gives it back. */
   free(): void {
-    rmSync(this.#ballast);
+    rmSync(this.#ballast, { recursive: true });
   }
 
   /** Allows no more writes. */

@@ -1,0 +1,28 @@
+/** The binary in a working directory that was deleted. */
+import assert from "node:assert/strict";
+import { describe } from "node:test";
+import { needsTool } from "../tools.ts";
+import { assertExit } from "./kit/run_raft.ts";
+import { itWithCluster } from "./kit/test_cluster.ts";
+
+describe("raft in a deleted folder", () => {
+  itWithCluster(
+    { name: "runs commands, and refuses relative paths", nodeCount: 1, skip: needsTool("bash") },
+    async (cluster) => {
+      await cluster.start();
+      const inDeleted = (line: string) =>
+        cluster.shell(`mkdir gone && cd gone && rmdir ../gone && ${line}`, cluster.folder);
+      const locked = await inDeleted("raft lock deploy -- raft put version 2 && raft get version");
+      assertExit(locked, 0);
+      assert.match(locked.stdout, /2$/);
+      // Beside the binary there is a file of this name, and "." is a directory.
+      for (
+        const line of ["raft put key @raft", "raft log info .", "raft start --id 1 --bootstrap"]
+      ) {
+        const refused = await inDeleted(line);
+        assertExit(refused, 3);
+        assert.match(refused.stderr, /relative, and the working directory was deleted/);
+      }
+    },
+  );
+});
