@@ -249,7 +249,7 @@ export async function listenOf(
   }
   // A tunnel may lead from another port of loopback to the default.
   if (isLoopback(advertise)) return listen;
-  for (const address of await routes.lookUp(hostOf(advertise)).catch(() => [])) {
+  for (const address of await routes.lookUpOwn(hostOf(advertise)).catch(() => [])) {
     if (isLoopbackHost(address) || await routes.sourceFor(address) === address) return advertise;
   }
   return listen;

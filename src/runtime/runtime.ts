@@ -134,6 +134,11 @@ export interface Network {
 export interface Routes {
   /** The addresses of a host, the best one first; rejects where it has none. */
   lookUp(host: string): Promise<readonly string[]>;
+  /**
+   * The same for a host to listen on, as the system says it, however long that takes. `lookUp` may
+   * add the addresses of other names that share a line of /etc/hosts with it.
+   */
+  lookUpOwn(host: string): Promise<readonly string[]>;
   /** The address of this machine from which it reaches another; null for none. Sends nothing. */
   sourceFor(address: string): Promise<string | null>;
 }

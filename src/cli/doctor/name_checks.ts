@@ -29,12 +29,15 @@ export async function checkNames(
 ): Promise<Check[]> {
   const { routes: system } = network;
   if (system === undefined) return [];
-  const lookUp = (host: string): Promise<readonly string[]> =>
+  const inTime = (looking: Promise<readonly string[]>): Promise<readonly string[]> =>
     new Promise((resolve) => {
       const timer = clock.setTimer(() => resolve([]), PATIENCE_MS);
-      void system.lookUp(host).catch(() => []).then(resolve).finally(() => clock.clearTimer(timer));
+      void looking.catch(() => []).then(resolve).finally(() => clock.clearTimer(timer));
     });
-  const routes: Routes = { lookUp, sourceFor: (address) => system.sourceFor(address) };
+  const routes = {
+    lookUp: (host: string) => inTime(system.lookUp(host)),
+    sourceFor: (address: string) => system.sourceFor(address),
+  };
   const nodes = [...new Set(addresses)].flatMap((address) => splitAddress(address) ?? []);
   const checks = nodes.map((node) =>
     isNameOfLoopback(node.host)
@@ -80,7 +83,7 @@ async function checkOwnName(
   { host, port }: HostAndPort,
   { network, routes, nodes }: {
     readonly network: Network;
-    readonly routes: Routes;
+    readonly routes: Omit<Routes, "lookUpOwn">;
     readonly nodes: readonly HostAndPort[];
   },
 ): Promise<Check[]> {

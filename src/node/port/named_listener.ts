@@ -56,7 +56,10 @@ const ABSENT_CODES = ["EADDRNOTAVAIL", "EAFNOSUPPORT", "EPROTONOSUPPORT"];
 const PORT_CHOICES_MAX = 5;
 
 /** From where this machine reaches a host: nowhere for itself, null where that is not known. */
-export async function sourcesFor(routes: Routes, host: string): Promise<readonly string[] | null> {
+export async function sourcesFor(
+  routes: Omit<Routes, "lookUpOwn">,
+  host: string,
+): Promise<readonly string[] | null> {
   const addresses = await routes.lookUp(host).catch(() => []);
   if (addresses.length > 0 && addresses.every(isLoopbackHost)) return [];
   const found = await Promise.all(addresses.filter(isOuter).map((one) => routes.sourceFor(one)));
@@ -102,7 +105,7 @@ export class NamedListener<One extends Opened> {
     options: NamedListenerOptions<One>,
   ): Promise<NamedListener<One>> {
     // Who listens on a name that is not found is told so by the system.
-    const found = await options.routes?.lookUp(host).catch(() => []) ?? [];
+    const found = await options.routes?.lookUpOwn(host).catch(() => []) ?? [];
     const loopbacks = found.filter(isLoopbackHost);
     const hosts = loopbacks.length === 0 ? [host] : [...loopbacks, ...found.filter(isOuter)];
     for (let choices = 1;; choices += 1) {

@@ -7,14 +7,18 @@ import { BlockList, isIP } from "node:net";
 import { networkInterfaces } from "node:os";
 import { isLocalhost, LOOPBACKS } from "../../address.ts";
 import type { Routes } from "../runtime.ts";
-import type { LookUp } from "./name_dialer.ts";
+import { type LookUp, lookUpBySystem } from "./name_dialer.ts";
 
 /** Any port will do, as nothing is sent. */
 const DISCARD_PORT = 9;
 
 /** The routes of this machine, with the names that `lookUp` finds. */
 export function systemRoutes(lookUp: LookUp): Routes {
-  return { lookUp: (host) => addressesOf(host, lookUp), sourceFor };
+  return {
+    lookUp: (host) => addressesOf(host, lookUp),
+    lookUpOwn: (host) => addressesOf(host, lookUpBySystem),
+    sourceFor,
+  };
 }
 
 async function addressesOf(host: string, lookUp: LookUp): Promise<readonly string[]> {

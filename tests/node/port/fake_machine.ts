@@ -16,13 +16,16 @@ export class FakeMachine {
   readonly listening = new Set<string>();
 
   readonly routes: Routes = {
-    lookUp: (host) => {
-      const found = /^[\d.]+$/.test(host) ? [host] : this.names[host];
-      return found ? Promise.resolve(found) : Promise.reject(new NetworkError("ENOTFOUND", host));
-    },
+    lookUp: (host) => this.#find(host),
+    lookUpOwn: (host) => this.#find(host),
     sourceFor: (address) =>
       Promise.resolve(this.addresses.find((own) => own.startsWith(address.slice(0, -1))) ?? null),
   };
+
+  #find(host: string): Promise<readonly string[]> {
+    const found = /^[\d.]+$/.test(host) ? [host] : this.names[host];
+    return found ? Promise.resolve(found) : Promise.reject(new NetworkError("ENOTFOUND", host));
+  }
 
   /** Listens; port 0 is 40000. */
   readonly open = ({ host, port: asked }: HostAndPort): Promise<Opened> => {

@@ -91,6 +91,13 @@ describe("NamedListener", () => {
     assert.deepEqual(world.listening, ["127.0.1.1:7", "10.9.0.1:7"]);
   });
 
+  it("takes no address that only the resolver for dials gives the name", async () => {
+    const world = new NameWorld();
+    world.machine.routes.lookUp = () => Promise.resolve(["::1", "10.0.0.1"]);
+    await world.listen("ip6-localhost", {});
+    assert.deepEqual(world.listening, ["[::1]:7"]);
+  });
+
   it("waits for names, outlasts their failure, and follows the way to them", async () => {
     const world = new NameWorld();
     const { names } = world.machine;
