@@ -1,5 +1,6 @@
 /** The binary in a working directory that was deleted. */
 import assert from "node:assert/strict";
+import process from "node:process";
 import { describe } from "node:test";
 import { needsTool } from "../tools.ts";
 import { assertExit } from "./kit/run_raft.ts";
@@ -25,4 +26,16 @@ describe("raft in a deleted folder", () => {
       }
     },
   );
+
+  const skip = process.platform === "linux"
+    ? needsTool("bash", "script")
+    : "needs script(1) of Linux";
+  itWithCluster({ name: "reads a terminal", nodeCount: 1, skip }, async (cluster) => {
+    const typed = "printf 'version\\nexit\\n'";
+    const inner = "mkdir gone && cd gone && rmdir ../gone && raft shell";
+    const line = `${typed} | HOME=$PWD script -qec '${inner}' /dev/null`;
+    const answer = await cluster.shell(line, cluster.folder);
+    assertExit(answer, 0);
+    assert.match(answer.stdout, /raft \d+\.\d+/);
+  });
 });

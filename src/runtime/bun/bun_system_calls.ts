@@ -36,6 +36,11 @@ export async function loadBunFunction(
   name: string,
   args: readonly string[],
 ): Promise<ForeignFunction | null> {
+  return findBunFunction(name, args);
+}
+
+/** The same at once. */
+export function findBunFunction(name: string, args: readonly string[]): ForeignFunction | null {
   // No import, as neither bundlers nor the other runtimes' type checkers know such a module. The
   // function is missing before Node 20.16.
   const foreign = process.getBuiltinModule?.("bun:ffi") as ForeignFunctions | undefined;

@@ -11,6 +11,7 @@ import { PassThrough } from "node:stream";
 import { setImmediate } from "node:timers";
 import type { LineEditor, LineEditorOptions, LinePipe } from "../process.ts";
 import { HISTORY_LINES_MAX, HistoryFile } from "./history_file.ts";
+import { inputStream } from "./working_directory.ts";
 
 /** Where the lines of earlier shells are, in the home directory. */
 const HISTORY_NAME = ".raft_history";
@@ -20,7 +21,7 @@ export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
   let isClosed = false;
   const history = new HistoryFile(join(homedir(), HISTORY_NAME));
   const editor = readline.createInterface({
-    input: process.stdin,
+    input: inputStream(),
     output: process.stdout,
     terminal: true,
     prompt: options.prompt,

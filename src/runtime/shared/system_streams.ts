@@ -16,6 +16,7 @@ import { plainBytes } from "../../bytes.ts";
 import { loadBunReaderCheck } from "../bun/bun_system_calls.ts";
 import type { InputStream, OutputStream } from "../process.ts";
 import { fileError, systemErrorCode } from "./system_error.ts";
+import { inputStream } from "./working_directory.ts";
 
 const COLUMNS_DEFAULT = 80;
 
@@ -146,7 +147,7 @@ export class SystemOutput implements OutputStream {
 export class SystemInput implements InputStream {
   /** Whether a person types. */
   get isTerminal(): boolean {
-    return process.stdin.isTTY === true;
+    return inputStream().isTTY === true;
   }
 
   /** Whether the program was started without one. */
@@ -167,7 +168,7 @@ export class SystemInput implements InputStream {
   /** The chunks up to the end of input. */
   async *chunks(): AsyncIterable<Uint8Array> {
     try {
-      for await (const chunk of process.stdin) {
+      for await (const chunk of inputStream()) {
         yield typeof chunk === "string" ? new TextEncoder().encode(chunk) : plainBytes(chunk);
       }
     } catch (error) {
@@ -177,12 +178,13 @@ export class SystemInput implements InputStream {
 
   /** Calls `callback` once when the input ends, and `data` for each chunk until then. */
   onEnd(callback: () => void, data?: (chunk: Uint8Array) => void): void {
-    if (data !== undefined) process.stdin.on("data", (chunk) => data(plainBytes(chunk)));
-    process.stdin.once("end", callback);
-    process.stdin.once("error", callback);
-    process.stdin.resume();
+    const input = inputStream();
+    if (data !== undefined) input.on("data", (chunk) => data(plainBytes(chunk)));
+    input.once("end", callback);
+    input.once("error", callback);
+    input.resume();
     // An open input alone is no reason to go on; one that is a file has nothing to give back.
-    process.stdin.unref?.();
+    input.unref?.();
   }
 }
 
