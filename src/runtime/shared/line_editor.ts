@@ -11,7 +11,7 @@ import { PassThrough } from "node:stream";
 import { setImmediate } from "node:timers";
 import type { LineEditor, LineEditorOptions, LinePipe } from "../process.ts";
 import { HISTORY_LINES_MAX, HistoryFile } from "./history_file.ts";
-import { inputStream } from "./working_directory.ts";
+import { inputStream } from "./input_stream.ts";
 
 /** Where the lines of earlier shells are, in the home directory. */
 const HISTORY_NAME = ".raft_history";

@@ -15,8 +15,8 @@ import { isatty } from "node:tty";
 import { plainBytes } from "../../bytes.ts";
 import { loadBunReaderCheck } from "../bun/bun_system_calls.ts";
 import type { InputStream, OutputStream } from "../process.ts";
+import { inputStream } from "./input_stream.ts";
 import { fileError, systemErrorCode } from "./system_error.ts";
-import { inputStream } from "./working_directory.ts";
 
 const COLUMNS_DEFAULT = 80;
 
