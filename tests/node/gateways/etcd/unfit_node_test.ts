@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { AnsweringNode } from "../../../../src/node/gateways/etcd/etcd_gateway.ts";
 import { EtcdPort } from "../../../../src/node/gateways/etcd/etcd_port.ts";
-import type { Port } from "../../../../src/node/port/port.ts";
+import { Port } from "../../../../src/node/port/port.ts";
 import { preloadEtcdPort } from "../../../../src/node/raft_node.ts";
 import { KeyValueStore } from "../../../../src/state_machine/key_value/key_value_store.ts";
 import { silentLogger } from "../../../../src/observability/logger.ts";
-import type { ByteStream, ListenOptions } from "../../../../src/runtime/runtime.ts";
+import type { ByteStream, ListenOptions, Runtime } from "../../../../src/runtime/runtime.ts";
 import { EtcdCall } from "../../../../src/testing/clients/etcd_call.ts";
 import {
   ETCD_PORT,
@@ -114,7 +114,10 @@ describe("a node whose disk is full", () => {
       return Promise.resolve({ port: 1, close: () => {} });
     };
     const runtime = { clock, network: { listen } };
-    const port = { runtime, warnOfStrangers: () => {} } as unknown as Port;
+    const port = new Port(runtime as unknown as Runtime, {
+      nodeId: 1,
+      listen: { host: "a", port: 2 },
+    });
     const writer = { isFull: false };
     const running = { driver: { writer, isLeader: false } };
     const node = { runtime, clock, running, logger: silentLogger, options: {} };
