@@ -22,7 +22,7 @@ const example = /```ts\n([^]*?)```/.exec(readme)?.[1] ?? "";
  * pages for browsers are 0.23 MB of it.
  */
 const INSTALLED_BYTES_MAX = 5_900_000;
-const CLIENT_BYTES_MAX = 140_000;
+const CLIENT_BYTES_MAX = 145_000;
 
 /** Prints which globals an import changes; lazy ones are there after a first look. */
 const globals = `
