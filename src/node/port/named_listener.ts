@@ -3,12 +3,14 @@
  * them, and not always one that others dial.
  *
  * - `localhost` is both loopbacks, as far as the machine has them.
- * - A name that leads to loopback and to other addresses of this machine is all of them.
  * - Debian and Ubuntu map a machine's own name to 127.0.1.1 alone, while other machines know its
  *   real address. Where that name is the node's own, it also listens on the addresses from which
- *   this machine reaches the other nodes, and follows them. It never takes a wildcard for that:
- *   without certificates an open port is an open store. Loopback stays, as the name leads the
- *   clients of this machine there.
+ *   this machine reaches the other nodes. Loopback stays, as the name leads the clients of this
+ *   machine there.
+ *
+ * Without certificates an open port is an open store, and where a tunnel is down the default route
+ * seems to lead to its nodes. So it never takes a wildcard, nor a public address for a node that
+ * has a private one, and another address only where that node has moved.
  *
  * @module
  */
@@ -60,16 +62,40 @@ export async function sourcesFor(
   routes: Omit<Routes, "lookUpOwn">,
   host: string,
 ): Promise<readonly string[] | null> {
-  const addresses = await routes.lookUp(host).catch(() => []);
+  return await sourcesTo(routes, await routes.lookUp(host).catch(() => []));
+}
+
+/** The same for the addresses of a host. */
+async function sourcesTo(
+  routes: Pick<Routes, "sourceFor">,
+  addresses: readonly string[],
+): Promise<readonly string[] | null> {
   if (addresses.length > 0 && addresses.every(isLoopbackHost)) return [];
-  const found = await Promise.all(addresses.filter(isOuter).map((one) => routes.sourceFor(one)));
-  const sources = found.filter((source) => source !== null).filter(isOuter);
+  const outer = addresses.filter(isOuter);
+  const found = await Promise.all(outer.map((one) => routes.sourceFor(one)));
+  const sources = found.filter((source) => source !== null).filter(isOuter)
+    .filter((source) => isPrivate(source) || !outer.some(isPrivate));
   return sources.length === 0 ? null : [...new Set(sources)];
+}
+
+/** Whether the internet does not lead there: RFC 1918, 6598 and 4193, and IPv4 of one link. */
+function isPrivate(address: string): boolean {
+  return /^(?:10|192\.168|172\.(?:1[6-9]|2\d|3[01])|169\.254)\./.test(address) ||
+    /^(?:100\.(?:6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.|f[cd][\da-f]{2}:)/i.test(address);
 }
 
 /** Whether other machines can dial an address as it stands: one of a link lacks its interface. */
 function isOuter(address: string): boolean {
   return !isLoopbackHost(address) && !/^(?:fe80:|0\.0\.0\.0$|::$)/i.test(address);
+}
+
+/** From where a host of the others is reached. */
+interface Way {
+  hosts: readonly string[] | null;
+  /** Its addresses when that was found. */
+  to: string;
+  /** When to ask again. */
+  dueMs: number;
 }
 
 /** See the comment of this module. */
@@ -82,8 +108,7 @@ export class NamedListener<One extends Opened> {
   readonly #named: ReadonlyMap<string, One>;
   /** Toward the other nodes, by host. */
   readonly #outer = new Map<string, One>();
-  /** From where each host of the others is reached, and when to ask again. */
-  readonly #sources = new Map<string, { hosts: readonly string[] | null; dueMs: number }>();
+  readonly #sources = new Map<string, Way>();
   /** The addresses that could not be listened on: that is said once. */
   readonly #failed = new Set<string>();
   #exposed: (address: Address) => void = () => {};
@@ -106,8 +131,7 @@ export class NamedListener<One extends Opened> {
   ): Promise<NamedListener<One>> {
     // Who listens on a name that is not found is told so by the system.
     const found = await options.routes?.lookUpOwn(host).catch(() => []) ?? [];
-    const loopbacks = found.filter(isLoopbackHost);
-    const hosts = loopbacks.length === 0 ? [host] : [...loopbacks, ...found.filter(isOuter)];
+    const hosts = isLoopbackHost(found[0] ?? "") ? found.filter(isLoopbackHost) : [host];
     for (let choices = 1;; choices += 1) {
       try {
         return new NamedListener(
@@ -188,13 +212,16 @@ export class NamedListener<One extends Opened> {
     const { clock } = this.#options;
     for (const host of this.#sources.keys()) if (!hosts.includes(host)) this.#sources.delete(host);
     await Promise.all(hosts.map(async (host) => {
-      const known = this.#sources.get(host) ?? { hosts: null, dueMs: -Infinity };
+      const known = this.#sources.get(host) ?? { hosts: null, to: "", dueMs: -Infinity };
       if (known.dueMs > clock.nowMs()) return;
       known.dueMs = Infinity;
       this.#sources.set(host, known);
-      const found = await sourcesFor(routes, host);
+      const addresses = await routes.lookUp(host).catch(() => []);
+      const to = [...addresses].sort((a, b) => a < b ? -1 : 1).join();
+      const isKnown = known.hosts !== null && to === known.to;
+      const found = isKnown ? known.hosts : await sourcesTo(routes, addresses);
       // Names may fail while the hosts are well.
-      known.hosts = found ?? known.hosts;
+      if (found !== null) [known.hosts, known.to] = [found, to];
       known.dueMs = clock.nowMs() + (found === null ? 0 : ROUTE_KEPT_MS);
       await this.#change();
     }));

@@ -84,11 +84,36 @@ describe("NamedListener", () => {
     }
   });
 
-  it("takes the real address too where the name has both", async () => {
+  it("takes no other address of its name than that toward the others", async () => {
+    for (const nodes of [[], ["n2:7"]]) {
+      const world = new NameWorld();
+      world.machine.names["n1"] = ["127.0.1.1", "10.9.0.1"];
+      await world.listen("n1", { nodes });
+      assert.deepEqual(world.exposed, nodes.map(() => "10.0.0.1:7"));
+    }
+  });
+
+  it("takes no public address for a node that has a private one", async () => {
+    const exposed = async (addresses: string[]): Promise<string[]> => {
+      const world = new NameWorld();
+      world.machine.addresses = [...world.machine.addresses, "203.0.113.5"];
+      world.machine.names["far"] = addresses;
+      world.machine.routes.sourceFor = () => Promise.resolve("203.0.113.5");
+      await world.listen("n1", { nodes: ["far:7"] });
+      return world.exposed;
+    };
+    for (const own of ["10.8.0.2", "172.31.0.2", "192.168.1.2", "100.64.0.2", "fd12::2"]) {
+      assert.deepEqual(await exposed([own, "198.51.100.2"]), [], own);
+    }
+    assert.deepEqual(await exposed(["172.32.0.2"]), ["203.0.113.5:7"]);
+  });
+
+  it("does not move to another interface where the way to a node is down", async () => {
     const world = new NameWorld();
-    world.machine.names["n1"] = ["127.0.1.1", "10.9.0.1"];
     await world.listen("n1", { nodes: ["n2:7"] });
-    assert.deepEqual(world.listening, ["127.0.1.1:7", "10.9.0.1:7"]);
+    world.machine.routes.sourceFor = () => Promise.resolve("10.9.0.1");
+    await world.pass(2 * ROUTE_KEPT_MS);
+    assert.deepEqual(world.exposed, ["10.0.0.1:7"]);
   });
 
   it("takes no address that only the resolver for dials gives the name", async () => {
