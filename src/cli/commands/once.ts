@@ -96,12 +96,17 @@ async function runIt(context: CommandContext, wanted: WantedRun): Promise<Comman
   const timers: TimerHandle[] = timer === null ? [] : [timer];
   let stoppedBy: SignalName | null = null;
   let isAtWork = false;
+  // A cluster that is away may be waited for much longer.
+  const endIfStopped = (withinMs: number): void => {
+    if (stoppedBy === null) return;
+    const exit = signalExitCode(stoppedBy);
+    timers.push(runtime.clock.setTimer(() => host.exitNow(exit), withinMs));
+  };
   const releases = ENDING_SIGNALS.map((signal) =>
     host.onSignal(signal, () => {
-      // A cluster that is away may be waited for much longer.
-      const end = (): void => host.exitNow(signalExitCode(signal));
-      if (!isAtWork) timers.push(runtime.clock.setTimer(end, stoppedBy === null ? STOP_MS : 0));
+      const waitMs = stoppedBy === null ? STOP_MS : 0;
       stoppedBy ??= signal;
+      if (!isAtWork) endIfStopped(waitMs);
       stop.abort();
     })
   );
@@ -116,7 +121,10 @@ async function runIt(context: CommandContext, wanted: WantedRun): Promise<Comman
       .catch((error) => {
         stop.abort();
         throw error;
-      }).finally(() => isAtWork = false);
+      }).finally(() => {
+        isAtWork = false;
+        endIfStopped(STOP_MS);
+      });
     // That is no failure of the job: the next machine begins anew.
     if (KILLED.includes(exit)) stop.abort();
     // Who is asked to end, and does so with 0, need not have done its work.

@@ -165,7 +165,9 @@ class Occasion {
       const run: LastRun = JSON.parse(new TextDecoder().decode(value));
       const isRun = STATES.includes(run.state) &&
         [run.attempts, run.failures].every(Number.isInteger);
-      if (isRun) return { startedAt: revision, ...run, revision };
+      // One that was imported from another cluster may name a revision that is yet to come here.
+      const startedAt = Math.min(run.startedAt ?? revision, revision);
+      if (isRun) return { ...run, startedAt, revision };
     } catch {
       // Said below.
     }

@@ -136,6 +136,14 @@ describe("runOnce", () => {
     assert.deepEqual([await world.told(comers), world.runs.length], [["done", "meanwhile"], 1]);
   });
 
+  it("takes a run of another cluster, whose revisions were higher, for a past one", async () => {
+    const world = await formed(9);
+    const run = { state: "done", by: "", attempts: 1, failures: 0, startedAt: 1e6 };
+    await world.settle(world.client("import").store.put("job.once", JSON.stringify(run)));
+    void world.come();
+    assert.equal((await world.run(1)).attempt, 1);
+  });
+
   it("waits for who holds the lock of that name", async () => {
     const world = await formed(7);
     const { store, runtime } = world.client("holder");
