@@ -60,6 +60,8 @@ export interface SessionOptions {
   readonly detect: () => Promise<Runtime>;
   /** Opens a cluster; it connects when it is first asked. */
   readonly connect: (options: ConnectOptions) => Promise<Cluster>;
+  /** Says why this machine's clock may be wrong; loaded when it is needed unless given. */
+  readonly doubtClock?: typeof import("./certificate_dates.ts").doubtClock;
 }
 
 /** How one line is run. */
@@ -209,7 +211,8 @@ export class Session {
     const isUnanswered = report.code === "unreachable" ||
       (report.code === "condition" && name.startsWith("wait"));
     if (tls === undefined || !isUnanswered) return report;
-    const { doubtClock } = await import("./certificate_dates.ts");
+    const doubtClock = this.#options.doubtClock ??
+      (await import("./certificate_dates.ts")).doubtClock;
     const doubt = await doubtClock(await this.#detect(), tls);
     if (doubt === null) return report;
     return { ...report, why: [...report.why, doubt.reason], fix: [...doubt.fix, ...report.fix] };

@@ -14,6 +14,7 @@
  */
 import assert from "node:assert/strict";
 import { catalogue as lazyCatalogue } from "../../src/cli/catalogue.ts";
+import { doubtClock } from "../../src/cli/certificate_dates.ts";
 import { runGuardPartner } from "../../src/cli/child/guard_partner.ts";
 import { connectCluster } from "../../src/cli/cluster/cluster.ts";
 import type { Catalogue } from "../../src/cli/command.ts";
@@ -204,6 +205,7 @@ export class LineWorld extends ClusterWorld {
       program: { version: "1.2.3", commit: "abc", library: () => Promise.resolve({}) },
       detect: () => Promise.resolve(runtime),
       connect: connectCluster,
+      doubtClock,
     });
     const startMs = this.nowMs;
     const words = typeof line === "string" ? line.split(" ") : line;
