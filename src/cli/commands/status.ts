@@ -5,6 +5,7 @@
  */
 import type { StatusOfAllOptions } from "../../client/raft_client.ts";
 import { settings, toggle } from "../../config/settings.ts";
+import { doubtClock } from "../certificate_dates.ts";
 import { checkHealth, type Health, HEALTH_EXITS } from "../cluster/cluster_health.ts";
 import {
   changesUnderWay,
@@ -132,7 +133,6 @@ function colored(status: Health["status"], style: Style): string {
 async function clockDoubts({ globals, runtime }: CommandContext): Promise<readonly string[]> {
   const files = tlsFilesOf(globals);
   if (files === undefined) return [];
-  const { doubtClock } = await import("../certificate_dates.ts");
   const doubt = await doubtClock(await runtime(), files);
   return doubt === null ? [] : [doubt.reason, ...doubt.fix];
 }
