@@ -10,6 +10,7 @@ import { eventually } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { followPage } from "./kit/manual_page.ts";
 import { itWithCluster, type TestCluster } from "./kit/test_cluster.ts";
+import { plainVariables } from "./kit/tls_everywhere.ts";
 import type { TestNode } from "./kit/test_node.ts";
 
 /** There is one machine: who would restart a node elsewhere asks for it, and waits. */
@@ -65,7 +66,7 @@ describe("the manual", () => {
       const start = (node: TestNode, at: number) => node.start(["--etcd", addresses[at]!]);
       await Promise.all(cluster.nodes.map(start));
       await cluster.leader();
-      const variables = { ETCDCTL_ENDPOINTS: addresses[0]! };
+      const variables = { ETCDCTL_ENDPOINTS: addresses[0]!, ...plainVariables };
       await followPage("ETCD.md", { folder, endpoints, variables });
     },
   );
