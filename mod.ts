@@ -109,7 +109,7 @@ export type {
 export { FileError, LockedError, NetworkError } from "./src/runtime/runtime.ts";
 export type { TlsFiles, TlsSource } from "./src/transport/credentials.ts";
 
-export { Raft } from "./src/node/raft.ts";
+export { Raft } from "./src/library/raft.ts";
 export type { Readiness } from "./src/node/status/readiness.ts";
 export type { TransferResult } from "./src/driver/requests/requests.ts";
 export type { NodeSettings } from "./src/driver/driver_options.ts";
@@ -133,10 +133,10 @@ export type {
   RaftOptions,
   StartOptions,
 } from "./src/node/raft_options.ts";
-export { RaftPort } from "./src/node/raft_port.ts";
-export type { GroupOptions, RaftPortOptions } from "./src/node/raft_port.ts";
-export { startNode } from "./src/node/start_node.ts";
-export type { RunningNode } from "./src/node/start_node.ts";
+export { RaftPort } from "./src/library/raft_port.ts";
+export type { GroupOptions, RaftPortOptions } from "./src/library/raft_port.ts";
+export { startNode } from "./src/library/start_node.ts";
+export type { RunningNode } from "./src/library/start_node.ts";
 
 export { RaftClient } from "./src/client/raft_client.ts";
 export type {

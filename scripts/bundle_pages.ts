@@ -1,5 +1,5 @@
 /**
- * Makes src/node/pages/generated of the pages in src/browser. The result is checked in, so that
+ * Makes src/pages/generated of the pages in src/browser. The result is checked in, so that
  * whoever uses the sources has the pages; `npm run build` makes it anew where they have changed.
  *
  * Usage: npm run pages [-- --check]
@@ -22,7 +22,7 @@ async function moduleOf(name: PageName): Promise<string> {
 
 const { check } = readOptions(import.meta.url, { check: { type: "boolean", default: false } });
 for (const name of Object.keys(pages) as PageName[]) {
-  const path = `src/node/pages/generated/${name}_page.ts`;
+  const path = `src/pages/generated/${name}_page.ts`;
   const file = join(root, path);
   const text = await moduleOf(name);
   if (existsSync(file) && readFileSync(file, "utf8") === text) continue;

@@ -21,7 +21,7 @@ const target = join(root, "dist", "docs");
 
 /** What a name is about, by the file that it comes from: the first that fits. */
 const topics: readonly (readonly [topic: string, files: RegExp])[] = [
-  ["A node in your program", /^src\/(?:node|driver)\//],
+  ["A node in your program", /^src\/(?:library|node|driver)\//],
   ["Clients", /^src\/(?:client|wire\/messages)\/(?!key_value|kv_)/],
   ["Keys and values", /key_value|kv_messages/],
   ["State machines of your own", /^src\/state_machine\//],
@@ -30,8 +30,8 @@ const topics: readonly (readonly [topic: string, files: RegExp])[] = [
   ["Runtimes and log lines", /^src\/(?:runtime|observability)\//],
   ["Words of the field", /^src\/types\.ts/],
   ["Contracts, as tests of your own parts", /_contract\.ts$/],
-  ["The simulator", /^src\/testing\/[^/]+$/],
-  ["Checkers and faults", /^src\/testing\//],
+  ["The simulator", /^src\/(?:simulator|testing)\/[^/]+$/],
+  ["Checkers and faults", /^src\/simulator\//],
 ];
 
 /** What a topic begins with. */

@@ -11,24 +11,24 @@
 import { Session } from "node:inspector";
 import process from "node:process";
 import { detectMicrotaskDrain } from "../src/runtime/detect.ts";
-import { simulate } from "../src/testing/simulation.ts";
+import { simulate } from "../src/simulator/simulation.ts";
 import { readOptions, readPositive, readWholeNumber } from "./command_line.ts";
 
 /** The parts by the paths of their files; the first that matches counts. */
 const parts: readonly (readonly [name: string, path: RegExp])[] = [
   [
     "simulator: scheduler",
-    /testing\/(world\/(simulated_(scheduler|clock|process)|event_queue|latency)|trace_hash|prng)/,
+    /simulator\/(world\/(simulated_(scheduler|clock|process)|event_queue|latency)|trace_hash|prng)/,
   ],
-  ["simulator: network", /testing\/world\/(simulated_(network|link|stream)|frame_splitter)/],
-  ["simulator: disk", /testing\/world\/(simulated_(disk|inode|namespace)|power_loss)/],
-  ["simulator: clients", /testing\/clients\//],
-  ["simulator: checkers", /testing\/(checkers|cluster)\//],
-  ["simulator: the rest", /testing\//],
+  ["simulator: network", /simulator\/world\/(simulated_(network|link|stream)|frame_splitter)/],
+  ["simulator: disk", /simulator\/world\/(simulated_(disk|inode|namespace)|power_loss)/],
+  ["simulator: clients", /simulator\/clients\//],
+  ["simulator: checkers", /simulator\/(checkers|cluster)\//],
+  ["simulator: the rest", /simulator\//],
   ["client", /src\/client\//],
   ["consensus", /src\/consensus\//],
   ["driver", /src\/driver\//],
-  ["node", /src\/node\//],
+  ["node", /src\/(node|gateways|library)\//],
   ["state machine", /src\/state_machine\//],
   ["storage", /src\/storage\//],
   ["transport", /src\/transport\//],

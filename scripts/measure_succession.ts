@@ -11,7 +11,7 @@
  */
 import type { Page } from "playwright-core";
 import type { RaftClient } from "../mod.ts";
-import { openClusterPages } from "../src/node/pages/cluster_pages.ts";
+import { openClusterPages } from "../src/pages/cluster_pages.ts";
 import { detectRuntime } from "../src/runtime/detect.ts";
 import { listenHttp } from "../src/runtime/shared/system_http.ts";
 import { launchBrowser, openLink } from "../tests/browser/kit/browser.ts";

@@ -20,19 +20,19 @@ import { fileURLToPath } from "node:url";
 import { silentLogger } from "../src/observability/logger.ts";
 import { TraceWriter } from "../src/observability/trace_writer.ts";
 import { detectMicrotaskDrain, detectRuntime } from "../src/runtime/detect.ts";
-import { faultKinds } from "../src/testing/faults/fault_table.ts";
+import { faultKinds } from "../src/simulator/faults/fault_table.ts";
 import {
   describeFailure,
   describePlan,
   parseFaultNumbers,
   type SimulationOptions,
-} from "../src/testing/simulation_report.ts";
+} from "../src/simulator/simulation_report.ts";
 import {
   describeSummary,
   runSeed,
   type SeedResult,
   summarize,
-} from "../src/testing/simulation_series.ts";
+} from "../src/simulator/simulation_series.ts";
 import {
   readDuration,
   readOptionalNumber,

@@ -6,8 +6,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { NodeId } from "../src/types.ts";
-import { CoreCluster, proposalOf } from "../src/testing/cores/cluster.ts";
-import { configurationOf } from "../src/testing/cores/log.ts";
+import { CoreCluster, proposalOf } from "../src/simulator/cores/cluster.ts";
+import { configurationOf } from "../src/simulator/cores/log.ts";
 import {
   acknowledgeAll,
   lead,
@@ -17,7 +17,7 @@ import {
   roleOf,
 } from "./kit/core_lone_node.ts";
 import { accepted, appendEntries, requestVote, vote } from "./kit/core_messages.ts";
-import type { CoreNode } from "../src/testing/cores/node.ts";
+import type { CoreNode } from "../src/simulator/cores/node.ts";
 
 const OLD = [1, 2, 3];
 const NEW = [3, 4, 5];

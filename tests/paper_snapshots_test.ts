@@ -22,8 +22,8 @@ import {
   REQUEST_ID_RANDOM_BYTES,
 } from "../src/state_machine/exactly_once/command_id.ts";
 import { DriverClock, DriverWorld, NotingDriver } from "./driver/driver_world.ts";
-import { CoreCluster, proposalOf } from "../src/testing/cores/cluster.ts";
-import { configurationOf, snapshotOf } from "../src/testing/cores/log.ts";
+import { CoreCluster, proposalOf } from "../src/simulator/cores/cluster.ts";
+import { configurationOf, snapshotOf } from "../src/simulator/cores/log.ts";
 import {
   acknowledgeAll,
   loneLeader,
@@ -33,7 +33,7 @@ import {
   sentTo,
 } from "./kit/core_lone_node.ts";
 import { appendEntries, installSnapshot, rejected } from "./kit/core_messages.ts";
-import type { CoreNode } from "../src/testing/cores/node.ts";
+import type { CoreNode } from "../src/simulator/cores/node.ts";
 import { CounterMachine, decodeSum } from "./state_machine/counter_machine.ts";
 import { MemoryFiles } from "./storage/memory_files.ts";
 import {

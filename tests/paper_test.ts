@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { AppendEntriesRequest, Message } from "../src/consensus/messages.ts";
-import { proposalOf } from "../src/testing/cores/cluster.ts";
+import { proposalOf } from "../src/simulator/cores/cluster.ts";
 import {
   acknowledgeAll,
   loneLeader,

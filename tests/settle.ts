@@ -1,6 +1,6 @@
 /** Waiting for promises in a simulated world, whose time passes only while it runs. */
 import assert from "node:assert/strict";
-import type { SimulatedWorld } from "../src/testing/world/simulated_runtime.ts";
+import type { SimulatedWorld } from "../src/simulator/world/simulated_runtime.ts";
 
 /** Runs the world until a promise is settled, and hands on its outcome. */
 export async function settle<T>(

@@ -6,13 +6,13 @@ import assert from "node:assert/strict";
 import { appendFileSync } from "node:fs";
 import process from "node:process";
 import { describe, it } from "node:test";
-import { simulate } from "../src/testing/simulation.ts";
+import { simulate } from "../src/simulator/simulation.ts";
 import {
   describeFailure,
   replayArguments,
   SimulationFailure,
   type SimulationReport,
-} from "../src/testing/simulation_report.ts";
+} from "../src/simulator/simulation_report.ts";
 import { drain } from "./microtask_drain.ts";
 import { CLUSTER_MS, CLUSTER_SEEDS, seedsOf } from "./slice.ts";
 

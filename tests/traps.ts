@@ -281,7 +281,7 @@ export const traps: readonly Trap[] = [
     trap: "lease reads under pause or drift",
     tests: [
       "tests/consensus/confirmation_lease_test.ts",
-      "tests/driver/lease_test.ts",
+      "tests/driver/leader_lease_test.ts",
       "tests/driver/leadership_test.ts",
     ],
   },

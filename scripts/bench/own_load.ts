@@ -5,8 +5,12 @@
  * @module
  */
 import process from "node:process";
-import { benchKey, KeyPicker } from "../../src/cli/bench/bench_keys.ts";
-import { generateLoad, loadDocument, type LoadSlot } from "../../src/cli/bench/load_generator.ts";
+import { benchKey, KeyPicker } from "../../src/cli/commands/bench/bench_keys.ts";
+import {
+  generateLoad,
+  loadDocument,
+  type LoadSlot,
+} from "../../src/cli/commands/bench/load_generator.ts";
 import { detectRuntime } from "../../src/runtime/detect.ts";
 import type { Clock } from "../../src/runtime/runtime.ts";
 import type { LoadPlan } from "./load_plan.ts";

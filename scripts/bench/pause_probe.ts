@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Histogram } from "../../src/cli/bench/histogram.ts";
+import { Histogram } from "../../src/cli/commands/bench/histogram.ts";
 import type { Clock } from "../../src/runtime/runtime.ts";
 
 /** A node that is asked. */

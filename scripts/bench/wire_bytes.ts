@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { benchKey } from "../../src/cli/bench/bench_keys.ts";
+import { benchKey } from "../../src/cli/commands/bench/bench_keys.ts";
 import type { AppendEntriesAccepted, AppendEntriesRequest } from "../../src/consensus/messages.ts";
 import { encodeProposals } from "../../src/driver/requests/proposals.ts";
 import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";

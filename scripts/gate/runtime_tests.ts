@@ -16,7 +16,7 @@ const drain = "tests/microtask_drain.ts";
 
 /** What has to be the same on every runtime, or else the rule above would not hold. */
 const testsOfRuntimes =
-  /^tests\/(?:toolchain_|runtime\/|transport\/|testing\/(?:world\/|determinism_|prng_))/;
+  /^tests\/(?:toolchain_|runtime\/|transport\/|simulator\/(?:world\/|determinism_|prng_))/;
 
 /** The command line of the npm package starts programs on Node. */
 const testsOfPrograms = /^tests\/cli\/child\//;
@@ -25,7 +25,7 @@ const testsOfPrograms = /^tests\/cli\/child\//;
  * Other tests of the command line, which is the binary, and of scripts; and some that load the
  * library by its name for what it computes.
  */
-const testsOfBun = /^tests\/(?:cli|scripts|fuzz|testing)\//;
+const testsOfBun = /^tests\/(?:cli|scripts|fuzz|simulator|testing)\//;
 
 /**
  * Those of the test files that touch the runtime.

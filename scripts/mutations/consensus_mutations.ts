@@ -161,7 +161,7 @@ const leases: readonly Mutation[] = [
     name: "lease_outlasts_the_promise",
     fault: "a lease is longer than the promises that it rests on",
     trap: 42,
-    file: "src/driver/lease.ts",
+    file: "src/driver/leader_lease.ts",
     find: "return Math.max(0, promiseMs * (1 - LEASE_DRIFT_SHARE) - LEASE_DRIFT_MS);",
     replace: "return Math.max(LEASE_DRIFT_MS, promiseMs * (3 + LEASE_DRIFT_SHARE));",
   },

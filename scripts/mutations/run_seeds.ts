@@ -12,8 +12,8 @@
  * @module
  */
 import { detectMicrotaskDrain } from "../../src/runtime/detect.ts";
-import type { FaultKind } from "../../src/testing/faults/fault_table.ts";
-import { simulate } from "../../src/testing/simulation.ts";
+import type { FaultKind } from "../../src/simulator/faults/fault_table.ts";
+import { simulate } from "../../src/simulator/simulation.ts";
 import { type CorePlanOverrides, drawCorePlan } from "../../tests/kit/core_plan.ts";
 import { runCores } from "../../tests/kit/core_run.ts";
 import { fuzz } from "../../tests/fuzz/fuzzer.ts";

@@ -24,7 +24,7 @@ export type PageName = keyof typeof titles;
 export async function bundlePage(name: PageName): Promise<string> {
   const { outputFiles } = await build({
     absWorkingDir: root,
-    entryPoints: [`src/browser/${name}/main.tsx`],
+    entryPoints: [`src/browser/${name}/${name}_entry.tsx`],
     outdir: "out",
     write: false,
     bundle: true,

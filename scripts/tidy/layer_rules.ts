@@ -7,10 +7,12 @@ import { lineOf, type Problem, type SourceFile } from "./source_file.ts";
  * explains the order; a new arrow is a decision and belongs there too.
  */
 const below = (...parts: readonly string[][]): readonly string[] => parts.flat();
-const floor = ["base", "runtime", "consensus"];
+const floor = ["base", "collections", "runtime", "consensus"];
 const parts = ["wire", "storage", "state_machine", "transport", "observability", "config"];
+const running = [...floor, ...parts, "driver", "client", "node", "detection"];
 const layers: Readonly<Record<string, readonly string[]>> = {
   base: [],
+  collections: ["base"],
   runtime: ["base"],
   consensus: ["base"],
   wire: floor,
@@ -24,16 +26,21 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "detection",
   ]),
   // A node is a client of its leader where it hands requests on.
-  node: below(floor, parts, ["driver", "client", "detection"]),
-  testing: below(floor, parts, ["driver", "client", "node", "detection"]),
+  node: below(floor, parts, ["driver", "client", "detection", "gateways"]),
+  gateways: running,
+  pages: below(running, ["gateways"]),
+  // Hands a node the gateways that a program asks for.
+  library: below(running, ["gateways"]),
+  simulator: below(running, ["gateways", "library"]),
+  testing: below(floor, parts, ["simulator"]),
   adapters: ["base", "runtime"],
   // Finds the runtime at hand, where a program hands none in.
   detection: ["base", "runtime", "adapters"],
   // Pages for browsers: they share words with the nodes that they show, and the core to learn from.
-  browser: ["base", "consensus", "wire", "testing"],
-  // `raft simulate` ships the simulator, so the command line alone reaches into testing.
-  cli: below(floor, parts, ["driver", "client", "node", "testing", "adapters", "detection"]),
-  entry: below(floor, parts, ["driver", "client", "node", "adapters", "detection", "cli"]),
+  browser: ["base", "consensus", "wire", "simulator"],
+  // `raft simulate` ships the simulator, so the command line alone reaches into it.
+  cli: below(running, ["gateways", "pages", "library", "simulator", "adapters"]),
+  entry: below(running, ["library", "adapters", "cli"]),
 };
 
 /** Packages that one file or folder hides from the rest. */
@@ -43,7 +50,7 @@ const packageHomes: readonly { name: string; home: string }[] = [
   { name: "cliffy", home: "src/cli/" },
   { name: "cli-progress", home: "src/cli/output/progress_bar.ts" },
   { name: "capnp-ts", home: "src/wire/messages/kv_request_decoder.ts" },
-  { name: "@peculiar/x509", home: "src/cli/tls/x509_library.ts" },
+  { name: "@peculiar/x509", home: "src/cli/commands/tls/x509_library.ts" },
   { name: "preact", home: "src/browser/" },
   { name: "prom-client", home: "src/observability/prometheus_metrics.ts" },
 ];

@@ -20,7 +20,7 @@ export interface Problem {
 }
 
 /** Written by scripts; its style is not ours. */
-const generatedFolders = /^(?:src\/wire\/format|src\/node\/pages|tests\/wire)\/generated\//;
+const generatedFolders = /^(?:src\/wire\/format|src\/pages|tests\/wire)\/generated\//;
 
 /**
  * Parses a file that need not exist on disk.

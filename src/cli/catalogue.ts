@@ -4,7 +4,8 @@
  * To add one, declare it in the file of its noun in `commands/`, or in a new file for a new noun,
  * and write its name behind that file below, under the heading where help is to list it. The
  * declaration is all there is to write: flags, arguments, help page, TAB completion and the three
- * forms of output follow from it. A file in `commands/` exports its commands and nothing else.
+ * forms of output follow from it. A `…_command.ts` exports its commands and nothing else; a noun
+ * that has helpers has a folder.
  *
  * A file is loaded when one of its commands is run: one that is not used costs nothing.
  *
@@ -35,47 +36,53 @@ function entries(
 
 /** Every command, in the order of the help page. */
 export const catalogue: Catalogue = [
-  ...entries("GETTING STARTED", () => import("./commands/start.ts"), ["start"]),
-  ...entries("GETTING STARTED", () => import("./commands/demo.ts"), ["demo"]),
-  ...entries("GETTING STARTED", () => import("./commands/shell.ts"), ["shell"]),
-  ...entries("GETTING STARTED", () => import("./commands/learn.ts"), ["learn"]),
-  ...entries("DATA", () => import("./commands/keys.ts"), ["get", "put"]),
-  ...entries("DATA", () => import("./commands/del.ts"), ["del"]),
-  ...entries("DATA", () => import("./commands/undelete.ts"), ["undelete"]),
-  ...entries("DATA", () => import("./commands/ls.ts"), ["ls"]),
-  ...entries("DATA", () => import("./commands/keys.ts"), ["incr"]),
-  ...entries("DATA", () => import("./commands/txn.ts"), ["txn"]),
-  ...entries("DATA", () => import("./commands/watch.ts"), ["watch"]),
-  ...entries("DATA", () => import("./commands/history.ts"), [
+  ...entries("GETTING STARTED", () => import("./commands/start/start_command.ts"), ["start"]),
+  ...entries("GETTING STARTED", () => import("./commands/demo/demo_command.ts"), ["demo"]),
+  ...entries("GETTING STARTED", () => import("./commands/shell/shell_command.ts"), ["shell"]),
+  ...entries("GETTING STARTED", () => import("./commands/learn_command.ts"), ["learn"]),
+  ...entries("DATA", () => import("./commands/keys_command.ts"), ["get", "put"]),
+  ...entries("DATA", () => import("./commands/del/del_command.ts"), ["del"]),
+  ...entries("DATA", () => import("./commands/del/undelete_command.ts"), ["undelete"]),
+  ...entries("DATA", () => import("./commands/ls_command.ts"), ["ls"]),
+  ...entries("DATA", () => import("./commands/keys_command.ts"), ["incr"]),
+  ...entries("DATA", () => import("./commands/txn/txn_command.ts"), ["txn"]),
+  ...entries("DATA", () => import("./commands/watch/watch_command.ts"), ["watch"]),
+  ...entries("DATA", () => import("./commands/history_command.ts"), [
     "history",
     "history keep",
     "history compact",
   ]),
-  ...entries("DATA", () => import("./commands/quota.ts"), ["quota", "quota set"]),
-  ...entries("DATA", () => import("./commands/access.ts"), [
+  ...entries("DATA", () => import("./commands/quota_command.ts"), ["quota", "quota set"]),
+  ...entries("DATA", () => import("./commands/access_command.ts"), [
     "access ls",
     "access allow",
     "access forbid",
   ]),
-  ...entries("DATA", () => import("./commands/export.ts"), ["export"]),
-  ...entries("DATA", () => import("./commands/import.ts"), ["import"]),
-  ...entries("ANY STATE MACHINE", () => import("./commands/machine.ts"), ["propose", "query"]),
-  ...entries("COORDINATION", () => import("./commands/lock.ts"), [
+  ...entries("DATA", () => import("./commands/import/export_command.ts"), ["export"]),
+  ...entries("DATA", () => import("./commands/import/import_command.ts"), ["import"]),
+  ...entries("ANY STATE MACHINE", () => import("./commands/machine_command.ts"), [
+    "propose",
+    "query",
+  ]),
+  ...entries("COORDINATION", () => import("./commands/lock/lock_command.ts"), [
     "lock",
     "lock ls",
     "lock show",
     "lock break",
   ]),
-  ...entries("COORDINATION", () => import("./commands/once.ts"), ["once"]),
-  ...entries("COORDINATION", () => import("./commands/elect.ts"), ["elect", "elect observe"]),
-  ...entries("COORDINATION", () => import("./commands/lease.ts"), [
+  ...entries("COORDINATION", () => import("./commands/lock/once_command.ts"), ["once"]),
+  ...entries("COORDINATION", () => import("./commands/lock/elect_command.ts"), [
+    "elect",
+    "elect observe",
+  ]),
+  ...entries("COORDINATION", () => import("./commands/lease_command.ts"), [
     "lease grant",
     "lease keep",
     "lease revoke",
     "lease show",
     "lease ls",
   ]),
-  ...entries("COORDINATION", () => import("./commands/wait.ts"), [
+  ...entries("COORDINATION", () => import("./commands/watch/wait_command.ts"), [
     "wait leader",
     "wait healthy",
     "wait key",
@@ -83,10 +90,14 @@ export const catalogue: Catalogue = [
     "wait index",
     "wait member",
   ]),
-  ...entries("CLUSTER", () => import("./commands/status.ts"), ["status", "health", "leader"]),
-  ...entries("CLUSTER", () => import("./commands/events.ts"), ["events"]),
-  ...entries("CLUSTER", () => import("./commands/top.ts"), ["top"]),
-  ...entries("CLUSTER", () => import("./commands/member.ts"), [
+  ...entries("CLUSTER", () => import("./commands/status_command.ts"), [
+    "status",
+    "health",
+    "leader",
+  ]),
+  ...entries("CLUSTER", () => import("./commands/events_command.ts"), ["events"]),
+  ...entries("CLUSTER", () => import("./commands/top_command.ts"), ["top"]),
+  ...entries("CLUSTER", () => import("./commands/member_command.ts"), [
     "member ls",
     "member add",
     "member promote",
@@ -98,21 +109,21 @@ export const catalogue: Catalogue = [
     "drain",
     "undrain",
   ]),
-  ...entries("BACKUP AND REPAIR", () => import("./commands/snapshot.ts"), [
+  ...entries("BACKUP AND REPAIR", () => import("./commands/snapshot/snapshot_command.ts"), [
     "snapshot save",
     "snapshot restore",
     "snapshot inspect",
     "snapshot verify",
   ]),
-  ...entries("BACKUP AND REPAIR", () => import("./commands/snapshot_trigger.ts"), [
+  ...entries("BACKUP AND REPAIR", () => import("./commands/snapshot/snapshot_trigger_command.ts"), [
     "snapshot trigger",
   ]),
-  ...entries("BACKUP AND REPAIR", () => import("./commands/recover.ts"), [
+  ...entries("BACKUP AND REPAIR", () => import("./commands/recover_command.ts"), [
     "recover plan",
     "recover apply",
     "recover rejoin",
   ]),
-  ...entries("BACKUP AND REPAIR", () => import("./commands/log.ts"), [
+  ...entries("BACKUP AND REPAIR", () => import("./commands/log/log_command.ts"), [
     "log info",
     "log ls",
     "log cat",
@@ -120,22 +131,22 @@ export const catalogue: Catalogue = [
     "log dump",
     "log repair",
   ]),
-  ...entries("TROUBLESHOOTING", () => import("./commands/bench.ts"), ["bench"]),
-  ...entries("TROUBLESHOOTING", () => import("./commands/doctor.ts"), ["doctor"]),
-  ...entries("TROUBLESHOOTING", () => import("./commands/simulate.ts"), ["simulate"]),
-  ...entries("TROUBLESHOOTING", () => import("./commands/help.ts"), ["error"]),
-  ...entries("SET-UP", () => import("./commands/tls.ts"), [
+  ...entries("TROUBLESHOOTING", () => import("./commands/bench/bench_command.ts"), ["bench"]),
+  ...entries("TROUBLESHOOTING", () => import("./commands/doctor/doctor_command.ts"), ["doctor"]),
+  ...entries("TROUBLESHOOTING", () => import("./commands/simulate_command.ts"), ["simulate"]),
+  ...entries("TROUBLESHOOTING", () => import("./commands/help_command.ts"), ["error"]),
+  ...entries("SET-UP", () => import("./commands/tls/tls_command.ts"), [
     "tls ca",
     "tls issue",
     "tls client",
     "tls check",
   ]),
-  ...entries("SET-UP", () => import("./commands/config.ts"), [
+  ...entries("SET-UP", () => import("./commands/config_command.ts"), [
     "config show",
     "config check",
     "config schema",
   ]),
-  ...entries("SET-UP", () => import("./commands/help.ts"), [
+  ...entries("SET-UP", () => import("./commands/help_command.ts"), [
     "completion",
     "man",
     "help",

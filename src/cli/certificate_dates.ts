@@ -8,7 +8,7 @@
  */
 import { certificateDatesFix, clockFix, commandWords } from "../advice.ts";
 import { CERTIFICATE_WAIT_LOOK_MS, CERTIFICATE_WAIT_REMIND_MS } from "../limits.ts";
-import type { HttpPages } from "../node/pages/http_pages.ts";
+import type { HttpPages } from "../pages/http_pages.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { Runtime, TlsFacts } from "../runtime/runtime.ts";
 import { dateObjection } from "../transport/certificate_expiry.ts";

@@ -7,7 +7,7 @@ import type { HostProcess } from "../runtime/process.ts";
 import { catalogue } from "./catalogue.ts";
 import { PARTNER_WORD } from "./child/partner_messages.ts";
 import type { ProgramVersion } from "./command.ts";
-import { Session } from "./session.ts";
+import { Session } from "./line_session.ts";
 
 /**
  * Runs the command line of this process. The process ends by itself when nothing is left to do, so

@@ -22,7 +22,7 @@ import { makeSessionCommandId, SessionControl } from "../state_machine/exactly_o
 import type { Index } from "../types.ts";
 import type { QueryOutcome } from "../wire/messages/client_messages.ts";
 import type { Abortable, AbortWatch } from "./pending/abort_watch.ts";
-import { Fifo } from "./pending/fifo.ts";
+import { Fifo } from "../collections/fifo.ts";
 import { formatSpan } from "./pending/request_report.ts";
 import type {
   ProposeOptions,

@@ -1,6 +1,6 @@
 /**
  * The flags of `raft start`. Help, TAB completion, `RAFT_…` and the configuration file follow from
- * what is declared here; cli/commands/start.ts does what they say.
+ * what is declared here; cli/commands/start/start_command.ts does what they say.
  *
  * @module
  */

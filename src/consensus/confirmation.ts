@@ -12,7 +12,7 @@
  *
  * A leader's lease is a quorum's promise to elect nobody for a while; the core says which round of
  * messages those promises answer, and the driver, which has the clock, how long they last: see
- * driver/lease.ts.
+ * driver/leader_lease.ts.
  *
  * Who could be elected while the promises of a quorum last? A quorum would have to vote for it, and
  * every two quorums share a voter. If that voter is the leader itself, the leader has left its term

@@ -35,7 +35,7 @@ import type { DriverOptions } from "./driver_options.ts";
 import { EntrySender } from "./entry_sender.ts";
 import type { AppliedPosition, Facts, Inbox } from "./inbox.ts";
 import { LeaderContact } from "./leader_contact.ts";
-import { Lease } from "./lease.ts";
+import { Lease } from "./leader_lease.ts";
 import { LogTime, TickTimer } from "./log_time.ts";
 import { LogWriter } from "./log_writer.ts";
 import { Admission, tooEarlyError } from "./requests/admission.ts";

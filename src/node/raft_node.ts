@@ -58,7 +58,7 @@ import { Birth } from "./cluster/birth.ts";
 import { Members } from "./cluster/members.ts";
 import { NamedNodes } from "./cluster/named_nodes.ts";
 import { checkAdvertised, chooseAddress, OwnAddress } from "./cluster/own_address.ts";
-import type { EtcdPort } from "./gateways/etcd/etcd_port.ts";
+import type { EtcdPort } from "../gateways/etcd/etcd_port.ts";
 import { Patience, type WaitOptions } from "./patience.ts";
 import { PeerService } from "./port/peer_service.ts";
 import { clientService, type Port, type Service } from "./port/port.ts";
@@ -677,7 +677,7 @@ let etcdPort: typeof EtcdPort | null = null;
 
 /** Loads it, so that no node waits for that: where time is simulated it would never end. */
 export async function preloadEtcdPort(): Promise<void> {
-  etcdPort ??= (await import("./gateways/etcd/etcd_port.ts")).EtcdPort;
+  etcdPort ??= (await import("../gateways/etcd/etcd_port.ts")).EtcdPort;
 }
 
 async function openEtcdPort(

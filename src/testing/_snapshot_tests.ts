@@ -12,7 +12,7 @@ import type { SnapshotMeta } from "../storage/snapshots/snapshot_format.ts";
 import type { SnapshotReceiver, SnapshotStore } from "../storage/snapshots/snapshot_store.ts";
 import { type Bytes, configurationOf, type Index } from "../types.ts";
 import { passTurns, type StoreTest, type StoreWorld } from "./_store_world.ts";
-import { Prng } from "./prng.ts";
+import { Prng } from "../simulator/prng.ts";
 
 /** A place for one store of objects, fresh for each test. */
 export interface SnapshotWorld extends StoreWorld<ObjectStore> {

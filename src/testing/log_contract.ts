@@ -12,7 +12,7 @@ import { recordBytes, verifyRecords } from "../storage/log/record.ts";
 import { EntryKind, type Index, type Term } from "../types.ts";
 import { type Reasons, registerTests, type StoreTest } from "./_store_world.ts";
 import { type BatchEntry, batchTimestampMs, createBatch, readBatch } from "./log_batches.ts";
-import { Prng } from "./prng.ts";
+import { Prng } from "../simulator/prng.ts";
 
 /** The options of {@linkcode logContract}. */
 export interface LogContractOptions {

@@ -20,7 +20,7 @@ export {
   PropertyViolation,
   type RestoreObservation,
   StateMachineSafety,
-} from "./checkers/raft_properties.ts";
+} from "../simulator/checkers/raft_properties.ts";
 export {
   checkLinearizability,
   History,
@@ -29,69 +29,76 @@ export {
   type Operation,
   type PendingOperation,
   type SequentialModel,
-} from "./checkers/linearizability.ts";
-export { keyValueModel } from "./checkers/key_value_model.ts";
+} from "../simulator/checkers/linearizability.ts";
+export { keyValueModel } from "../simulator/checkers/key_value_model.ts";
 export type {
   KeyValueCondition,
   KeyValueInput,
   KeyValueOutput,
   KeyValueSeen,
   KeyValueState,
-} from "./checkers/key_value_model.ts";
-export type { ReadObservation } from "./checkers/read_rules.ts";
-export { SafetyCheckers } from "./checkers/safety_checkers.ts";
+} from "../simulator/checkers/key_value_model.ts";
+export type { ReadObservation } from "../simulator/checkers/read_rules.ts";
+export { SafetyCheckers } from "../simulator/checkers/safety_checkers.ts";
 export {
   type DiskCall,
   type DiskCallKind,
   type DiskFaults,
   type DiskVerdict,
   SimulatedDisk,
-} from "./world/simulated_disk.ts";
-export type { EventOwner, ScheduledEvent } from "./world/event_queue.ts";
-export type { Latency } from "./world/latency.ts";
+} from "../simulator/world/simulated_disk.ts";
+export type { EventOwner, ScheduledEvent } from "../simulator/world/event_queue.ts";
+export type { Latency } from "../simulator/world/latency.ts";
 export {
   type CrashKind,
   SimulatedCrashError,
   SimulatedProcess,
-} from "./world/simulated_process.ts";
+} from "../simulator/world/simulated_process.ts";
 export {
   type RunEnd,
   type RunOptions,
   SimulatedScheduler,
   type SimulatedSchedulerOptions,
-} from "./world/simulated_scheduler.ts";
+} from "../simulator/world/simulated_scheduler.ts";
 export type {
   FrameFault,
   FrameVerdict,
   NetworkFaults,
   ObservedFrame,
-} from "./world/simulated_link.ts";
+} from "../simulator/world/simulated_link.ts";
 export type { MicrotaskDrain } from "../runtime/runtime.ts";
-export { Prng } from "./prng.ts";
-export { ClockSettings, SimulatedClock } from "./world/simulated_clock.ts";
-export { SimulatedNetwork } from "./world/simulated_network.ts";
-export type { LinkSelection } from "./world/simulated_network.ts";
-export { SimulatedMachine, SimulatedRuntime, SimulatedWorld } from "./world/simulated_runtime.ts";
-export type { SimulatedWorldOptions } from "./world/simulated_runtime.ts";
-export { SimulatedCluster } from "./cluster/simulated_cluster.ts";
-export type { SimulatedClusterOptions, SimulatedNode } from "./cluster/simulated_cluster.ts";
-export type { TimelineEntry } from "./cluster/timeline.ts";
-export { faultKinds } from "./faults/fault_table.ts";
-export type { FaultKind } from "./faults/fault_table.ts";
-export type { FaultEvent } from "./faults/simulated_faults.ts";
-export { simulate } from "./simulation.ts";
+export { Prng } from "../simulator/prng.ts";
+export { ClockSettings, SimulatedClock } from "../simulator/world/simulated_clock.ts";
+export { SimulatedNetwork } from "../simulator/world/simulated_network.ts";
+export type { LinkSelection } from "../simulator/world/simulated_network.ts";
+export {
+  SimulatedMachine,
+  SimulatedRuntime,
+  SimulatedWorld,
+} from "../simulator/world/simulated_runtime.ts";
+export type { SimulatedWorldOptions } from "../simulator/world/simulated_runtime.ts";
+export { SimulatedCluster } from "../simulator/cluster/simulated_cluster.ts";
+export type {
+  SimulatedClusterOptions,
+  SimulatedNode,
+} from "../simulator/cluster/simulated_cluster.ts";
+export type { TimelineEntry } from "../simulator/cluster/timeline.ts";
+export { faultKinds } from "../simulator/faults/fault_table.ts";
+export type { FaultKind } from "../simulator/faults/fault_table.ts";
+export type { FaultEvent } from "../simulator/faults/simulated_faults.ts";
+export { simulate } from "../simulator/simulation.ts";
 export {
   SimulationFailure,
   type SimulationFailureFields,
   type SimulationHooks,
   type SimulationOptions,
   type SimulationReport,
-} from "./simulation_report.ts";
-export { TraceHash } from "./trace_hash.ts";
+} from "../simulator/simulation_report.ts";
+export { TraceHash } from "../simulator/trace_hash.ts";
 export {
   simulateStateMachine,
   StateMachineSimulationError,
   type StateMachineSimulationOptions,
   type StateMachineSimulationReport,
-} from "./simulate_state_machine.ts";
-export type { ModelMachine } from "./machine_watch.ts";
+} from "../simulator/simulate_state_machine.ts";
+export type { ModelMachine } from "../simulator/machine_watch.ts";

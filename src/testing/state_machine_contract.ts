@@ -17,9 +17,9 @@ import type {
   QueryContext,
   StateMachine,
 } from "../state_machine/state_machine.ts";
-import { describeBytes } from "./describe_bytes.ts";
-import { answerBytes, checkTrial } from "./machine_checks.ts";
-import { Prng } from "./prng.ts";
+import { describeBytes } from "../simulator/describe_bytes.ts";
+import { answerBytes, checkTrial } from "../simulator/machine_checks.ts";
+import { Prng } from "../simulator/prng.ts";
 
 export type { Prng };
 

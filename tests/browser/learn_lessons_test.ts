@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { perform, proposing } from "../../src/browser/learn/deeds.ts";
 import { leaderOf } from "../../src/browser/parts/picture.ts";
 import { lessons } from "../../src/browser/learn/lessons.ts";
-import { Session } from "../../src/browser/learn/session.ts";
+import { Session } from "../../src/browser/learn/learn_session.ts";
 import { openTape, tapeFromText } from "../../src/browser/learn/tape.ts";
 
 function open(id: string): Session {

@@ -1,5 +1,5 @@
 import type { PartnerLine } from "../../src/runtime/process.ts";
-import type { SimulatedProcess } from "../../src/testing/world/simulated_process.ts";
+import type { SimulatedProcess } from "../../src/simulator/world/simulated_process.ts";
 
 /** One end of a line between two processes of a simulated world. */
 class LineEnd implements PartnerLine {

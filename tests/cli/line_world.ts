@@ -18,7 +18,7 @@ import { doubtClock } from "../../src/cli/certificate_dates.ts";
 import { runGuardPartner } from "../../src/cli/child/guard_partner.ts";
 import { connectCluster } from "../../src/cli/cluster/cluster.ts";
 import type { Catalogue } from "../../src/cli/command.ts";
-import { Session } from "../../src/cli/session.ts";
+import { Session } from "../../src/cli/line_session.ts";
 import type {
   GroupOptions,
   NamedProcess,
@@ -29,11 +29,11 @@ import type {
 import {
   machineName,
   type SimulatedClusterOptions,
-} from "../../src/testing/cluster/simulated_cluster.ts";
+} from "../../src/simulator/cluster/simulated_cluster.ts";
 import type {
   SimulatedMachine,
   SimulatedRuntime,
-} from "../../src/testing/world/simulated_runtime.ts";
+} from "../../src/simulator/world/simulated_runtime.ts";
 import { ClusterWorld } from "../node/cluster_world.ts";
 import { FakeHost } from "./fake_host.ts";
 import { LinePair } from "./line_pair.ts";

@@ -18,14 +18,15 @@ const connected = [...always, "src/cli/cluster/cluster.ts"];
 
 /** The parts that only nodes need, and the commands that run a node or look at its files. */
 const nodeParts = new RegExp(
-  "^src/(?:consensus|driver|node|observability|storage|testing|transport(?!/(?:" +
-    "backoff|certificate_expiry|credentials|dial|node_identity|pem_file|secured_network|" +
-    "tls_refusal)))/",
+  "^src/(?:consensus|driver|gateways|library|node|observability|simulator|storage|testing|" +
+    "transport(?!/(?:backoff|certificate_expiry|credentials|dial|node_identity|pem_file|" +
+    "secured_network|tls_refusal)))/",
 );
-const loadsNodeParts = /^(?:start|simulate|doctor|export|log|recover|snapshot)$/;
+const loadsNodeParts = /\b(?:start|simulate|doctor|export|log|recover|snapshot)_command\.ts$/;
 
 /** The files of the commands. */
-const files = readdirSync(join(root, "src/cli/commands"));
+const files = readdirSync(join(root, "src/cli/commands"), { recursive: true, encoding: "utf8" })
+  .filter((file) => file.endsWith("_command.ts"));
 
 const loaded = new Map<string, readonly string[]>();
 
@@ -64,7 +65,7 @@ function matching(paths: Iterable<string>, pattern: RegExp): string[] {
 
 describe("what a command line loads", () => {
   it("is no command but those of its own noun", () => {
-    const commands = /^src\/cli\/commands\//;
+    const commands = /^src\/cli\/commands\/.*_command\.ts$/;
     assert.deepEqual(matching(closureOf(always), commands), []);
     for (const own of files.map(pathOf)) {
       assert.deepEqual(matching(closureOf([...connected, own]), commands), [own]);
@@ -73,7 +74,7 @@ describe("what a command line loads", () => {
 
   it("is no part of a node where it is a client", () => {
     for (const file of files) {
-      if (loadsNodeParts.test(file.replace(".ts", ""))) continue;
+      if (loadsNodeParts.test(file)) continue;
       const parts = matching(closureOf([...connected, pathOf(file)]), nodeParts);
       assert.deepEqual(parts, [], file);
     }
@@ -85,7 +86,7 @@ describe("what a command line loads", () => {
   });
 
   it("is little for version: nothing of a node", () => {
-    const paths = closureOf([...always, pathOf("help.ts")]);
+    const paths = closureOf([...always, pathOf("help_command.ts")]);
     assert.deepEqual(matching(paths, nodeParts), []);
     assert.deepEqual(matching(paths, /^src\/wire\//), ["src/wire/messages/hello.ts"]);
     assert.deepEqual(matching(paths, /^(?!src\/|node:|cli\.ts)/), ["commander", "zod/mini"]);

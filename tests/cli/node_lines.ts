@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { SimulatedMachine } from "../../src/testing/world/simulated_runtime.ts";
+import type { SimulatedMachine } from "../../src/simulator/world/simulated_runtime.ts";
 import { LineWorld, type RunningLine } from "./line_world.ts";
 
 /** Where a node listens. */

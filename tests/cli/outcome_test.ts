@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { SimulatedNode } from "../../src/testing/cluster/simulated_cluster.ts";
+import type { SimulatedNode } from "../../src/simulator/cluster/simulated_cluster.ts";
 import { LineWorld, type RanLine } from "./line_world.ts";
 
 /** A cluster that serves; its leader, and the others. */

@@ -5,7 +5,7 @@
  * @module
  */
 import { catalogue } from "../../src/cli/catalogue.ts";
-import { Session } from "../../src/cli/session.ts";
+import { Session } from "../../src/cli/line_session.ts";
 import { detectRuntime } from "../../src/runtime/detect.ts";
 import type { Runtime } from "../../src/runtime/runtime.ts";
 import { FakeCluster } from "./fake_cluster.ts";

@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
 import { RaftError } from "../../src/errors.ts";
-import { startNode } from "../../src/node/start_node.ts";
+import { startNode } from "../../src/library/start_node.ts";
 import {
   type SimulatedMachine,
   SimulatedWorld,
-} from "../../src/testing/world/simulated_runtime.ts";
+} from "../../src/simulator/world/simulated_runtime.ts";
 import { drain } from "../microtask_drain.ts";
 import { settle } from "../settle.ts";
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
-import { machineName, type SimulatedNode } from "../../src/testing/cluster/simulated_cluster.ts";
+import { machineName, type SimulatedNode } from "../../src/simulator/cluster/simulated_cluster.ts";
 import { ClusterWorld } from "../node/cluster_world.ts";
 
 const READERS = 8;

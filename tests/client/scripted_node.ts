@@ -10,7 +10,7 @@ import {
   type SimulatedMachine,
   type SimulatedRuntime,
   SimulatedWorld,
-} from "../../src/testing/world/simulated_runtime.ts";
+} from "../../src/simulator/world/simulated_runtime.ts";
 import type { Address, NodeId } from "../../src/types.ts";
 import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
 import { FrameDecoder } from "../../src/wire/format/frame.ts";

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster } from "../../src/testing/cores/cluster.ts";
-import { configurationOf, entriesOfTerms } from "../../src/testing/cores/log.ts";
+import { CoreCluster } from "../../src/simulator/cores/cluster.ts";
+import { configurationOf, entriesOfTerms } from "../../src/simulator/cores/log.ts";
 import { loneLeader, loneNode, onlyAnswer, sentTo } from "../kit/core_lone_node.ts";
 import { appendEntries } from "../kit/core_messages.ts";
-import type { CoreNode } from "../../src/testing/cores/node.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 /** A message from node 2, and the one answer to it. */
 function answerTo(node: CoreNode, fields: Parameters<typeof appendEntries>[0]) {

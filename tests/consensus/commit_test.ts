@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster, proposalOf } from "../../src/testing/cores/cluster.ts";
-import { configurationOf } from "../../src/testing/cores/log.ts";
+import { CoreCluster, proposalOf } from "../../src/simulator/cores/cluster.ts";
+import { configurationOf } from "../../src/simulator/cores/log.ts";
 import { acknowledgeAll, loneLeader, loneNode } from "../kit/core_lone_node.ts";
 import { accepted, appendEntries } from "../kit/core_messages.ts";
 

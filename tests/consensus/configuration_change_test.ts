@@ -5,8 +5,8 @@ import { commandWords } from "../../src/advice.ts";
 import { type ChangeFacts, planChange } from "../../src/consensus/configuration_change.ts";
 import { MEMBERS_MAX } from "../../src/limits.ts";
 import type { Configuration, MemberAction, MemberChange, NodeId } from "../../src/types.ts";
-import { memberChange } from "../../src/testing/cores/cluster.ts";
-import { configurationOf, membersOf } from "../../src/testing/cores/log.ts";
+import { memberChange } from "../../src/simulator/cores/cluster.ts";
+import { configurationOf, membersOf } from "../../src/simulator/cores/log.ts";
 
 const allUp: ChangeFacts = {
   isUp: () => true,

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { loneLeader, loneNode, sentTo } from "../kit/core_lone_node.ts";
 import { accepted, appendEntries } from "../kit/core_messages.ts";
-import type { CoreNode } from "../../src/testing/cores/node.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 /** A leader of term 1 among three nodes; what it said is taken out. */
 function leader(): CoreNode {

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster } from "../../src/testing/cores/cluster.ts";
-import { configurationOf } from "../../src/testing/cores/log.ts";
+import { CoreCluster } from "../../src/simulator/cores/cluster.ts";
+import { configurationOf } from "../../src/simulator/cores/log.ts";
 import { acknowledgeAll, loneLeader, loneNode, onlyAnswer, roleOf } from "../kit/core_lone_node.ts";
 import { accepted, appendEntries, rejected, requestVote, vote } from "../kit/core_messages.ts";
-import type { CoreNode } from "../../src/testing/cores/node.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 const PROMISE_MS = 1_000;
 

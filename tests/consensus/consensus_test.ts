@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Consensus } from "../../src/consensus/consensus.ts";
 import type { ConsensusOptions } from "../../src/consensus/state.ts";
-import { configurationOf } from "../../src/testing/cores/log.ts";
+import { configurationOf } from "../../src/simulator/cores/log.ts";
 import { acknowledgeAll, loneLeader, loneNode } from "../kit/core_lone_node.ts";
 import { accepted, appendEntries, rejected, requestVote } from "../kit/core_messages.ts";
 

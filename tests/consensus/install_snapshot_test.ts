@@ -6,7 +6,7 @@ import {
   type CoreSnapshot,
   entriesOfTerms,
   snapshotOf,
-} from "../../src/testing/cores/log.ts";
+} from "../../src/simulator/cores/log.ts";
 import {
   acknowledgeAll,
   lead,
@@ -22,7 +22,7 @@ import {
   installSnapshot,
   rejected,
 } from "../kit/core_messages.ts";
-import type { CoreNode } from "../../src/testing/cores/node.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 /** Node 1 leads term 2, with entries 1 to 6 committed and 1 to 5 compacted; 3 was silent. */
 function compactedLeader(): CoreNode {

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { checkBasic, checkDelta, observe } from "../../src/consensus/invariants.ts";
 import { becomeCandidate, becomeLeader } from "../../src/consensus/role.ts";
 import { ConsensusState } from "../../src/consensus/state.ts";
-import { configurationOf, entriesOfTerms, termRunsOf } from "../../src/testing/cores/log.ts";
+import { configurationOf, entriesOfTerms, termRunsOf } from "../../src/simulator/cores/log.ts";
 
 /** A follower in term 2 with the entries 1@1, 2@1 and 3@2. */
 function followerState(): ConsensusState {

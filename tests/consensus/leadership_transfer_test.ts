@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster, proposalOf } from "../../src/testing/cores/cluster.ts";
-import { configurationOf } from "../../src/testing/cores/log.ts";
+import { CoreCluster, proposalOf } from "../../src/simulator/cores/cluster.ts";
+import { configurationOf } from "../../src/simulator/cores/log.ts";
 import {
   acknowledgeAll,
   loneLeader,
@@ -11,7 +11,7 @@ import {
   roleOf,
 } from "../kit/core_lone_node.ts";
 import { accepted, appendEntries, requestVote, vote } from "../kit/core_messages.ts";
-import type { CoreNode } from "../../src/testing/cores/node.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 function transfer(node: CoreNode, target: number | null = 2, source: unknown = "asked"): void {
   node.run({ type: "transferLeadership", target, source });

@@ -1,10 +1,10 @@
 /** What must happen in the end, on a clock: timers fire by themselves and nobody helps. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Prng } from "../../src/testing/prng.ts";
+import { Prng } from "../../src/simulator/prng.ts";
 import { CoreClock, ELECTION_TIMEOUT_TICKS } from "../kit/core_clock.ts";
-import { CoreCluster } from "../../src/testing/cores/cluster.ts";
-import type { CoreNode } from "../../src/testing/cores/node.ts";
+import { CoreCluster } from "../../src/simulator/cores/cluster.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 interface Timed {
   readonly cluster: CoreCluster;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Durability, LogView } from "../../src/consensus/log_view.ts";
 import type { Index, Term } from "../../src/types.ts";
-import { entriesOfTerms, termRunsOf } from "../../src/testing/cores/log.ts";
+import { entriesOfTerms, termRunsOf } from "../../src/simulator/cores/log.ts";
 import { fc } from "../fast_check.ts";
 
 /** A view of entries with these terms, behind a base. */

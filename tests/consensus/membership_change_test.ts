@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ChangeOutcome } from "../../src/consensus/effects.ts";
 import type { Configuration, NodeId } from "../../src/types.ts";
-import { CoreCluster, proposalOf } from "../../src/testing/cores/cluster.ts";
-import { configurationOf } from "../../src/testing/cores/log.ts";
+import { CoreCluster, proposalOf } from "../../src/simulator/cores/cluster.ts";
+import { configurationOf } from "../../src/simulator/cores/log.ts";
 import { loneLeader } from "../kit/core_lone_node.ts";
 
 /** Voters 1 to `voters` of `nodes` nodes; node 1 leads and has committed its no-op. */

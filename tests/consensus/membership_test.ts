@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Membership } from "../../src/consensus/membership.ts";
-import { configurationOf } from "../../src/testing/cores/log.ts";
+import { configurationOf } from "../../src/simulator/cores/log.ts";
 
 const first = { index: 0, configuration: configurationOf([1, 2, 3]) };
 const second = { index: 5, configuration: configurationOf([1, 2, 3, 4]) };

@@ -1,10 +1,10 @@
 /** Which heartbeats a follower answers that has nothing new to say. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster, proposalOf } from "../../src/testing/cores/cluster.ts";
+import { CoreCluster, proposalOf } from "../../src/simulator/cores/cluster.ts";
 import { acknowledgeAll, loneLeader, loneNode, sentTo } from "../kit/core_lone_node.ts";
 import { accepted, appendEntries } from "../kit/core_messages.ts";
-import type { CoreNode } from "../../src/testing/cores/node.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 /** A leader of five whose followers have everything, and have answered. */
 function leader(): CoreNode {

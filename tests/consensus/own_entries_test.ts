@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { UNCOMMITTED_BYTES_MAX } from "../../src/limits.ts";
 import { EntryKind } from "../../src/types.ts";
-import { proposalOf } from "../../src/testing/cores/cluster.ts";
+import { proposalOf } from "../../src/simulator/cores/cluster.ts";
 import { acknowledgeAll, loneLeader, loneNode } from "../kit/core_lone_node.ts";
 import { appendEntries, vote } from "../kit/core_messages.ts";
 

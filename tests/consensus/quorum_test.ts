@@ -9,7 +9,7 @@ import {
   voteResult,
 } from "../../src/consensus/quorum.ts";
 import type { Configuration, NodeId } from "../../src/types.ts";
-import { configurationOf } from "../../src/testing/cores/log.ts";
+import { configurationOf } from "../../src/simulator/cores/log.ts";
 import { fc } from "../fast_check.ts";
 
 const ids = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 7 });

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { AppendEntriesRequest } from "../../src/consensus/messages.ts";
 import { INFLIGHT_MESSAGES_MAX } from "../../src/limits.ts";
-import { CoreCluster, proposalOf } from "../../src/testing/cores/cluster.ts";
+import { CoreCluster, proposalOf } from "../../src/simulator/cores/cluster.ts";
 import { acknowledgeAll, loneLeader, sentTo } from "../kit/core_lone_node.ts";
 import { accepted, rejected } from "../kit/core_messages.ts";
-import type { CoreNode } from "../../src/testing/cores/node.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 /** The AppendEntries that left for node 2. */
 function appendsTo2(node: CoreNode): AppendEntriesRequest[] {

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Consensus } from "../../src/consensus/consensus.ts";
-import { configurationOf } from "../../src/testing/cores/log.ts";
+import { configurationOf } from "../../src/simulator/cores/log.ts";
 import { loneLeader, loneNode, onlyAnswer } from "../kit/core_lone_node.ts";
 import { appendEntries, requestVote, vote } from "../kit/core_messages.ts";
-import type { CoreNode } from "../../src/testing/cores/node.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 /** Everything that a question must leave alone. */
 function observable(node: CoreNode): unknown {

@@ -8,7 +8,7 @@ import {
 } from "../../src/consensus/role.ts";
 import { ConsensusState } from "../../src/consensus/state.ts";
 import type { NodeId, Term } from "../../src/types.ts";
-import { configurationOf, entriesOfTerms, termRunsOf } from "../../src/testing/cores/log.ts";
+import { configurationOf, entriesOfTerms, termRunsOf } from "../../src/simulator/cores/log.ts";
 
 function stateOf(options: { voters?: NodeId[]; terms?: Term[]; votedFor?: NodeId } = {}) {
   const { voters = [1, 2, 3], terms = [1], votedFor = 0 } = options;

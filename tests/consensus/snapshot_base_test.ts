@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Consensus } from "../../src/consensus/consensus.ts";
-import { configurationOf } from "../../src/testing/cores/log.ts";
+import { configurationOf } from "../../src/simulator/cores/log.ts";
 import { appendEntries } from "../kit/core_messages.ts";
 
 /** Entries 1 to 5 are in a snapshot, 6 and 7 in the log. */

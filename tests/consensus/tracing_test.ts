@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Consensus } from "../../src/consensus/consensus.ts";
 import type { Transition } from "../../src/consensus/tracing.ts";
-import { memberChange, proposalOf } from "../../src/testing/cores/cluster.ts";
-import { configurationOf, snapshotOf } from "../../src/testing/cores/log.ts";
+import { memberChange, proposalOf } from "../../src/simulator/cores/cluster.ts";
+import { configurationOf, snapshotOf } from "../../src/simulator/cores/log.ts";
 import { accepted, appendEntries, installSnapshot, rejected, vote } from "../kit/core_messages.ts";
 
 /** A core of a cluster of three at index 1, and what it traced. */

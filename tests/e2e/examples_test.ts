@@ -11,7 +11,7 @@ import process from "node:process";
 import { after, describe, it } from "node:test";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
-import { Raft } from "../../src/node/raft.ts";
+import { Raft } from "../../src/library/raft.ts";
 import { sliceOf } from "../slice.ts";
 import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { KeyValueClient, type Logger, Raft, RaftClient, type StartOptions } from "../../mod.ts";
-import { foreignCertificates } from "../cli/tls/foreign_certificates.ts";
+import { foreignCertificates } from "../cli/commands/tls/foreign_certificates.ts";
 import { needsTool } from "../tools.ts";
 import { type CertificateOrder, TestAuthority } from "./kit/certificates.ts";
 import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";

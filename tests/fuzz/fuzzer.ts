@@ -13,7 +13,7 @@
  */
 import assert from "node:assert/strict";
 import { joinBytes } from "../../src/bytes.ts";
-import { Prng } from "../../src/testing/prng.ts";
+import { Prng } from "../../src/simulator/prng.ts";
 import { type Ingredients, mutate } from "./mutate.ts";
 
 /** The class of an error. */

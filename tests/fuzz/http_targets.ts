@@ -5,12 +5,12 @@
  */
 import assert from "node:assert/strict";
 import { joinBytes } from "../../src/bytes.ts";
-import { Flag, FrameType, PREFACE } from "../../src/node/gateways/http/http2/frames.ts";
-import { type HeaderList, HeaderReader } from "../../src/node/gateways/http/http2/header_reader.ts";
-import { Http2Error } from "../../src/node/gateways/http/http2/http2_error.ts";
+import { Flag, FrameType, PREFACE } from "../../src/gateways/http/http2/frames.ts";
+import { type HeaderList, HeaderReader } from "../../src/gateways/http/http2/header_reader.ts";
+import { Http2Error } from "../../src/gateways/http/http2/http2_error.ts";
 import { fromByteString } from "../../src/state_machine/byte_string.ts";
-import { Prng } from "../../src/testing/prng.ts";
-import { HeaderPacker } from "../node/gateways/http/header_packer.ts";
+import { Prng } from "../../src/simulator/prng.ts";
+import { HeaderPacker } from "../gateways/http/header_packer.ts";
 import {
   blockOf,
   bytesOf,
@@ -21,7 +21,7 @@ import {
   messageOf,
   numbers,
   setting,
-} from "../node/gateways/http/http2_peer.ts";
+} from "../gateways/http/http2_peer.ts";
 import type { Target } from "./fuzzer.ts";
 
 const PAYLOAD_BYTES_MAX = 16_384;

@@ -5,7 +5,7 @@
  * @module
  */
 import { putUint32, putUint64 } from "../../src/bytes.ts";
-import type { Prng } from "../../src/testing/prng.ts";
+import type { Prng } from "../../src/simulator/prng.ts";
 
 /** No input is longer: time that grows with the square of the length shows by then. */
 const INPUT_BYTES_MAX: number = 64 * 1024;

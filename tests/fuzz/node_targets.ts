@@ -10,7 +10,7 @@ import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
 
 import { RaftError } from "../../src/errors.ts";
-import { PropertyViolation } from "../../src/testing/checkers/raft_properties.ts";
+import { PropertyViolation } from "../../src/simulator/checkers/raft_properties.ts";
 import { FORMAT_MAX } from "../../src/types.ts";
 import type { ClientMessage } from "../../src/wire/messages/client_messages.ts";
 import { encodeKvCommand, encodeKvQuery, encodeKvWatch } from "../../src/wire/messages/kv_codec.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { getUint32, putUint32, putUint64 } from "../../src/bytes.ts";
-import { decodeEntry } from "../../src/cli/offline/decode_command.ts";
+import { decodeEntry } from "../../src/cli/commands/log/command_decoding.ts";
 import { BadDataError, ProtocolError } from "../../src/errors.ts";
 import { crc32 } from "../../src/runtime/checksum.ts";
 import { encodeCommandPayload } from "../../src/state_machine/exactly_once/command_gate.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import assert from "node:assert/strict";
-import { openImport } from "../../src/cli/import/import_file.ts";
+import { openImport } from "../../src/cli/commands/import/import_file.ts";
 import { catalogue } from "../../src/cli/catalogue.ts";
 import { parseCommandLine } from "../../src/cli/line/parser.ts";
 import {
@@ -14,10 +14,10 @@ import {
   resolveSettings,
 } from "../../src/cli/line/resolve_settings.ts";
 import { type JsonObject, NoSuchFieldError, readField } from "../../src/cli/output/json.ts";
-import { splitWords } from "../../src/cli/shell/run_batch.ts";
+import { splitWords } from "../../src/cli/commands/shell/run_batch.ts";
 import { readAllLines } from "../../src/cli/terminal.ts";
-import { parseTransactionJson } from "../../src/cli/transaction/transaction_json.ts";
-import { parseTransactionText } from "../../src/cli/transaction/transaction_text.ts";
+import { parseTransactionJson } from "../../src/cli/commands/txn/transaction_json.ts";
+import { parseTransactionText } from "../../src/cli/commands/txn/transaction_text.ts";
 import { encodeTransaction } from "../../src/client/key_value/transaction.ts";
 import { normalAddress, parseAddressList, parsePeers } from "../../src/config/address.ts";
 import { globalSettings } from "../../src/config/global_settings.ts";

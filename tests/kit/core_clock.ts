@@ -7,10 +7,10 @@
  */
 import { assert } from "../../src/assert.ts";
 import type { Timer } from "../../src/consensus/input.ts";
-import type { Prng } from "../../src/testing/prng.ts";
+import type { Prng } from "../../src/simulator/prng.ts";
 import type { NodeId } from "../../src/types.ts";
-import type { CoreCluster } from "../../src/testing/cores/cluster.ts";
-import type { CoreNode } from "../../src/testing/cores/node.ts";
+import type { CoreCluster } from "../../src/simulator/cores/cluster.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 /** One election timeout. */
 export const ELECTION_TIMEOUT_TICKS = 20;

@@ -18,7 +18,7 @@ import {
   type CoreSnapshot,
   entriesOfTerms,
   sliceOf,
-} from "../../src/testing/cores/log.ts";
+} from "../../src/simulator/cores/log.ts";
 
 /** Fields of a message without its type. */
 type Fields<Message> = Partial<Omit<Message, "type" | "accepted">>;

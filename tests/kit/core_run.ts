@@ -7,12 +7,12 @@
 import { assert } from "../../src/assert.ts";
 import type { Timer } from "../../src/consensus/input.ts";
 import { allMembers } from "../../src/consensus/quorum.ts";
-import { Prng } from "../../src/testing/prng.ts";
+import { Prng } from "../../src/simulator/prng.ts";
 import type { MemberAction, MemberChange, NodeId } from "../../src/types.ts";
 import { CoreClock, ELECTION_TIMEOUT_TICKS } from "./core_clock.ts";
-import { CoreCluster, type InFlight, memberChange } from "../../src/testing/cores/cluster.ts";
-import { configurationOf } from "../../src/testing/cores/log.ts";
-import type { CoreNode } from "../../src/testing/cores/node.ts";
+import { CoreCluster, type InFlight, memberChange } from "../../src/simulator/cores/cluster.ts";
+import { configurationOf } from "../../src/simulator/cores/log.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 /** How long a healed cluster may take; an election seldom needs more than two rounds. */
 const RECOVERY_TICKS_MAX = 20 * ELECTION_TIMEOUT_TICKS;

@@ -16,11 +16,11 @@ import {
   type Network,
   type Runtime,
 } from "../../src/runtime/runtime.ts";
-import { Prng } from "../../src/testing/prng.ts";
-import type { PowerLoss } from "../../src/testing/world/power_loss.ts";
-import type { DiskCallKind } from "../../src/testing/world/simulated_disk.ts";
-import type { SimulatedInode } from "../../src/testing/world/simulated_inode.ts";
-import { SimulatedNamespace } from "../../src/testing/world/simulated_namespace.ts";
+import { Prng } from "../../src/simulator/prng.ts";
+import type { PowerLoss } from "../../src/simulator/world/power_loss.ts";
+import type { DiskCallKind } from "../../src/simulator/world/simulated_disk.ts";
+import type { SimulatedInode } from "../../src/simulator/world/simulated_inode.ts";
+import { SimulatedNamespace } from "../../src/simulator/world/simulated_namespace.ts";
 
 /** A kernel takes what is written a page at a time. */
 const PAGE_BYTES = 4096;

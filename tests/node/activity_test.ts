@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ActivityRecorder } from "../../src/driver/activity.ts";
-import type { SimulatedNode } from "../../src/testing/cluster/simulated_cluster.ts";
+import type { SimulatedNode } from "../../src/simulator/cluster/simulated_cluster.ts";
 import type { Transport } from "../../src/transport/transport.ts";
 import type { NodeActivity } from "../../src/wire/messages/node_activity.ts";
 import { encodeKvCommand } from "../../src/wire/messages/kv_codec.ts";

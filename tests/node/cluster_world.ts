@@ -17,8 +17,8 @@ import {
   SimulatedCluster,
   type SimulatedClusterOptions,
   type SimulatedNode,
-} from "../../src/testing/cluster/simulated_cluster.ts";
-import { SimulatedWorld } from "../../src/testing/world/simulated_runtime.ts";
+} from "../../src/simulator/cluster/simulated_cluster.ts";
+import { SimulatedWorld } from "../../src/simulator/world/simulated_runtime.ts";
 import type { NodeId } from "../../src/types.ts";
 import { drain } from "../microtask_drain.ts";
 

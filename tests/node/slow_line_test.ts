@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { PROPOSALS_BATCH_MAX } from "../../src/limits.ts";
-import { machineName } from "../../src/testing/cluster/simulated_cluster.ts";
+import { machineName } from "../../src/simulator/cluster/simulated_cluster.ts";
 import { encodeKvCommand, encodeKvQuery } from "../../src/wire/messages/kv_codec.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 

@@ -4,10 +4,10 @@ import { it } from "node:test";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
 import { RefusedError } from "../../src/errors.ts";
-import { startNode } from "../../src/node/start_node.ts";
+import { startNode } from "../../src/library/start_node.ts";
 import type { Clock } from "../../src/runtime/runtime.ts";
-import type { DiskFaults } from "../../src/testing/world/simulated_disk.ts";
-import { SimulatedWorld } from "../../src/testing/world/simulated_runtime.ts";
+import type { DiskFaults } from "../../src/simulator/world/simulated_disk.ts";
+import { SimulatedWorld } from "../../src/simulator/world/simulated_runtime.ts";
 import { drain } from "../microtask_drain.ts";
 import { settle } from "../settle.ts";
 

@@ -1,6 +1,6 @@
 /** A simulated world, and waiting in it; what goes wrong in a callback ends the wait. */
 import assert from "node:assert/strict";
-import { SimulatedWorld } from "../../src/testing/world/simulated_runtime.ts";
+import { SimulatedWorld } from "../../src/simulator/world/simulated_runtime.ts";
 import { drain } from "../microtask_drain.ts";
 
 /** What worlds of whole nodes extend. */

@@ -5,7 +5,7 @@ import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import type { KeyValueWatch } from "../../src/client/key_value/key_value_watch.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
 import { SEGMENT_BYTES_MIN } from "../../src/limits.ts";
-import type { SimulatedNode } from "../../src/testing/cluster/simulated_cluster.ts";
+import type { SimulatedNode } from "../../src/simulator/cluster/simulated_cluster.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 
 const ELECTION_TIMEOUT_MS = 1_000;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import type { Transition, TransitionMessage, TransitionName } from "../../src/consensus/tracing.ts";
-import { simulate } from "../../src/testing/simulation.ts";
+import { simulate } from "../../src/simulator/simulation.ts";
 import { drain } from "../microtask_drain.ts";
 
 /** What follows is true of any seed. */

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import type { Transition } from "../../src/consensus/tracing.ts";
 import { type LogFields, silentLogger } from "../../src/observability/logger.ts";
 import { TraceWriter } from "../../src/observability/trace_writer.ts";
-import { SimulatedWorld } from "../../src/testing/world/simulated_runtime.ts";
+import { SimulatedWorld } from "../../src/simulator/world/simulated_runtime.ts";
 
 const start: Transition = {
   name: "InitState",

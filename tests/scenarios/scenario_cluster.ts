@@ -3,8 +3,8 @@ import type { ChangeOutcome, ReadOutcome, TransferOutcome } from "../../src/cons
 import type { Input } from "../../src/consensus/input.ts";
 import type { AppendEntriesResponse, Message } from "../../src/consensus/messages.ts";
 import type { Index, NodeId } from "../../src/types.ts";
-import { CoreCluster, type CoreClusterOptions } from "../../src/testing/cores/cluster.ts";
-import type { CoreNode } from "../../src/testing/cores/node.ts";
+import { CoreCluster, type CoreClusterOptions } from "../../src/simulator/cores/cluster.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 /** See the comment of this file. */
 export class ScenarioCluster extends CoreCluster {

@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import type { Timer } from "../../src/consensus/input.ts";
 import type { MemberChange, NodeId } from "../../src/types.ts";
-import type { InFlight } from "../../src/testing/cores/cluster.ts";
-import { configurationOf } from "../../src/testing/cores/log.ts";
-import type { CoreNode } from "../../src/testing/cores/node.ts";
+import type { InFlight } from "../../src/simulator/cores/cluster.ts";
+import { configurationOf } from "../../src/simulator/cores/log.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 import { describeMessage, membersOf, ScenarioCluster, stateOf } from "./scenario_cluster.ts";
 import type { ScenarioStep } from "./scenario_file.ts";
 

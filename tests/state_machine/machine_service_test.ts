@@ -1,4 +1,4 @@
-/** A machine serves one node after the other; whole nodes do so in tests/node/raft_test.ts. */
+/** A machine serves one node after the other; whole nodes do so in tests/library/raft_test.ts. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { FIRST_STATE_BYTES_MAX } from "../../src/limits.ts";

@@ -1,6 +1,6 @@
 /** Files as plain byte arrays that a test may change at will; every write is durable at once. */
 import { type File, FileError, type FileSystem, type Runtime } from "../../src/runtime/runtime.ts";
-import { Prng } from "../../src/testing/prng.ts";
+import { Prng } from "../../src/simulator/prng.ts";
 
 /** A file system in a map from path to content; directories need not exist. */
 export class MemoryFiles implements FileSystem {

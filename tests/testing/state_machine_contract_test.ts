@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type ApplyContext, joinChunks, type StateMachine } from "../../mod.ts";
-import type { Prng } from "../../src/testing/prng.ts";
+import type { Prng } from "../../src/simulator/prng.ts";
 import {
   stateMachineChecks,
   stateMachineContract,

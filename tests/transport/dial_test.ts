@@ -1,7 +1,7 @@
 /** Dialing a node: the connection, the hello and its answer, each in its time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { SimulatedRuntime } from "../../src/testing/world/simulated_runtime.ts";
+import type { SimulatedRuntime } from "../../src/simulator/world/simulated_runtime.ts";
 import { askNode } from "../../src/transport/ask_node.ts";
 import { type AnsweredConnection, Dial } from "../../src/transport/dial.ts";
 import { writeTlsRefusal } from "../../src/transport/tls_refusal.ts";

@@ -9,7 +9,7 @@ import {
   WRITE_BUFFER_BYTES_MAX,
 } from "../../src/limits.ts";
 import { createBatch } from "../../src/testing/log_batches.ts";
-import type { SimulatedRuntime } from "../../src/testing/world/simulated_runtime.ts";
+import type { SimulatedRuntime } from "../../src/simulator/world/simulated_runtime.ts";
 import { PeerLink } from "../../src/transport/peer_link.ts";
 import { type HelloReply, SIGN_OF_LIFE_PROTOCOL } from "../../src/wire/messages/hello.ts";
 import { encodePeerMessage } from "../../src/wire/messages/peer_codec.ts";

@@ -6,7 +6,7 @@ import { ProtocolError } from "../../src/errors.ts";
 import { Port } from "../../src/node/port/port.ts";
 import type { RecordBatch } from "../../src/storage/log/log.ts";
 import { createBatch } from "../../src/testing/log_batches.ts";
-import type { SimulatedRuntime } from "../../src/testing/world/simulated_runtime.ts";
+import type { SimulatedRuntime } from "../../src/simulator/world/simulated_runtime.ts";
 import { TcpTransport } from "../../src/transport/tcp_transport.ts";
 import type { PeerAddress } from "../../src/transport/transport.ts";
 import { SIGN_OF_LIFE_PROTOCOL } from "../../src/wire/messages/hello.ts";

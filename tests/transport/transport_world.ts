@@ -4,7 +4,7 @@ import type { ByteStream } from "../../src/runtime/runtime.ts";
 import {
   type SimulatedRuntime,
   SimulatedWorld,
-} from "../../src/testing/world/simulated_runtime.ts";
+} from "../../src/simulator/world/simulated_runtime.ts";
 import { FrameDecoder } from "../../src/wire/format/frame.ts";
 import type { Greeting, Hello, HelloReply } from "../../src/wire/messages/hello.ts";
 import {

@@ -19,13 +19,13 @@ import {
   FrameType,
   PAYLOAD_BYTES_MAX,
   PREFACE,
-} from "../../../src/node/gateways/http/http2/frames.ts";
-import { HeaderReader } from "../../../src/node/gateways/http/http2/header_reader.ts";
+} from "../../../src/gateways/http/http2/frames.ts";
+import { HeaderReader } from "../../../src/gateways/http/http2/header_reader.ts";
 import {
   WINDOW_BYTES_FIRST,
   WINDOW_BYTES_MAX,
-} from "../../../src/node/gateways/http/http2/http2_sender.ts";
-import { OpenStreams } from "../../../src/node/gateways/http/http2/open_streams.ts";
+} from "../../../src/gateways/http/http2/http2_sender.ts";
+import { OpenStreams } from "../../../src/gateways/http/http2/open_streams.ts";
 import { ByteBuilder } from "../../../src/wire/format/byte_builder.ts";
 import { tlsOption } from "../../../tests/e2e/kit/tls_everywhere.ts";
 import { RequestHeaders } from "./request_headers.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { DrawnNode } from "../parts/picture.ts";
-import type { Session } from "./session.ts";
+import type { Session } from "./learn_session.ts";
 import type { Action } from "./world.ts";
 
 /** How much longer the messages of a slow node take. */

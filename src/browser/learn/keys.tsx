@@ -7,7 +7,7 @@
 import type { JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { type Deed, healing, nodeDeeds, perform, proposing } from "./deeds.ts";
-import type { Session } from "./session.ts";
+import type { Session } from "./learn_session.ts";
 import type { OpenSession } from "./use_session.ts";
 
 const deeds: readonly Deed[] = [...nodeDeeds, healing, proposing];

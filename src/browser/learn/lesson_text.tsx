@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import type { Lesson, Words } from "./lesson.ts";
 import { lessons } from "./lessons.ts";
-import type { Session } from "./session.ts";
+import type { Session } from "./learn_session.ts";
 import { ShareButton } from "./share_button.tsx";
 import type { OpenSession } from "./use_session.ts";
 

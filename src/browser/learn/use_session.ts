@@ -9,7 +9,7 @@ import { useCalm } from "../parts/motion.ts";
 import { lessons } from "./lessons.ts";
 import { parseFragment, toFragment } from "./link.ts";
 import { loadSolved, saveSolved } from "./progress.ts";
-import { Session } from "./session.ts";
+import { Session } from "./learn_session.ts";
 import { openTape, tapeFromText } from "./tape.ts";
 
 /** How often the page changes where nothing may move: as often as somebody can read it. */

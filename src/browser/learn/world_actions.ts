@@ -5,7 +5,7 @@
  */
 import { unreachable } from "../../assert.ts";
 import type { MemberAction, NodeId } from "../../types.ts";
-import { memberChange } from "../../testing/cores/cluster.ts";
+import { memberChange } from "../../simulator/cores/cluster.ts";
 import { listOf } from "../parts/sentences.ts";
 import type { Action, Happening } from "./world.ts";
 import type { WorldCluster } from "./world_cluster.ts";

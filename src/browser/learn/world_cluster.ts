@@ -8,10 +8,10 @@
 import type { Input, Timer } from "../../consensus/input.ts";
 import { memberOf } from "../../consensus/quorum.ts";
 import type { Message } from "../../consensus/messages.ts";
-import { CoreCluster, type InFlight } from "../../testing/cores/cluster.ts";
-import { configurationOf } from "../../testing/cores/log.ts";
-import type { CoreNode } from "../../testing/cores/node.ts";
-import { Prng } from "../../testing/prng.ts";
+import { CoreCluster, type InFlight } from "../../simulator/cores/cluster.ts";
+import { configurationOf } from "../../simulator/cores/log.ts";
+import type { CoreNode } from "../../simulator/cores/node.ts";
+import { Prng } from "../../simulator/prng.ts";
 import type { NodeId } from "../../types.ts";
 import type { Scenario } from "./world.ts";
 import { timerMs, worldSettings } from "./world_settings.ts";

@@ -5,8 +5,8 @@
  */
 import type { Role } from "../../consensus/effects.ts";
 import { memberOf } from "../../consensus/quorum.ts";
-import type { CoreEntry } from "../../testing/cores/log.ts";
-import type { CoreNode } from "../../testing/cores/node.ts";
+import type { CoreEntry } from "../../simulator/cores/log.ts";
+import type { CoreNode } from "../../simulator/cores/node.ts";
 import type { Configuration, NodeId } from "../../types.ts";
 import type { DrawnEntry, DrawnNode, DrawnRole } from "../parts/picture.ts";
 import type { Deadline, WorldCluster } from "./world_cluster.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Message } from "../../consensus/messages.ts";
-import type { CoreEntriesSource } from "../../testing/cores/log.ts";
+import type { CoreEntriesSource } from "../../simulator/cores/log.ts";
 import type { Configuration } from "../../types.ts";
 import type { DrawnMessageKind } from "../parts/picture.ts";
 import { listOf } from "../parts/sentences.ts";

@@ -54,7 +54,7 @@ import {
   PROTOCOL_VERSION_MIN,
 } from "../../wire/messages/hello.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
-import { RequestWindow } from "../pending/request_window.ts";
+import { RequestWindow } from "../../collections/request_window.ts";
 
 /**
  * How long dialing and the hello may take before a further try begins, and before requests go to

@@ -9,7 +9,7 @@ import { OverloadedError } from "../../errors.ts";
 import { REQUESTS_QUEUED_BYTES_MAX, REQUESTS_QUEUED_MAX } from "../../limits.ts";
 import type { Clock } from "../../runtime/runtime.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
-import { Fifo } from "../pending/fifo.ts";
+import { Fifo } from "../../collections/fifo.ts";
 import type { Operation } from "./operation.ts";
 
 /**

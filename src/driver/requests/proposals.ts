@@ -21,7 +21,7 @@ import {
   sealRecord,
 } from "../../storage/log/record.ts";
 import { EntryKind, type Index } from "../../types.ts";
-import { FairQueue } from "./fair_queue.ts";
+import { FairQueue } from "../../collections/fair_queue.ts";
 import type { ProposalSink } from "./requests.ts";
 
 /** A command, and who waits for its answer. */

@@ -21,7 +21,7 @@ import type { Index } from "../../types.ts";
 import type { QueryFreshness } from "../../wire/messages/client_messages.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { Facts, Inbox } from "../inbox.ts";
-import { FairQueue } from "./fair_queue.ts";
+import { FairQueue } from "../../collections/fair_queue.ts";
 import type { QuerySink } from "./requests.ts";
 
 /** A query, and who waits for its answer. */

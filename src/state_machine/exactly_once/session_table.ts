@@ -37,7 +37,7 @@ import {
 import type { Index, LogTimeMs, Term } from "../../types.ts";
 import { fromByteString } from "../byte_string.ts";
 import { finishHash, HASH_SEED, hashBytes, hashByteString, hashInteger } from "../content_hash.ts";
-import { DeadlineQueue, type QueuedDeadline } from "../deadline_queue.ts";
+import { DeadlineQueue, type QueuedDeadline } from "../../collections/deadline_queue.ts";
 import type { SessionCommandId } from "./command_id.ts";
 import type { FirstAnswer } from "./deduplication.ts";
 import { ownerIn } from "./session_owner.ts";

@@ -29,7 +29,7 @@ import type { Index, LogTimeMs } from "../../types.ts";
 import { halvesOf } from "../../wire/messages/etcd_id.ts";
 import { endOfPrefix } from "../byte_string.ts";
 import { finishHash, HASH_SEED, hashInteger } from "../content_hash.ts";
-import { DeadlineQueue, type QueuedDeadline } from "../deadline_queue.ts";
+import { DeadlineQueue, type QueuedDeadline } from "../../collections/deadline_queue.ts";
 import type { LeaseIds } from "../lease_ids.ts";
 import type { LongWork } from "../long_work.ts";
 

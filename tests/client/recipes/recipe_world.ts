@@ -1,7 +1,7 @@
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import type { Runtime } from "../../../src/runtime/runtime.ts";
-import { machineName } from "../../../src/testing/cluster/simulated_cluster.ts";
+import { machineName } from "../../../src/simulator/cluster/simulated_cluster.ts";
 import { ClusterWorld } from "../../node/cluster_world.ts";
 
 /** A machine with a client of the cluster. */

@@ -14,7 +14,7 @@ import { COMMANDS_AHEAD_MAX } from "../../../src/state_machine/hooked_state_mach
 import { KeyValueStore } from "../../../src/state_machine/key_value/key_value_store.ts";
 import type { CommandsAhead } from "../../../src/state_machine/state_machine.ts";
 import { RECORD_HEADER_BYTES, recordBytes, sealRecord } from "../../../src/storage/log/record.ts";
-import { Prng } from "../../../src/testing/prng.ts";
+import { Prng } from "../../../src/simulator/prng.ts";
 import { EntryKind } from "../../../src/types.ts";
 import { encodePlainPut } from "../../../src/wire/messages/kv_hot_codec.ts";
 

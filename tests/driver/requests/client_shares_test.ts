@@ -6,7 +6,7 @@ import type { ProposalSink } from "../../../src/driver/requests/requests.ts";
 import { OverloadedError, RaftError } from "../../../src/errors.ts";
 import { LimitReports, NO_REFUSALS } from "../../../src/observability/limit_reports.ts";
 import { silentLogger } from "../../../src/observability/logger.ts";
-import { SimulatedWorld } from "../../../src/testing/world/simulated_runtime.ts";
+import { SimulatedWorld } from "../../../src/simulator/world/simulated_runtime.ts";
 
 const sink: ProposalSink = { proposalApplied: () => {}, proposalFailed: () => {} };
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../src/errors.ts";
-import { Raft } from "../../../src/node/raft.ts";
+import { Raft } from "../../../src/library/raft.ts";
 import type { RaftOptions } from "../../../src/node/raft_options.ts";
 import type { Runtime } from "../../../src/runtime/runtime.ts";
 import { makeRequestId } from "../../../src/state_machine/exactly_once/command_id.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { SimulatedNode } from "../../../src/testing/cluster/simulated_cluster.ts";
+import type { SimulatedNode } from "../../../src/simulator/cluster/simulated_cluster.ts";
 import { SnapshotTransferWorld } from "./snapshot_transfer_world.ts";
 
 describe("snapshots between nodes", () => {

@@ -4,8 +4,8 @@ import {
   machineName,
   SimulatedCluster,
   type SimulatedNode,
-} from "../../../src/testing/cluster/simulated_cluster.ts";
-import { SimulatedWorld } from "../../../src/testing/world/simulated_runtime.ts";
+} from "../../../src/simulator/cluster/simulated_cluster.ts";
+import { SimulatedWorld } from "../../../src/simulator/world/simulated_runtime.ts";
 import {
   decodeKvResult,
   encodeKvCommand,

@@ -4,8 +4,8 @@ import { SnapshotTrouble } from "../../../src/driver/snapshots/snapshot_trouble.
 import { StorageError } from "../../../src/errors.ts";
 import { silentLogger } from "../../../src/observability/logger.ts";
 import { FileError } from "../../../src/runtime/runtime.ts";
-import type { SimulatedNode } from "../../../src/testing/cluster/simulated_cluster.ts";
-import type { DiskCall } from "../../../src/testing/world/simulated_disk.ts";
+import type { SimulatedNode } from "../../../src/simulator/cluster/simulated_cluster.ts";
+import type { DiskCall } from "../../../src/simulator/world/simulated_disk.ts";
 import { DriverClock } from "../driver_world.ts";
 import { SnapshotTransferWorld } from "./snapshot_transfer_world.ts";
 

@@ -11,7 +11,7 @@ import { helloOfClient } from "../../../src/transport/dial.ts";
 import { AccessControl } from "../../../src/node/clients/access_control.ts";
 import { makeSessionCommandId } from "../../../src/state_machine/exactly_once/command_id.ts";
 import { encodeKvCommand } from "../../../src/wire/messages/kv_codec.ts";
-import { Prng } from "../../../src/testing/prng.ts";
+import { Prng } from "../../../src/simulator/prng.ts";
 import type { MemberChange } from "../../../src/types.ts";
 import type { Role } from "../../../src/wire/messages/hello.ts";
 import { ClusterWorld } from "../cluster_world.ts";

@@ -10,10 +10,10 @@ import {
   TooLargeError,
 } from "../../../src/errors.ts";
 import { ENTRY_BYTES_MAX, FRAME_BYTES_MAX } from "../../../src/limits.ts";
-import { type RunningNode, startNode } from "../../../src/node/start_node.ts";
+import { type RunningNode, startNode } from "../../../src/library/start_node.ts";
 import type { NodeOptions } from "../../../src/node/raft_options.ts";
 import type { StateMachine } from "../../../src/state_machine/state_machine.ts";
-import { SimulatedWorld } from "../../../src/testing/world/simulated_runtime.ts";
+import { SimulatedWorld } from "../../../src/simulator/world/simulated_runtime.ts";
 import { drain } from "../../microtask_drain.ts";
 import { settle } from "../../settle.ts";
 

@@ -21,7 +21,7 @@ import type {
 import {
   type SimulatedRuntime,
   SimulatedWorld,
-} from "../../../src/testing/world/simulated_runtime.ts";
+} from "../../../src/simulator/world/simulated_runtime.ts";
 import type { NodeId } from "../../../src/types.ts";
 import { ByteBuilder } from "../../../src/wire/format/byte_builder.ts";
 import { FrameDecoder } from "../../../src/wire/format/frame.ts";

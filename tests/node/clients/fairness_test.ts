@@ -4,8 +4,8 @@ import { it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { PROPOSALS_BATCH_MAX } from "../../../src/limits.ts";
-import { startNode } from "../../../src/node/start_node.ts";
-import { SimulatedWorld } from "../../../src/testing/world/simulated_runtime.ts";
+import { startNode } from "../../../src/library/start_node.ts";
+import { SimulatedWorld } from "../../../src/simulator/world/simulated_runtime.ts";
 import { drain } from "../../microtask_drain.ts";
 import { settle } from "../../settle.ts";
 

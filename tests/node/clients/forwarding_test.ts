@@ -4,9 +4,9 @@ import { describe, it } from "node:test";
 import { ConditionFailedError } from "../../../src/client/key_value/key_value_answer.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
-import { keyValueModel } from "../../../src/testing/checkers/key_value_model.ts";
-import { checkLinearizability } from "../../../src/testing/checkers/linearizability.ts";
-import { SimulatedClients } from "../../../src/testing/clients/simulated_clients.ts";
+import { keyValueModel } from "../../../src/simulator/checkers/key_value_model.ts";
+import { checkLinearizability } from "../../../src/simulator/checkers/linearizability.ts";
+import { SimulatedClients } from "../../../src/simulator/clients/simulated_clients.ts";
 import type { NodeId } from "../../../src/types.ts";
 import { ClusterWorld } from "../cluster_world.ts";
 

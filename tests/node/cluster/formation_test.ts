@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { DeniedError } from "../../../src/errors.ts";
 import { NetworkError, type Runtime } from "../../../src/runtime/runtime.ts";
-import type { DiskVerdict } from "../../../src/testing/world/simulated_disk.ts";
+import type { DiskVerdict } from "../../../src/simulator/world/simulated_disk.ts";
 import { dialingBy } from "../../altered_runtime.ts";
 import { FormationWorld, type FormingNode, peersOf } from "./formation_world.ts";
 import { numbersOf } from "../../slice.ts";

@@ -1,12 +1,12 @@
 /** Nodes that form a cluster from a list, each on a simulated machine. */
 import assert from "node:assert/strict";
 import type { RaftObserver } from "../../../src/driver/observer.ts";
-import { Raft } from "../../../src/node/raft.ts";
+import { Raft } from "../../../src/library/raft.ts";
 import type { ClusterFormation } from "../../../src/node/raft_options.ts";
 import type { Runtime } from "../../../src/runtime/runtime.ts";
-import type { DiskFaults } from "../../../src/testing/world/simulated_disk.ts";
-import type { SimulatedMachine } from "../../../src/testing/world/simulated_runtime.ts";
-import type { CrashKind } from "../../../src/testing/world/simulated_process.ts";
+import type { DiskFaults } from "../../../src/simulator/world/simulated_disk.ts";
+import type { SimulatedMachine } from "../../../src/simulator/world/simulated_runtime.ts";
+import type { CrashKind } from "../../../src/simulator/world/simulated_process.ts";
 import type { Address, NodeId } from "../../../src/types.ts";
 import { CounterMachine } from "../../state_machine/counter_machine.ts";
 import { WaitingWorld } from "../waiting_world.ts";

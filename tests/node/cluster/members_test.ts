@@ -7,7 +7,7 @@ import { silentLogger } from "../../../src/observability/logger.ts";
 import type { HelloReply } from "../../../src/wire/messages/hello.ts";
 import type { Identity } from "../../../src/wire/messages/storage_codec.ts";
 import { DriverClock } from "../../driver/driver_world.ts";
-import { configurationOf } from "../../../src/testing/cores/log.ts";
+import { configurationOf } from "../../../src/simulator/cores/log.ts";
 import { SAMPLE_IDENTITY } from "../../storage/sample_identity.ts";
 
 const JOINING: Identity = {

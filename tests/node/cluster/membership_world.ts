@@ -1,12 +1,12 @@
 /** Whole nodes whose members change, each on a simulated machine. */
 import assert from "node:assert/strict";
 import { ChangeInProgressError } from "../../../src/errors.ts";
-import { Raft } from "../../../src/node/raft.ts";
+import { Raft } from "../../../src/library/raft.ts";
 import type { ClusterFormation } from "../../../src/node/raft_options.ts";
 import type { StateMachine } from "../../../src/state_machine/state_machine.ts";
-import { SafetyCheckers } from "../../../src/testing/checkers/safety_checkers.ts";
-import { NodeWatch } from "../../../src/testing/cluster/node_watch.ts";
-import type { SimulatedMachine } from "../../../src/testing/world/simulated_runtime.ts";
+import { SafetyCheckers } from "../../../src/simulator/checkers/safety_checkers.ts";
+import { NodeWatch } from "../../../src/simulator/cluster/node_watch.ts";
+import type { SimulatedMachine } from "../../../src/simulator/world/simulated_runtime.ts";
 import type { Address, MemberAction, MemberChange, NodeId } from "../../../src/types.ts";
 import { CounterMachine, decodeSum } from "../../state_machine/counter_machine.ts";
 import { WaitingWorld } from "../waiting_world.ts";

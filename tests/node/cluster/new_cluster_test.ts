@@ -4,9 +4,9 @@ import { describe, it } from "node:test";
 import { ConditionFailedError } from "../../../src/client/key_value/key_value_answer.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
-import { startNode } from "../../../src/node/start_node.ts";
+import { startNode } from "../../../src/library/start_node.ts";
 import { recoverDirectory } from "../../../src/storage/repair/recover_directory.ts";
-import type { SimulatedMachine } from "../../../src/testing/world/simulated_runtime.ts";
+import type { SimulatedMachine } from "../../../src/simulator/world/simulated_runtime.ts";
 import { CountingWorld, PEERS } from "../../client/counting_world.ts";
 
 const LEAP = 1_000_000_000_000;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandFixOf } from "../../../src/errors.ts";
-import { Raft } from "../../../src/node/raft.ts";
+import { Raft } from "../../../src/library/raft.ts";
 import type { ClusterFormation } from "../../../src/node/raft_options.ts";
 import { addressOf, MembershipWorld } from "./membership_world.ts";
 

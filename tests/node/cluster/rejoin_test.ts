@@ -7,7 +7,7 @@ import {
   rejoinDirectory,
   type RejoinOutcome,
 } from "../../../src/storage/repair/rejoin_directory.ts";
-import type { SimulatedNode } from "../../../src/testing/cluster/simulated_cluster.ts";
+import type { SimulatedNode } from "../../../src/simulator/cluster/simulated_cluster.ts";
 import type { NodeId } from "../../../src/types.ts";
 import { encodeKvCommand, encodeKvQuery } from "../../../src/wire/messages/kv_codec.ts";
 import { NO_CONDITION } from "../../../src/wire/messages/kv_messages.ts";

@@ -11,7 +11,7 @@ import { connect } from "node:tls";
 import { promisify } from "node:util";
 import { Raft, RaftPort } from "../../../mod.ts";
 import { joinBytes } from "../../../src/bytes.ts";
-import { Flag, FrameType, PREFACE } from "../../../src/node/gateways/http/http2/frames.ts";
+import { Flag, FrameType, PREFACE } from "../../../src/gateways/http/http2/frames.ts";
 import { detectRuntime } from "../../../src/runtime/detect.ts";
 import type { TimerHandle } from "../../../src/runtime/runtime.ts";
 import { listenHttp } from "../../../src/runtime/shared/system_http.ts";
@@ -19,7 +19,7 @@ import { SystemClock } from "../../../src/runtime/system_clock.ts";
 import { helloOfClient } from "../../../src/transport/dial.ts";
 import { encodeGreeting } from "../../../src/wire/messages/hello_codec.ts";
 import { type CertificateTexts, TestAuthority } from "../../e2e/kit/certificates.ts";
-import { blockOf, bytesOf, frameOf } from "../gateways/http/http2_peer.ts";
+import { blockOf, bytesOf, frameOf } from "../../gateways/http/http2_peer.ts";
 
 const DAY_MS = 86_400_000;
 const HOST = "127.0.0.1";

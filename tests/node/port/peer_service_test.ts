@@ -8,7 +8,7 @@ import { PeerService } from "../../../src/node/port/peer_service.ts";
 import { Port } from "../../../src/node/port/port.ts";
 import type { ThisNode } from "../../../src/node/this_node.ts";
 import type { LogFields, Logger } from "../../../src/observability/logger.ts";
-import type { SimulatedRuntime } from "../../../src/testing/world/simulated_runtime.ts";
+import type { SimulatedRuntime } from "../../../src/simulator/world/simulated_runtime.ts";
 import { HelloRefusedError } from "../../../src/transport/peer_connection.ts";
 import type { Hello, HelloReply } from "../../../src/wire/messages/hello.ts";
 import { encodePeerMessage } from "../../../src/wire/messages/peer_codec.ts";

@@ -6,7 +6,7 @@ import { CONNECTIONS_MAX, HELLO_TIMEOUT_MS, MEMBERS_MAX } from "../../../src/lim
 import type { ConnectionBounds } from "../../../src/node/port/connection_limits.ts";
 import { Port } from "../../../src/node/port/port.ts";
 import type { LogFields } from "../../../src/observability/logger.ts";
-import type { SimulatedRuntime } from "../../../src/testing/world/simulated_runtime.ts";
+import type { SimulatedRuntime } from "../../../src/simulator/world/simulated_runtime.ts";
 import type { GreetedConnection } from "../../../src/transport/transport.ts";
 import {
   CHECKSUM_OFFSET,

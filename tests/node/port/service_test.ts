@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { Port, type Service } from "../../../src/node/port/port.ts";
-import { Raft } from "../../../src/node/raft.ts";
+import { Raft } from "../../../src/library/raft.ts";
 import { RaftNode } from "../../../src/node/raft_node.ts";
 import { silentLogger } from "../../../src/observability/logger.ts";
 import { PORT, TransportWorld } from "../../transport/transport_world.ts";

@@ -3,16 +3,16 @@ import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { RaftError, RefusedError } from "../../../src/errors.ts";
-import { startNode } from "../../../src/node/start_node.ts";
-import type { Raft } from "../../../src/node/raft.ts";
+import { startNode } from "../../../src/library/start_node.ts";
+import type { Raft } from "../../../src/library/raft.ts";
 import { alarms } from "../../../src/observability/metric_catalogue.ts";
 import { crc32 } from "../../../src/runtime/checksum.ts";
 import type { FileSystem, Runtime } from "../../../src/runtime/runtime.ts";
-import type { SimulatedDisk } from "../../../src/testing/world/simulated_disk.ts";
+import type { SimulatedDisk } from "../../../src/simulator/world/simulated_disk.ts";
 import {
   type SimulatedMachine,
   SimulatedWorld,
-} from "../../../src/testing/world/simulated_runtime.ts";
+} from "../../../src/simulator/world/simulated_runtime.ts";
 import { openDataDirectory } from "../../../src/storage/directory/data_directory.ts";
 import { SUBDIRECTORIES } from "../../../src/storage/directory/directory_steps.ts";
 import { verifyBackup } from "../../../src/storage/snapshots/snapshot_file.ts";

@@ -21,7 +21,7 @@ import {
 } from "../../../src/runtime/runtime.ts";
 import { isAboutDates } from "../../../src/runtime/tls_words.ts";
 import { runtimeContract } from "../../../src/testing/runtime_contract.ts";
-import { foreignCertificates } from "../../cli/tls/foreign_certificates.ts";
+import { foreignCertificates } from "../../cli/commands/tls/foreign_certificates.ts";
 import { type CertificateTexts, TestAuthority } from "../../e2e/kit/certificates.ts";
 import { createRealHarness } from "../real_harness.ts";
 import { needsTool } from "../../tools.ts";

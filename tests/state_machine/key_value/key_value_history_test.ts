@@ -32,7 +32,7 @@ import {
 } from "../../../src/state_machine/key_value/key_value_table.ts";
 import { finish } from "../../../src/state_machine/long_work.ts";
 import { readSnapshotFrames } from "../../../src/state_machine/snapshot_frames.ts";
-import { Prng } from "../../../src/testing/prng.ts";
+import { Prng } from "../../../src/simulator/prng.ts";
 import { FORMAT_MAX } from "../../../src/types.ts";
 import { encodeKvCommand } from "../../../src/wire/messages/kv_codec.ts";
 import {

@@ -14,7 +14,7 @@ import {
 } from "../../../src/state_machine/exactly_once/command_gate.ts";
 import { makeRequestId } from "../../../src/state_machine/exactly_once/command_id.ts";
 import { KeyValueStore } from "../../../src/state_machine/key_value/key_value_store.ts";
-import type { Prng } from "../../../src/testing/prng.ts";
+import type { Prng } from "../../../src/simulator/prng.ts";
 import { stateMachineContract } from "../../../src/testing/state_machine_contract.ts";
 import { FORMAT_MAX, FORMAT_MIN } from "../../../src/types.ts";
 import {

@@ -15,7 +15,7 @@ import {
 } from "../../../src/state_machine/key_value/key_value_table.ts";
 import { finish } from "../../../src/state_machine/long_work.ts";
 import { KeyValueSettings } from "../../../src/state_machine/key_value/key_value_settings.ts";
-import { Prng } from "../../../src/testing/prng.ts";
+import { Prng } from "../../../src/simulator/prng.ts";
 
 /** What a key holds, in the form that is compared. */
 interface Held {

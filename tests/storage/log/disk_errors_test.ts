@@ -12,7 +12,7 @@ import type { Log } from "../../../src/storage/log/log.ts";
 import { SegmentedLog } from "../../../src/storage/log/segmented_log.ts";
 import { createBatch } from "../../../src/testing/log_batches.ts";
 import { syncLog } from "../../../src/testing/log_contract.ts";
-import type { DiskCall } from "../../../src/testing/world/simulated_disk.ts";
+import type { DiskCall } from "../../../src/simulator/world/simulated_disk.ts";
 import {
   checkFound,
   emptyTimelines,

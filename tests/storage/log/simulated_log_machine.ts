@@ -1,10 +1,10 @@
 /** One simulated machine with a data directory, for logs that must survive it. */
 import { FileError, type Runtime } from "../../../src/runtime/runtime.ts";
-import type { DiskFaults } from "../../../src/testing/world/simulated_disk.ts";
+import type { DiskFaults } from "../../../src/simulator/world/simulated_disk.ts";
 import {
   type SimulatedMachine,
   SimulatedWorld,
-} from "../../../src/testing/world/simulated_runtime.ts";
+} from "../../../src/simulator/world/simulated_runtime.ts";
 import { drain } from "../../microtask_drain.ts";
 
 /** The data directory of the machine. */

@@ -17,7 +17,7 @@ import {
   UnitKind,
 } from "../../../src/storage/log/unit.ts";
 import { createBatch } from "../../../src/testing/log_batches.ts";
-import { Prng } from "../../../src/testing/prng.ts";
+import { Prng } from "../../../src/simulator/prng.ts";
 
 const LOG_ID = new Uint8Array(16).map((_, at) => at);
 const SEED = placeSeed(LOG_ID, 5);

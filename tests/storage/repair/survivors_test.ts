@@ -17,7 +17,7 @@ import {
 } from "../../../src/storage/repair/survivors.ts";
 import type { Configuration, Member, NodeId } from "../../../src/types.ts";
 import type { Identity } from "../../../src/wire/messages/storage_codec.ts";
-import { DataWorld, putEntry } from "../../cli/offline/data_world.ts";
+import { DataWorld, putEntry } from "../../cli/commands/log/data_world.ts";
 
 function instanceOf(id: NodeId): string {
   return `${id}`.repeat(32);

@@ -8,7 +8,7 @@ import type {
   SnapshotStore,
   StoredSnapshot,
 } from "../../../src/storage/snapshots/snapshot_store.ts";
-import { Prng } from "../../../src/testing/prng.ts";
+import { Prng } from "../../../src/simulator/prng.ts";
 import type { Configuration, Index } from "../../../src/types.ts";
 
 /** The data directory of these tests. */

@@ -1,7 +1,7 @@
 /** What is read and written by hand is the same that the tables of the messages say. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Prng } from "../../../src/testing/prng.ts";
+import { Prng } from "../../../src/simulator/prng.ts";
 import {
   hotRequest,
   HotResponses,

@@ -1,0 +1,309 @@
+/**
+ * `raft bench`: what a cluster does under load, and whether it kept every write that it
+ * acknowledged. The load itself is made in cli/commands/bench.
+ *
+ * @module
+ */
+import {
+  byteCount,
+  choice,
+  duration,
+  integer,
+  optional,
+  settings,
+  type SettingValues,
+  text,
+  toggle,
+} from "../../../config/settings.ts";
+import { UsageError } from "../../../config/usage_error.ts";
+import { counted, isOrAre } from "../../../counted.ts";
+import { VALUE_BYTES_MAX } from "../../../limits.ts";
+import { AcknowledgedRecorder, findLostWrites, parseAcknowledged } from "./acknowledged_writes.ts";
+import { benchKey, commonPrefix, KeyPicker, OwnKeys } from "./bench_keys.ts";
+import { typedAgain } from "../../line/typed_again.ts";
+import { BenchTarget } from "./bench_target.ts";
+import { generateLoad, loadDocument, type LoadReport, type LoadSlot } from "./load_generator.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
+import { reportError } from "../../errors/error_report.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { onStopSignals } from "../../terminal.ts";
+
+const operations = ["put", "get", "mixed"] as const;
+type Operation = (typeof operations)[number];
+
+const IN_FLIGHT_MAX = 65_536;
+const CLIENTS_MAX = 1_024;
+const KEYS_MAX = 10 ** 9;
+const RATE_MAX = 10 ** 6;
+const COUNT_MAX = 10 ** 9;
+/** How many lost writes the message names. */
+const LOST_SHOWN_MAX = 10;
+
+const options = settings({
+  clients: integer({
+    placeholder: "N",
+    summary: "Clients, each with connections of its own",
+    min: 1,
+    max: CLIENTS_MAX,
+    defaultText: "8",
+  }),
+  inFlight: integer({
+    placeholder: "N",
+    summary: "Operations under way at the same time, over all clients",
+    min: 1,
+    max: IN_FLIGHT_MAX,
+    defaultText: "64",
+  }),
+  valueBytes: byteCount({
+    flag: "size",
+    summary: "Bytes of a value",
+    max: VALUE_BYTES_MAX,
+    defaultText: "128",
+  }),
+  keys: integer({
+    placeholder: "N",
+    summary: "How many different keys, of 16 bytes each",
+    min: 1,
+    max: KEYS_MAX,
+    defaultText: "10000",
+  }),
+  durationMs: duration({
+    flag: "for",
+    summary: "How long to measure",
+    defaultText: "10s",
+    min: 1,
+  }),
+  warmUpMs: duration({
+    flag: "warm-up",
+    summary: "How long the load runs before it is measured",
+    defaultText: "0s",
+  }),
+  count: optional(integer({
+    placeholder: "N",
+    summary: "Stop after this many operations, if that is earlier",
+    min: 1,
+    max: COUNT_MAX,
+  })),
+  rate: optional(integer({
+    placeholder: "OPS",
+    summary: "Start this many a second, however fast the answers come, and count latency from " +
+      "the intended start; unless given, each answer starts the next operation",
+    min: 1,
+    max: RATE_MAX,
+  })),
+  acknowledged: optional(text({
+    placeholder: "FILE",
+    summary: "Append a line KEY INDEX for each acknowledged write",
+  })),
+  verify: optional(text({
+    placeholder: "FILE",
+    summary: "Measure nothing: check that every write of such a file is still there",
+  })),
+  skipPreload: toggle({ summary: "For get: do not write the keys first" }),
+});
+
+type BenchOptions = SettingValues<(typeof options)["shape"]>;
+
+function keyText(keyNumber: number): string {
+  return new TextDecoder().decode(benchKey(keyNumber));
+}
+
+/** The function that starts an operation, by its name. */
+function starterOf(
+  operation: Operation,
+  target: BenchTarget,
+  picker: KeyPicker,
+): (slot: LoadSlot) => void {
+  switch (operation) {
+    case "put":
+      return (slot) => target.put(picker.next(), slot);
+    case "get":
+      return (slot) => target.get(picker.next(), slot);
+    case "mixed": {
+      let isRead = false;
+      return (slot) => {
+        isRead = !isRead;
+        if (isRead) target.get(picker.next(), slot);
+        else target.put(picker.next(), slot);
+      };
+    }
+  }
+}
+
+function progressLine({ seconds, operations, errors, histogram }: LoadReport): string {
+  const rate = Math.round(operations / seconds).toLocaleString("en");
+  const millis = (histogram.percentile(99) / 1000).toFixed(1);
+  const failed = errors === 0 ? "" : `, ${counted(errors, "error")}`;
+  return `  ${Math.round(seconds)}s  ${rate} ops/s  p99 ${millis}ms${failed}`;
+}
+
+/** The command that deletes the keys of the benchmark. */
+function cleanUp(context: CommandContext, { keys }: BenchOptions): string {
+  return typedAgain(context, [`del --prefix ${commonPrefix(keys)}`]);
+}
+
+function resultOf(
+  operation: Operation,
+  values: BenchOptions & { readonly cleanUp: string },
+  report: LoadReport,
+): CommandResult {
+  const { operations, errors, firstError } = report;
+  if (operations === 0 && firstError !== null) throw firstError;
+  const document = loadDocument({ operation, ...values }, report);
+  const millis = (micros: number): string => `${(micros / 1000).toFixed(2)}ms`;
+  const { unstarted = 0 } = document;
+  const lines = [
+    `${operation}: ${document.opsPerSecond.toLocaleString("en")} ops/s ` +
+    `(${operations.toLocaleString("en")} in ${document.seconds}s, ` +
+    `${values.inFlight} in flight, ${counted(values.clients, "client")}, values of ` +
+    `${counted(values.valueBytes, "byte")})`,
+    `latency: p50 ${millis(document.p50Micros)}, p95 ${millis(document.p95Micros)}, ` +
+    `p99 ${millis(document.p99Micros)}, p99.9 ${millis(document.p999Micros)}, ` +
+    `max ${millis(document.maxMicros)}`,
+    ...(unstarted === 0 ? [] : [
+      `not started: ${unstarted.toLocaleString("en")}, for all ${values.inFlight} in flight waited`,
+    ]),
+  ];
+  const notes = operation === "get" || operations === 0 ? [] : [
+    `left in the cluster: up to ${counted(values.keys, "key")} from ${keyText(0)} on`,
+    `take them away: ${values.cleanUp}`,
+  ];
+  const measured = { document: { ...document }, text: lines, notes };
+  if (firstError === null) return measured;
+  const { exit, fix } = reportError(firstError);
+  return {
+    ...measured,
+    exit,
+    notes: [
+      ...notes,
+      `failed: ${errors} of ${counted(operations + errors, "operation")}, ` +
+      `the first: ${firstError.message}`,
+      ...fix.map((step) => `fix: ${step}`),
+    ],
+  };
+}
+
+async function measure(
+  context: CommandContext,
+  operation: Operation,
+  values: BenchOptions,
+): Promise<CommandResult> {
+  const { globals, host } = context;
+  const runtime = await context.runtime();
+  const recorder = values.acknowledged === undefined
+    ? null
+    : new AcknowledgedRecorder(host.files.openAppend(values.acknowledged), runtime.clock);
+  const target = new BenchTarget(runtime, {
+    ...context.reach,
+    clients: Math.min(values.clients, values.inFlight),
+    timeoutMs: globals.timeoutMs,
+    consistency: globals.consistency.level,
+    maxAgeMs: globals.consistency.maxAgeMs,
+    valueBytes: values.valueBytes,
+    onAcknowledged: recorder === null
+      ? null
+      : (keyNumber, index) => recorder.record(keyText(keyNumber), index),
+  });
+  const picker = new KeyPicker(values.keys, runtime.random.uint32());
+  const stopping = new AbortController();
+  const { signal } = stopping;
+  const release = onStopSignals(context, () => stopping.abort());
+  const { timeoutMs } = globals;
+  let ownKeys: OwnKeys | null = null;
+  try {
+    // By the connection of the command, which tells a person what it waits for.
+    await (await context.cluster()).leader({ timeoutMs });
+    await target.connect();
+    if (operation === "get" && !values.skipPreload) {
+      const { keyValue } = await context.cluster();
+      ownKeys = new OwnKeys({ keyValue, timeoutMs, signal });
+      context.detail(`writing ${counted(values.keys, "key")} first`);
+      await ownKeys.write({ count: values.keys, valueBytes: values.valueBytes });
+    }
+    const report = await generateLoad({
+      clock: runtime.clock,
+      start: starterOf(operation, target, picker),
+      inFlight: values.inFlight,
+      warmUpMs: values.warmUpMs,
+      durationMs: values.durationMs,
+      ...(values.count === undefined ? {} : { operationsMax: values.count }),
+      rate: values.rate ?? null,
+      signal,
+      onMeasuring: () => context.talk("measuring"),
+      ...(host.standardError.isTerminal
+        ? { onSecond: (sofar: LoadReport) => context.talk(progressLine(sofar)) }
+        : {}),
+    });
+    return resultOf(operation, { ...values, cleanUp: cleanUp(context, values) }, report);
+  } finally {
+    await ownKeys?.remove().catch(() => {
+      context.talk(
+        `not all keys could be taken away: ${cleanUp(context, values)}`,
+      );
+    });
+    release();
+    target.close();
+    recorder?.close();
+  }
+}
+
+async function verify(
+  context: CommandContext,
+  path: string,
+  inFlight: number,
+): Promise<CommandResult> {
+  const content = new TextDecoder().decode(await context.host.files.read(path));
+  const acknowledged = parseAcknowledged(path, content);
+  const { keyValue } = await context.cluster();
+  const { timeoutMs } = context.globals;
+  const lost = await findLostWrites(keyValue, acknowledged, { inFlight, timeoutMs });
+  if (lost.length > 0) {
+    const writes = counted(lost.length, "acknowledged write");
+    throw new CommandFailure(`${writes} ${isOrAre(lost.length)} lost`, {
+      exit: ExitCode.failed,
+      applied: "yes",
+      why: lost.slice(0, LOST_SHOWN_MAX).map(({ key, acknowledgedIndex, revision }) =>
+        `${key}: acknowledged at index ${acknowledgedIndex}, has revision ${revision}`
+      ),
+      fix: ["this should not happen: please report it with the logs of the nodes"],
+    });
+  }
+  const document = { operation: "verify", keys: acknowledged.size, lost: 0 };
+  const text = acknowledged.size === 1
+    ? "the only acknowledged key is there"
+    : `${acknowledged.size} acknowledged keys are all there`;
+  return { document, text };
+}
+
+/** `raft bench` */
+export const bench = declareCommand({
+  name: "bench",
+  summary: "Measure puts or gets",
+  description: "Every put is durable on a majority before it counts, every get is linearizable " +
+    "unless --consistency says otherwise. mixed is half of each.\n\nOperations under way at the " +
+    "end are waited for, but only count with --rate, where everything counts that was meant to " +
+    "start in time. --timeout is for each operation.\n\nget writes its keys first, and deletes " +
+    "those that were not there before; put leaves what it wrote, and says so. Ctrl-C ends the " +
+    "measurement and prints the results so far.\n\nIf operations failed, the exit code is that " +
+    "of the first one.",
+  examples: {
+    "raft bench put --for 5s": "64 in flight over 8 clients",
+    "raft bench get --in-flight 1000": "as fast as it goes",
+    "raft bench put --rate 2000 -o json": "honest latency at a fixed rate",
+    "raft bench put --acknowledged a.txt": "record what was acknowledged,",
+    "raft bench get --verify a.txt": "and check it after a crash",
+  },
+  arguments: settings({
+    operation: choice(operations, { summary: "What to measure" }),
+  }),
+  options,
+  run(context, { arguments: { operation }, options: values }) {
+    if (values.verify !== undefined) {
+      return verify(context, values.verify, values.inFlight);
+    }
+    if (values.acknowledged !== undefined && operation === "get") {
+      throw new UsageError("Cannot use --acknowledged with get: it records writes");
+    }
+    return measure(context, operation, values);
+  },
+});

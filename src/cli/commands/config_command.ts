@@ -1,0 +1,145 @@
+/**
+ * The settings of the command line: `raft config …`.
+ *
+ * @module
+ */
+import { configurationJsonSchema } from "../../config/configuration_file.ts";
+import { type Settings, settings, text, toggle } from "../../config/settings.ts";
+import { startSettings } from "../../config/start_settings.ts";
+import { declareCommand } from "../command.ts";
+import { counted } from "../../counted.ts";
+import {
+  checkConfigurationFile,
+  readConfigurationFile,
+  readVariable,
+  type ResolvedField,
+  resolveFields,
+} from "../line/resolve_settings.ts";
+import type { JsonObject } from "../output/json.ts";
+import { readStandardInput } from "../terminal.ts";
+
+/** Where a value comes from, by name. */
+function sourceOf({ field, source }: ResolvedField, path: string | undefined): string {
+  switch (source) {
+    case "flag":
+      return `flag --${field.flag}`;
+    case "environment":
+      return `environment ${field.environment}`;
+    case "file":
+      return `file ${path ?? ""}`.trim();
+    case "default":
+      return "default";
+    case "unset":
+      return field.defaultNote === undefined ? "not set" : `default: ${field.defaultNote}`;
+  }
+}
+
+function valueOf({ raw, source, field }: ResolvedField): string | null {
+  if (source === "unset") return field.isSwitch ? "false" : null;
+  return typeof raw === "object" ? JSON.stringify(raw) : String(raw);
+}
+
+/** `raft config show` */
+export const configShow = declareCommand({
+  name: "config show",
+  summary: "Show the settings in effect",
+  description:
+    "A value comes from the flag, else the variable, else the configuration file, else the " +
+    "default. --explain says which. What raft start would refuse is reported on standard error. " +
+    "The JSON can be used as a configuration file.",
+  examples: {
+    "raft config show --explain": "where each value comes from",
+    "raft config show --config raft.json -o json": "with a file, for scripts",
+  },
+  options: settings({ explain: toggle({ summary: "Say where each value comes from" }) }),
+  async run(context, { options: { explain } }) {
+    const path = context.globals.config ?? readVariable(context.host.environment, "RAFT_CONFIG");
+    const shown = context.resolved
+      .filter(({ field }) => field.isConfigurable === true && field.isHidden !== true)
+      .map((one) => ({
+        name: one.field.fileKey,
+        value: valueOf(one),
+        source: sourceOf(one, path),
+        variable: one.field.environment,
+      }));
+    // Every command takes --cluster, and raft start has one of its own: they are set as one.
+    const rows = [...new Map(shown.map((row) => [row.name, row])).values()];
+    const width = Math.max(...rows.map(({ name }) => name.length));
+    const valueWidth = Math.max(...rows.map(({ value }) => (value ?? "-").length));
+    const lines = rows.map(({ name, value, source }) => {
+      const start = `${name.padEnd(width)}  ${value ?? "-"}`;
+      return explain ? `${start.padEnd(width + 2 + valueWidth)}  ${source}` : start;
+    });
+    const entries = rows.map(({ name, value, source, variable }) =>
+      [name, explain ? { value, source, variable } : value] as const
+    );
+    const { startRefusals } = await import("./start/node_plan.ts");
+    const refusals = await startRefusals(context, context.resolved);
+    return {
+      notes: refusals.map((refusal) => `raft start would refuse this: ${refusal}`),
+      document: Object.fromEntries(entries),
+      text: lines.join("\n"),
+      table: {
+        columns: explain ? ["setting", "value", "source"] : ["setting", "value"],
+        rows: rows.map(({ name, value, source }) =>
+          explain ? [name, value ?? "-", source] : [name, value ?? "-"]
+        ),
+      },
+    };
+  },
+});
+
+/** `raft config check FILE` */
+export const configCheck = declareCommand({
+  name: "config check",
+  confirms: true,
+  summary: "Check a configuration file",
+  description:
+    "Every key and every value of the file is checked; nothing is sent. Values that do not go " +
+    "together, so that raft start would refuse them, are reported on standard error: flags and " +
+    "variables may still change them.",
+  examples: {
+    "raft config check raft.json": "exit code 2 says what is wrong",
+    "raft config show -o json | raft config check -": "what is in effect here",
+  },
+  arguments: settings({
+    file: text({
+      placeholder: "FILE",
+      summary: "The configuration file (JSON); - for standard input",
+    }),
+  }),
+  async run(context, { arguments: { file } }) {
+    const { host } = context;
+    const instead = ["name a file, or give it one: raft config check - < FILE"];
+    const content = file === "-"
+      ? await readConfigurationFile(
+        { read: () => readStandardInput(host, instead) },
+        "standard input",
+      )
+      : await readConfigurationFile(host.files, file);
+    const keys = checkConfigurationFile(content);
+    const { startRefusals } = await import("./start/node_plan.ts");
+    const sources = { flags: {}, environment: {}, file: content };
+    const resolved = resolveFields(startSettings as unknown as Settings, sources);
+    const refusals = await startRefusals(context, resolved);
+    const count = counted(keys.length, "setting");
+    const verdict = refusals.length === 0 ? "all good" : "each good by itself";
+    return {
+      document: { ok: true, file, settings: keys },
+      text: `${content.path}: ${count}, ${verdict}`,
+      notes: refusals.map((refusal) => `raft start would refuse this file alone: ${refusal}`),
+    };
+  },
+});
+
+/** `raft config schema` */
+export const configSchema = declareCommand({
+  name: "config schema",
+  summary: "Print the JSON schema of a configuration file",
+  description: "For editors: store it, and name it in the file's $schema.",
+  examples: { "raft config schema > raft.schema.json": "for your editor" },
+  run() {
+    const document = configurationJsonSchema() as JsonObject;
+    return Promise.resolve({ document, text: JSON.stringify(document, null, 2) });
+  },
+});

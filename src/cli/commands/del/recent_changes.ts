@@ -1,0 +1,132 @@
+/**
+ * What the history says of keys that went: which they are, what they held, and which of them
+ * somebody has written anew since.
+ *
+ * @module
+ */
+import { RevisionCompactedError } from "../../../errors.ts";
+import { fromByteString, toByteString } from "../../../state_machine/byte_string.ts";
+import { keyRange, prefixRange } from "../../../state_machine/key_value/key_range.ts";
+import type { Index } from "../../../types.ts";
+import type { KvChange, KvCopiedEntry, KvKeys } from "../../../wire/messages/kv_messages.ts";
+import type { CommandContext } from "../../command.ts";
+import { type CopiedPage, copyPage } from "./key_copies.ts";
+
+/** One key, or all that begin with it. */
+export interface MeantKeys {
+  readonly key: Uint8Array;
+  readonly isPrefix: boolean;
+}
+
+/** The same as a range. */
+export function rangeOf({ key, isPrefix }: MeantKeys): KvKeys {
+  return isPrefix ? prefixRange(key) : keyRange(key);
+}
+
+/** Which changes are wanted. */
+interface WantedChanges extends MeantKeys {
+  /** Those behind this revision, up to now. */
+  readonly after: Index;
+  /** Whether those are enough that the history still has. */
+  readonly mayBeFewer: boolean;
+  readonly withPrevious?: boolean;
+  /** Called where they are fewer. */
+  readonly onForgotten?: () => void;
+}
+
+/**
+ * Changes that have been, in their order.
+ *
+ * @throws {RevisionCompactedError} If some are forgotten, and all are wanted.
+ */
+async function* changesSince(
+  context: CommandContext,
+  { key, isPrefix, after, mayBeFewer, withPrevious = false, onForgotten }: WantedChanges,
+): AsyncGenerator<KvChange, void> {
+  const { keyValue } = await context.cluster();
+  const { timeoutMs } = context.globals;
+  const look = isPrefix ? { list: key, limit: 1, withValues: false } : { get: key };
+  const { revision: last } = await keyValue.transaction({ then: [look] }, { timeoutMs });
+  for (let from = after + 1; from <= last;) {
+    const options = { from, withPrevious, timeoutMs };
+    const watch = isPrefix ? keyValue.watchPrefix(key, options) : keyValue.watch(key, options);
+    try {
+      yield* watch.upTo(last);
+      return;
+    } catch (error) {
+      if (!mayBeFewer || !(error instanceof RevisionCompactedError)) throw error;
+      onForgotten?.();
+      from = Math.max(from + 1, error.keptFrom);
+    }
+  }
+}
+
+/** What has become of keys since a revision, by their bytes as texts. */
+export interface Fates {
+  /** Those that somebody has deleted. */
+  readonly deleted: ReadonlySet<string>;
+  /** Those that were created: whatever has become of them, it is newer than what they held. */
+  readonly created: ReadonlySet<string>;
+}
+
+/** Finds that out. */
+export async function fatesSince(context: CommandContext, wanted: WantedChanges): Promise<Fates> {
+  const fates = { deleted: new Set<string>(), created: new Set<string>() };
+  for await (const { op, key, version } of changesSince(context, wanted)) {
+    if (op === "delete") fates.deleted.add(toByteString(key));
+    if (op === "put" && version === 1) fates.created.add(toByteString(key));
+  }
+  return fates;
+}
+
+/** What some keys of a range held at a revision, and what the last node said that was asked. */
+export async function readAsOf(
+  context: CommandContext,
+  { names, keys, revision }: {
+    readonly names: ReadonlySet<string>;
+    readonly keys: KvKeys;
+    readonly revision: Index;
+  },
+): Promise<CopiedPage> {
+  const entries: KvCopiedEntry[] = [];
+  // Also where none is wanted: the revision may be one that there is not.
+  let page = await copyPage(context, { keys, revision });
+  const keep = (): string | null => {
+    entries.push(...page.entries.filter(({ key }) => names.has(toByteString(key))));
+    return page.more ? toByteString(page.entries.at(-1)!.key) : null;
+  };
+  let readTo = keep();
+  for (const name of [...names].sort((a, b) => a < b ? -1 : 1)) {
+    if (readTo === null) break;
+    if (name <= readTo) continue;
+    page = await copyPage(context, { keys: { ...keys, key: fromByteString(name) }, revision });
+    readTo = keep();
+  }
+  return { ...page, entries };
+}
+
+/** A revision at which keys were deleted. */
+export interface Deletion {
+  readonly revision: Index;
+  readonly count: number;
+  readonly firstKey: Uint8Array;
+  /** How many bytes all its keys begin with alike. */
+  readonly commonBytes: number;
+}
+
+/** Those that the history has, the latest first; not what went with leases alone, as locks do. */
+export async function findDeletions(context: CommandContext, keys: MeantKeys): Promise<Deletion[]> {
+  const found = new Map<Index, Deletion>();
+  const meant = new Set<Index>();
+  const wanted = { ...keys, after: 0, mayBeFewer: true, withPrevious: true };
+  for await (const { op, key, revision, previous } of changesSince(context, wanted)) {
+    if (op !== "delete") continue;
+    const { count = 0, firstKey = key.slice(), commonBytes: before = key.length } =
+      found.get(revision) ?? {};
+    let commonBytes = 0;
+    while (commonBytes < before && key[commonBytes] === firstKey[commonBytes]) commonBytes += 1;
+    found.set(revision, { revision, count: count + 1, firstKey, commonBytes });
+    if (previous?.leaseId === 0) meant.add(revision);
+  }
+  return [...found.values()].filter(({ revision }) => meant.has(revision)).reverse();
+}

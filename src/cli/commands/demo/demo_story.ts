@@ -1,0 +1,285 @@
+/**
+ * What a demo tells, step by step: start, elect, write, read through every node, kill the leader,
+ * nothing lost, come back, hand leadership over, take a node in and let it go. Every line says what
+ * was seen, not what should have been.
+ *
+ * @module
+ */
+import { splitAddress } from "../../../address.ts";
+import type { Leader } from "../../../client/operations/leader_operation.ts";
+import { RaftError } from "../../../errors.ts";
+import type { Runtime } from "../../../runtime/runtime.ts";
+import type { Address, NodeId } from "../../../types.ts";
+import type { Cluster } from "../../cluster/cluster.ts";
+import type { CommandContext } from "../../command.ts";
+import { pause } from "../../output/repeated_view.ts";
+import { type Style, wrapText } from "../../output/style.ts";
+import type { LocalCluster } from "./local_cluster.ts";
+
+/** A step that is over. */
+export interface DemoStep {
+  readonly name: string;
+  /** What was seen. */
+  readonly detail: string;
+  readonly millis: number;
+}
+
+/** What the story is told with. */
+export interface StoryOptions {
+  readonly runtime: Runtime;
+  readonly nodes: LocalCluster;
+  readonly cluster: Cluster;
+  /** Where another node may listen. */
+  readonly spareAddress: Address;
+  /** Called after each step. */
+  readonly onStep: (step: DemoStep) => void;
+  /** How long each step is left to be looked at, in milliseconds; 0 unless given. */
+  readonly pauseMs?: number;
+  /** Aborted where nobody wants to hear the rest. */
+  readonly signal?: AbortSignal;
+}
+
+/** How long a step may take, in milliseconds. */
+export const STEP_TIMEOUT_MS = 60_000;
+
+/** How long a read through one node may take; pinned reads do not look elsewhere. */
+const READ_TIMEOUT_MS = 5_000;
+
+const PAUSE_MS = 20;
+const KEY_COUNT = 100;
+const GREETING = "hello";
+
+/** A step did not show what it should. */
+export class DemoError extends Error {
+  override readonly name = "DemoError";
+}
+
+/** The story and what it remembers from step to step. */
+export class DemoStory {
+  readonly #options: StoryOptions;
+  readonly #steps: DemoStep[] = [];
+  #leader: Leader = { id: 0, address: "", term: 0 };
+  #killedMs = 0;
+
+  /** Begins nothing yet. */
+  constructor(options: StoryOptions) {
+    this.#options = options;
+  }
+
+  /** Tells the story; rejects at the first step that does not show what it should. */
+  async tell(): Promise<readonly DemoStep[]> {
+    const { nodes } = this.#options;
+    await this.#step("start", () => this.#start());
+    await this.#step("elect", () => this.#elect());
+    await this.#step("write", () => this.#write());
+    await this.#step("read", () => this.#readThroughAll());
+    await this.#step("crash", () => this.#crash());
+    const dead = this.#leader;
+    await this.#step("fail over", () => this.#failOver(dead));
+    await this.#step("nothing lost", () => this.#countKeys());
+    await this.#step("restart", () => this.#restart(dead.id));
+    await this.#step("hand over", () => this.#handOver(dead.id));
+    await this.#step("grow", () => this.#grow());
+    await this.#step("read", () => this.#readThroughAll());
+    await this.#step("shrink", () => this.#shrink());
+    if (nodes.running().length !== nodes.nodes.length) throw new DemoError("A node is gone");
+    return this.#steps;
+  }
+
+  async #step(name: string, run: () => Promise<string>): Promise<void> {
+    const { runtime: { clock }, onStep, pauseMs = 0, signal } = this.#options;
+    const startMs = clock.nowMs();
+    const detail = await run();
+    const step = { name, detail, millis: Math.round(clock.nowMs() - startMs) };
+    this.#steps.push(step);
+    onStep(step);
+    // Whoever watches a crash wants to see at once what follows.
+    if (name !== "crash") await this.#pause(pauseMs);
+    signal?.throwIfAborted();
+  }
+
+  async #pause(pauseMs: number): Promise<void> {
+    const { runtime: { clock }, signal = new AbortController().signal } = this.#options;
+    if (pauseMs === 0) return;
+    await pause(pauseMs, { clock, signal });
+  }
+
+  /** Whatever was done to the nodes before, all of them run and reach each other then. */
+  #start(): Promise<string> {
+    const { nodes } = this.#options;
+    nodes.heal();
+    for (const { id } of nodes.nodes) {
+      const state = nodes.stateOf(id);
+      if (state === "dead") nodes.start(id);
+      if (state === "paused") nodes.resume(id);
+    }
+    const ids = nodes.nodes.map(({ id }) => id);
+    const ports = nodes.endpoints.map((endpoint) => splitAddress(endpoint)!.port);
+    return Promise.resolve(`nodes ${ids.join(", ")} on the ports ${ports.join(", ")}`);
+  }
+
+  async #elect(): Promise<string> {
+    const { cluster } = this.#options;
+    this.#leader = await cluster.leader({ timeoutMs: STEP_TIMEOUT_MS });
+    const { id, term } = this.#leader;
+    return `node ${id} leads in term ${term}`;
+  }
+
+  async #write(): Promise<string> {
+    const { keyValue } = this.#options.cluster;
+    const { revision } = await keyValue.put("greeting", GREETING, { timeoutMs: STEP_TIMEOUT_MS });
+    const writes = Array.from(
+      { length: KEY_COUNT },
+      (_, n) => keyValue.put(`demo/${n}`, String(n), { timeoutMs: STEP_TIMEOUT_MS }),
+    );
+    await Promise.all(writes);
+    return `greeting = ${GREETING} at revision ${revision}, and ${KEY_COUNT} keys more`;
+  }
+
+  async #readThroughAll(): Promise<string> {
+    const { nodes, cluster } = this.#options;
+    const servers: NodeId[] = [];
+    for (const { id, address } of nodes.nodes) {
+      if (nodes.pidOf(id) === null) continue;
+      const read = await this.#eventually(() =>
+        cluster.keyValue.get("greeting", { endpoint: address, timeoutMs: READ_TIMEOUT_MS })
+      );
+      const value = new TextDecoder().decode(read.value);
+      if (read.servedBy !== id) {
+        throw new DemoError(`Node ${read.servedBy} answered for node ${id}`);
+      }
+      if (!read.found || value !== GREETING) {
+        throw new DemoError(`Node ${id} answered "${value}", want "${GREETING}"`);
+      }
+      servers.push(id);
+    }
+    return `${GREETING}, linearizably, through nodes ${servers.join(", ")}`;
+  }
+
+  async #crash(): Promise<string> {
+    const { nodes, cluster, runtime } = this.#options;
+    this.#leader = await cluster.leader({ timeoutMs: STEP_TIMEOUT_MS });
+    const { id } = this.#leader;
+    const pid = nodes.pidOf(id);
+    this.#killedMs = runtime.clock.nowMs();
+    await nodes.kill(id);
+    return `SIGKILL to node ${id}, the leader (process ${pid})`;
+  }
+
+  async #failOver(dead: Leader): Promise<string> {
+    const { cluster, runtime } = this.#options;
+    await cluster.keyValue.put("survived", "yes", { timeoutMs: STEP_TIMEOUT_MS });
+    const millis = Math.round(runtime.clock.nowMs() - this.#killedMs);
+    this.#leader = await cluster.leader({ timeoutMs: STEP_TIMEOUT_MS });
+    const { id, term } = this.#leader;
+    if (id === dead.id) throw new DemoError(`Node ${id} is dead and said to lead`);
+    return `node ${id} leads in term ${term}; a write was answered ${millis}ms after the crash`;
+  }
+
+  async #countKeys(): Promise<string> {
+    const { keyValue } = this.#options.cluster;
+    const { items } = await keyValue.list("demo/", { timeoutMs: STEP_TIMEOUT_MS });
+    const { found } = await keyValue.get("greeting", { timeoutMs: STEP_TIMEOUT_MS });
+    const good = items.filter(({ key, value }) =>
+      new TextDecoder().decode(key) === `demo/${new TextDecoder().decode(value)}`
+    );
+    if (!found || good.length !== KEY_COUNT) {
+      throw new DemoError(`Found ${good.length} of ${KEY_COUNT} keys`);
+    }
+    return `all ${KEY_COUNT + 1} keys are there, on the nodes that are left`;
+  }
+
+  async #restart(id: NodeId): Promise<string> {
+    const { nodes, cluster } = this.#options;
+    nodes.start(id);
+    const commitIndex = await this.#eventually(async () => {
+      const statuses = await cluster.statusOfAll({ timeoutMs: READ_TIMEOUT_MS });
+      const answers = statuses.flatMap(({ status }) => status === null ? [] : [status]);
+      const own = answers.find(({ nodeId }) => nodeId === id);
+      const leader = answers.find(({ role }) => role === "leader");
+      if (own === undefined || leader === undefined) throw new DemoError(`Node ${id} is silent`);
+      if (own.appliedIndex < leader.commitIndex) {
+        throw new DemoError(`Node ${id} is at ${own.appliedIndex} of ${leader.commitIndex}`);
+      }
+      return own.appliedIndex;
+    });
+    return `node ${id} is back and has caught up to index ${commitIndex}`;
+  }
+
+  async #handOver(target: NodeId): Promise<string> {
+    const { cluster } = this.#options;
+    const { leaderId, term } = await this.#eventually(() =>
+      cluster.transferLeadership({ target, timeoutMs: STEP_TIMEOUT_MS })
+    );
+    if (leaderId !== target) throw new DemoError(`Node ${leaderId} leads, want node ${target}`);
+    await cluster.keyValue.put("handed", "over", { timeoutMs: STEP_TIMEOUT_MS });
+    return `node ${leaderId} leads in term ${term}, and has answered a write`;
+  }
+
+  /** One more node, while the others run. */
+  async #grow(): Promise<string> {
+    const { nodes, cluster, spareAddress } = this.#options;
+    const { id } = nodes.add(spareAddress);
+    nodes.start(id);
+    const voters = await this.#eventually(async () => {
+      const { members, isJoint } = await cluster.members({ timeoutMs: READ_TIMEOUT_MS });
+      const isVoter = members.some((member) => member.id === id && member.voter);
+      if (!isVoter || isJoint) throw new DemoError(`Node ${id} has no vote yet`);
+      return members.filter(({ voter }) => voter).length;
+    });
+    return `node ${id} has joined and caught up: ${voters} voters`;
+  }
+
+  /** The newest node goes again. */
+  async #shrink(): Promise<string> {
+    const { nodes, cluster } = this.#options;
+    const { id } = nodes.nodes.at(-1)!;
+    const ended = nodes.ended(id);
+    const changes = [{ action: "remove", id, address: "", instanceId: "" } as const];
+    await this.#eventually(() => cluster.changeMembership(changes, { timeoutMs: STEP_TIMEOUT_MS }));
+    const { members } = await cluster.members({ timeoutMs: STEP_TIMEOUT_MS });
+    await ended;
+    return `node ${id} was removed, and has stopped: ${members.length} voters`;
+  }
+
+  /** Tries until it works: a node that has just started needs a moment to know its leader. */
+  async #eventually<T>(attempt: () => Promise<T>): Promise<T> {
+    const { clock } = this.#options.runtime;
+    const deadlineMs = clock.nowMs() + STEP_TIMEOUT_MS;
+    for (;;) {
+      try {
+        return await attempt();
+      } catch (error) {
+        const mayPass = error instanceof RaftError || error instanceof DemoError;
+        if (!mayPass || clock.nowMs() >= deadlineMs) throw error;
+      }
+      await this.#pause(PAUSE_MS);
+      this.#options.signal?.throwIfAborted();
+    }
+  }
+}
+
+const NAME_COLUMN = 15;
+const DETAIL_COLUMN = "  ok  ".length + NAME_COLUMN + 2;
+
+function stepLine({ name, detail, millis }: DemoStep, position: number, style: Style): string {
+  const label = `${position}. ${name}`.padEnd(NAME_COLUMN);
+  const time = `${millis}ms`;
+  const text = wrapText(`${detail}  ${time}`, {
+    width: style.width,
+    used: DETAIL_COLUMN,
+    indent: DETAIL_COLUMN,
+  });
+  const seen = text.slice(0, -time.length);
+  return `  ${style.green("ok")}  ${style.bold(label)}  ${seen}${style.dim(time)}`;
+}
+
+/** Tells the story to people, a line a step; see {@linkcode DemoStory.tell}. */
+export function tellStory(
+  { show, style }: Pick<CommandContext, "show" | "style">,
+  options: Omit<StoryOptions, "onStep">,
+): Promise<readonly DemoStep[]> {
+  let position = 0;
+  const onStep = (step: DemoStep): void => show(stepLine(step, ++position, style));
+  return new DemoStory({ ...options, onStep }).tell();
+}

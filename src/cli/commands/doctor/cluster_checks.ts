@@ -1,0 +1,243 @@
+/**
+ * The nodes at the endpoints, and those that they name: reached or not, of one cluster and version,
+ * with clocks that agree, and a quorum among them.
+ *
+ * @module
+ */
+import { TWO_CLUSTERS, TWO_CLUSTERS_FIX, TWO_CLUSTERS_PERHAPS } from "../../../advice.ts";
+import type { MemberStatus } from "../../../client/administration/ask_every_member.ts";
+import { formatDuration } from "../../../config/units.ts";
+import { DeniedError } from "../../../errors.ts";
+import type { NodeStatus } from "../../../wire/messages/node_status.ts";
+import { judgeHealth, votersText } from "../../cluster/cluster_health.ts";
+import { type ClusterView, viewCluster } from "../../cluster/cluster_view.ts";
+import { surveyTimes } from "../../cluster/survey_times.ts";
+import type { CommandContext } from "../../command.ts";
+import { denialAdvice } from "../../errors/denial_advice.ts";
+import { ExitCode } from "../../errors/exit_codes.ts";
+import { unanswered } from "../../errors/unanswered.ts";
+import { type Check, fine, problem, warning } from "./check.ts";
+import { checkNames } from "./name_checks.ts";
+
+/** A heartbeat is due every 100 ms unless told otherwise: it should not travel for longer. */
+const ROUND_TRIP_MS_HIGH = 100;
+/** Logs that end alike end at one time; the nodes are not asked at one moment. */
+const LOG_TIME_MS_HIGH = 2_000;
+/** Clocks that are set by ntp are within some milliseconds of each other. */
+const CLOCK_MS_HIGH = 1_000;
+
+/** How long a node may take to answer where others are told that it is, in milliseconds. */
+const TOLD_ADDRESS_MS = 2_000;
+
+/** What a node answered, and how long that took. */
+interface Answer {
+  readonly status: NodeStatus;
+  readonly address: string;
+  readonly roundTripMs: number;
+  readonly clockAheadMs: number | null;
+}
+
+/** What a data directory says of its cluster. */
+export interface StoredCluster {
+  /** Null where it is not known. */
+  readonly clusterId: string | null;
+  /** Where its members were. */
+  readonly addresses: readonly string[];
+}
+
+/** Asks every node. */
+export async function checkCluster(
+  context: CommandContext,
+  { clusterId, addresses }: StoredCluster,
+): Promise<Check[]> {
+  const cluster = await context.cluster();
+  // Twice: the first answer has the time for dialing in it.
+  await cluster.statusOfAll(surveyTimes(context));
+  const statuses = await cluster.statusOfAll(surveyTimes(context));
+  const answers = statuses.flatMap(({ status, address, roundTripMs, clockAheadMs }) =>
+    status === null ? [] : [{ status, address, roundTripMs: roundTripMs ?? 0, clockAheadMs }]
+  );
+  const silent = statuses.filter(({ status }) => status === null);
+  const names = await checkNames(await context.runtime(), [
+    ...statuses.map(({ address }) => address),
+    ...answers.flatMap(({ status }) => status.members.map(({ address }) => address)),
+    ...answers.length === 0 ? addresses : [],
+  ]);
+  if (answers.length === 0) return [nobody(context, silent), ...names];
+  const view = viewCluster(statuses);
+  return [
+    ...answers.map(checkAnswer),
+    ...await checkAddresses(context, { answers, view }),
+    ...silent.map(checkSilence),
+    ...names,
+    checkIdentity(answers, clusterId),
+    ...answers.flatMap(checkNamedNodes),
+    checkVersions(answers),
+    checkLogTime(answers),
+    ...checkClocks(answers),
+    ...checkDrained(view),
+    checkQuorum(view),
+  ];
+}
+
+/** Nobody answered: bad where nodes were named, and no wonder where none were. */
+function nobody(context: CommandContext, silent: readonly MemberStatus[]): Check {
+  const reasons = silent.map(({ address, error }) => error?.message ?? `${address}: no answer`);
+  const message = `no endpoint answers: ${reasons.join("; ")}`;
+  const named = context.resolved.find(({ field }) => field.flag === "endpoints");
+  if (named?.source === "default") {
+    return warning("endpoints", message, ["name the nodes to look at: -e HOST:PORT,…"]);
+  }
+  const isDenied = silent.some(({ error }) => error instanceof DeniedError);
+  return problem("endpoints", {
+    message,
+    fix: isDenied ? denialAdvice(reasons) : unanswered(reasons).fix,
+    exit: isDenied ? ExitCode.denied : ExitCode.unreachable,
+  });
+}
+
+function checkAnswer({ status, address, roundTripMs }: Answer): Check {
+  const name = `node ${status.nodeId}`;
+  const time = formatDuration(roundTripMs);
+  const text = `${address} answers as ${status.role} within ${time}, version ${status.version}`;
+  if (roundTripMs <= ROUND_TRIP_MS_HIGH) return fine(name, text);
+  return warning(name, text, [
+    "a longer way needs a longer --heartbeat and --election-timeout, on all nodes",
+  ]);
+}
+
+/** Whether each node that answered elsewhere is also there where the others are told that it is. */
+async function checkAddresses(
+  context: CommandContext,
+  { answers, view }: { readonly answers: readonly Answer[]; readonly view: ClusterView },
+): Promise<Check[]> {
+  const cluster = await context.cluster();
+  const checks = answers.map(async ({ status: { nodeId }, address }): Promise<Check[]> => {
+    const told = view.members.find(({ id }) => id === nodeId)?.address ?? address;
+    if (told === address) return [];
+    const timeoutMs = Math.min(TOLD_ADDRESS_MS, context.remainingMs());
+    const found = await cluster.status({ endpoint: told, timeoutMs }).catch(() => null);
+    if (found?.nodeId === nodeId) return [];
+    return [
+      warning(`node ${nodeId}`, `others are told that it is at ${told}, where it does not answer`, [
+        "does it --listen on another port than its entry in --peers has? start it on that one",
+        `is it at another address now? raft member set ${nodeId} --address ${address}`,
+        "do only the nodes reach it there? then all is well",
+      ]),
+    ];
+  });
+  return (await Promise.all(checks)).flat();
+}
+
+function checkSilence({ id, address, voter, error }: MemberStatus): Check {
+  const name = id === null ? "endpoint" : `node ${id}`;
+  const what = voter === null ? "" : voter ? ", a voter," : ", a learner,";
+  const message = `${address}${what} does not answer: ${error?.message ?? "no reason is known"}`;
+  return warning(name, message, ["start it, or see to the network between"]);
+}
+
+/** Whether all nodes, and the data directory, are of one cluster. */
+function checkIdentity(answers: readonly Answer[], own: string | null): Check {
+  const ids = new Map(answers.map(({ status }) => [status.clusterId, status.nodeId]));
+  const name = answers[0]!.status.clusterName;
+  const [first] = ids.keys();
+  if (ids.size > 1) {
+    const list = [...ids].map(([id, node]) => `node ${node}: ${id}`).join(", ");
+    return problem("cluster", {
+      message: `the endpoints are of ${ids.size} clusters: ${list}`,
+      fix: ["name the nodes of one cluster only"],
+      exit: ExitCode.denied,
+    });
+  }
+  if (own !== null && own !== first) {
+    return problem("cluster", {
+      message: `the data directory is of cluster ${own}, the endpoints are of ${first}`,
+      fix: ["check --data and --endpoints"],
+      exit: ExitCode.denied,
+    });
+  }
+  return fine("cluster", `one: "${name}" (${first})`);
+}
+
+/** Whether a node was started with nodes of another cluster than its own. */
+function checkNamedNodes({ status: { notes } }: Answer): Check[] {
+  const behind = (start: string): string[] =>
+    notes.filter((note) => note.startsWith(start)).map((note) => note.slice(start.length));
+  const message = behind(TWO_CLUSTERS).join("; ");
+  const name = "two clusters";
+  if (message === "") return behind(TWO_CLUSTERS_PERHAPS).map((note) => warning(name, note, []));
+  return [
+    problem(name, { message, fix: behind(TWO_CLUSTERS_FIX), exit: ExitCode.denied }),
+  ];
+}
+
+function checkVersions(answers: readonly Answer[]): Check {
+  const versions = [...new Set(answers.map(({ status }) => status.version))];
+  if (versions.length === 1) return fine("versions", `all ${versions[0]}`);
+  return warning("versions", `nodes run ${versions.join(" and ")}`, [
+    "fine during an upgrade; finish it node by node",
+  ]);
+}
+
+/**
+ * The clock of the log runs at a leader, and stands at the last entry everywhere else: nodes whose
+ * logs end alike have the same time, and a leader none that is before theirs.
+ */
+function checkLogTime(answers: readonly Answer[]): Check {
+  const statuses = answers.map(({ status }) => status);
+  const lastIndex = Math.max(...statuses.map((status) => status.lastIndex));
+  const alike = statuses.filter((status) => status.lastIndex === lastIndex);
+  const standing = alike.filter(({ role }) => role !== "leader").map((each) => each.logTimeMs);
+  const running = alike.filter(({ role }) => role === "leader").map((each) => each.logTimeMs);
+  const newestMs = Math.max(...standing);
+  const differenceMs = newestMs - Math.min(...standing, ...running);
+  if (standing.length === 0 || differenceMs <= LOG_TIME_MS_HIGH) {
+    return fine("log time", "the nodes whose logs end alike have the same");
+  }
+  const text = `nodes whose logs end alike differ in its time by ${formatDuration(differenceMs)}`;
+  return warning("log time", text, ["compare their logs: raft log ls DIR --from INDEX"]);
+}
+
+/** Nothing in the cluster goes by the time of the day, but people and certificates do. */
+function checkClocks(answers: readonly Answer[]): Check[] {
+  const name = "node clocks";
+  const clocks = answers.flatMap(({ status, roundTripMs, clockAheadMs }) =>
+    clockAheadMs === null
+      ? []
+      : [{ id: status.nodeId, aheadMs: clockAheadMs, errorMs: roundTripMs / 2 }]
+  );
+  if (clocks.length === 0) return [];
+  const wrong = clocks.filter(({ aheadMs, errorMs }) =>
+    Math.abs(aheadMs) > CLOCK_MS_HIGH + errorMs
+  );
+  if (wrong.length === 0) return [fine(name, "they agree with the one here")];
+  const differences = wrong.map(({ id, aheadMs }) =>
+    `node ${id} is ${formatDuration(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead" : "behind"}`
+  );
+  return [warning(name, `they differ from the one here: ${differences.join(", ")}`, [
+    "have ntp set the one that is wrong: log lines and certificates go by it, though no lock or " +
+    "lease",
+  ])];
+}
+
+/** Each is a vote that somebody may have forgotten to give back. */
+function checkDrained({ drained }: ClusterView): Check[] {
+  return drained.map((id) =>
+    warning(`node ${id}`, "it is drained: it has no vote", [
+      `after the maintenance: raft undrain ${id}`,
+    ])
+  );
+}
+
+function checkQuorum(view: ClusterView): Check {
+  const { status, reasons } = judgeHealth(view);
+  const text = votersText(view.voters);
+  if (status === "healthy") return fine("quorum", `${text}; leader ${view.leader?.id}`);
+  const message = `${text}: ${reasons.filter((reason) => reason !== text).join("; ")}`;
+  if (status === "degraded") return warning("quorum", message, ["see: raft status"]);
+  return problem("quorum", {
+    message,
+    fix: ["start voters that are down; are their disks lost? compare the survivors: raft recover"],
+    exit: ExitCode.noQuorum,
+  });
+}

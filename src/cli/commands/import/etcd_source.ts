@@ -1,0 +1,232 @@
+/**
+ * A running etcd, as an import reads it: by its JSON gateway, page by page, all as of one revision.
+ *
+ * @module
+ */
+import { joinAddress } from "../../../address.ts";
+import { ETCD_ANSWER_BYTES_MAX, ETCD_PAGE_BYTES } from "../../../limits.ts";
+import type { HttpReply, HttpRequestOptions } from "../../../runtime/process.ts";
+import { NetworkError } from "../../../runtime/runtime.ts";
+import { endOfRange, keyRange } from "../../../state_machine/key_value/key_range.ts";
+import { AuthenticateRequest, AuthenticateResponse } from "../../../wire/etcd/cluster_messages.ts";
+import {
+  type KeyValue,
+  RangeRequest,
+  RangeResponse,
+} from "../../../wire/etcd/key_value_messages.ts";
+import {
+  LeaseLeasesRequest,
+  LeaseLeasesResponse,
+  LeaseTimeToLiveRequest,
+  LeaseTimeToLiveResponse,
+} from "../../../wire/etcd/lease_messages.ts";
+import type { KvKeys } from "../../../wire/messages/kv_messages.ts";
+import { fromJson, parseJson, toJson } from "../../../wire/protobuf/json.ts";
+import type { MessageType, Sendable } from "../../../wire/protobuf/message_type.ts";
+import { CommandFailure, type CommandFailureOptions, ExitCode } from "../../errors/exit_codes.ts";
+
+/** How long an answer may take, in milliseconds. */
+const ANSWER_MS_MAX = 30_000;
+
+/** How many keys are asked for first, and at most: their sizes are not known before. */
+const KEYS_FIRST = 16;
+const KEYS_MAX = 5_000;
+
+/** The first key that there can be: an etcd takes none that is empty. */
+const FIRST_KEY = new Uint8Array(1);
+
+/** Said where a token has ended, as it does after minutes, or users or roles have changed. */
+const TOKEN_ENDED = /invalid auth token|revision of auth store is old/;
+
+/** Who asks an etcd that has users. */
+export interface EtcdUser {
+  readonly name: string;
+  readonly password: string;
+}
+
+/** Where it is, and how it is asked. */
+export interface EtcdSourceOptions extends Pick<HttpRequestOptions, "host" | "port" | "tls"> {
+  readonly request: (options: HttpRequestOptions) => Promise<HttpReply>;
+  readonly user?: EtcdUser | undefined;
+}
+
+/** See the comment of this module. */
+export class EtcdSource {
+  /** The revision of all that is read: that of the first page. */
+  revision = 0;
+  readonly #options: EtcdSourceOptions;
+  readonly #name: string;
+  #limit = KEYS_FIRST;
+  /** What proves the user; null before it was asked for, empty where the etcd has no users. */
+  #token: string | null = null;
+
+  /** Asks nothing yet. */
+  constructor(options: EtcdSourceOptions) {
+    this.#options = options;
+    this.#name = joinAddress(options);
+  }
+
+  /** Finds out whether an etcd is there that can be read. */
+  async check(): Promise<void> {
+    const reply = await this.#request("/version");
+    const version = /"etcdserver":\s*"(\d+)\.(\d+)[^"]*"/.exec(reply.text);
+    if (version === null) {
+      throw this.#failure("is no etcd", {
+        exit: ExitCode.refused,
+        why: [`it answers ${reply.status} to GET /version`],
+        fix: [
+          "name the address where its clients connect: --listen-client-urls of that etcd",
+          "does it want TLS? name its authority: --etcd-ca FILE",
+        ],
+      });
+    }
+    const [, major, minor] = version.map(Number);
+    if (major! > 3 || (major === 3 && minor! >= 4)) return;
+    throw this.#failure(`is an etcd ${major}.${minor}, which has no /v3 in JSON`, {
+      exit: ExitCode.refused,
+      fix: ["upgrade it to 3.4, or have etcdctl copy: raft start --etcd, etcdctl make-mirror"],
+    });
+  }
+
+  /** How many keys there are; sets the revision. */
+  async count(keys: KvKeys): Promise<number> {
+    const { count, header } = await this.#range({ ...rangeOf(keys), countOnly: true });
+    this.revision = header?.revision ?? 0;
+    return count;
+  }
+
+  /** The keys of a range, ascending, in pages of a few MiB. */
+  async *pages(keys: KvKeys): AsyncGenerator<readonly KeyValue[], void> {
+    let rest = rangeOf(keys);
+    for (;;) {
+      const { kvs, more } = await this.#page(rest);
+      if (kvs.length > 0) yield kvs;
+      if (!more || kvs.length === 0) return;
+      rest = { ...rest, key: endOfRange(keyRange(kvs.at(-1)!.key))! };
+      const bytes = kvs.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+      const fitting = Math.ceil(ETCD_PAGE_BYTES * kvs.length / bytes);
+      this.#limit = Math.max(1, Math.min(fitting, 4 * this.#limit, KEYS_MAX));
+    }
+  }
+
+  /** What is left of a lease, in seconds; less than 0 where it is gone. */
+  lease(id: bigint): Promise<LeaseTimeToLiveResponse> {
+    const [request, response] = [LeaseTimeToLiveRequest, LeaseTimeToLiveResponse];
+    return this.#ask("lease/timetolive", { request, response }, { id });
+  }
+
+  /** The ids of all leases. */
+  async leases(): Promise<readonly bigint[]> {
+    const [request, response] = [LeaseLeasesRequest, LeaseLeasesResponse];
+    const { leases } = await this.#ask("lease/leases", { request, response }, {});
+    return leases.map(({ id }) => id);
+  }
+
+  async #page(range: Pick<RangeRequest, "key" | "rangeEnd">): Promise<RangeResponse> {
+    for (;;) {
+      try {
+        return await this.#range({ ...range, revision: this.revision, limit: this.#limit });
+      } catch (error) {
+        const isTooLong = error instanceof NetworkError && error.code === "EMSGSIZE";
+        if (!isTooLong || this.#limit === 1) throw error;
+        this.#limit = Math.ceil(this.#limit / 8);
+      }
+    }
+  }
+
+  #range(request: Sendable<RangeRequest>): Promise<RangeResponse> {
+    return this.#ask("kv/range", { request: RangeRequest, response: RangeResponse }, request);
+  }
+
+  async #ask<Request, Response>(
+    path: string,
+    types: { request: MessageType<Request>; response: MessageType<Response> },
+    request: Sendable<Request>,
+  ): Promise<Response> {
+    const body = JSON.stringify(toJson(types.request, request));
+    const { status, text } = await this.#requestAsUser(`/v3/${path}`, body);
+    if (status === 200) return fromJson(types.response, parseJson(text));
+    if (text.includes("user name is empty")) {
+      throw this.#failure("wants a user and a password", {
+        exit: ExitCode.denied,
+        why: [reasonIn(text)],
+        fix: ["name one who may read all keys: --etcd-user NAME --etcd-password FILE"],
+      });
+    }
+    if (text.includes("permission denied")) {
+      throw this.#failure("does not let this user read that", {
+        exit: ExitCode.denied,
+        why: [reasonIn(text)],
+        fix: ["name another --etcd-user, such as root, or a --prefix that this one may read"],
+      });
+    }
+    const isCompacted = text.includes("has been compacted");
+    throw this.#failure(`has answered ${status} to /v3/${path}`, {
+      exit: ExitCode.failed,
+      why: [reasonIn(text)],
+      fix: isCompacted ? ["import again: it has forgotten the revision that was read"] : [],
+      isRetryable: isCompacted,
+    });
+  }
+
+  async #requestAsUser(path: string, body: string): Promise<HttpReply> {
+    const { user } = this.#options;
+    if (user === undefined) return await this.#request(path, body);
+    this.#token ??= await this.#signIn(user);
+    const reply = await this.#request(path, body);
+    if (reply.status === 200 || !TOKEN_ENDED.test(reply.text)) return reply;
+    this.#token = null;
+    this.#token = await this.#signIn(user);
+    return await this.#request(path, body);
+  }
+
+  /** Asks for a token. */
+  async #signIn(user: EtcdUser): Promise<string> {
+    const body = JSON.stringify(toJson(AuthenticateRequest, user));
+    const { status, text } = await this.#request("/v3/auth/authenticate", body);
+    if (status === 200) return fromJson(AuthenticateResponse, parseJson(text)).token;
+    if (text.includes("authentication is not enabled")) return "";
+    throw this.#failure(`does not let in the user "${user.name}"`, {
+      exit: ExitCode.denied,
+      why: [reasonIn(text)],
+      fix: ["does --etcd-password FILE hold the password of --etcd-user, and nothing else?"],
+    });
+  }
+
+  async #request(path: string, body?: string): Promise<HttpReply> {
+    const { request, host, port, tls } = this.#options;
+    const limits = { timeoutMs: ANSWER_MS_MAX, bytesMax: ETCD_ANSWER_BYTES_MAX };
+    const headers = this.#token ? { authorization: this.#token } : {};
+    try {
+      return await request({ host, port, tls, path, headers, ...(body && { body }), ...limits });
+    } catch (error) {
+      if (!(error instanceof NetworkError) || error.code === "EMSGSIZE") throw error;
+      throw this.#failure("does not answer", {
+        exit: ExitCode.unreachable,
+        why: [error.message],
+        fix: [
+          "is that etcd running, and is this the address where its clients connect?",
+          tls === undefined
+            ? "does it want TLS? name its authority: --etcd-ca FILE"
+            : "does the certificate of that etcd fit --etcd-ca and the name in --from-etcd?",
+        ],
+        isRetryable: true,
+        cause: error,
+      });
+    }
+  }
+
+  #failure(what: string, options: CommandFailureOptions): CommandFailure {
+    return new CommandFailure(`"${this.#name}" ${what}`, options);
+  }
+}
+
+/** What an etcd says is wrong, without the JSON around it. */
+function reasonIn(text: string): string {
+  const [, reason] = /"(?:message|error)":\s*"([^"\\]+)"/.exec(text) ?? [];
+  return reason ?? text.trim();
+}
+
+function rangeOf({ key, end }: KvKeys): Pick<RangeRequest, "key" | "rangeEnd"> {
+  return { key: key.length === 0 ? FIRST_KEY : key, rangeEnd: end };
+}

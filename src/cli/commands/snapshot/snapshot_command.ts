@@ -1,0 +1,399 @@
+/**
+ * Backups, `raft snapshot …`: saved from a cluster, then read, verified and restored offline.
+ *
+ * @module
+ */
+import { rootsDirectoryNote } from "../../../advice.ts";
+import type {
+  SnapshotDownload,
+  SnapshotSource,
+} from "../../../client/administration/snapshot_download.ts";
+import { integer, optional, settings, text, toggle } from "../../../config/settings.ts";
+import { CLUSTER_DEFAULT } from "../../../config/start_settings.ts";
+import { formatDuration, formatSize } from "../../../config/units.ts";
+import { UsageError } from "../../../config/usage_error.ts";
+import { counted } from "../../../counted.ts";
+import { BadDataError } from "../../../errors.ts";
+import { Sha256 } from "../../../runtime/sha256.ts";
+import { isRoots } from "../../../storage/directory/foreign_files.ts";
+import { restoreDirectory } from "../../../storage/repair/restore_directory.ts";
+import { readBackupEnds, verifyBackup } from "../../../storage/snapshots/snapshot_file.ts";
+import { SnapshotFault } from "../../../storage/snapshots/snapshot_format.ts";
+import { NewerFormatError } from "../../../storage/storage_errors.ts";
+import { isDirectory, SavedFile } from "./saved_file.ts";
+import { verifySnapshot } from "./verified_state.ts";
+import { shellWord, toBytes } from "../../bytes_text.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { configurationText } from "../log/command_decoding.ts";
+import {
+  readContents,
+  readSnapshotFile,
+  type SnapshotContents,
+  snapshotFields,
+} from "./snapshot_contents.ts";
+import { withProgress } from "../../output/progress_bar.ts";
+import { labeledLines } from "../../output/style.ts";
+import { interruptible } from "../../terminal.ts";
+
+/** Where the bytes go. */
+interface Target {
+  write(bytes: Uint8Array): Promise<void>;
+  finish(): Promise<void>;
+  discard(): Promise<void>;
+}
+
+/** A backup is there as a whole or the command fails, whatever its reader is content with. */
+function standardOutput({ host: { standardOutput } }: CommandContext): Target {
+  const checkReader = (): void => {
+    if (!standardOutput.readerIsGone) return;
+    throw new CommandFailure("the snapshot was not saved: nobody reads standard output any more", {
+      exit: ExitCode.failed,
+      fix: [
+        "look at what became of the program behind the pipe, then save it again",
+        "or save it to a file: raft snapshot save FILE",
+      ],
+      isRetryable: true,
+    });
+  };
+  return {
+    write: async (bytes) => {
+      await standardOutput.write(bytes);
+      checkReader();
+    },
+    finish: () => Promise.resolve(checkReader()),
+    discard: () => Promise.resolve(),
+  };
+}
+
+/** A pipe or a device that was named as a file. */
+async function streamAt({ host }: CommandContext, path: string): Promise<Target> {
+  const stream = await host.files.openStream(path);
+  return {
+    write: (bytes) => stream.write(bytes),
+    finish: () => Promise.resolve(),
+    discard: () => stream.close(),
+  };
+}
+
+/** Takes the whole file, each byte verified as it comes; returns its SHA-256. */
+async function save(
+  context: CommandContext,
+  { download, target }: { readonly download: SnapshotDownload; readonly target: Target },
+): Promise<string> {
+  const { address, totalBytes } = download.source;
+  const sum = new Sha256();
+  let done = 0;
+  await withProgress(context, `saving the snapshot of ${address}`, async (progress) => {
+    for await (const { bytes } of verifySnapshot(download.chunks(), address)) {
+      sum.update(bytes);
+      await target.write(bytes);
+      done += bytes.length;
+      progress(done, totalBytes);
+    }
+  });
+  await target.finish();
+  return sum.digest();
+}
+
+/** Finds a node and saves its snapshot; a signal leaves nothing behind, whenever it comes. */
+async function take(
+  context: CommandContext,
+  target: Target,
+): Promise<{ readonly source: SnapshotSource; readonly checksum: string }> {
+  let download: SnapshotDownload | null = null;
+  let interrupt!: (error: Error) => void;
+  const interrupted = new Promise<never>((_, reject) => interrupt = reject);
+  interrupted.catch(() => {});
+  const work = async () => {
+    try {
+      download = await Promise.race([open(context), interrupted]);
+      const { source } = download;
+      return { source, checksum: await save(context, { download, target }) };
+    } finally {
+      download?.close();
+      await target.discard();
+    }
+  };
+  return await interruptible(context, work, () => {
+    interrupt(new Error("Interrupted"));
+    download?.close();
+  });
+}
+
+async function open(context: CommandContext): Promise<SnapshotDownload> {
+  const cluster = await context.cluster();
+  const { level: consistency } = context.globals.consistency;
+  return await cluster.openSnapshot({ consistency, timeoutMs: context.remainingMs() });
+}
+
+/** The file that is meant: in a directory, one that is named for this second. */
+async function fileAt(context: CommandContext, path: string): Promise<string> {
+  const runtime = await context.runtime();
+  if (await isDirectory(runtime, path)) {
+    const time = new Date(runtime.clock.wallMs()).toISOString().replace(/:|\.\d+/g, "");
+    return `${path.replace(/\/+$/, "")}/raft-${time}.snapshot`;
+  }
+  if (!path.endsWith("/")) return path;
+  throw new CommandFailure(`there is no directory "${path}" that can be read: nothing was saved`, {
+    exit: ExitCode.notFound,
+    fix: [`is its disk mounted? else make it: mkdir -p ${shellWord(toBytes(path))}`],
+  });
+}
+
+/** `raft snapshot save FILE|-` */
+export const snapshotSave = declareCommand({
+  name: "snapshot save",
+  confirms: true,
+  summary: "Save a backup of the cluster to a file",
+  description: "The leader takes a snapshot and sends it while it goes on serving. The file " +
+    "holds every write that was acknowledged before the command began, at one index: keys, " +
+    "revisions, leases, sessions and remembered answers. With --consistency stale any node will " +
+    "do, with what it has applied.\n\nEvery byte is verified on the way. The file appears when " +
+    "it is complete, or not at all. An existing one is not replaced without --overwrite. A FILE " +
+    "of - means standard output; in a directory the file is named for the time.\n\n--timeout is " +
+    "the time to find a node; how long one that answers takes to write and send its state is not " +
+    "limited.",
+  examples: {
+    "raft snapshot save backup.snapshot": "of the leader",
+    "raft snapshot save /var/backups/ -q": "for cron: a new file each time, and no mail",
+    "raft snapshot save - | zstd > backup.zst": "into a pipe",
+    "raft snapshot save b.snapshot --consistency stale": "of a follower, to spare the leader",
+  },
+  isForShell: false,
+  arguments: settings({
+    file: text({ placeholder: "FILE", summary: "The file to write; - is standard output" }),
+  }),
+  options: settings({
+    overwrite: toggle({ summary: "Replace the file if it exists" }),
+  }),
+  async run(context, { arguments: { file: named }, options: { overwrite } }) {
+    const isStream = named === "-";
+    const file = isStream ? named : await fileAt(context, named);
+    if (isStream && context.globals.field !== undefined) {
+      throw new UsageError("Cannot print a field: standard output gets the snapshot itself", {
+        fix: ["leave out --field, or name a FILE"],
+      });
+    }
+    const runtime = await context.runtime();
+    const target = isStream
+      ? standardOutput(context)
+      : await context.host.files.isStream(file)
+      ? await streamAt(context, file)
+      : await SavedFile.create(runtime, { path: file, overwrite });
+    const { source, checksum } = await take(context, target);
+    const { nodeId, index, term, totalBytes: bytes, clusterId } = source;
+    const document = { file, index, term, bytes, clusterId, checksum, nodeId };
+    const line = `saved ${formatSize(bytes)} up to index ${index}, term ${term}, of node ` +
+      `${nodeId}, cluster ${clusterId}`;
+    if (!isStream) {
+      return {
+        document,
+        text: [file === named ? line : `${line}, to ${file}`, `sha256 ${checksum}`],
+      };
+    }
+    context.talk(line);
+    context.talk(`sha256 ${checksum}`);
+    return { document, isPrinted: true };
+  },
+});
+
+/** `raft snapshot restore FILE` */
+export const snapshotRestore = declareCommand({
+  name: "snapshot restore",
+  confirms: true,
+  summary: "Create a new cluster of one node from a snapshot file",
+  description: "Verifies every byte of FILE, then makes a data directory with its state: the " +
+    "first node of a new cluster, with a cluster id of its own. Keys, revisions, leases, " +
+    "sessions and remembered answers are those of the backup. The members of the old cluster " +
+    "cannot take part in the new one, nor the other way round.\n\nThe restore itself is the " +
+    "newest revision, 10^12 higher than that of the backup (1524 becomes 1000000001524): a " +
+    "revision that the old cluster gave out after the backup never stands for something else. If " +
+    "another cluster was made from this backup before, name one of its last revisions with " +
+    "--above.\n\nStart the node with the --listen or --advertise by which others reach it; then " +
+    "they join it (raft start --join). DIR must not exist or be empty. If this is interrupted, " +
+    "no node starts in the directory until the same command has been run again.",
+  examples: {
+    "raft snapshot restore backup.snapshot --data new/1 --id 1": "make it",
+    "raft start --id 1 --data new/1 --listen 10.0.0.1:7238": "start it",
+    "raft start --id 2 --listen 10.0.0.2:7238 --join 10.0.0.1:7238": "a second node",
+  },
+  isForShell: false,
+  arguments: settings({
+    file: text({ placeholder: "FILE", summary: "A file of raft snapshot save" }),
+  }),
+  options: settings({
+    data: text({ placeholder: "DIR", summary: "The data directory to make" }),
+    id: integer({ placeholder: "N", summary: "The id of the node", min: 1 }),
+    cluster: optional(text({ placeholder: "NAME", summary: "A name for the new cluster" })),
+    above: optional(integer({
+      placeholder: "REVISION",
+      summary: "Go on above this revision as well",
+      min: 0,
+    })),
+  }),
+  async run(context, { arguments: { file }, options: { data, id, cluster, above } }) {
+    const clusterName = cluster ?? CLUSTER_DEFAULT;
+    const runtime = await context.runtime();
+    const restored = await withProgress(
+      context,
+      "restoring",
+      (progress) =>
+        readSnapshotFile(context, file, (path) =>
+          restoreDirectory(runtime, {
+            file: path,
+            path: data,
+            nodeId: id,
+            clusterName,
+            ...(above === undefined ? {} : { above }),
+            // Each byte is read twice: to verify it, then to copy it.
+            progressed: (step, { bytes, totalBytes }) =>
+              progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),
+          })),
+    );
+    const { from, revision, totalBytes, clusterId } = restored;
+    const { lastIncludedIndex: index, lastIncludedTerm: term } = from;
+    return {
+      document: {
+        id,
+        data,
+        cluster: clusterName,
+        clusterId,
+        index,
+        term,
+        revision,
+        bytes: totalBytes,
+        formerClusterId: from.clusterId,
+      },
+      text: [
+        `node ${id} of the new cluster ${clusterName} ${clusterId} is in ${data}: ` +
+        `${formatSize(totalBytes)} up to index ${index}, term ${term}; ` +
+        `its newest revision is ${revision}`,
+        `next: raft start --id ${id} --data ${data} --listen HOST:PORT`,
+        "then, on other machines, with empty directories: " +
+        `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT`,
+      ],
+      notes: await isRoots(runtime.files, data) ? [rootsDirectoryNote(data)] : [],
+    };
+  },
+});
+
+function contentsText(contents: SnapshotContents | null): string {
+  if (contents === null) return "cannot be read: see raft snapshot verify";
+  const { sessions, answers, keyValue } = contents;
+  const state = keyValue === null
+    ? "the state of another state machine"
+    : `${counted(keyValue.keys, "key")}, ${counted(keyValue.leases, "lease")}`;
+  return `${state}, ${counted(sessions, "session")}, ${counted(answers, "remembered answer")}`;
+}
+
+/** `raft snapshot inspect FILE` */
+export const snapshotInspect = declareCommand({
+  name: "snapshot inspect",
+  summary: "Show what a snapshot file covers, offline",
+  description: "Index and term of the last entry that it covers, the cluster, its members then, " +
+    "and how much it holds. Header, trailer and counts are checked (exit 9); raft snapshot " +
+    "verify checks all the rest. The file may be a backup, or one in snapshots/ of a data " +
+    "directory.",
+  examples: {
+    "raft snapshot inspect backup.snapshot": "for people",
+    "raft snapshot inspect backup.snapshot --field index": "for scripts",
+  },
+  arguments: settings({
+    file: text({ placeholder: "FILE", summary: "The snapshot file" }),
+  }),
+  async run(context, { arguments: { file } }) {
+    const runtime = await context.runtime();
+    const { snapshot, contents } = await readSnapshotFile(context, file, async (path) => {
+      const snapshot = await readBackupEnds(runtime, path);
+      return { snapshot, contents: await readContents(runtime, path, snapshot.totalBytes) };
+    });
+    const { meta, totalBytes } = snapshot;
+    const members = configurationText(meta.configuration);
+    const rows: (readonly [string, string])[] = [
+      ["covers", `up to index ${meta.lastIncludedIndex} of term ${meta.lastIncludedTerm}`],
+      ["log time", formatDuration(meta.logTimeMs)],
+      ["size", formatSize(totalBytes)],
+      ["holds", contentsText(contents)],
+      ["cluster", meta.clusterId],
+      ["snapshot", meta.snapshotId],
+      ["members", `${members} (of index ${meta.configurationIndex})`],
+    ];
+    return {
+      document: {
+        ...snapshotFields(file, snapshot),
+        ...(contents === null ? {} : {
+          sessions: contents.sessions,
+          answers: contents.answers,
+          ...(contents.keyValue === null ? {} : { ...contents.keyValue }),
+        }),
+      },
+      text: labeledLines(rows, context.style),
+      ...(contents === null
+        ? {
+          exit: ExitCode.badData,
+          notes: [`fix: see what is damaged: raft snapshot verify ${file}`],
+        }
+        : {}),
+    };
+  },
+});
+
+/** The fault that an error, or one behind it, found in a file. */
+function faultOf(error: Error): SnapshotFault | null {
+  for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
+    if (cause instanceof SnapshotFault) return cause;
+  }
+  return null;
+}
+
+/** The result for a file that is bad. */
+function badFile(file: string, error: BadDataError): CommandResult {
+  const kind = error instanceof NewerFormatError ? "newer_format" : "bad_snapshot";
+  const offset = faultOf(error)?.offset ?? 0;
+  const problem = { segment: file, offset, kind, message: error.message };
+  return {
+    document: { ok: false, file, problems: [problem] },
+    text: `damage: ${error.message}`,
+    exit: ExitCode.badData,
+    notes: error.fix.map((step) => `fix: ${step}`),
+  };
+}
+
+/** `raft snapshot verify FILE` */
+export const snapshotVerify = declareCommand({
+  name: "snapshot verify",
+  confirms: true,
+  summary: "Check every byte of a snapshot file, offline",
+  description: "Exit code 9 where it is damaged or cut, with the offset. The file may be a " +
+    "backup, or one in snapshots/ of a data directory.",
+  examples: { "raft snapshot verify backup.snapshot": "before you rely on it" },
+  arguments: settings({
+    file: text({ placeholder: "FILE", summary: "The snapshot file" }),
+  }),
+  async run(context, { arguments: { file } }) {
+    const runtime = await context.runtime();
+    try {
+      const snapshot = await withProgress(
+        context,
+        "reading the snapshot",
+        (progress) =>
+          readSnapshotFile(
+            context,
+            file,
+            (path) =>
+              verifyBackup(runtime, path, ({ bytes, totalBytes }) => progress(bytes, totalBytes)),
+          ),
+      );
+      const { meta, totalBytes } = snapshot;
+      return {
+        document: { ok: true, ...snapshotFields(file, snapshot), problems: [] },
+        text: `${file} is whole: ${formatSize(totalBytes)}, up to index ` +
+          `${meta.lastIncludedIndex} of term ${meta.lastIncludedTerm}`,
+      };
+    } catch (error) {
+      if (error instanceof BadDataError) return badFile(file, error);
+      throw error;
+    }
+  },
+});

@@ -1,0 +1,159 @@
+/**
+ * A snapshot file that somebody named, wherever it comes from, and what it holds.
+ *
+ * @module
+ */
+import { BadDataError } from "../../../errors.ts";
+import type { SignalName } from "../../../runtime/process.ts";
+import type { Runtime } from "../../../runtime/runtime.ts";
+import { ByteSource } from "../../../state_machine/byte_source.ts";
+import { toByteString } from "../../../state_machine/byte_string.ts";
+import { DEDUPLICATION_LIMITS } from "../../../state_machine/exactly_once/deduplication.ts";
+import { restoreDeduplication } from "../../../state_machine/exactly_once/deduplication_snapshot.ts";
+import { restoreSessions } from "../../../state_machine/exactly_once/session_snapshot.ts";
+import { SESSION_LIMITS } from "../../../state_machine/exactly_once/session_table.ts";
+import {
+  type KeyValueSummary,
+  readKeyValueSummary,
+} from "../../../state_machine/key_value/key_value_snapshot.ts";
+import { readSnapshotState } from "../../../storage/snapshots/snapshot_file.ts";
+import type { StoredSnapshot } from "../../../storage/snapshots/snapshot_store.ts";
+import type { CommandContext } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { MAGIC_BYTES, refuseForeignBackup } from "../import/no_export.ts";
+import type { JsonObject } from "../../output/json.ts";
+import { onStopSignals, signalExitCode, standardInputOf } from "../../terminal.ts";
+import { configurationFields } from "../log/command_decoding.ts";
+
+/** What a snapshot holds, as far as its first frames tell. */
+export interface SnapshotContents {
+  readonly sessions: number;
+  readonly answers: number;
+  /** Null where the state is that of another state machine. */
+  readonly keyValue: KeyValueSummary | null;
+}
+
+/**
+ * Reads the snapshot at `path`. One that comes through a pipe, or with `-` from standard input, is
+ * kept in a temporary file as long as that takes: it is read more than once.
+ *
+ * @param context The command.
+ * @param path What the user named.
+ * @param readFile Gets a path at which the file can be read at any place.
+ */
+export async function readSnapshotFile<Result>(
+  context: CommandContext,
+  path: string,
+  readFile: (path: string) => Promise<Result>,
+): Promise<Result> {
+  const { host } = context;
+  const read = async (copy: string): Promise<Result> => {
+    refuseForeignBackup(await headOf(await context.runtime(), copy));
+    return await readFile(copy);
+  };
+  const isInput = path === "-";
+  if (!isInput && !await host.files.isStream(path)) {
+    await requireFile(await context.runtime(), path);
+    return await read(path);
+  }
+  const chunks = isInput
+    ? standardInputOf(host, ["name a file, or give it one: < FILE"])
+    : host.files.chunks(path);
+  const directory = await host.files.makeTemporaryDirectory("raft-snapshot-");
+  const end = (signal: SignalName): void => {
+    host.files.removeDirectory(directory);
+    host.exitNow(signalExitCode(signal));
+  };
+  const release = onStopSignals(context, end);
+  try {
+    const copy = await copyTo(await context.runtime(), `${directory}/snapshot`, chunks);
+    return await read(copy);
+  } finally {
+    host.files.removeDirectory(directory);
+    release();
+  }
+}
+
+/** How a file begins, one character for each byte. */
+async function headOf(runtime: Runtime, path: string): Promise<string> {
+  const file = await runtime.files.open(path, "read");
+  try {
+    const head = new Uint8Array(MAGIC_BYTES);
+    return toByteString(head.subarray(0, await file.read(head, 0)));
+  } finally {
+    await file.close();
+  }
+}
+
+async function copyTo(
+  runtime: Runtime,
+  path: string,
+  chunks: AsyncIterable<Uint8Array>,
+): Promise<string> {
+  const file = await runtime.files.open(path, "create");
+  try {
+    let position = 0;
+    for await (const chunk of chunks) {
+      file.write([chunk], position);
+      position += chunk.length;
+    }
+  } finally {
+    await file.close();
+  }
+  return path;
+}
+
+async function requireFile(runtime: Runtime, path: string): Promise<void> {
+  if (await runtime.files.size(path) !== null) return;
+  throw new CommandFailure(`Cannot find the snapshot "${path}"`, {
+    exit: ExitCode.notFound,
+    fix: [
+      "name a file that raft snapshot save wrote, or one in snapshots/ of a data directory",
+    ],
+  });
+}
+
+/** Reads the start of the state, up to what tells how much there is; null where it is bad. */
+export async function readContents(
+  runtime: Runtime,
+  path: string,
+  totalBytes: number,
+): Promise<SnapshotContents | null> {
+  const file = await runtime.files.open(path, "read");
+  const source = new ByteSource(readSnapshotState(file, totalBytes));
+  try {
+    const sessions = (await restoreSessions(source, SESSION_LIMITS)).count;
+    const answers = (await restoreDeduplication(source, DEDUPLICATION_LIMITS)).count;
+    return { sessions, answers, keyValue: await keyValueSummary(source) };
+  } catch (error) {
+    if (error instanceof BadDataError) return null;
+    throw error;
+  } finally {
+    await source.close();
+    await file.close();
+  }
+}
+
+/** What a snapshot covers, in a document. */
+export function snapshotFields(path: string, { meta, totalBytes }: StoredSnapshot): JsonObject {
+  return {
+    file: path,
+    bytes: totalBytes,
+    index: meta.lastIncludedIndex,
+    term: meta.lastIncludedTerm,
+    timestampMs: meta.logTimeMs,
+    clusterId: meta.clusterId,
+    snapshotId: meta.snapshotId,
+    configurationIndex: meta.configurationIndex,
+    configuration: configurationFields(meta.configuration),
+  };
+}
+
+async function keyValueSummary(source: ByteSource): Promise<KeyValueSummary | null> {
+  try {
+    return await readKeyValueSummary(source);
+  } catch (error) {
+    if (error instanceof BadDataError) return null;
+    throw error;
+  }
+}

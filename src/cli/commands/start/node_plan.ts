@@ -1,0 +1,308 @@
+/**
+ * From the flags of `raft start` to what a node is started with: addresses that agree, and how the
+ * cluster comes about. What does not fit together is refused, also before anybody types it.
+ *
+ * @module
+ */
+import { hostOf, isLoopbackHost, joinAddress } from "../../../address.ts";
+import { isLoopback, isWildcard, parseAddress, type Peer } from "../../../config/address.ts";
+import {
+  checkSettings,
+  type Settings,
+  settings,
+  type SettingValues,
+} from "../../../config/settings.ts";
+import { CLUSTER_DEFAULT, startSettings } from "../../../config/start_settings.ts";
+import { UsageError } from "../../../config/usage_error.ts";
+import { deriveClusterId } from "../../../node/cluster/cluster_id.ts";
+import type { NodeOptions } from "../../../node/raft_options.ts";
+import type { Routes } from "../../../runtime/runtime.ts";
+import { type KnownAs, readKnownAs } from "../../../storage/directory/identity_file.ts";
+import type { Address, NodeId } from "../../../types.ts";
+import type { CommandContext } from "../../command.ts";
+import type { ResolvedField } from "../../line/resolve_settings.ts";
+
+/** The checked flags of `raft start`. */
+export type StartValues = SettingValues<(typeof startSettings)["shape"]>;
+
+/** How the cluster comes about, for a data directory without an identity. */
+export type Formation =
+  | { readonly kind: "bootstrap" }
+  | { readonly kind: "peers"; readonly peers: readonly Peer[] }
+  | { readonly kind: "join"; readonly endpoints: readonly Address[]; readonly learner: boolean }
+  | { readonly kind: "existing" };
+
+/** What a node is started with. */
+export interface NodePlan {
+  readonly nodeId: NodeId;
+  readonly dataPath: string;
+  readonly clusterName: string;
+  readonly listen: Address;
+  readonly advertise: Address;
+  /** Where the cluster knows the node, if elsewhere: kept if the node is reached there. */
+  readonly knownAs?: Address;
+  /** Where members may be as well. */
+  readonly otherAddresses: readonly { readonly id?: NodeId; readonly address: Address }[];
+  readonly formation: Formation;
+}
+
+const LISTEN_DEFAULT = "127.0.0.1:7238";
+
+/** An election needs to outlast a few heartbeats. */
+const HEARTBEATS_IN_ELECTION_TIMEOUT_MIN = 3;
+
+function formationOf({ bootstrap, peers, join, learner }: StartValues): Formation {
+  const given = [
+    ...(bootstrap ? ["--bootstrap"] : []),
+    ...(peers === undefined ? [] : ["--peers"]),
+    ...(join === undefined ? [] : ["--join"]),
+  ];
+  if (given.length > 1) {
+    throw new UsageError(`Cannot use ${given.join(" together with ")}`, {
+      fix: [
+        "--bootstrap founds a cluster of this one node",
+        "--peers founds one of all the nodes that it lists",
+        "--join joins a cluster that there is",
+      ],
+    });
+  }
+  if (learner && join === undefined) {
+    throw new UsageError(
+      "Cannot use --learner without --join: the nodes that found a cluster are voters",
+    );
+  }
+  if (join !== undefined) return { kind: "join", endpoints: join, learner };
+  if (peers !== undefined) return { kind: "peers", peers };
+  return bootstrap ? { kind: "bootstrap" } : { kind: "existing" };
+}
+
+/** This node's entry in --peers. */
+function ownEntry({ id, peers }: StartValues): Peer | undefined {
+  const own = peers?.find((peer) => peer.id === id);
+  if (peers !== undefined && own === undefined) {
+    const ids = peers.map((peer) => peer.id).join(", ");
+    throw new UsageError(`Cannot start node ${id}: --peers lists ${ids} and not ${id}`, {
+      fix: ["give every node the same --peers, with an entry for itself"],
+    });
+  }
+  return own;
+}
+
+function advertiseOf(
+  values: StartValues,
+  { listen, own, known }: {
+    readonly listen: Address;
+    readonly own: Peer | undefined;
+    readonly known: KnownAs | null;
+  },
+): Address {
+  const { advertise } = values;
+  if (advertise !== undefined && own !== undefined && advertise !== own.address) {
+    throw new UsageError(
+      `Cannot advertise ${advertise}: --peers says that node ${own.id} is at ${own.address}`,
+      { fix: ["leave --advertise away, or use the same address in both"] },
+    );
+  }
+  const address = advertise ?? movedTo(values, known) ?? own?.address ?? listen;
+  if (!isWildcard(address)) return address;
+  const { port } = parseAddress(listen);
+  throw new UsageError(`Cannot advertise ${address}: nobody can reach a wildcard address`, {
+    why: ["other nodes and clients are told this address"],
+    fix: [`say how this machine is reached: --advertise HOST:${port}`],
+  });
+}
+
+/**
+ * This node's place in a list that was written after its cluster was founded: it has moved. The
+ * list that founded the cluster, which may stay in a unit for ever, says nothing new.
+ */
+function listedAnew({ id, peers }: StartValues, known: KnownAs | null): Address | undefined {
+  if (known === null || peers === undefined) return undefined;
+  const isFounding = deriveClusterId(known.clusterName, peers) === known.clusterId;
+  return isFounding ? undefined : peers.find((peer) => peer.id === id)?.address;
+}
+
+/** Where a node that its cluster knows is now, by its --listen; null for one that is not known. */
+function movedTo({ listen }: StartValues, known: KnownAs | null): Address | null {
+  const address = known?.address ?? null;
+  if (address === null || listen === undefined || !isWildcard(listen)) {
+    return address === null ? null : listen ?? address;
+  }
+  // Every interface of the same machine, at a port that may be another one.
+  return joinAddress({ host: parseAddress(address).host, port: parseAddress(listen).port });
+}
+
+/** The addresses in flags that found no cluster any more. */
+function otherAddressesOf({ id, peers = [], join = [] }: StartValues): NodePlan["otherAddresses"] {
+  return [...peers.filter((peer) => peer.id !== id), ...join.map((address) => ({ address }))];
+}
+
+/** A node that joins must be reached by the members, and is none of them itself. */
+function checkJoin(endpoints: readonly Address[], advertise: Address): void {
+  if (endpoints.includes(advertise)) {
+    throw new UsageError(`Cannot join at ${advertise}: this node itself is to be there`, {
+      fix: [
+        "name nodes of the cluster: --join HOST:PORT",
+        "another address for this one: --listen",
+      ],
+    });
+  }
+  const far = endpoints.find((endpoint) => !isLoopback(endpoint));
+  if (far === undefined || !isLoopback(advertise)) return;
+  throw new UsageError(`Cannot join from ${advertise}: only this machine reaches it`, {
+    why: [`the cluster is at ${far}, and its nodes are told this address`],
+    fix: ["say how this machine is reached: --listen HOST:PORT, or --advertise HOST:PORT"],
+  });
+}
+
+/** Each of a node's services has a port of its own: the system would blame another process. */
+function checkPorts(listen: Address, { http, etcd }: StartValues): void {
+  const taken = [{ flag: "--listen", address: listen }];
+  for (const [flag, address] of [["--etcd", etcd], ["--http", http]] as const) {
+    if (address === undefined) continue;
+    const other = taken.find((one) => meets(one.address, address));
+    if (other !== undefined) {
+      throw new UsageError(`Cannot use ${address} for both ${other.flag} and ${flag}`, {
+        fix: ["give each a port of its own"],
+      });
+    }
+    taken.push({ flag, address });
+  }
+}
+
+/** Whether the system lets only one of them be listened on; port 0 is any that is free. */
+function meets(one: Address, other: Address): boolean {
+  const { host, port } = parseAddress(one);
+  const second = parseAddress(other);
+  const isSameHost = host === second.host || covers(one, second.host) || covers(other, host);
+  return isSameHost && port === second.port && port !== 0;
+}
+
+/** Whether an address stands for this host, too: all of IPv4 leaves IPv6 to others. */
+function covers(address: Address, host: string): boolean {
+  return isWildcard(address) && !(address.startsWith("0.0.0.0:") && host.includes(":"));
+}
+
+/** Where the data directory is. */
+export function dataPathOf({ data, id }: StartValues): string {
+  return data ?? `raft-data/${id}`;
+}
+
+/**
+ * Works out what is not said and refuses what does not fit together.
+ *
+ * @param values The checked flags.
+ * @param known What the data directory says of the node; null before it has a cluster.
+ */
+export function planNode(values: StartValues, known: KnownAs | null = null): NodePlan {
+  const { id, heartbeatMs, electionTimeoutMs } = values;
+  if (electionTimeoutMs < heartbeatMs * HEARTBEATS_IN_ELECTION_TIMEOUT_MIN) {
+    throw new UsageError(
+      `Cannot use --election-timeout ${electionTimeoutMs}ms with --heartbeat ${heartbeatMs}ms`,
+      { fix: [`want at least ${HEARTBEATS_IN_ELECTION_TIMEOUT_MIN} heartbeats in it`] },
+    );
+  }
+  // A node that has a cluster keeps it: --peers and --bootstrap found one, and change none.
+  const formation: Formation = known === null ? formationOf(values) : { kind: "existing" };
+  const own = known === null ? ownEntry(values) : undefined;
+  const listen = values.listen ?? listedAnew(values, known) ?? known?.address ?? own?.address ??
+    LISTEN_DEFAULT;
+  checkPorts(listen, values);
+  const advertise = advertiseOf({ ...values, listen }, { listen, own, known });
+  const knownAs = values.advertise === undefined ? known?.address ?? null : null;
+  if (formation.kind === "join") checkJoin(formation.endpoints, advertise);
+  return {
+    nodeId: id,
+    dataPath: dataPathOf(values),
+    clusterName: values.cluster ?? known?.clusterName ?? CLUSTER_DEFAULT,
+    listen,
+    advertise,
+    ...(knownAs === null || knownAs === advertise ? {} : { knownAs }),
+    otherAddresses: known === null ? [] : otherAddressesOf(values),
+    formation,
+  };
+}
+
+/** The flags that say who a node is, where, and in which cluster. */
+const FLAGS_OF_PLACE: ReadonlySet<string> = new Set(
+  ["id", "data", "listen", "advertise", "cluster", "bootstrap", "peers", "join"],
+);
+
+/** What a node needs of its command line to advise another one. */
+export function commandLineOf(
+  { peers = [], join = [] }: StartValues,
+  resolved: readonly ResolvedField[],
+): NonNullable<NodeOptions["commandLine"]> {
+  const flags = resolved.flatMap(({ field: { flag }, raw, source }) => {
+    if (source !== "flag" || FLAGS_OF_PLACE.has(flag)) return [];
+    if (typeof raw === "boolean") return raw ? [`--${flag}`] : [];
+    return [`--${flag}`, String(raw)];
+  });
+  return { named: [...peers, ...join.map((address) => ({ address }))], flags };
+}
+
+/**
+ * Where a node listens. One that joins with --advertise alone is not reached at the default: where
+ * that address is this machine's it listens there, as it will at every later start.
+ */
+export async function listenOf(
+  { listen, advertise, formation }: NodePlan,
+  { values, routes }: { readonly values: StartValues; readonly routes: Routes | undefined },
+): Promise<Address> {
+  if (formation.kind !== "join" || values.listen !== undefined || routes === undefined) {
+    return listen;
+  }
+  // A tunnel may lead from another port of loopback to the default.
+  if (isLoopback(advertise)) return listen;
+  for (const address of await routes.lookUpOwn(hostOf(advertise)).catch(() => [])) {
+    if (isLoopbackHost(address) || await routes.sourceFor(address) === address) return advertise;
+  }
+  return listen;
+}
+
+/** How a message calls a setting: as whoever wrote it did. */
+function nameOf({ field, source }: ResolvedField): string {
+  if (source === "environment") return field.environment ?? field.flag;
+  return source === "file" ? field.fileKey : `--${field.flag}`;
+}
+
+/** The refusal of a call, or null where it refuses nothing. */
+async function refusalOf(call: () => unknown): Promise<string | null> {
+  try {
+    await call();
+    return null;
+  } catch (error) {
+    if (error instanceof UsageError) return error.message;
+    throw error;
+  }
+}
+
+/**
+ * A line for each value that cannot be used, else for the first that does not fit the others.
+ *
+ * @param resolved The settings of a node; others are passed over.
+ */
+export async function startRefusals(
+  context: Pick<CommandContext, "runtime">,
+  resolved: readonly ResolvedField[],
+): Promise<string[]> {
+  const own = resolved.filter(({ field }) => field.key in startSettings.shape);
+  const raw: Record<string, unknown> = {};
+  const refusals: string[] = [];
+  for (const one of own) {
+    const { field, raw: value } = one;
+    if (value === undefined) continue;
+    raw[field.key] = value;
+    const shape = { [field.key]: startSettings.shape[field.key as keyof StartValues] };
+    const group = settings(shape) as unknown as Settings;
+    const check = (): unknown => checkSettings({ group, raw, nameOf: () => nameOf(one) });
+    const refusal = await refusalOf(check);
+    if (refusal !== null) refusals.push(refusal);
+  }
+  // Without an id nothing says yet which node is meant: it comes with the command.
+  if (refusals.length > 0 || raw["id"] === undefined) return refusals;
+  const values = checkSettings({ group: startSettings, raw, nameOf: ({ flag }) => `--${flag}` });
+  const known = await readKnownAs(await context.runtime(), dataPathOf(values)).catch(() => null);
+  const refusal = await refusalOf(() => planNode(values, known));
+  return refusal === null ? [] : [refusal];
+}

@@ -1,0 +1,132 @@
+/**
+ * `raft top`: how much the cluster does, and how its members keep up.
+ *
+ * @module
+ */
+import type { MemberStatus } from "../../client/administration/ask_every_member.ts";
+import { settings } from "../../config/settings.ts";
+import { formatDuration } from "../../config/units.ts";
+import type { NodeId } from "../../types.ts";
+import { type MemberView, viewCluster } from "../cluster/cluster_view.ts";
+import { liveTimes } from "../cluster/survey_times.ts";
+import { type CommandResult, declareCommand } from "../command.ts";
+import { liveSettings, showLive } from "../output/repeated_view.ts";
+import { alignColumns, type Style } from "../output/style.ts";
+
+const COLUMNS = ["id", "address", "role", "applied/s", "lag", "round trip", "leader heard", "up"];
+
+/** How far a node was when it was last looked at. */
+interface Look {
+  readonly atMs: number;
+  readonly appliedIndex: number;
+}
+
+/** A member with what it does. */
+interface MemberLoad extends Pick<MemberView, "id" | "address" | "role" | "reachable" | "lag"> {
+  /** Entries a second since the last look; null at the first, and where it did not answer. */
+  readonly appliedPerSecond: number | null;
+  readonly roundTripMs: number | null;
+  readonly leaderContactAgeMs: number | null;
+  readonly uptimeMs: number | null;
+}
+
+function toTenths(number: number | null): number | null {
+  return number === null ? null : Math.round(number * 10) / 10;
+}
+
+function duration(durationMs: number | null): string {
+  return durationMs === null ? "-" : formatDuration(Math.round(durationMs));
+}
+
+function rowOf({ id, address, role, reachable, lag, ...load }: MemberLoad): string[] {
+  return [
+    String(id),
+    address,
+    reachable ? role : `${role} (NOT REACHED)`,
+    String(load.appliedPerSecond ?? "-"),
+    String(lag ?? "-"),
+    duration(load.roundTripMs),
+    duration(load.leaderContactAgeMs),
+    duration(load.uptimeMs),
+  ];
+}
+
+/** Looks again and again, and knows how it was before. */
+class Observer {
+  #looks = new Map<NodeId, Look>();
+
+  /** What has changed since the last look. */
+  see(statuses: readonly MemberStatus[], atMs: number, style: Style): CommandResult {
+    const view = viewCluster(statuses);
+    const looks = new Map<NodeId, Look>();
+    const members = view.members.map(({ id, address, role, reachable, lag }): MemberLoad => {
+      const answer = statuses.find(({ status }) => status?.nodeId === id);
+      const status = answer?.status ?? null;
+      if (status !== null) looks.set(id, { atMs, appliedIndex: status.appliedIndex });
+      return {
+        id,
+        address,
+        role,
+        reachable,
+        lag,
+        appliedPerSecond: rateOf(this.#looks.get(id), looks.get(id)),
+        roundTripMs: toTenths(answer?.roundTripMs ?? null),
+        leaderContactAgeMs: status?.leaderContactAgeMs ?? null,
+        uptimeMs: status?.uptimeMs ?? null,
+      };
+    });
+    this.#looks = looks;
+    const { leader, term, commitIndex } = view;
+    const time = new Date().toISOString();
+    const leads = leader === null ? style.red("no leader") : `leader ${leader.id}, term ${term}`;
+    const rows = members.map(rowOf);
+    const table = alignColumns([COLUMNS.map((name) => name.toUpperCase()), ...rows]);
+    const alarms = view.alarms.map(({ message }) => style.red(`ALARM: ${message}`));
+    return {
+      document: {
+        time,
+        leader,
+        term,
+        commitIndex,
+        members: members.map((member) => ({ ...member })),
+      },
+      text: [`${time}  ${leads}, commit index ${commitIndex}`, "", table, ...alarms],
+      table: { columns: COLUMNS, rows },
+    };
+  }
+}
+
+function rateOf(before: Look | undefined, now: Look | undefined): number | null {
+  if (before === undefined || now === undefined || now.atMs <= before.atMs) return null;
+  // A node that has begun anew applies its log again.
+  const entries = Math.max(0, now.appliedIndex - before.appliedIndex);
+  return Math.round(entries * 1000 / (now.atMs - before.atMs));
+}
+
+/** `raft top` */
+export const top = declareCommand({
+  name: "top",
+  summary: "Watch the members at work: entries a second, lag, round trips",
+  description: "One line for each member, renewed every second. An entry is a command, or one " +
+    "that the cluster writes for itself; a member that applies fewer than the others falls " +
+    "behind. The round trip is measured from here.",
+  examples: {
+    "raft top": "until Ctrl-C",
+    "raft top --interval 5s -o json >> load.jsonl": "a document each five seconds",
+    "raft top --count 2 -o json | tail -1": "the load of one second",
+  },
+  options: settings(liveSettings),
+  async run(context, { options: { intervalMs, count } }) {
+    const cluster = await context.cluster();
+    const { clock } = await context.runtime();
+    const observer = new Observer();
+    return showLive(context, {
+      intervalMs,
+      count,
+      look: async () => {
+        const statuses = await cluster.statusOfAll(liveTimes(context));
+        return observer.see(statuses, clock.nowMs(), context.style);
+      },
+    });
+  },
+});

@@ -1,0 +1,306 @@
+/**
+ * `raft wait …`: each looks again and again until what it waits for is there; for a key when that
+ * was changed.
+ *
+ * @module
+ */
+import { isSameBytes } from "../../../bytes.ts";
+import type { Membership } from "../../../client/administration/membership.ts";
+import type { KeyValueWatch } from "../../../client/key_value/key_value_watch.ts";
+import { choice, data, integer, optional, settings } from "../../../config/settings.ts";
+import { formatDuration } from "../../../config/units.ts";
+import { counted } from "../../../counted.ts";
+import { DeniedError, RaftError } from "../../../errors.ts";
+import type { NodeId } from "../../../types.ts";
+import { keyBytes, keyFields, printable, toBytes, valueFields } from "../../bytes_text.ts";
+import { checkHealth } from "../../cluster/cluster_health.ts";
+import { viewCluster } from "../../cluster/cluster_view.ts";
+import { lookTimes } from "../../cluster/survey_times.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { readOptions } from "../../key_value_requests.ts";
+import { KeyAlarm } from "./key_alarm.ts";
+
+/** `raft wait leader` */
+export const waitLeader = declareCommand({
+  name: "wait leader",
+  confirms: true,
+  summary: "Wait until there is a leader",
+  description: "Nodes that cannot be reached are tried again until the deadline; then exit code 4.",
+  examples: { "raft wait leader --timeout 30s": "after starting the nodes" },
+  async run(context) {
+    const cluster = await context.cluster();
+    return waitUntil(context, {
+      what: "a leader",
+      look: async () => {
+        const { id, address, term } = await cluster.leader({
+          timeoutMs: context.remainingMs(),
+        });
+        return { result: { document: { id, address, term }, text: `${id} ${address}` } };
+      },
+    });
+  },
+});
+
+/** `raft wait healthy` */
+export const waitHealthy = declareCommand({
+  name: "wait healthy",
+  confirms: true,
+  summary: "Wait until the cluster is healthy",
+  description: "Healthy means what raft health calls healthy. At the deadline: exit code 4.",
+  examples: {
+    "raft wait healthy --timeout 1m": "before a deployment goes on",
+    "raft wait healthy --voters 3": "and it has exactly three voters",
+  },
+  options: settings({
+    voters: optional(integer({
+      placeholder: "N",
+      summary: "And has exactly this many voters",
+      min: 1,
+    })),
+  }),
+  run(context, { options: { voters: wanted } }) {
+    const voters = wanted === undefined ? "" : ` with ${counted(wanted, "voter")}`;
+    return waitUntil(context, {
+      what: `a healthy cluster${voters}`,
+      look: async () => {
+        const { status, reasons, view } = await checkHealth(context, lookTimes(context));
+        const count = view?.voters.count ?? 0;
+        if (status !== "healthy") return { missing: `${status}: ${reasons.join("; ")}` };
+        if (wanted !== undefined && count !== wanted) {
+          return { missing: `it has ${counted(count, "voter")}, want ${wanted}` };
+        }
+        const document = { status, reasons, voters: count };
+        return { result: { document, text: `healthy, ${counted(count, "voter")}` } };
+      },
+    });
+  },
+});
+
+/** `raft wait key K[=V]` */
+export const waitKey = declareCommand({
+  name: "wait key",
+  summary: "Wait until a key exists, or holds a value",
+  description: "K waits until the key exists; K=V until it holds V (split at the first =). At " +
+    "the deadline: exit code 4.",
+  examples: {
+    "raft wait key ready --timeout 1m": "until somebody wrote it",
+    "raft wait key state=done": "until it says done",
+  },
+  arguments: settings({
+    key: data({ placeholder: "K[=V]", summary: "The key, and what it has to hold" }),
+  }),
+  async run(context, { arguments: { key: asked } }) {
+    const at = asked.indexOf("=");
+    const key = keyBytes(at < 0 ? asked : asked.slice(0, at));
+    const value = at < 0 ? null : toBytes(asked.slice(at + 1));
+    const { keyValue } = await context.cluster();
+    return waitUntil(context, {
+      what: value === null ? `key "${printable(key)}"` : `${printable(key)}=${printable(value)}`,
+      watch: () => keyValue.watch(key, readOptions(context)),
+      look: async () => {
+        const read = await keyValue.get(key, readOptions(context));
+        if (!read.found) return { missing: "the key does not exist" };
+        if (value !== null && !isSameBytes(value, read.value)) {
+          return { missing: `it holds ${printable(read.value).slice(0, 80)}` };
+        }
+        const { revision, servedBy } = read;
+        const document = { ...keyFields(key), ...valueFields(read.value), revision, servedBy };
+        return { result: { document, text: read.value } };
+      },
+    });
+  },
+});
+
+/** `raft wait absent K` */
+export const waitAbsent = declareCommand({
+  name: "wait absent",
+  confirms: true,
+  summary: "Wait until a key does not exist",
+  description: "At the deadline: exit code 4.",
+  examples: { "raft wait absent maintenance": "until somebody deletes it" },
+  arguments: settings({ key: data({ placeholder: "K", summary: "The key" }) }),
+  async run(context, { arguments: { key: asked } }) {
+    const key = keyBytes(asked);
+    const { keyValue } = await context.cluster();
+    return waitUntil(context, {
+      what: `key "${printable(key)}" to go`,
+      watch: () => keyValue.watch(key, readOptions(context)),
+      look: async () => {
+        const read = await keyValue.get(key, readOptions(context));
+        if (read.found) return { missing: `it exists, revision ${read.revision}` };
+        const document = { ...keyFields(key), absent: true, servedBy: read.servedBy };
+        return { result: { document, text: `${printable(key)} does not exist` } };
+      },
+    });
+  },
+});
+
+/** `raft wait index N` */
+export const waitIndex = declareCommand({
+  name: "wait index",
+  confirms: true,
+  summary: "Wait until an entry of the log is committed",
+  description: "The index is what put prints as its revision. At the deadline: exit code 4.",
+  examples: { "raft wait index 1042": "until entry 1042 is committed" },
+  arguments: settings({
+    index: integer({ placeholder: "N", summary: "The index of the entry", min: 1 }),
+  }),
+  async run(context, { arguments: { index } }) {
+    const cluster = await context.cluster();
+    return waitUntil(context, {
+      what: `entry ${index} to be committed`,
+      look: async () => {
+        const statuses = await cluster.statusOfAll(lookTimes(context));
+        const { commitIndex } = viewCluster(statuses);
+        if (commitIndex < index) return { missing: `the commit index is ${commitIndex}` };
+        return { result: { document: { index, commitIndex }, text: `committed ${commitIndex}` } };
+      },
+    });
+  },
+});
+
+const STATES = ["caught-up", "voter", "gone"] as const;
+
+/** What is so in the end. */
+const REACHED = {
+  "caught-up": "has caught up",
+  "voter": "is a voter",
+  "gone": "is no member",
+} as const;
+
+type State = (typeof STATES)[number];
+
+/** The same, where it is still to come. */
+const AWAITED: Readonly<Record<State, string>> = {
+  "caught-up": "to have caught up",
+  "voter": "to have a vote",
+  "gone": "to be gone",
+};
+
+/** What is missing until the member is as wanted; null where nothing is. */
+function missing(membership: Membership, id: NodeId, state: State): string | null {
+  const { members, isJoint, commitIndex } = membership;
+  const member = members.find((other) => other.id === id);
+  if (isJoint && state !== "caught-up") return "a change of the voters is under way";
+  if (state === "gone") return member === undefined ? null : `node ${id} is a member`;
+  if (member === undefined) return `node ${id} is no member`;
+  if (state === "voter") return member.voter ? null : `node ${id} is a learner`;
+  const { matchIndex } = member;
+  return matchIndex >= commitIndex
+    ? null
+    : `node ${id} has ${matchIndex} of ${commitIndex} entries`;
+}
+
+/** `raft wait member ID STATE` */
+export const waitMember = declareCommand({
+  name: "wait member",
+  confirms: true,
+  summary: "Wait until a member has caught up, votes, or is gone",
+  description:
+    "caught-up: it has everything that is committed. voter: it has a vote. gone: it is no longer " +
+    "a member. At the deadline: exit code 4.",
+  examples: {
+    "raft wait member 4 voter --timeout 5m": "after raft member add",
+    "raft wait member 3 gone": "after raft member remove",
+  },
+  arguments: settings({
+    id: integer({ placeholder: "ID", summary: "The member", min: 1 }),
+    state: choice(STATES, { summary: "What to wait for" }),
+  }),
+  async run(context, { arguments: { id, state } }) {
+    const cluster = await context.cluster();
+    return waitUntil(context, {
+      what: `node ${id} ${AWAITED[state]}`,
+      look: async (): Promise<Look> => {
+        const membership = await cluster.members({ timeoutMs: context.remainingMs() });
+        const lack = missing(membership, id, state);
+        if (lack !== null) return { missing: lack };
+        const { configurationIndex } = membership;
+        const document = { id, state, configurationIndex };
+        return { result: { document, text: `node ${id} ${REACHED[state]}` } };
+      },
+    });
+  },
+});
+
+/** The pause between two looks: short at first, then longer. */
+const PAUSE_MS_MIN = 50;
+const PAUSE_MS_MAX = 500;
+
+/** What one look found: the result, or what is missing still. */
+type Look = { readonly result: CommandResult } | { readonly missing: string };
+
+/** What to wait for. */
+interface WaitOptions {
+  /** In words, for the message: `a leader`. */
+  readonly what: string;
+  /** Looks once; a RaftError counts as "not yet". */
+  readonly look: () => Promise<Look>;
+  /** Tells when it may be there; without one it is looked for every now and then. */
+  readonly watch?: () => KeyValueWatch;
+}
+
+/** Looks once; an error that may pass is what is missing. */
+async function lookOnce(look: () => Promise<Look>): Promise<Look> {
+  try {
+    return await look();
+  } catch (error) {
+    if (error instanceof DeniedError) throw error;
+    const mayPass = error instanceof RaftError ||
+      (error instanceof CommandFailure && error.isRetryable);
+    if (!mayPass) throw error;
+    return { missing: error.message };
+  }
+}
+
+/**
+ * Looks again and again until it is there; exit code 4 where the deadline passes first.
+ *
+ * @param context The command, whose deadline counts.
+ * @param options What to wait for.
+ */
+async function waitUntil(
+  context: CommandContext,
+  { what, look, watch }: WaitOptions,
+): Promise<CommandResult> {
+  const { clock } = await context.runtime();
+  let alarm: KeyAlarm | null = null;
+  let pauseMs = PAUSE_MS_MIN;
+  let missing = "";
+  try {
+    for (let isLast = false;;) {
+      const seen = await lookOnce(look);
+      if ("result" in seen) return seen.result;
+      if (context.signal.aborted) throw new CommandFailure("stopped", { exit: ExitCode.condition });
+      context.detail(`not yet: ${seen.missing}`);
+      context.waitsFor(what, seen.missing);
+      // The last look may have failed for lack of time alone: then the one before it says more.
+      if (!isLast || missing === "") missing = seen.missing;
+      const leftMs = context.remainingMs() - PAUSE_MS_MIN;
+      if (leftMs <= 0) throw notInTime(context, what, missing);
+      isLast = leftMs <= pauseMs;
+      if (watch === undefined) {
+        await new Promise<void>((resolve) => clock.setTimer(resolve, Math.min(pauseMs, leftMs)));
+      } else {
+        alarm ??= new KeyAlarm(clock, watch());
+        await alarm.wait({ pauseMs: Math.min(pauseMs, leftMs), leftMs });
+      }
+      pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX);
+    }
+  } finally {
+    alarm?.close();
+  }
+}
+
+function notInTime({ globals }: CommandContext, what: string, missing: string): CommandFailure {
+  return new CommandFailure(
+    `gave up waiting for ${what} after ${formatDuration(globals.timeoutMs)}`,
+    {
+      exit: ExitCode.condition,
+      why: [missing],
+      fix: ["wait longer: --timeout 60s", "see what is wrong: raft health"],
+      isRetryable: true,
+    },
+  );
+}

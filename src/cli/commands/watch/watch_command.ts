@@ -1,0 +1,339 @@
+/**
+ * `raft watch`: what becomes of keys, as lines or as runs of a program.
+ *
+ * @module
+ */
+import { isSameBytes } from "../../../bytes.ts";
+import type { KeyValueWatch, WatchOptions } from "../../../client/key_value/key_value_watch.ts";
+import {
+  choice,
+  data,
+  integer,
+  optional,
+  program,
+  settings,
+  type SettingValues,
+  toggle,
+} from "../../../config/settings.ts";
+import { formatDuration } from "../../../config/units.ts";
+import { UsageError } from "../../../config/usage_error.ts";
+import { RevisionCompactedError } from "../../../errors.ts";
+import type { SignalName } from "../../../runtime/process.ts";
+import type { Clock } from "../../../runtime/runtime.ts";
+import { keyBytes, toBytes } from "../../bytes_text.ts";
+import type { KeyValueAccess } from "../../cluster/cluster.ts";
+import { type CommandContext, declareCommand } from "../../command.ts";
+import { BROKEN_PIPE_EXIT, CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { prefixHint, readOptions } from "../../key_value_requests.ts";
+import { onTimeOver } from "../../output/repeated_view.ts";
+import { onStopSignals, signalExitCode } from "../../terminal.ts";
+import { ChangeCollector, ChangePrinter, type ChangeReaction } from "./change_printer.ts";
+import { ChangeRunner, EXEC_MODES, isUnrunnable } from "./change_runner.ts";
+
+const watchOptions = settings({
+  prefix: optional(data({ placeholder: "P", summary: "Every key that begins with this" })),
+  end: optional(data({
+    placeholder: "KEY",
+    summary: "Every key from KEY up to this one, which is not included",
+  })),
+  from: optional(integer({
+    placeholder: "REVISION",
+    summary: "Start with the changes of this revision, which may be past",
+    min: 1,
+  })),
+  initial: toggle({ summary: "Start with what is there now" }),
+  previous: toggle({ summary: "Show what the key held before" }),
+  count: optional(integer({ placeholder: "N", summary: "Stop after this many changes", min: 1 })),
+  until: optional(data({ placeholder: "KEY=VALUE", summary: "Stop once the key holds this" })),
+  execMode: optional(choice(EXEC_MODES, {
+    summary: "What happens to changes while CMD runs: a run for each, one run for the latest, or " +
+      "a restart of CMD",
+    defaultNote: "queue",
+  })),
+});
+
+type WatchFlags = SettingValues<(typeof watchOptions)["shape"]>;
+
+/** What has to hold in the end. */
+interface Goal {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
+
+function goalOf(until: string | undefined): Goal | null {
+  if (until === undefined) return null;
+  const at = until.indexOf("=");
+  if (at < 0) {
+    throw new UsageError(`Cannot use --until ${until}: it has no value`, {
+      fix: ["write --until KEY=VALUE; the first = separates them"],
+    });
+  }
+  return { key: keyBytes(until.slice(0, at)), value: toBytes(until.slice(at + 1)) };
+}
+
+/** Begins to watch the keys that were named. */
+function openWatch(
+  keyValue: KeyValueAccess,
+  { key, flags, options }: {
+    readonly key: string | undefined;
+    readonly flags: WatchFlags;
+    readonly options: WatchOptions;
+  },
+): KeyValueWatch {
+  const { prefix, end, from, initial, previous: withPrevious } = flags;
+  if (prefix !== undefined && (key ?? end) !== undefined) {
+    throw new UsageError("Cannot use --prefix with KEY or --end", {
+      fix: [
+        "want KEY, KEY and --end, or --prefix P",
+        "is KEY a command to run? write -- in front of it",
+      ],
+    });
+  }
+  if (initial && from !== undefined) {
+    throw new UsageError("Cannot begin both with what is there and with a revision", {
+      fix: ["want --initial or --from REVISION"],
+    });
+  }
+  const all = { ...options, initial, withPrevious, ...(from === undefined ? {} : { from }) };
+  if (end !== undefined) return keyValue.watchRange(toBytes(key ?? ""), toBytes(end), all);
+  if (key === undefined) return keyValue.watchPrefix(toBytes(prefix ?? ""), all);
+  return keyValue.watch(keyBytes(key), all);
+}
+
+/** Whether the goal was reached before the first change that the watch will tell. */
+async function isReached(
+  context: CommandContext,
+  { keyValue, watch, goal }: {
+    readonly keyValue: KeyValueAccess;
+    readonly watch: KeyValueWatch;
+    readonly goal: Goal;
+  },
+): Promise<boolean> {
+  await watch.ready();
+  const { found, value, revision } = await keyValue.get(goal.key, readOptions(context));
+  return found && isSameBytes(value, goal.value) && revision <= watch.revision;
+}
+
+/**
+ * How a watch has ended: what was asked for has come, nobody wants more changes, or somebody or the
+ * time has ended it.
+ */
+type Ending = "met" | "unwanted" | "ended";
+
+/** Hands on changes. */
+async function follow(
+  watch: KeyValueWatch,
+  { count, goal, reaction }: {
+    readonly count: number | undefined;
+    readonly goal: Goal | null;
+    readonly reaction: ChangeReaction;
+  },
+): Promise<Ending> {
+  let taken = 0;
+  let isMet = false;
+  for await (const change of watch) {
+    await reaction.take(change);
+    if (reaction.isOver) return "unwanted";
+    taken += 1;
+    isMet ||= goal !== null && change.op === "put" && isSameBytes(change.key, goal.key) &&
+      isSameBytes(change.value, goal.value);
+    // What was there in the beginning is shown to its end.
+    if ((isMet && watch.revision > 0) || taken === count) return "met";
+  }
+  return reaction.isOver ? "unwanted" : "ended";
+}
+
+/** Who watches `flags/` waits for ever. Said beside the watch, which waits for nothing. */
+async function hintAtPrefix(context: CommandContext, key: string): Promise<void> {
+  const asked = { key: toBytes(key), line: "watch --prefix", isAwaited: true };
+  (await prefixHint(context, asked)).forEach(context.talk);
+}
+
+/** How often it is checked that a watch has a node, in milliseconds. */
+const LOOK_MS = 1_000;
+/** After how many checks without one people are told. */
+const LOOKS_MAX = 3;
+
+/** Tells people where nothing comes because no node is there, until it is ended. */
+function tellCutOff(context: CommandContext, clock: Clock, watch: KeyValueWatch): () => void {
+  let count = 0;
+  let hasBegun = false;
+  watch.ready().then(() => hasBegun = true, () => {});
+  const look = (): void => {
+    // One that has not begun fails where nobody serves it in time.
+    if (hasBegun) tell();
+    else if (watch.isCutOff) context.waitsFor("a node that serves the watch");
+    timer = clock.setTimer(look, LOOK_MS);
+    clock.unref?.(timer);
+  };
+  const tell = (): void => {
+    if (count >= LOOKS_MAX && !watch.isCutOff) context.talk("the watch goes on");
+    count = watch.isCutOff ? count + 1 : 0;
+    if (count === LOOKS_MAX) {
+      context.talk("no node can be reached that serves the watch: it goes on once one can");
+    }
+  };
+  let timer = clock.setTimer(look, LOOK_MS);
+  clock.unref?.(timer);
+  return () => clock.clearTimer(timer);
+}
+
+/** Closes the watch at the end of the time that somebody has set for it. */
+function limitTime(context: CommandContext, clock: Clock, watch: KeyValueWatch): () => void {
+  let forget: (() => void) | null = () => {};
+  // Who serves it has to be found in the same time: that nobody does is an error.
+  watch.ready().then(() => {
+    if (forget !== null) forget = onTimeOver(context, clock, () => watch.close());
+  }, () => {});
+  return () => {
+    forget?.();
+    forget = null;
+  };
+}
+
+function explainCompacted(error: unknown): never {
+  if (!(error instanceof RevisionCompactedError)) throw error;
+  const { keptFrom } = error;
+  throw new CommandFailure(`changes before revision ${keptFrom} are no longer kept`, {
+    exit: ExitCode.notFound,
+    fix: [`go on from there: --from ${keptFrom}`, "or begin with what is there now: --initial"],
+    // Who runs a program for each change has to begin anew then, and by itself.
+    keepsExit: true,
+    cause: error,
+  });
+}
+
+/** What is done with each change. */
+async function reactionOf(
+  context: CommandContext,
+  { command, flags: { previous: withPrevious, execMode: mode = "queue" } }: {
+    readonly command: readonly string[] | undefined;
+    readonly flags: WatchFlags;
+  },
+): Promise<ChangeReaction> {
+  const { host, isInShell, isJson } = context;
+  const { clock } = await context.runtime();
+  if (command !== undefined) {
+    const ended = (exit: number): void => {
+      if (exit !== 0 && !isUnrunnable(exit)) context.talk(`${command[0]} ended with code ${exit}`);
+    };
+    return new ChangeRunner({ host, clock, command, mode, withPrevious, ended });
+  }
+  // A shell that is given its lines prints one document for each.
+  const isCollected = isInShell && isJson && !host.standardInput.isTerminal;
+  if (isCollected) return new ChangeCollector(withPrevious);
+  return new ChangePrinter(context, clock, withPrevious);
+}
+
+function checkProgram(
+  { isInShell }: CommandContext,
+  command: readonly string[] | undefined,
+  { execMode }: WatchFlags,
+): void {
+  if (execMode !== undefined && command === undefined) {
+    throw new UsageError("Cannot use --exec-mode without a command", {
+      fix: ["write the command behind --: raft watch KEY --exec-mode latest -- CMD"],
+    });
+  }
+  if (isInShell && command !== undefined) {
+    throw new UsageError("Cannot run a program for each change inside the shell", {
+      fix: ["run raft watch in another terminal"],
+    });
+  }
+}
+
+/** Whether the exit code says that something has come. */
+function awaitsSomething({ count, until }: WatchFlags): boolean {
+  return count !== undefined || until !== undefined;
+}
+
+/** The time is over: that is how it was to end, unless something was waited for. */
+function checkDone({ globals }: CommandContext, flags: WatchFlags): void {
+  if (!awaitsSomething(flags)) return;
+  const { count, until } = flags;
+  const what = until ?? (count === 1 ? "a change" : `${count} changes`);
+  throw new CommandFailure(
+    `gave up waiting for ${what} after ${formatDuration(globals.timeoutMs)}`,
+    {
+      exit: ExitCode.condition,
+      fix: ["wait longer: --timeout 60s, or leave it out"],
+      isRetryable: true,
+    },
+  );
+}
+
+/** `raft watch` */
+export const watch = declareCommand({
+  name: "watch",
+  summary: "Follow changes to keys",
+  description: "Prints each change to a key, to all keys that begin with --prefix, or to every " +
+    "key: the revision, put, del or expire, the key, and its value. Each change is printed once " +
+    "and in order, whatever happens to the nodes.\n\nA program after -- is run for each change. " +
+    "Its environment has RAFT_WATCH_KEY, RAFT_WATCH_VALUE, RAFT_WATCH_OP and " +
+    "RAFT_WATCH_REVISION, except for what cannot be a variable; its standard input has the " +
+    "change as a line of JSON. For changes that come while it runs, --exec-mode queue runs it " +
+    "once each, latest once for the last one, and restart ends it with SIGTERM and starts it " +
+    "again. The exit code is that of the last run.\n\nThe last changes are kept: --from starts " +
+    "at an earlier revision, with exit code 3 if that is no longer kept. --timeout ends the " +
+    "watch, with exit code 4 if --count or --until was not reached.",
+  examples: {
+    "raft watch config/color": "until Ctrl-C",
+    "raft watch --prefix jobs/ --until jobs/7=done": "what happens until job 7 is done",
+    "raft watch --from 1042 -o json": "every change from this revision on, a line each",
+    "raft watch config --initial -- sh -c 'echo \"$RAFT_WATCH_VALUE\" > app.conf'":
+      "write it to a file, now and after each change",
+    "raft watch config --initial --exec-mode restart -- ./server":
+      "a server that restarts with each change",
+  },
+  returnsProgramCode: true,
+  arguments: settings({
+    key: optional(data({
+      placeholder: "KEY",
+      summary: "The key; every key unless given",
+    })),
+    command: program({ summary: "Run this for each change" }),
+  }),
+  options: watchOptions,
+  async run(context, { arguments: { key, command }, options: flags }) {
+    const goal = goalOf(flags.until);
+    checkProgram(context, command, flags);
+    const { keyValue } = await context.cluster();
+    const { clock } = await context.runtime();
+    const reaction = await reactionOf(context, { command, flags });
+    const watch = openWatch(keyValue, { key, flags, options: readOptions(context) });
+    if (key !== undefined && flags.end === undefined) void hintAtPrefix(context, key);
+    let stopExit = 0;
+    const stop = (signal: SignalName): void => {
+      stopExit = signalExitCode(signal);
+      reaction.stop();
+      watch.close();
+    };
+    const releases = [
+      onStopSignals(context, stop, () => reaction.kill()),
+      tellCutOff(context, clock, watch),
+      limitTime(context, clock, watch),
+      // A program that is run for each change needs no reader.
+      ...(command === undefined ? [context.host.onReaderGone(() => watch.close())] : []),
+    ];
+    try {
+      const mayHold = goal !== null && !flags.initial;
+      const ending = mayHold && await isReached(context, { keyValue, watch, goal })
+        ? "met"
+        : await follow(watch, { count: flags.count, goal, reaction });
+      if (ending === "ended") reaction.breakOff();
+      const result = await reaction.end();
+      if (stopExit !== 0) return { ...result, exit: stopExit };
+      if (ending === "ended") checkDone(context, flags);
+      const isCut = ending === "unwanted" && command === undefined && awaitsSomething(flags);
+      return isCut ? { ...result, exit: BROKEN_PIPE_EXIT } : result;
+    } catch (error) {
+      // A program that is left behind would run on beside that of the next watch.
+      reaction.breakOff();
+      await reaction.end();
+      explainCompacted(error);
+    } finally {
+      watch.close();
+      releases.forEach((release) => release());
+    }
+  },
+});

@@ -1,0 +1,96 @@
+/**
+ * What a call of etcd's API is made of here. Each service declares its calls in a table; who reads
+ * gRPC and who reads JSON both find them there.
+ *
+ * @module
+ */
+import type { MessageType, Sendable } from "../../wire/protobuf/message_type.ts";
+import type { CallCounts } from "./call_counts.ts";
+import type { EtcdClient } from "./cluster/etcd_client.ts";
+import type { Stopping } from "./stopping.ts";
+
+/** A call with one request and one answer. */
+export interface UnaryCall<Request = unknown, Response = unknown> {
+  readonly request: MessageType<Request>;
+  readonly response: MessageType<Response>;
+  /** Where the JSON gateway has it, behind `/v3/`; nowhere unless given. */
+  readonly json?: readonly string[];
+  /** Whether it waits for other clients, which may take for ever. */
+  readonly isEndless?: boolean;
+  /**
+   * Answers; rejects with an {@linkcode EtcdError} or a `RaftError`.
+   *
+   * @param signal Aborted when the client waits no more.
+   */
+  answer(client: EtcdClient, request: Request, signal: AbortSignal): Promise<Sendable<Response>>;
+}
+
+/** A call in which both sides send any number of messages. */
+export interface StreamCall<Request = unknown, Response = unknown> {
+  readonly request: MessageType<Request>;
+  readonly response: MessageType<Response>;
+  readonly json?: readonly string[];
+  /** Begins it; what comes goes to what it returns. */
+  open(client: EtcdClient, stream: ResponseStream<Response>): RequestStream<Request>;
+}
+
+/** Fields that many messages have in common, in both forms: who sends one makes no other. */
+export interface SharedFields<Response> {
+  readonly value: Sendable<Response>;
+  /** In binary form, in order. Nobody writes to these bytes. */
+  readonly pieces: readonly Uint8Array[];
+}
+
+/** Takes what is sent in a call. */
+export interface ResponseStream<Response> {
+  /** Whether the client reads; see {@linkcode GrpcCall}. */
+  readonly takesMore: boolean;
+  /** The most bytes of a message that the client is known to take. */
+  readonly messageBytesMax: number;
+  /** Sends a message; `shared` has more of its fields, behind all others by their numbers. */
+  send(response: Sendable<Response>, shared?: SharedFields<Response>): void;
+  /** Ends the call, once; null where all went well. */
+  finish(error: Error | null): void;
+}
+
+/** Takes what comes in a call. No method throws. */
+export interface RequestStream<Request> {
+  message(request: Request): void;
+  ended(): void;
+  cancelled(): void;
+  drained(): void;
+}
+
+/** The calls of some services by their path without the first slash: `etcdserverpb.KV/Range`. */
+export interface EtcdCalls {
+  // deno-lint-ignore no-explicit-any -- Each call has types of its own.
+  readonly unary?: Readonly<Record<string, UnaryCall<any, any>>>;
+  // deno-lint-ignore no-explicit-any -- See above.
+  readonly streams?: Readonly<Record<string, StreamCall<any, any>>>;
+}
+
+/** What the calls of one connection are answered with. */
+export interface Answering {
+  readonly client: EtcdClient;
+  readonly calls: EtcdCalls;
+  readonly counts: CallCounts;
+  /**
+   * Begins when the node stops: streams are cancelled then, and end with an error that has clients
+   * go on elsewhere. Calls with one answer still get it.
+   */
+  readonly stopping: Stopping;
+}
+
+/** Declares a call, so that the compiler knows the types of its request and its response. */
+export function unary<Request, Response>(
+  call: UnaryCall<Request, Response>,
+): UnaryCall<Request, Response> {
+  return call;
+}
+
+/** The same for a stream. */
+export function stream<Request, Response>(
+  call: StreamCall<Request, Response>,
+): StreamCall<Request, Response> {
+  return call;
+}

@@ -1,0 +1,228 @@
+/**
+ * The pages that a node shows of itself over HTTP: `/metrics`, `/health` and `/status`, and behind
+ * a guard `/events`. Whatever tells more than these belongs behind it, too.
+ *
+ * `/health` answers with 200 where the node serves, and 503 where it serves nobody: for what
+ * decides whom to send clients to. What is wrong with a node that serves all the same is in its
+ * text.
+ *
+ * `/readyz` and `/livez` are for what starts and restarts nodes, and ask for no leader: who starts
+ * the second node only when the first is ready would wait for ever, and a restart brings no quorum
+ * back. A node is ready while it takes connections, and alive from before it reads its disk,
+ * however long that takes, until it has stopped.
+ *
+ * @module
+ */
+import type { Metric } from "../observability/metric_catalogue.ts";
+import type { NodeReadings } from "../observability/node_readings.ts";
+import {
+  loadPrometheusMetrics,
+  type PrometheusMetrics,
+} from "../observability/prometheus_metrics.ts";
+import type { HttpAnswer, HttpRequest, ProcessUsage } from "../runtime/process.ts";
+import type { Address, NodeId } from "../types.ts";
+import type { ToldEvent } from "../wire/messages/client_messages.ts";
+import type { StatusMember } from "../wire/messages/node_status.ts";
+import { PageGuard } from "../pages/page_guard.ts";
+
+/** How a node is, in the words of `raft health`. */
+export interface NodeHealth {
+  readonly status: "healthy" | "degraded" | "no_quorum" | "unknown";
+  readonly reasons: readonly string[];
+  /** Whether it serves. */
+  readonly serves: boolean;
+}
+
+/** What the pages are made of. */
+export interface NodePagesOptions {
+  /** Keeps the pages that are not for everybody; nobody sees them unless given. */
+  readonly guard?: PageGuard;
+  /** What the node remembers; nothing unless given. */
+  readonly events?: () => Promise<readonly ToldEvent[]>;
+  /** Null while the node starts. */
+  readonly readings: () => NodeReadings | null;
+  /** What it waits for before that; nothing unless given. */
+  readonly waiting?: () => string | null;
+  /** Whether the node has stopped; never unless given. */
+  readonly hasStopped?: () => boolean;
+  /** Null where nobody can tell. */
+  readonly usage: () => ProcessUsage | null;
+  /** Told beside the metrics that every node has; none unless given. */
+  readonly moreMetrics?: readonly Metric[];
+}
+
+const JSON_TYPE = "application/json; charset=utf-8";
+const TEXT_TYPE = "text/plain; charset=utf-8";
+
+const NOBODY: HttpRequest = { authorization: "" };
+
+/** What is said of a node before it is there. */
+export const STARTING = "the node is starting: it reads what it has on disk";
+
+/** See the comment of this module. */
+export class NodePages {
+  readonly #options: NodePagesOptions;
+  readonly #guard: PageGuard;
+  /** Loaded with the first request for it. */
+  #metrics: Promise<PrometheusMetrics> | null = null;
+  /** What the text under way is made of. */
+  #readings: NodeReadings | null = null;
+
+  /** Reads nothing before it is asked. */
+  constructor(options: NodePagesOptions) {
+    this.#options = options;
+    this.#guard = options.guard ?? new PageGuard(null);
+  }
+
+  /** The page at `path`. */
+  async answer(path: string, request: HttpRequest = NOBODY): Promise<HttpAnswer> {
+    switch (path) {
+      case "/metrics":
+        return await this.#metricsPage();
+      case "/health":
+        return this.#healthPage();
+      case "/readyz":
+        return this.#probePage(this.#options.readings() === null ? this.#starting : null);
+      case "/livez":
+        return this.#probePage(null);
+      case "/status":
+        return this.#statusPage();
+      case "/events":
+        return await this.#guard.refusal(request) ?? await this.#eventsPage();
+      default:
+        return {
+          status: 404,
+          contentType: TEXT_TYPE,
+          body: "There is / (the cluster, in a browser), /learn, /metrics (Prometheus), /health, " +
+            "/status and /live (JSON); /readyz and /livez (probes); with a token /events\n",
+        };
+    }
+  }
+
+  get #starting(): string {
+    return this.#options.waiting?.() ?? STARTING;
+  }
+
+  async #metricsPage(): Promise<HttpAnswer> {
+    const readings = this.#options.readings();
+    if (readings === null) {
+      return { status: 503, contentType: TEXT_TYPE, body: `${this.#starting}\n` };
+    }
+    this.#metrics ??= loadPrometheusMetrics(() => ({
+      ...this.#readings!,
+      process: this.#options.usage(),
+    }), this.#options.moreMetrics);
+    const metrics = await this.#metrics;
+    this.#readings = readings;
+    return { status: 200, contentType: metrics.contentType, body: await metrics.text() };
+  }
+
+  #healthPage(): HttpAnswer {
+    const readings = this.#options.readings();
+    const { serves, ...health }: NodeHealth = readings === null
+      ? { status: "unknown", reasons: [this.#starting], serves: false }
+      : judgeNode(readings);
+    return json(serves ? 200 : 503, health);
+  }
+
+  #probePage(objection: string | null): HttpAnswer {
+    const reason = this.#options.hasStopped?.() === true ? "the node has stopped" : objection;
+    const body = `${reason ?? "ok"}\n`;
+    return { status: reason === null ? 200 : 503, contentType: TEXT_TYPE, body };
+  }
+
+  /** The last events, each with what belongs to it. */
+  async #eventsPage(): Promise<HttpAnswer> {
+    const events = await this.#options.events?.() ?? [];
+    return json(200, {
+      events: events.map(({ number, ageMs, name, message, details }) => {
+        return { ...JSON.parse(details), number, ageMs, event: name, message };
+      }),
+    });
+  }
+
+  #statusPage(): HttpAnswer {
+    const readings = this.#options.readings();
+    return readings === null
+      ? json(503, { error: this.#starting })
+      : json(200, statusDocument(readings.status));
+  }
+}
+
+function json(status: number, document: unknown): HttpAnswer {
+  return { status, contentType: JSON_TYPE, body: `${JSON.stringify(document)}\n` };
+}
+
+/** How a node is, as far as it can say alone. */
+function judgeNode({ status, raft }: NodeReadings): NodeHealth {
+  const reasons = [...status.alarms.map(({ message }) => message), ...status.notes];
+  if (raft === null) return { status: "no_quorum", reasons, serves: false };
+  if (status.leaderId === 0) {
+    return { status: "no_quorum", reasons: ["no leader is known", ...reasons], serves: false };
+  }
+  if (raft.isRestoring) reasons.unshift("a snapshot of the leader replaces the state");
+  const serves = !raft.deviates && !raft.isRestoring;
+  return { status: reasons.length === 0 ? "healthy" : "degraded", reasons, serves };
+}
+
+/** The status of one node in the form of `raft status -o json`, which asks all of them. */
+function statusDocument(status: NodeReadings["status"]): Readonly<Record<string, unknown>> {
+  const { nodeId, clusterName, clusterId, leaderId, leaderAddress, term, commitIndex } = status;
+  return {
+    cluster: clusterName,
+    clusterId,
+    leader: leaderId === 0 ? null : { id: leaderId, address: leaderAddress },
+    term,
+    commitIndex,
+    members: [...status.members].sort((a, b) => a.id - b.id).map((member) =>
+      memberDocument(status, member)
+    ),
+    configurationIndex: status.configurationIndex,
+    joint: status.joint,
+    transferTarget: status.transferTarget === 0 ? null : status.transferTarget,
+    notes: status.notes.map((note) => `node ${nodeId}: ${note}`),
+    alarms: status.alarms.map(({ nodeId: node, index, message }) => ({
+      node: node === 0 ? null : node,
+      index,
+      message,
+    })),
+    format: status.format,
+    formatWaits: status.formatWaits,
+    drained: status.drained,
+  };
+}
+
+interface MemberDocument {
+  readonly id: NodeId;
+  readonly address: Address;
+  readonly role: NodeReadings["status"]["role"] | "unknown";
+  readonly voter: boolean;
+  readonly reachable: boolean;
+  readonly matchIndex: number | null;
+  readonly lag: number | null;
+  readonly version: string;
+  readonly promotion: boolean;
+  readonly snapshotIndex: number | null;
+}
+
+/** Of the others a node knows what its connection and, at a leader, their answers say. */
+function memberDocument(
+  { nodeId, role, leaderId, lastIndex, snapshotIndex, promotions }: NodeReadings["status"],
+  { id, address, voter, reachable, matchIndex, version }: StatusMember,
+): MemberDocument {
+  const isSelf = id === nodeId;
+  const isLed = role === "leader";
+  const match = isSelf ? lastIndex : isLed ? matchIndex : null;
+  return {
+    id,
+    address,
+    role: isSelf ? role : id === leaderId ? "leader" : "unknown",
+    voter,
+    reachable,
+    matchIndex: match,
+    lag: isLed && match !== null ? Math.max(0, lastIndex - match) : null,
+    version,
+    promotion: promotions.includes(id),
+    snapshotIndex: isSelf ? snapshotIndex : null,
+  };
+}

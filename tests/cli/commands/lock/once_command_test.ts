@@ -1,0 +1,104 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { LineWorld } from "../../line_world.ts";
+
+const LINE = "once job --within 1m --ttl 2s -- work";
+
+/** One machine at work, and another one that waits for it. */
+async function working(seed: number) {
+  const world = new LineWorld(seed);
+  await world.formed();
+  const first = world.start(LINE);
+  await world.until(() => world.programs.length === 1, "somebody at work");
+  const second = world.start(LINE);
+  await world.pass(500);
+  return { world, first, second, work: world.programs[0]! };
+}
+
+describe("raft once", () => {
+  for (const [code, said] of [[0, "was done"], [3, "has failed"]] as const) {
+    it(`ends with ${code} where CMD does, and the others with 0`, async () => {
+      const { world, first, second, work } = await working(1);
+      work.end(code);
+      assert.deepEqual((await world.outcome(first)).exit, code);
+      const { exit, output, errors } = await world.outcome(second);
+      assert.deepEqual([exit, output], [0, ""]);
+      assert.match(errors, new RegExp(`^"job" ${said} in process 4711 on line-1, since`));
+      const late = await world.run(`-q ${LINE}`);
+      assert.deepEqual([late.exit, late.errors, world.programs.length], [0, "", 1]);
+    });
+  }
+
+  type Scene = Awaited<ReturnType<typeof working>>;
+  const ends: Readonly<Record<string, (scene: Scene) => void>> = {
+    "its machine dies": ({ first }) => first.machine.crash("kill"),
+    "CMD is killed": ({ work }) => work.signal("SIGKILL"),
+    "it is stopped, and CMD ends with 0 by that": ({ world, first, work }) => {
+      world.isDeaf = true;
+      first.host.signal("SIGTERM");
+      world.world.scheduler.schedule(() => work.end(0), 100);
+    },
+  };
+  for (const [fate, befall] of Object.entries(ends)) {
+    it(`has the next one begin anew where ${fate}`, async () => {
+      const scene = await working(2);
+      const { world, second, work } = scene;
+      befall(scene);
+      await world.until(() => world.programs.length === 2, "the next one at work");
+      const again = world.programs[1]!;
+      assert.ok(work.endedAtMs <= again.startedAtMs);
+      const attempts = world.programs.map(({ environment }) => environment["RAFT_ONCE_ATTEMPT"]);
+      assert.deepEqual(attempts, ["1", "2"]);
+      again.end(0);
+      assert.equal((await world.outcome(second)).exit, 0);
+    });
+  }
+
+  it("gives up a job that is cut short three times, and says how to try again", async () => {
+    const world = new LineWorld(3);
+    await world.formed();
+    for (const count of [1, 2, 3]) {
+      const line = world.start(LINE);
+      await world.until(() => world.programs.length === count, "somebody at work");
+      world.programs.at(-1)!.signal("SIGKILL");
+      assert.equal((await world.outcome(line)).exit, 137);
+    }
+    const { exit, errors } = await world.run(LINE);
+    assert.deepEqual([exit, /may have been done/.test(errors)], [123, true]);
+    await world.run(/for another try: raft (.*)/.exec(errors)![1]!);
+    world.start(LINE);
+    await world.until(() => world.programs.length === 4, "another try");
+  });
+
+  it("does not run again where its keys were deleted and put back", async () => {
+    const { world, second, work } = await working(5);
+    work.end(0);
+    await world.outcome(second);
+    const { errors } = await world.run("del --prefix job");
+    await world.run(/raft (undelete .*)/.exec(errors)![1]!);
+    assert.deepEqual([(await world.run(LINE)).exit, world.programs.length], [0, 1]);
+  });
+
+  it("ends soon after a signal, though the cluster has not heard that CMD is done", async () => {
+    const { world, first, work } = await working(6);
+    world.cutOff(first);
+    work.end(0);
+    await world.pass(500);
+    const signalledMs = world.nowMs;
+    first.host.signal("SIGTERM");
+    assert.deepEqual([(await world.outcome(first)).exit, world.nowMs - signalledMs < 4_000], [
+      143,
+      true,
+    ]);
+  });
+
+  it("waits no longer than it is told, and needs a span and a command", async () => {
+    const { world } = await working(4);
+    const impatient = await world.run("once job --within 1m --wait 3s -- work");
+    assert.deepEqual([impatient.exit, Math.round(impatient.tookMs / 1000)], [124, 3]);
+    const spanless = await world.run("once job -- work");
+    assert.deepEqual([spanless.exit, /needs --within DUR/.test(spanless.errors)], [125, true]);
+    assert.match((await world.run("once job --within 1m")).errors, /needs a command/);
+    assert.equal(world.programs.length, 1);
+  });
+});

@@ -1,0 +1,119 @@
+/** The service KV of etcd's API: whether it answers what an etcd does. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { describe, it } from "node:test";
+import { etcdError } from "../../../../src/gateways/etcd/etcd_error.ts";
+import { rangeOf } from "../../../../src/gateways/etcd/key_value/key_value_requests.ts";
+import { KEY_VALUE_CALLS } from "../../../../src/gateways/etcd/services/key_value_service.ts";
+import { RangeRequest } from "../../../../src/wire/etcd/key_value_messages.ts";
+import { NO_CONDITION } from "../../../../src/wire/messages/kv_messages.ts";
+import { decodeMessage } from "../../../../src/wire/protobuf/binary.ts";
+import { readableAnswer, readStory, toGateway } from "../etcd_story.ts";
+import { JsonClient } from "../json_client.ts";
+
+const PUT = { type: "put", condition: NO_CONDITION, returnPrevious: false } as const;
+const DELETE_ALL = { type: "deletePrefix", prefix: new Uint8Array(0), dryRun: false } as const;
+
+interface RangeJson {
+  readonly kvs: readonly { readonly key: string }[];
+  readonly count: string;
+  readonly more?: boolean;
+}
+
+const STORY = new URL("../../../testdata/etcd/keys.txt", import.meta.url);
+
+describe("KV", () => {
+  it("answers word for word what an etcd does", async () => {
+    const client = new JsonClient();
+    for (const { call, request, answer } of readStory(readFileSync(STORY, "utf8"))) {
+      const found = await client.call(KEY_VALUE_CALLS, `kv/${call}`, toGateway(request));
+      assert.deepEqual(readableAnswer(found), answer, `${call} ${JSON.stringify(request)}`);
+    }
+  });
+
+  it("reads all from a key on where an end without a byte was sent", () => {
+    // As libraries for Node do, and etcd understands it.
+    const endOf = (...end: number[]) =>
+      rangeOf(decodeMessage(RangeRequest, Uint8Array.of(0x0a, 1, 97, ...end))).keys.end;
+    assert.deepEqual([endOf(), endOf(0x12, 0)], [new Uint8Array(0), new Uint8Array(1)]);
+  });
+
+  it("takes no lease for missing where nobody can look", async () => {
+    const client = new JsonClient();
+    client.beforeQuery = () => {
+      throw etcdError("noLeader");
+    };
+    const compare = [{ key: "YQ==", target: "LEASE", lease: "77" }];
+    const success = [{ requestPut: { key: "YQ==" } }];
+    const answer = await client.call(KEY_VALUE_CALLS, "kv/txn", { compare, success });
+    assert.deepEqual(answer, { code: 14, message: "etcdserver: no leader" });
+  });
+
+  it("reads at a revision of which this node has not heard with the cluster", async () => {
+    const client = new JsonClient();
+    const key = btoa("a");
+    await client.call(KEY_VALUE_CALLS, "kv/put", { key });
+    const asked: boolean[] = [];
+    const ask = client.ask.bind(client);
+    client.ask = (query, isSerializable, taker) => {
+      asked.push(isSerializable);
+      ask(query, isSerializable, taker);
+    };
+    for (const revision of [0, 2, 3]) {
+      const range = { key, revision, serializable: true };
+      await client.call(KEY_VALUE_CALLS, "kv/range", range);
+      await client.call(KEY_VALUE_CALLS, "kv/txn", { success: [{ request_range: range }] });
+    }
+    assert.deepEqual(asked, [true, true, true, true, false, false]);
+  });
+
+  it("reads nothing before the compacted revision, also in a transaction that writes", async () => {
+    const client = new JsonClient();
+    const key = btoa("a");
+    const call = (name: string, request: object) =>
+      client.call(KEY_VALUE_CALLS, `kv/${name}`, request);
+    for (let count = 0; count < 5; count += 1) await call("put", { key });
+    const compacted = client.node.lastChange - 1;
+    await call("compaction", { revision: `${compacted}` });
+    const codes: unknown[] = [];
+    for (const revision of [compacted - 1, compacted]) {
+      const requestRange = { key, revision: `${revision}` };
+      const write = [{ requestRange }, { requestPut: { key: btoa("b") } }];
+      const never = [{ key, target: "VERSION", version: "0" }];
+      const answers = [
+        await call("range", requestRange),
+        await call("txn", { success: write }),
+        await call("txn", { compare: never, success: write }),
+      ];
+      codes.push(answers.map((answer) => (answer as { code?: number }).code ?? 0));
+    }
+    assert.deepEqual(codes, [[11, 11, 0], [0, 0, 0]]);
+  });
+
+  it("answers all of a long range as it was at one revision, in any order", async () => {
+    const orders = [
+      [{ sort_order: "ASCEND" }, "k0000", "k2399"],
+      [{ sort_order: "DESCEND" }, "k2399", "k0000"],
+      [{ sort_target: "MOD" }, "k0000", "k2393"],
+      [{ sort_target: "MOD", sort_order: "DESCEND", limit: 1500 }, "k2393", "k1500"],
+    ] as const;
+    for (const [order, first, last] of orders) {
+      const client = new JsonClient();
+      for (let count = 0; count < 2400; count += 1) {
+        const key = new TextEncoder().encode(`k${String(count * 7 % 2400).padStart(4, "0")}`);
+        const value = new Uint8Array(1);
+        await client.command({ ...PUT, key, value });
+      }
+      client.beforeQuery = () => {
+        client.beforeQuery = () => void client.command(DELETE_ALL);
+      };
+      const range = { key: "AA==", rangeEnd: "AA==", ...order };
+      const answer = await client.call(KEY_VALUE_CALLS, "kv/range", range) as RangeJson;
+      const keys = answer.kvs.map(({ key }) => atob(key));
+      const { limit, more } = { limit: 2400, more: false, ...order, ...answer };
+      assert.deepEqual([keys[0], keys.at(-1), keys.length], [first, last, limit]);
+      assert.deepEqual([new Set(keys).size, answer.count, more], [limit, "2400", limit < 2400]);
+      assert.equal(client.replica.store.keyCount, 0, "somebody deletes them meanwhile");
+    }
+  });
+});

@@ -1,0 +1,109 @@
+/** Each kind of fault does what it says, and a cluster of three survives it. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { type FaultKind, faultKinds } from "../../src/simulator/faults/fault_table.ts";
+import { simulate } from "../../src/simulator/simulation.ts";
+import type { SimulationReport } from "../../src/simulator/simulation_report.ts";
+import { drain } from "../microtask_drain.ts";
+import { sliceOf } from "../slice.ts";
+
+const DURATION_MS = 6_000;
+
+/** What the timeline of a run with this kind alone must show, in this order. */
+const traces: Readonly<Record<FaultKind, readonly RegExp[]>> = {
+  kill: [/kill of node (\d) for/, /node \d starts/],
+  "power_loss": [/power_loss of node \d for/, /node \d starts/],
+  "power_loss_of_all": [
+    /power_loss of node 1 for/,
+    /power_loss of node 2 for/,
+    /power_loss of node 3 for/,
+    /node \d is leader/,
+  ],
+  "crash_loop": [/(kill|power_loss) of node/, /starts/, /(kill|power_loss) of node/, /starts/],
+  "crash_before_sync": [/power loss of node \d before a sync of the log/, /node \d starts/],
+  "crash_after_sync": [/power loss of node \d after a sync of the log/, /node \d starts/],
+  "crash_in_hard_state": [/power loss of node \d in a write of the hard state/, /node \d starts/],
+  "crash_in_directory": [/power loss of node \d in a change of files/, /node \d starts/],
+  "election_crash": [/waits for a (preC|c)andidate|waits for a leader/],
+  "election_storm": [/election storm/, /is cut off/, /is candidate/, /is leader/],
+  "leader_crash_in_batch": [/(kill|power_loss) of node|is cut off/, /is leader/],
+  "leader_isolation": [/is leader/, /is cut off/, /is (preC|c)andidate/],
+  "leader_swap": [/is cut off/, /is leader/, /is back/],
+  pause: [/pause of node \d/],
+  partition: [/ partition of node-.* \| node-/],
+  "one_way_partition": [/one-way partition of .* → /],
+  "ragged_partition": [/ragged partition: node-\d → node-\d/],
+  "flapping_partition": [/flapping partition of/],
+  resets: [/ resets of node \d/],
+  "half_open_resets": [/half-open resets of node \d/],
+  "narrow_link": [/narrow links of node \d, \d+ bytes a ms/],
+  "forgotten_connections": [/connections (of node \d )?are forgotten/, /is leader/],
+  "frame_loss": [/frames are lost/],
+  "frame_reorder": [/frames are late/],
+  "frame_duplication": [/frames arrive twice/],
+  "slow_network": [/slow network/],
+  "slow_link": [/slow (out|in)going links/],
+  "slow_disk": [/slow disk of node/],
+  "disk_stall": [/disk of node \d stalls/],
+  "sync_error": [/the next sync of node \d fails/, /node \d stops: .*input or output/, /starts/],
+  "disk_errors": [/(writes|reads) of node \d fail/, /stops: .*input or output error/, /starts/],
+  "disk_full": [/disks of nodes [\d, ]+ are full for \d+ ms, -?\d+ bytes left/],
+  "early_write_back": [/kernels write back early/],
+  "bit_rot": [/a bit of node \d rots/, /node \d starts|stops: Cannot trust/],
+  "clock_step": [/clock of node \d is set by/],
+  "clock_drift": [/clock of node \d runs at/],
+  "late_timers": [/timers of node \d fire up to/],
+  "member_removal": [
+    / remove node \d/,
+    /stops: Node \d was removed/,
+    /joins anew/,
+    /node \d starts/,
+  ],
+  "member_demotion": [/ demote node \d/],
+  "slight_clock_drift": [/clocks run up to 4 % too fast/],
+  "leadership_transfer": [/node (\d) is to hand over/, /node \d is leader/],
+  "deposed_leader": [/leader \d does not reach node/, /is cut off|stands still/, /is leader/],
+  "late_entries": [/slow reads of leader (\d)/, /is cut off/, /is leader/],
+  "damaged_rejoin": [
+    /(kill|power_loss) of node \d, whose data are damaged meanwhile/,
+    /node \d stops: Cannot/,
+    /raft recover rejoin on node \d/,
+    /node \d rejoins/,
+    /node \d is follower of/,
+  ],
+  "graceful_stop": [/node \d is asked to stop/, /node \d stops: asked to/, /node \d starts/],
+};
+
+/** The first seed from 1 on whose run shows what the kind does. */
+const SEEDS_MAX = 12;
+
+describe("faults", () => {
+  for (const kind of sliceOf(faultKinds, { oneIn: 5 })) {
+    it(`${kind} does what it says`, async () => {
+      for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
+        const options = { seed, durationMs: DURATION_MS, nodeCount: 3, clientCount: 2 };
+        const report = await simulate({ ...options, kinds: [kind] }, { drain });
+        assert.ok(report.faults.every((fault) => fault.kind === kind));
+        if (shows(report, traces[kind])) return;
+      }
+      assert.fail(`none of ${SEEDS_MAX} seeds showed ${traces[kind].join(", ")}`);
+    });
+  }
+
+  it("happen as before where others are left out", async () => {
+    const options = { seed: 10, durationMs: 6_000, nodeCount: 3, clientCount: 2 };
+    const all = (await simulate(options, { drain })).faults;
+    const kept = all.filter(({ number }) => number % 3 === 0);
+    assert.ok(kept.length >= 2);
+    const numbers = kept.map(({ number }) => number);
+    assert.deepEqual((await simulate({ ...options, faults: numbers }, { drain })).faults, kept);
+  });
+});
+
+function shows({ timeline }: SimulationReport, patterns: readonly RegExp[]): boolean {
+  let next = 0;
+  for (const { text } of timeline) {
+    if (next < patterns.length && patterns[next]!.test(text)) next += 1;
+  }
+  return next === patterns.length;
+}
