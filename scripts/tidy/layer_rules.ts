@@ -26,7 +26,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "detection",
   ]),
   // A node is a client of its leader where it hands requests on.
-  node: below(floor, parts, ["driver", "client", "detection", "gateways"]),
+  node: below(floor, parts, ["driver", "client", "detection"]),
   gateways: running,
   pages: below(running, ["gateways"]),
   // Hands a node the gateways that a program asks for.

@@ -50,6 +50,7 @@ import {
   type StartOptions,
   withListen,
 } from "../node/raft_options.ts";
+import { openEtcdPort } from "./gateways.ts";
 import { type GroupOptions, sharedPortOf, withPort } from "./raft_port.ts";
 import {
   type ListenerOptions,
@@ -149,7 +150,7 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   static async #startOn(port: Port, options: NodeOptions): Promise<Raft> {
-    const node = await RaftNode.start(port, options);
+    const node = await RaftNode.start(port, options, { etcd: openEtcdPort });
     if (options.logger === undefined) void node.stopped.then(reportFailure);
     return new Raft(node, { clock: port.runtime.clock, logger: options.logger ?? console });
   }

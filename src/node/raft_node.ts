@@ -58,7 +58,7 @@ import { Birth } from "./cluster/birth.ts";
 import { Members } from "./cluster/members.ts";
 import { NamedNodes } from "./cluster/named_nodes.ts";
 import { checkAdvertised, chooseAddress, OwnAddress } from "./cluster/own_address.ts";
-import type { EtcdPort } from "../gateways/etcd/etcd_port.ts";
+import type { Gateway, OpenGateway } from "./gateway.ts";
 import { Patience, type WaitOptions } from "./patience.ts";
 import { PeerService } from "./port/peer_service.ts";
 import { clientService, type Port, type Service } from "./port/port.ts";
@@ -134,7 +134,7 @@ export class RaftNode implements ServedNode {
   /** The journal lacks the latest members. */
   #areMembersUntold = true;
   /** Answers clients of etcd; null where nobody is to. */
-  #etcd: EtcdPort | null = null;
+  #etcd: Gateway | null = null;
   /** Lets another node have the state machine. */
   #endService: () => void = () => {};
 
@@ -173,12 +173,16 @@ export class RaftNode implements ServedNode {
   }
 
   /** Starts a node on a port where others may offer services too; see `Raft.start`. */
-  static async start(port: Port, options: NodeOptions): Promise<RaftNode> {
+  static async start(
+    port: Port,
+    options: NodeOptions,
+    gateways: { readonly etcd?: OpenGateway } = {},
+  ): Promise<RaftNode> {
     checkNodeOptions(options);
     const { runtime } = port;
     // One that is not this node's is to leave no trace in the data directory.
     await port.certificate?.open();
-    const etcd = options.etcd === undefined ? null : await openEtcdPort(port, options.etcd);
+    const etcd = options.etcd && gateways.etcd ? await gateways.etcd(port, options.etcd) : null;
     const storage = await openStorage(runtime, options).catch((error) => {
       etcd?.stop();
       throw error;
@@ -517,7 +521,7 @@ export class RaftNode implements ServedNode {
     return [...known.map(({ address }) => address), ...asked].filter((address) => address !== "");
   }
 
-  #answerEtcd(etcd: EtcdPort | null): void {
+  #answerEtcd(etcd: Gateway | null): void {
     const store = this.#stateMachine;
     if (etcd === null || !(store instanceof KeyValueStore)) return;
     this.#etcd = etcd;
@@ -670,20 +674,4 @@ export class RaftNode implements ServedNode {
     this.#resolveStopped({ error: reason });
     this.#waiters.fail(reason ?? new ShutdownError("The node was stopped"));
   }
-}
-
-/** What a port for etcd's clients takes, once somebody has asked for one. */
-let etcdPort: typeof EtcdPort | null = null;
-
-/** Loads it, so that no node waits for that: where time is simulated it would never end. */
-export async function preloadEtcdPort(): Promise<void> {
-  etcdPort ??= (await import("../gateways/etcd/etcd_port.ts")).EtcdPort;
-}
-
-async function openEtcdPort(
-  port: Port,
-  listen: NonNullable<NodeOptions["etcd"]>,
-): Promise<EtcdPort> {
-  if (etcdPort === null) await preloadEtcdPort();
-  return await etcdPort!.open(port, listen);
 }

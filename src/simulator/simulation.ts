@@ -7,7 +7,7 @@
  */
 import { checkNumber, checkWord } from "../checks.ts";
 import { MEMBERS_MAX } from "../limits.ts";
-import { preloadEtcdPort } from "../node/raft_node.ts";
+import { preloadEtcdPort } from "../library/gateways.ts";
 import { PropertyViolation } from "./checkers/raft_properties.ts";
 import { keyValueParties } from "./clients/key_value_parties.ts";
 import { SimulatedClients } from "./clients/simulated_clients.ts";

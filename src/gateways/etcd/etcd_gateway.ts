@@ -12,26 +12,18 @@ import type { HttpAnswer } from "../../runtime/process.ts";
 import type { Clock } from "../../runtime/runtime.ts";
 import type { KeyValueStore } from "../../state_machine/key_value/key_value_store.ts";
 import type { Term } from "../../types.ts";
-import type { AccessControl } from "../../node/clients/access_control.ts";
 import { Forwarders } from "../../node/clients/forwarder.ts";
 import { NodePages } from "../node_pages.ts";
+import type { AnsweringNode } from "../../node/gateway.ts";
 import type { ThisNode } from "../../node/this_node.ts";
 import type { HttpClient, HttpOptions } from "../http/calls.ts";
 import { CallCounts } from "./call_counts.ts";
 import { ClusterClient } from "./cluster/cluster_client.ts";
 import type { EtcdClient } from "./cluster/etcd_client.ts";
 import type { EtcdNode } from "./cluster/etcd_node.ts";
-import { type AdministeredNode, NodeAdministration } from "./cluster/node_administration.ts";
+import { NodeAdministration } from "./cluster/node_administration.ts";
 import { etcdCalls } from "./services/catalogue.ts";
 import { Stopping } from "./stopping.ts";
-
-/** A node that answers. */
-export interface AnsweringNode {
-  readonly node: ThisNode;
-  readonly requests: Requests & AdministeredNode;
-  readonly store: KeyValueStore;
-  readonly access: AccessControl;
-}
 
 /** See the comment of this module. */
 export class EtcdGateway {

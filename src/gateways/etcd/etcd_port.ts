@@ -17,11 +17,12 @@ import { assert } from "../../assert.ts";
 import type { CallReadings } from "../../observability/node_readings.ts";
 import type { ByteStream, Listener, TimerHandle } from "../../runtime/runtime.ts";
 import type { Address } from "../../types.ts";
+import type { AnsweringNode, Gateway } from "../../node/gateway.ts";
 import type { NamedListener, Neighbours } from "../../node/port/named_listener.ts";
-import type { Port, Service } from "../../node/port/port.ts";
+import type { Port } from "../../node/port/port.ts";
 import type { ThisNode } from "../../node/this_node.ts";
 import { EtcdConnection } from "./etcd_connection.ts";
-import { type AnsweringNode, EtcdGateway } from "./etcd_gateway.ts";
+import { EtcdGateway } from "./etcd_gateway.ts";
 
 /** What the versions of HTTP are called where TLS begins. */
 const PROTOCOLS = ["h2", "http/1.1"];
@@ -32,7 +33,7 @@ const PROTOCOLS_OF_PAGES = ["http/1.1"];
 const LOOK_MS = 1_000;
 
 /** See the comment of this module. */
-export class EtcdPort implements Service {
+export class EtcdPort implements Gateway {
   readonly #port: Port;
   readonly #connections = new Set<EtcdConnection>();
   #listener: NamedListener<Listener> | null = null;

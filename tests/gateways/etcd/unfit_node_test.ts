@@ -1,10 +1,10 @@
 /** What clients of etcd's API and probes are told by a node that cannot follow the others. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { AnsweringNode } from "../../../src/gateways/etcd/etcd_gateway.ts";
+import type { AnsweringNode } from "../../../src/node/gateway.ts";
 import { EtcdPort } from "../../../src/gateways/etcd/etcd_port.ts";
 import { Port } from "../../../src/node/port/port.ts";
-import { preloadEtcdPort } from "../../../src/node/raft_node.ts";
+import { preloadEtcdPort } from "../../../src/library/gateways.ts";
 import { KeyValueStore } from "../../../src/state_machine/key_value/key_value_store.ts";
 import { silentLogger } from "../../../src/observability/logger.ts";
 import type { ByteStream, ListenOptions, Runtime } from "../../../src/runtime/runtime.ts";

@@ -8,14 +8,9 @@ import { InvalidRequestError, RefusedError } from "../../../errors.ts";
 import type { NodeReadings } from "../../../observability/node_readings.ts";
 import type { NodeId } from "../../../types.ts";
 import type { ClientJudge } from "../../../node/clients/access_control.ts";
+import type { AdministeredNode } from "../../../node/gateway.ts";
 import type { ThisNode } from "../../../node/this_node.ts";
 import { etcdError } from "../etcd_error.ts";
-
-/** What is asked. */
-export interface AdministeredNode {
-  readings(): NodeReadings;
-  transferLeadership(target: NodeId): Promise<unknown>;
-}
 
 /** See the comment of this module; it is for one client. */
 export class NodeAdministration {
