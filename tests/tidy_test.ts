@@ -117,7 +117,7 @@ const rules: Rule[] = [
     check: checkExportDocs,
     brokenBy: {
       path: "src/a.ts",
-      text: "/** What. */\nexport const a = 1;\nexport const b = 1;\n",
+      text: "/** What. */\n\nlet c;\nexport const a = 1;\nexport const b = 1;\n",
     },
   },
   {

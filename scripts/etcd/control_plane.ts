@@ -33,7 +33,6 @@ export interface ControlPlaneOptions {
   readonly ports: readonly number[];
 }
 
-/** See the comment of this module. */
 export class ControlPlane {
   readonly #options: ControlPlaneOptions;
   readonly #started: OwnProcess[] = [];

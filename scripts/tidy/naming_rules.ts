@@ -67,19 +67,22 @@ export function declaredNames(statement: ts.Statement): string[] {
 const foreignMessages = "src/wire/etcd/";
 
 /**
- * Every exported symbol has a JSDoc comment; of overloaded functions, the first.
+ * Every exported symbol has a JSDoc comment; of overloaded functions, the first. The symbol that a
+ * file is named for needs none: the comment that opens the file is about it.
  *
  * @param source The file to check.
  */
 export function checkExportDocs(source: SourceFile): Problem[] {
   if (source.path.startsWith("tests/") || source.path.startsWith(foreignMessages)) return [];
   const documented = new Set<string>();
+  const plain = (name: string): string => name.replaceAll("_", "").toLowerCase();
+  const main = source.text.startsWith("/**") ? plain(/(\w+)\.\w+$/.exec(source.path)![1]!) : null;
   const problems: Problem[] = [];
   for (const statement of source.tree.statements) {
     if (!isExported(statement)) continue;
     const hasDocs = ts.getJSDocCommentsAndTags(statement).length > 0;
     for (const name of declaredNames(statement)) {
-      if (hasDocs) documented.add(name);
+      if (hasDocs || plain(name) === main) documented.add(name);
       if (documented.has(name)) continue;
       const message = `Document ${name}: want a JSDoc comment that says what it is for`;
       problems.push({ path: source.path, line: lineOf(source, statement), message });

@@ -25,7 +25,6 @@ export interface QueuedDeadline {
   queuePlace: number;
 }
 
-/** See the comment of this module. */
 export class DeadlineQueue<Item extends QueuedDeadline> {
   readonly #heap: Item[] = [];
   readonly #precedes: (a: Item, b: Item) => boolean;

@@ -45,7 +45,7 @@ interface RequestCounts {
   readonly pendingCount: number;
 }
 
-/** Holds batches back; see the comment of this module. */
+/** Holds batches back. */
 export class Gathering {
   readonly #clock: Clock;
   readonly #driver: Pick<Inbox, "wake">;

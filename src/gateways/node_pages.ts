@@ -59,7 +59,6 @@ const NOBODY: HttpRequest = { authorization: "" };
 /** What is said of a node before it is there. */
 export const STARTING = "the node is starting: it reads what it has on disk";
 
-/** See the comment of this module. */
 export class NodePages {
   readonly #options: NodePagesOptions;
   readonly #guard: PageGuard;

@@ -25,7 +25,6 @@ const SAME = {
   ["etcd_debugging_mvcc_watcher_total"]: "raft_watches",
 };
 
-/** See the comment of this module. */
 export const etcdMetrics: readonly Metric[] = Object.entries(SAME).flatMap(([name, own]) =>
   metricCatalogue.filter((metric) => metric.name === own).map((metric) => ({ ...metric, name }))
 );

@@ -38,7 +38,6 @@ export interface LimitReport {
 const SAID_AGAIN_MS = 10 * 60_000;
 const OTHER_CLIENT_MS = 10_000;
 
-/** See the comment of this module. */
 export class LimitReports {
   /** Where it is said; that of the port until there is a node. */
   logger: Logger;

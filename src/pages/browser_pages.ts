@@ -43,7 +43,6 @@ const HEADERS = {
   "x-frame-options": "DENY",
 };
 
-/** See the comment of this module. */
 export class BrowserPages {
   readonly #options: BrowserPagesOptions;
   /** The last view, and its text for each who sees another part of it. */

@@ -18,7 +18,6 @@ const TEXT = "text/plain; charset=utf-8";
 /** A shorter one is guessed. */
 const TOKEN_CHARACTERS_MIN = 16;
 
-/** See the comment of this module. */
 export class PageGuard {
   readonly #readToken: (() => Promise<Uint8Array>) | null;
 

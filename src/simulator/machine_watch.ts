@@ -43,7 +43,6 @@ interface Entry {
 const AT_LAST_ENTRY = { logTimeMs: 0 };
 const NO_ANSWER = new Uint8Array(0);
 
-/** See the comment of this module. */
 export class MachineWatch<Machine extends StateMachine> {
   /** The entries that were applied, a line each. */
   readonly lines: string[] = [];

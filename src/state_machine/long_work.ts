@@ -6,7 +6,6 @@
  * @module
  */
 
-/** See the comment of this module. */
 export type LongWork<Result> = Generator<void, Result, void>;
 
 /** Does all of it at once. */

@@ -3,21 +3,21 @@ import { describe, it } from "node:test";
 import { perform, proposing } from "../../src/browser/learn/deeds.ts";
 import { leaderOf } from "../../src/browser/parts/picture.ts";
 import { lessons } from "../../src/browser/learn/lessons.ts";
-import { Session } from "../../src/browser/learn/learn_session.ts";
+import { LearnSession } from "../../src/browser/learn/learn_session.ts";
 import { openTape, tapeFromText } from "../../src/browser/learn/tape.ts";
 
-function open(id: string): Session {
+function open(id: string): LearnSession {
   const lesson = lessons.find((lesson) => lesson.id === id)!;
-  return new Session(lesson, openTape(lesson.scenario));
+  return new LearnSession(lesson, openTape(lesson.scenario));
 }
 
 /** Lets time pass until something is so. */
-function passUntil(session: Session, isSo: () => boolean): void {
+function passUntil(session: LearnSession, isSo: () => boolean): void {
   for (let turn = 0; turn < 1_000 && !isSo(); turn++) session.pass(50);
   assert(isSo());
 }
 
-function leads(session: Session, isOne: (id: number) => boolean = () => true) {
+function leads(session: LearnSession, isOne: (id: number) => boolean = () => true) {
   return () => isOne(leaderOf(session.facts.picture)?.id ?? 0);
 }
 
@@ -108,13 +108,13 @@ describe("lessons", () => {
   });
 });
 
-describe("Session", () => {
+describe("LearnSession", () => {
   it("has the marks of what follows the moment that somebody shared", () => {
     const session = open("minority");
     session.pass(1_000);
     session.act({ type: "kill", node: 1 });
     session.seek(0);
-    const shared = new Session(session.lesson, tapeFromText(session.tape.toText()));
+    const shared = new LearnSession(session.lesson, tapeFromText(session.tape.toText()));
     assert.equal(shared.facts.actions.length, 0);
     assert.deepEqual(shared.actions, session.actions);
     assert.equal(shared.actions.length, 1);

@@ -90,7 +90,6 @@ function readHotRequests(input: Uint8Array): void {
   });
 }
 
-/** See the comment of this module. */
 export const gatewayTargets: readonly Target[] = [
   {
     name: "protobuf",

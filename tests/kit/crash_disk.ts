@@ -33,7 +33,6 @@ export interface CrashInstant {
   readonly progress: "not done" | "half done" | "done";
 }
 
-/** See the comment of this module. */
 export class CrashDisk {
   /** Told of each instant, while the call waits. */
   onInstant: ((instant: CrashInstant) => void) | null = null;

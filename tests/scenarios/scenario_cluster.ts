@@ -6,7 +6,6 @@ import type { Index, NodeId } from "../../src/types.ts";
 import { CoreCluster, type CoreClusterOptions } from "../../src/simulator/cores/cluster.ts";
 import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
-/** See the comment of this file. */
 export class ScenarioCluster extends CoreCluster {
   readonly #lines: string[] = [];
   /** The state of each node as it was told last. */

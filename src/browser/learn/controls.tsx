@@ -86,7 +86,6 @@ function SplitForm({ session, change }: OpenSession): JSX.Element {
   );
 }
 
-/** See the comment of this module. */
 export function Controls(props: OpenSession): JSX.Element {
   const { session } = props;
   const role = session.facts.picture.nodes.find(({ id }) => id === session.node)?.role;

@@ -4,30 +4,30 @@
  * @module
  */
 import type { DrawnNode } from "../parts/picture.ts";
-import type { Session } from "./learn_session.ts";
+import type { LearnSession } from "./learn_session.ts";
 import type { Action } from "./world.ts";
 
 /** How much longer the messages of a slow node take. */
 const SLOW_FACTOR = 5;
 
-/** See the comment of this module. */
+/** One of them. */
 export interface Deed {
   readonly key: string;
   /** What its key does, whatever the state of the node. */
   readonly summary: string;
   /** What its button says now. */
-  readonly labelOf: (session: Session) => string;
+  readonly labelOf: (session: LearnSession) => string;
   /** What it would do now; null where there is nothing to do. */
-  readonly actionOf: (session: Session) => Action | null;
+  readonly actionOf: (session: LearnSession) => Action | null;
 }
 
-function nodeOf({ facts, node }: Session): DrawnNode {
+function nodeOf({ facts, node }: LearnSession): DrawnNode {
   return facts.picture.nodes.find(({ id }) => id === node) ?? facts.picture.nodes[0]!;
 }
 
 /** What was done last of these to the chosen node; undefined for none of them. */
 function lastOf<T extends Action["type"]>(
-  { facts, tape, node }: Session,
+  { facts, tape, node }: LearnSession,
   ...types: readonly T[]
 ): Extract<Action, { type: T }> | undefined {
   const actions = [...tape.scenario.before, ...facts.actions].map(({ action }) => action);
@@ -36,20 +36,20 @@ function lastOf<T extends Action["type"]>(
   );
 }
 
-function isDead(session: Session): boolean {
+function isDead(session: LearnSession): boolean {
   return lastOf(session, "kill", "restart")?.type === "kill";
 }
 
-function isSlow(session: Session): boolean {
+function isSlow(session: LearnSession): boolean {
   return (lastOf(session, "slow")?.factor ?? 1) !== 1;
 }
 
-function isMember({ facts, node }: Session): boolean {
+function isMember({ facts, node }: LearnSession): boolean {
   return facts.voters.includes(node);
 }
 
 /** Whether every two nodes that live reach each other. */
-function isWhole({ facts }: Session): boolean {
+function isWhole({ facts }: LearnSession): boolean {
   const living = facts.picture.nodes.filter(({ role }) => role !== "silent");
   return living.every(({ id, reaches }) =>
     living.every((other) => other.id === id || reaches.includes(other.id))
@@ -117,7 +117,7 @@ export const proposing: Deed = {
 };
 
 /** Does it, where there is something to do. */
-export function perform({ actionOf }: Deed, session: Session): void {
+export function perform({ actionOf }: Deed, session: LearnSession): void {
   const action = actionOf(session);
   if (action !== null) session.act(action);
 }

@@ -7,13 +7,13 @@
 import type { JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { type Deed, healing, nodeDeeds, perform, proposing } from "./deeds.ts";
-import type { Session } from "./learn_session.ts";
+import type { LearnSession } from "./learn_session.ts";
 import type { OpenSession } from "./use_session.ts";
 
 const deeds: readonly Deed[] = [...nodeDeeds, healing, proposing];
 
 /** What a key does to the session; undefined for a key that does nothing. */
-function effectOf(key: string): ((session: Session) => void) | undefined {
+function effectOf(key: string): ((session: LearnSession) => void) | undefined {
   const deed = deeds.find((deed) => deed.key === key.toUpperCase());
   if (deed !== undefined) return (session) => perform(deed, session);
   if (/^[1-9]$/.test(key)) {

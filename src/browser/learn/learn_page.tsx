@@ -63,7 +63,6 @@ function Question({ lesson }: { readonly lesson: Lesson }): JSX.Element {
   return <h2 id="question" tabIndex={-1} ref={heading}>{lesson.question}</h2>;
 }
 
-/** See the comment of this module. */
 export function LearnPage(): JSX.Element {
   const open = useSession();
   const [isOn, setOn] = useKeys(open);

@@ -8,8 +8,7 @@ import { leaderOf } from "../parts/picture.ts";
 import type { Lesson, Note } from "./lesson.ts";
 import type { Action, Happening, Tape, TimedAction, WorldFacts } from "./world.ts";
 
-/** See the comment of this module. */
-export class Session {
+export class LearnSession {
   facts: WorldFacts;
   isPlaying = false;
   /** Whether the goal was reached, at whatever moment. */

@@ -26,7 +26,6 @@ export interface Goal {
   readonly conclusion: Words;
 }
 
-/** See the comment of this module. */
 export interface Lesson {
   /** Names it in addresses. */
   readonly id: string;

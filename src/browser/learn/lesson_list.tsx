@@ -13,7 +13,6 @@ export interface LessonListProps {
   readonly solved: ReadonlySet<string>;
 }
 
-/** See the comment of this module. */
 export function LessonList({ current, solved }: LessonListProps): JSX.Element {
   return (
     <nav aria-label="Lessons">

@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import type { Lesson, Words } from "./lesson.ts";
 import { lessons } from "./lessons.ts";
-import type { Session } from "./learn_session.ts";
+import type { LearnSession } from "./learn_session.ts";
 import { ShareButton } from "./share_button.tsx";
 import type { OpenSession } from "./use_session.ts";
 
@@ -18,7 +18,7 @@ function Text({ words }: { readonly words: Words }): JSX.Element {
   </>;
 }
 
-function Task({ session }: { readonly session: Session }): JSX.Element | null {
+function Task({ session }: { readonly session: LearnSession }): JSX.Element | null {
   const { goal } = session.lesson;
   if (goal === null) return null;
   return (
@@ -59,7 +59,6 @@ function Next({ lesson }: { readonly lesson: Lesson }): JSX.Element | null {
   );
 }
 
-/** See the comment of this module. */
 export function LessonText(open: OpenSession): JSX.Element {
   const { session, restart } = open;
   const { lesson } = session;

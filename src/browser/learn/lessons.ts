@@ -251,5 +251,4 @@ const free: Lesson = {
   paper: { section: "5.4.3", title: "Safety argument" },
 };
 
-/** See the comment of this module. */
 export const lessons: readonly Lesson[] = [elect, minority, heal, oldTerm, members, free];

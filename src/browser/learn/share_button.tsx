@@ -18,7 +18,6 @@ interface Shared {
   readonly isCopied: boolean;
 }
 
-/** See the comment of this module. */
 export function ShareButton({ share }: OpenSession): JSX.Element {
   const [shared, setShared] = useState<Shared | null>(null);
   const answer = useRef<HTMLDivElement>(null);

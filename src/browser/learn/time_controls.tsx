@@ -59,7 +59,6 @@ function Line({ session, change }: OpenSession): JSX.Element {
   );
 }
 
-/** See the comment of this module. */
 export function TimeControls(props: OpenSession): JSX.Element {
   const { session, change, speed, setSpeed } = props;
   const { facts, tape, isPlaying } = session;

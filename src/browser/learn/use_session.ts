@@ -9,7 +9,7 @@ import { useCalm } from "../parts/motion.ts";
 import { lessons } from "./lessons.ts";
 import { parseFragment, toFragment } from "./link.ts";
 import { loadSolved, saveSolved } from "./progress.ts";
-import { Session } from "./learn_session.ts";
+import { LearnSession } from "./learn_session.ts";
 import { openTape, tapeFromText } from "./tape.ts";
 
 /** How often the page changes where nothing may move: as often as somebody can read it. */
@@ -20,7 +20,7 @@ const FRAME_MS_MAX = 100;
 
 /** What the parts of the page are given. */
 export interface OpenSession {
-  readonly session: Session;
+  readonly session: LearnSession;
   /** The lessons that were solved in this browser. */
   readonly solved: ReadonlySet<string>;
   readonly speed: number;
@@ -28,7 +28,7 @@ export interface OpenSession {
   /** Why a shared moment could not be opened; null where that was no trouble. */
   readonly complaint: string | null;
   /** Does something with the session, and draws what came of it. */
-  readonly change: (what: (session: Session) => void) => void;
+  readonly change: (what: (session: LearnSession) => void) => void;
   /** Begins the lesson anew. */
   readonly restart: () => void;
   /** Puts this moment into the address of the page, and tells that address. */
@@ -36,20 +36,20 @@ export interface OpenSession {
 }
 
 /** A session for an address, or one from the beginning with the reason why. */
-function sessionFor(fragment: string): { session: Session; complaint: string | null } {
+function sessionFor(fragment: string): { session: LearnSession; complaint: string | null } {
   const { lesson: wanted, world } = parseFragment(fragment);
   const lesson = lessons.find(({ id }) => id === wanted) ?? lessons[0]!;
-  const anew = () => new Session(lesson, openTape(lesson.scenario));
+  const anew = () => new LearnSession(lesson, openTape(lesson.scenario));
   if (world === "") return { session: anew(), complaint: null };
   try {
-    return { session: new Session(lesson, tapeFromText(world)), complaint: null };
+    return { session: new LearnSession(lesson, tapeFromText(world)), complaint: null };
   } catch (error) {
     return { session: anew(), complaint: error instanceof Error ? error.message : String(error) };
   }
 }
 
 /** Lets the time of a world pass while it plays. */
-function usePlaying(session: Session, speed: number, redraw: () => void): void {
+function usePlaying(session: LearnSession, speed: number, redraw: () => void): void {
   const isCalm = useCalm();
   useEffect(() => {
     if (!session.isPlaying) return;
@@ -67,7 +67,6 @@ function usePlaying(session: Session, speed: number, redraw: () => void): void {
   }, [session, session.isPlaying, speed, isCalm]);
 }
 
-/** See the comment of this module. */
 export function useSession(): OpenSession {
   const [opened, setOpened] = useState(() => sessionFor(location.hash));
   const [speed, setSpeed] = useState(0.5);

@@ -32,7 +32,6 @@ const [WIDTH, HEIGHT] = [120, 30];
 /** A page that was just opened shows what there is, and not two empty minutes. */
 const WINDOW_MS_MIN = 15_000;
 
-/** See the comment of this module. */
 export function Chart({ title, samples, lines, scaleMin, say, format }: ChartProps): JSX.Element {
   const [pointedMs, setPointedMs] = useState<number | null>(null);
   const endMs = samples.at(-1)?.atMs ?? 0;

@@ -16,8 +16,6 @@ export interface Feed<T> {
 }
 
 /**
- * See the comment of this module.
- *
  * @param token Opens what not everybody may see; empty without one.
  * @param take Makes of each answer what is drawn.
  */

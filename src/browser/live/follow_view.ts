@@ -29,7 +29,7 @@ export interface FollowViewOptions {
   readonly failed: () => void;
 }
 
-/** See the comment of this module; resolves once `signal` has ended it. */
+/** Resolves once `signal` has ended it. */
 export async function followView(options: FollowViewOptions): Promise<void> {
   const { signal, untilSeen, answered, failed } = options;
   let look = 0;

@@ -16,7 +16,6 @@ interface LiveLogsProps {
   readonly entriesPerBox: number;
 }
 
-/** See the comment of this module. */
 export function LiveLogs({ view, picture, entriesPerBox }: LiveLogsProps): JSX.Element {
   const shown = picture.nodes.filter(({ entries }) => entries.length > 0);
   return (

@@ -22,7 +22,6 @@ const ENTRIES_MAX = 60;
 /** What is known of a node that may have fallen silent since. */
 type Known = Pick<LiveMember, "status" | "activity">;
 
-/** See the comment of this module. */
 export class LivePicture {
   readonly #known = new Map<number, Known>();
   readonly #counted = new Map<number, number>();

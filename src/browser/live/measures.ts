@@ -25,7 +25,6 @@ const SAMPLE_MS = 1_000;
 /** More are no entries: a restored cluster goes on from an index that is higher by far. */
 const ENTRIES_MAX = 1e9;
 
-/** See the comment of this module. */
 export class Measures {
   #last: { readonly atMs: number; readonly commitIndex: number } | null = null;
   #samples: readonly Sample[] = [];

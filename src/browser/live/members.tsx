@@ -14,7 +14,6 @@ interface MembersProps {
   readonly command: string;
 }
 
-/** See the comment of this module. */
 export function Members({ members, command }: MembersProps): JSX.Element {
   return (
     <Panel title="Members" command={command} class="members">

@@ -15,7 +15,6 @@ interface NodeDetailsProps {
   readonly id: number;
 }
 
-/** See the comment of this module. */
 export function NodeDetails({ view, id }: NodeDetailsProps): JSX.Element | null {
   const member = view.members.find((member) => member.id === id);
   if (member === undefined) return null;

@@ -14,7 +14,6 @@ interface NumbersProps {
   readonly command: string;
 }
 
-/** See the comment of this module. */
 export function Numbers({ samples, selected, command }: NumbersProps): JSX.Element {
   const followers = [...(samples.at(-1)?.lags.keys() ?? [])];
   return (

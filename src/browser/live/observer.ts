@@ -23,7 +23,6 @@ export interface Seen {
 /** More boxes a second are not followed by eyes. */
 const BOXES_PER_SECOND_MAX = 20;
 
-/** See the comment of this module. */
 export class Observer {
   readonly #picture = new LivePicture();
   readonly #measures = new Measures();

@@ -26,7 +26,6 @@ export interface Trouble {
   readonly remedies: readonly Remedy[];
 }
 
-/** See the comment of this module. */
 export interface Situation {
   readonly tone: Tone;
   /** The one thing to know. */

@@ -9,7 +9,7 @@ import { useEffect, useState } from "preact/hooks";
 /** What comes while somebody listens waits so long. */
 const PAUSE_MS = 4000;
 
-/** See the comment of this module. It is not drawn: the page shows the same in its own way. */
+/** It is not drawn: the page shows the same in its own way. */
 export function Announcement({ text }: { readonly text: string }): JSX.Element {
   const [told, setTold] = useState({ text, atMs: -Infinity });
   useEffect(() => {

@@ -12,7 +12,7 @@ interface BallotsProps {
   readonly layout: RingLayout;
 }
 
-/** See the comment of this module. Each node says the same in its sentence. */
+/** Each node says the same in its sentence. */
 export function Ballots({ nodes, layout: { places, radius } }: BallotsProps): JSX.Element {
   const isDecided = (term: number) =>
     nodes.some((other) => other.role === "leader" && other.term === term);

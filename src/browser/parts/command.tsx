@@ -12,7 +12,6 @@ interface CommandProps {
   readonly copied?: string;
 }
 
-/** See the comment of this module. */
 export function Command({ text, copied = text }: CommandProps): JSX.Element {
   const [isCopied, setCopied] = useState(false);
   useEffect(() => {

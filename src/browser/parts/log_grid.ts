@@ -29,7 +29,6 @@ export interface LogRow {
   readonly behind: number;
 }
 
-/** See the comment of this module. */
 export interface LogGrid {
   readonly indexes: readonly number[];
   /** The last index that any node knows to be committed. */

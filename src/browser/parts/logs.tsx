@@ -21,7 +21,6 @@ export interface LogsProps {
   readonly entriesPerBox?: number;
 }
 
-/** See the comment of this module. */
 export function Logs(
   { picture: { nodes }, columnsMax = 40, entriesPerBox = 1 }: LogsProps,
 ): JSX.Element {

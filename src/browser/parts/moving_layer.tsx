@@ -21,7 +21,6 @@ interface MovingLayerProps {
   readonly now: (() => number) | undefined;
 }
 
-/** See the comment of this module. */
 export function MovingLayer({ picture, layout, scale, now }: MovingLayerProps): JSX.Element {
   const timers = useRef<HTMLDivElement>(null);
   const marks = useRef<HTMLDivElement>(null);

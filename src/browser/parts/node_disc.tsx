@@ -28,7 +28,6 @@ const LINE_WIDTH_MAX = 70;
 /** The width of a letter, as a share of its height. */
 const LETTER_WIDTH = 0.56;
 
-/** See the comment of this module. */
 export function NodeDisc(
   { node, nodes, place: { x, y }, radius, isSelected, isTabStop }: NodeDiscProps,
 ): JSX.Element {

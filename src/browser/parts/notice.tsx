@@ -14,7 +14,6 @@ interface NoticeProps {
   readonly children: ComponentChildren;
 }
 
-/** See the comment of this module. */
 export function Notice({ kind, children }: NoticeProps): JSX.Element {
   return (
     <div class={`notice ${kind}`}>

@@ -20,7 +20,6 @@ export interface PanelProps {
   readonly children: ComponentChildren;
 }
 
-/** See the comment of this module. */
 export function Panel({ title, command, actions, children, ...rest }: PanelProps): JSX.Element {
   const id = useId();
   return (

@@ -32,7 +32,6 @@ export interface RingProps {
 /** A ring wider than this is drawn larger, and not with more room; one narrower not at all. */
 const [EXTENT_MIN_PX, EXTENT_MAX_PX] = [100, 640];
 
-/** See the comment of this module. */
 export function Ring({ picture, selected, onSelect, now }: RingProps): JSX.Element {
   const [frame, width] = useWidth<HTMLDivElement>();
   const { nodes } = picture;

@@ -20,7 +20,6 @@ export interface Side {
   readonly allVotes: number;
 }
 
-/** See the comment of this module. */
 export interface RingLayout {
   readonly width: number;
   readonly height: number;

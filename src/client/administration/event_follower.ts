@@ -39,7 +39,6 @@ export interface EventFollowerOptions {
   readonly heard?: (() => void) | undefined;
 }
 
-/** See the comment of this module. */
 export class EventFollower {
   readonly #options: EventFollowerOptions;
   readonly #merger = new EventMerger();

@@ -70,7 +70,6 @@ export interface SnapshotSource {
   readonly totalBytes: number;
 }
 
-/** See the comment of this module. */
 export class SnapshotDownload {
   /** What is on its way. */
   readonly source: SnapshotSource;

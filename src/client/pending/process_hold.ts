@@ -25,7 +25,7 @@ export interface Dialer {
   abandonDials(): void;
 }
 
-/** See the comment of this module. It does nothing on a clock that keeps no process alive. */
+/** It does nothing on a clock that keeps no process alive. */
 export class ProcessHold {
   readonly #clock: Clock;
   readonly #dialer: Dialer | null;

@@ -35,7 +35,6 @@ interface AdmissionParts {
   readonly shares: ClientShares;
 }
 
-/** See the comment of this module. */
 export class Admission {
   readonly #options: AdmissionOptions;
   readonly #driver: Facts;

@@ -92,7 +92,6 @@ export interface ClientSharesOptions extends ClientBounds {
   readonly isThere: (grant: Grant, id: Index) => boolean;
 }
 
-/** See the comment of this module. */
 export class ClientShares {
   readonly #options: ClientSharesOptions;
   readonly #clients = new Map<string, ClientShare>();

@@ -27,7 +27,6 @@ export interface WatchLine {
   readonly unreadBytes: number;
 }
 
-/** See the comment of this module. */
 export class UnreadNews {
   readonly #clock: Pick<Clock, "nowMs">;
   /** Those that were told something since they were last found to have read everything. */

@@ -99,7 +99,6 @@ interface WatchesParts {
   readonly hold: (isHeld: boolean) => void;
 }
 
-/** See the comment of this module. */
 export class Watches {
   readonly #options: WatchesOptions;
   readonly #driver: Facts;

@@ -78,7 +78,6 @@ interface Since {
   stateBytes: number;
 }
 
-/** See the comment of this module. */
 export class SnapshotTaker {
   readonly #options: SnapshotTakerOptions;
   readonly #driver: Inbox & Facts;

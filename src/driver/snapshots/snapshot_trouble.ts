@@ -52,7 +52,6 @@ interface Fault {
   readonly atMs: number;
 }
 
-/** See the comment of this module. */
 export class SnapshotTrouble {
   readonly #options: SnapshotTroubleOptions;
   readonly #driver: Pick<Inbox, "fail">;

@@ -27,7 +27,6 @@ interface CountedCalls {
   readonly streams?: Readonly<Record<string, object>>;
 }
 
-/** See the comment of this module. */
 export class CallCounts {
   readonly #tallies = new Map<object, CallTally>();
   readonly #calls: CountedCalls;

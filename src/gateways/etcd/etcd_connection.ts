@@ -26,7 +26,6 @@ import type { EtcdGateway } from "./etcd_gateway.ts";
 import { answerGrpc } from "./protocols/grpc_calls.ts";
 import { answerHttp } from "./protocols/json_gateway.ts";
 
-/** See the comment of this module. */
 export class EtcdConnection implements HttpHandler, Holder, WatchLine {
   readonly #stream: ByteStream;
   readonly #gateway: EtcdGateway;

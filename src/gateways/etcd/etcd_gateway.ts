@@ -25,7 +25,6 @@ import { NodeAdministration } from "./cluster/node_administration.ts";
 import { etcdCalls } from "./services/catalogue.ts";
 import { Stopping } from "./stopping.ts";
 
-/** See the comment of this module. */
 export class EtcdGateway {
   readonly #answering: AnsweringNode;
   /** The node as the calls see it. */

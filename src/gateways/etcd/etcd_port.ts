@@ -32,7 +32,6 @@ const PROTOCOLS_OF_PAGES = ["http/1.1"];
 /** How often is looked whether the node can still follow, in milliseconds. */
 const LOOK_MS = 1_000;
 
-/** See the comment of this module. */
 export class EtcdPort implements Gateway {
   readonly #port: Port;
   readonly #connections = new Set<EtcdConnection>();

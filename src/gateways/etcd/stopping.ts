@@ -5,7 +5,6 @@
  * @module
  */
 
-/** See the comment of this module. */
 export class Stopping {
   readonly #listeners = new Set<() => void>();
   #hasBegun = false;

@@ -6,7 +6,6 @@
 import { FRAME_BYTES_MAX } from "../../limits.ts";
 import { ByteBuilder } from "../../wire/format/byte_builder.ts";
 
-/** See the comment of this module. */
 export class RequestBody {
   /** A copy: a piece of a few bytes may be a part of many more, which would stay with it. */
   readonly #builder = new ByteBuilder();

@@ -45,7 +45,6 @@ interface AccessControlOptions {
   readonly members: () => readonly { readonly id: NodeId; readonly address: Address }[];
 }
 
-/** See the comment of this module. */
 export class AccessControl {
   readonly #options: AccessControlOptions;
   /** Refusals that were not logged, by who was refused what. */

@@ -16,7 +16,6 @@ interface Others {
   readonly isForming: boolean;
 }
 
-/** See the comment of this module. */
 export class UntrustedPeers {
   readonly #nodeId: NodeId;
   /** What the last attempt met. */

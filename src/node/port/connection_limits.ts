@@ -72,7 +72,6 @@ export class ServedClients {
   }
 }
 
-/** See the comment of this module. */
 export class ConnectionLimits {
   readonly #bounds: ConnectionBounds;
   readonly #logger: Logger;

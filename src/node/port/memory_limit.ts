@@ -25,7 +25,6 @@ export interface Holder {
   cut(): void;
 }
 
-/** See the comment of this module. */
 export class MemoryLimit {
   readonly #holders = new Set<Holder>();
   readonly #clock: Clock;

@@ -98,7 +98,6 @@ interface Way {
   dueMs: number;
 }
 
-/** See the comment of this module. */
 export class NamedListener<One extends Opened> {
   /** The listener on the first address. */
   readonly first: One;

@@ -40,7 +40,6 @@ interface Stoppable {
   stop(): Promise<void>;
 }
 
-/** See the comment of this module. */
 export class SharedPort extends Port {
   readonly options: SharedPortOptions;
   /** Those that listen. */

@@ -11,7 +11,6 @@ import type { ThisNode } from "../this_node.ts";
 
 const STATES = ["", "The store is nearly full", "The store is full, and refuses writes"] as const;
 
-/** See the comment of this module. */
 export class StoreRoom {
   readonly #node: ThisNode;
   readonly #store: Pick<KeyValueStore, "quota">;

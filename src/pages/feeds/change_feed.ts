@@ -34,7 +34,6 @@ const SHOWN_BYTES = 120;
 /** How long a look may take, in milliseconds. */
 const TIMEOUT_MS = 1_000;
 
-/** See the comment of this module. */
 export class ChangeFeed {
   readonly #store: KeyValueClient;
   readonly #clock: Clock;

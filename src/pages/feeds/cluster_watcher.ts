@@ -57,7 +57,6 @@ interface Answerer {
   dueMs: number;
 }
 
-/** See the comment of this module. */
 export class ClusterWatcher {
   readonly #options: ClusterWatcherOptions;
   readonly #seeds: readonly Address[];

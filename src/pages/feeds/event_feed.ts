@@ -20,7 +20,6 @@ const EVENTS_MAX = 100;
 /** What belongs to an event and is a node. */
 const NODE_FIELDS = ["leader", "node", "member", "peer"];
 
-/** See the comment of this module. */
 export class EventFeed {
   readonly #clock: Clock;
   readonly #follower: EventFollower;

@@ -15,7 +15,6 @@ import { type LookUp, lookUpBySystem } from "../shared/name_dialer.ts";
 /** How long Bun's resolver is alone, in milliseconds. */
 const RESOLVER_ALONE_MS = 1_000;
 
-/** See the comment of this module. */
 export class BunLookUp {
   readonly #askResolver: LookUp;
   readonly #askSystem: LookUp;

@@ -13,7 +13,6 @@ import { LINGER_MS } from "../shared/socket_stream.ts";
 import { watchSocket } from "../shared/stalled_connections.ts";
 import { networkError } from "../shared/system_error.ts";
 
-/** See the comment of this module. */
 export class BunStream implements ByteStream, BunSocketEvents {
   readonly remoteAddress: string;
   readonly certificate: PeerCertificate | null;

@@ -28,7 +28,6 @@ interface Connection {
   isAnswered: boolean;
 }
 
-/** See the comment of this module. */
 export class HttpConnections {
   /** By the address of the other side. */
   readonly #open = new Map<string, Connection>();

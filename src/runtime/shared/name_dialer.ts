@@ -36,7 +36,6 @@ const NAMES_MAX = 256;
 /** What a dial ends with that has not left this machine. */
 const NO_WAY_CODES = ["EADDRNOTAVAIL", "EAFNOSUPPORT", "ENETUNREACH"];
 
-/** See the comment of this module. */
 export class NameDialer {
   readonly #lookUp: LookUp;
   readonly #dialAddress: DialAddress;

@@ -24,7 +24,6 @@ import { LINGER_MS } from "./socket_stream.ts";
 /** Why a listener with TLS refuses those who speak something else. */
 export const SPEAKS_NO_TLS: TlsFailure = { code: "ETLSPLAIN", reason: TLS_ONLY };
 
-/** See the comment of this module. */
 export class OpeningStream implements ByteStream {
   readonly remoteAddress: string;
   readonly #options: ListenOptions;

@@ -48,7 +48,6 @@ interface Lease {
   readonly etcdId: bigint;
 }
 
-/** See the comment of this module. */
 export class KeyValueChronicle {
   /** In the order in which watches have to tell them. */
   readonly changes: KvChange[] = [];

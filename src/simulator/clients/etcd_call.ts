@@ -35,7 +35,6 @@ export interface EtcdCallOptions<Request, Response> {
   readonly ended: (status: number | null) => void;
 }
 
-/** See the comment of this module. */
 export class EtcdCall<Request, Response> implements ByteStreamHandler {
   readonly #stream: ByteStream;
   readonly #options: EtcdCallOptions<Request, Response>;

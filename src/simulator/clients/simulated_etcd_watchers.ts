@@ -43,7 +43,7 @@ interface Watched {
   next: Index;
 }
 
-/** See the comment of this module. */
+/** One such client. */
 export class SimulatedEtcdWatcher {
   /** How many streams it began, and how many changes it was told. */
   calledCount = 0;

@@ -202,7 +202,6 @@ export interface AnswerQueueView {
   release(): void;
 }
 
-/** See the comment of this module. */
 export class AnswerQueue {
   #pages: AnswerPage[] = [new AnswerPage()];
   readonly #spares: AnswerPage[] = [];

@@ -182,7 +182,6 @@ interface CommandGateOptions {
   readonly sessionLimits?: SessionLimits;
 }
 
-/** See the comment of this module. */
 export class CommandGate {
   readonly #machine: HookedStateMachine;
   #table: Deduplication;

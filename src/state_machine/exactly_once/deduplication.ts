@@ -106,7 +106,6 @@ export interface DeduplicationView extends DeduplicationCounters {
   readonly queue: AnswerQueueView;
 }
 
-/** See the comment of this module. */
 export class Deduplication {
   readonly limits: DeduplicationLimits;
   readonly #queue = new AnswerQueue();

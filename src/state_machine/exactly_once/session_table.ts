@@ -107,7 +107,6 @@ interface Session extends SessionFields, QueuedDeadline {
   readonly answers: Map<number, FirstAnswer>;
 }
 
-/** See the comment of this module. */
 export class SessionTable {
   readonly limits: SessionLimits;
   /** By number, ascending, for numbers only grow. */

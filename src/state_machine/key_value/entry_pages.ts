@@ -152,7 +152,6 @@ interface EntryFields {
 /** A page without any. */
 const NO_ROOM: Page = { ...makePage(0, COPIES), freshAt: PAGE_BYTES };
 
-/** See the comment of this module. */
 export class EntryPages {
   /** By number, from 1 on. */
   readonly #pages: (Page | null)[] = [null];

@@ -36,7 +36,6 @@ interface Level {
   merging: number;
 }
 
-/** See the comment of this module. */
 export class KeyOrder {
   readonly #pages: EntryPages;
   /** Runs of 2^n times UNSORTED_MAX keys or so. */

@@ -14,7 +14,6 @@ import { createAttachment, type KeyAttachment, type KeyValueLeases } from "./key
 import type { KeyValueSettings } from "./key_value_settings.ts";
 import { type EntryId, type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 
-/** See the comment of this module. */
 export interface KeyValueData {
   readonly table: KeyValueTable;
   readonly leases: KeyValueLeases;

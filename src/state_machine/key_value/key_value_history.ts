@@ -97,7 +97,6 @@ interface EntryPlaces {
   readonly order: KeyOrder;
 }
 
-/** See the comment of this module. */
 export class KeyValueHistory {
   /**
    * Of this node alone: {@linkcode KeyValueHistory.beforeForget} is called before the change of

@@ -114,7 +114,6 @@ export function createAttachment(
   return { key, leaseId, deadlineMs, queuedMs: 0, queuePlace: -1 };
 }
 
-/** See the comment of this module. */
 export class KeyValueLeases implements LeaseIds {
   /** By id, ascending, for ids only grow. */
   readonly #leases = new Map<Index, OwnedLease>();

@@ -52,7 +52,6 @@ const FROM_UTF_8 = new TextDecoder();
 /** How full the store is: there is room, it is nearly full, or full. */
 export type Fullness = 0 | 1 | 2;
 
-/** See the comment of this module. */
 export class KeyValueSettings {
   /** Who may do what. The object is replaced and never changed. */
   access: KvAccessResult = { type: "access", revision: 0, rules: [] };

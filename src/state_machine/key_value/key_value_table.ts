@@ -58,7 +58,6 @@ interface BytesOfValue {
   readonly end: number;
 }
 
-/** See the comment of this module. */
 export class KeyValueTable {
   #pages = new EntryPages();
   #index = new KeyIndex(this.#pages);

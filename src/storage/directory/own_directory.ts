@@ -29,7 +29,6 @@ interface Mark {
   isInPlace(): Promise<boolean | null>;
 }
 
-/** See the comment of this module. */
 export class OwnDirectory {
   /** The runtime, whose files refuse with a LostDirectoryError where the directory is gone. */
   readonly runtime: Runtime;

@@ -66,7 +66,6 @@ export async function openSnapshotObjects(
   }
 }
 
-/** See the comment of this module. */
 class ObjectFiles implements SnapshotFiles {
   /** An object is whole and durable, or not there. */
   readonly isDurable = true;

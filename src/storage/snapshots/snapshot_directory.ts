@@ -58,7 +58,6 @@ interface SnapshotRuntime {
   readonly files: SnapshotFiles;
 }
 
-/** See the comment of this module. */
 export class SnapshotDirectory implements SnapshotStore {
   readonly #runtime: SnapshotRuntime;
   readonly #path: string;

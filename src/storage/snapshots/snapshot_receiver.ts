@@ -33,7 +33,7 @@ interface SnapshotFileReceiverOptions {
   readonly remove: () => Promise<void>;
 }
 
-/** See the comment of this module. */
+/** The receiver of a directory of snapshot files. */
 export class SnapshotFileReceiver implements SnapshotReceiver {
   readonly snapshotId: SnapshotId;
   readonly lastIncludedIndex: Index;

@@ -5,7 +5,6 @@
  * @module
  */
 
-/** See the comment of this module. */
 export class EncodedItems<Item> {
   /** In order. Nobody writes to these bytes. */
   readonly pieces: readonly Uint8Array[];

@@ -17,7 +17,7 @@ export interface PaperOptions {
 const HEARTBEAT_MS = 100;
 const HOUR_MS = 3_600_000;
 
-/** See the comment of this module. */
+/** A cluster that is only written down. */
 export class PaperCluster {
   readonly #startMs = Date.now();
   readonly #entriesPerSecond: number;

@@ -10,7 +10,6 @@ import { fromJson, toJson } from "../../../src/wire/protobuf/json.ts";
 import { ManualCall } from "./manual_call.ts";
 import { StoreClient } from "./store_client.ts";
 
-/** See the comment of this file. */
 export class JsonClient extends StoreClient {
   /** Called before each query is answered. */
   beforeQuery = (): void => {};

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { joinBytes } from "../../../src/bytes.ts";
 import type { GrpcCall, GrpcListener } from "../../../src/gateways/http/calls.ts";
 
-/** See the comment of this file. */
 export class ManualCall implements GrpcCall {
   readonly client = { remoteAddress: "here:1", certificate: null };
   readonly takesMore = true;

@@ -23,7 +23,6 @@ import type { Sendable } from "../../../src/wire/protobuf/message_type.ts";
 import { DriverClock } from "../../driver/driver_world.ts";
 import { Replica } from "../../state_machine/key_value/watched_replica.ts";
 
-/** See the comment of this file. */
 export class StoreClient implements EtcdClient {
   readonly replica = new Replica();
   readonly clock = new DriverClock();

@@ -21,7 +21,6 @@ interface NaiveAnswer extends FirstAnswer {
   readonly sinceMs: number;
 }
 
-/** See the comment of this file. */
 export class NaiveDeduplication {
   readonly #limits: DeduplicationLimits;
   #answers: NaiveAnswer[] = [];

@@ -22,7 +22,6 @@ interface NaiveSession {
   answers: NaiveAnswer[];
 }
 
-/** See the comment of this file. */
 export class NaiveSessionTable {
   readonly #limits: SessionLimits;
   sessions: NaiveSession[] = [];

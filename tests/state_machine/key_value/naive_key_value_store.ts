@@ -59,7 +59,6 @@ function isValidTtl(ttlMs: number): boolean {
   return ttlMs >= 1 && ttlMs <= TTL_MS_MAX;
 }
 
-/** See the comment of this file. */
 export class NaiveKeyValueStore {
   readonly #entries = new Map<string, NaiveEntry>();
   #leases: NaiveLease[] = [];

@@ -66,7 +66,7 @@ export interface OwnKeysOptions {
   readonly signal: AbortSignal;
 }
 
-/** See the comment of this module. */
+/** The keys that the benchmark writes for itself. */
 export class OwnKeys {
   readonly #options: OwnKeysOptions;
   /** The numbers of those that did not exist before. */

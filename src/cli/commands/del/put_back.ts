@@ -52,7 +52,6 @@ function unlessDenied(error: unknown): false {
   throw error;
 }
 
-/** See the comment of this module. */
 export class PutBack {
   /** How many keys had each outcome so far. */
   readonly counts: Record<Outcome, number> = { restored: 0, written: 0, ended: 0, places: 0 };

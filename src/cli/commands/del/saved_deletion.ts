@@ -30,7 +30,6 @@ export async function roomInHistory(
   return "enough";
 }
 
-/** See the comment of this module. */
 export class SavedDeletion {
   /** Whether the nodes have told when the keys end. */
   hasLifetimes = true;

@@ -17,7 +17,6 @@ import type { EtcdSource } from "./etcd_source.ts";
 import { LeaseCopies } from "./lease_copies.ts";
 import { PutWindow } from "./put_window.ts";
 
-/** See the comment of this module. */
 export class EtcdImport {
   /** The keys that were put, and the first that was not. */
   readonly window = new PutWindow();

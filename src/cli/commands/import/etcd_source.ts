@@ -50,7 +50,6 @@ export interface EtcdSourceOptions extends Pick<HttpRequestOptions, "host" | "po
   readonly user?: EtcdUser | undefined;
 }
 
-/** See the comment of this module. */
 export class EtcdSource {
   /** The revision of all that is read: that of the first page. */
   revision = 0;

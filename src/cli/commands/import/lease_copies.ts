@@ -31,7 +31,6 @@ export interface LeasedKey {
   readonly leaseId: Index;
 }
 
-/** See the comment of this module. */
 export class LeaseCopies {
   /** How many keys went with their leases before they were copied. */
   expired = 0;

@@ -37,7 +37,6 @@ export interface ChangeRunnerOptions {
   readonly ended: (exit: number) => void;
 }
 
-/** See the comment of this module. */
 export class ChangeRunner implements ChangeReaction {
   readonly #options: ChangeRunnerOptions;
   /** The change that is next. */

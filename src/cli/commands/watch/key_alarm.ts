@@ -6,7 +6,6 @@
 import type { KeyValueWatch } from "../../../client/key_value/key_value_watch.ts";
 import type { Clock } from "../../../runtime/runtime.ts";
 
-/** See the comment of this module. */
 export class KeyAlarm {
   readonly #clock: Clock;
   readonly #watch: KeyValueWatch;

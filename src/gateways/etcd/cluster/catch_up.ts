@@ -10,11 +10,7 @@ import type { EtcdClient } from "./etcd_client.ts";
 /** Reads nothing, so nobody is denied it, whatever the access rules say. */
 const NOTHING: KvTransaction = { type: "transaction", compares: [], then: [], else: [] };
 
-/**
- * See the comment of this module.
- *
- * @throws {EtcdError} If the node cannot know, for want of a leader.
- */
+/** @throws {EtcdError} If the node cannot know, for want of a leader. */
 export async function catchUp(client: EtcdClient): Promise<void> {
   await client.query(NOTHING);
 }

@@ -98,7 +98,6 @@ interface Asked {
   refusal: EtcdError | null;
 }
 
-/** See the comment of this module. */
 export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   /** The node that the client has reached. */
   readonly node: EtcdNode;

@@ -8,7 +8,6 @@ import type { Clock } from "../../../runtime/runtime.ts";
 import type { LeaseIds } from "../../../state_machine/lease_ids.ts";
 import type { Index, Term } from "../../../types.ts";
 
-/** See the comment of this module. */
 export interface EtcdNode extends Pick<Requests, "nodeId" | "leader" | "status"> {
   readonly clock: Clock;
   /** What clients know the cluster by: 64 bits. */

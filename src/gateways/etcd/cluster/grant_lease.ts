@@ -9,11 +9,7 @@ import { etcdError } from "../etcd_error.ts";
 import type { EtcdClient } from "./etcd_client.ts";
 import { expectResult } from "./refusal.ts";
 
-/**
- * See the comment of this module.
- *
- * @throws {EtcdError} If the id that it is to have names another lease.
- */
+/** @throws {EtcdError} If the id that it is to have names another lease. */
 export async function grantLease(
   client: EtcdClient,
   command: KvLeaseGrant | KvLeaseGrantAs,

@@ -12,7 +12,7 @@ import type { AdministeredNode } from "../../../node/gateway.ts";
 import type { ThisNode } from "../../../node/this_node.ts";
 import { etcdError } from "../etcd_error.ts";
 
-/** See the comment of this module; it is for one client. */
+/** It is for one client. */
 export class NodeAdministration {
   readonly #node: ThisNode;
   readonly #asked: AdministeredNode;

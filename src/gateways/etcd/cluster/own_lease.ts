@@ -11,11 +11,7 @@ import type { EtcdClient } from "./etcd_client.ts";
 /** No lease has it, so the store answers that there is none. */
 const NO_SUCH_LEASE: Index = INTEGER_MAX;
 
-/**
- * See the comment of this module.
- *
- * @throws {EtcdError} If there is no such lease.
- */
+/** @throws {EtcdError} If there is no such lease. */
 export async function ownLeaseId(client: EtcdClient, etcdId: bigint): Promise<Index> {
   const { leaseIds } = client.node;
   const known = leaseIds.ours(etcdId);

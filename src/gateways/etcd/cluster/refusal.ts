@@ -11,7 +11,6 @@ import { ForwardedError } from "../../../node/clients/forwarder.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import type { Carried } from "./etcd_client.ts";
 
-/** See the comment of this module. */
 export interface Refusal {
   /** What the client is told where it is not tried again, or in vain. */
   readonly error: EtcdError;

@@ -7,7 +7,6 @@ import type { LeaseIds } from "../../../state_machine/lease_ids.ts";
 import type { KeyValue } from "../../../wire/etcd/key_value_messages.ts";
 import type { KvEntry } from "../../../wire/messages/kv_messages.ts";
 
-/** See the comment of this module. */
 export function etcdKeyValue(entry: KvEntry, leaseIds: LeaseIds): KeyValue {
   const { key, value, revision, createRevision, version, leaseId } = entry;
   const lease = leaseId === 0 ? 0n : leaseIds.theirs(leaseId);

@@ -51,7 +51,6 @@ class Gate {
 
 const NOTHING = (): void => {};
 
-/** See the comment of this module. */
 export class RangeTurns {
   static readonly #ofNodes = new WeakMap<EtcdNode, RangeTurns>();
   readonly #node: EtcdNode;

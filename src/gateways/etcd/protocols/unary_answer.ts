@@ -12,7 +12,6 @@ import { etcdErrorOf } from "../cluster/refusal.ts";
 import type { UnaryCall } from "../etcd_calls.ts";
 import { GRPC_STATUS } from "../etcd_error.ts";
 
-/** See the comment of this module. */
 export class UnaryAnswer implements GrpcListener {
   protected readonly call: GrpcCall;
   protected readonly client: EtcdClient;

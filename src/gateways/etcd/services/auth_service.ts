@@ -45,7 +45,7 @@ function noneOf(what: "userNotFound" | "roleNotFound", path: string): UnaryCall 
   return unary({ request: Empty, response: Empty, json: [path], answer }) as UnaryCall;
 }
 
-/** See the comment of this module. */
+/** The calls of the service. */
 export const AUTH_CALLS: EtcdCalls = {
   unary: {
     // Clients that have a name and a password go on without where they are told this.

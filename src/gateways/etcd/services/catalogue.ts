@@ -26,7 +26,7 @@ const services: readonly EtcdCalls[] = [
   WATCH_CALLS,
 ];
 
-/** See the comment of this module. */
+/** The calls, by their paths. */
 export const etcdCalls: EtcdCalls = {
   unary: Object.assign({}, ...services.map(({ unary }) => unary)),
   streams: Object.assign({}, ...services.map(({ streams }) => streams)),

@@ -11,7 +11,7 @@ import { administrationOf } from "../cluster/node_administration.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
 import { leftOut } from "./left_out.ts";
 
-/** See the comment of this module. */
+/** The calls of the service. */
 export const CLUSTER_CALLS: EtcdCalls = {
   unary: {
     "etcdserverpb.Cluster/MemberList": unary({

@@ -10,7 +10,7 @@ import { type EtcdCalls, unary } from "../etcd_calls.ts";
 const SERVING = 1;
 const NOT_SERVING = 2;
 
-/** See the comment of this module. */
+/** The calls of the service. */
 export const HEALTH_CALLS: EtcdCalls = {
   unary: {
     "grpc.health.v1.Health/Check": unary({

@@ -29,7 +29,7 @@ import { expectResult } from "../cluster/refusal.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
 import { leftOut, leftOutStream } from "./left_out.ts";
 
-/** See the comment of this module. */
+/** The calls of the service. */
 export const MAINTENANCE_CALLS: EtcdCalls = {
   unary: {
     "etcdserverpb.Maintenance/Status": unary({

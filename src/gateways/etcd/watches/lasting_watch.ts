@@ -42,7 +42,6 @@ export interface LastingWatchListener {
   refused(error: EtcdError): void;
 }
 
-/** See the comment of this module. */
 export class LastingWatch implements WatchListener {
   readonly #client: EtcdClient;
   readonly #wanted: KvWatch;

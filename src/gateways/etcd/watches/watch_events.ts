@@ -29,7 +29,6 @@ interface EventBytes {
 /** That of each change which somebody may still tell of. */
 const made = new WeakMap<KvChange, EventBytes>();
 
-/** See the comment of this module. */
 export class WatchEvents implements SharedFields<WatchResponse> {
   readonly #changes: readonly KvChange[];
   readonly #leaseIds: LeaseIds;

@@ -30,7 +30,6 @@ const UNREADABLE: RequestHead = {
   asksToContinue: false,
 };
 
-/** See the comment of this module. */
 export class Http1Connection implements HttpProtocol, ExchangeOwner {
   readonly client: HttpClient;
   readonly builder: ByteBuilder = new ByteBuilder();

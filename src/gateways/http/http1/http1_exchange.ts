@@ -53,7 +53,6 @@ export interface ExchangeOwner {
   answered(exchange: Http1Exchange): void;
 }
 
-/** See the comment of this module. */
 export class Http1Exchange implements HttpExchange {
   readonly client: HttpClient;
   readonly method: string;

@@ -55,7 +55,6 @@ export type RequestPart = RequestHead | Uint8Array | "end";
 /** Where it is in a request. */
 type Place = "line" | "headers" | "body" | "pieceLine" | "piece" | "pieceEnd" | "trailers" | "end";
 
-/** See the comment of this module. */
 export class RequestReader {
   #bytes: Uint8Array = NO_BYTES;
   /** Before this everything was read. */

@@ -16,7 +16,6 @@ type Listener = Parameters<HttpExchange["listen"]>[0];
 
 const NOBODY: Listener = { cancelled: () => {}, drained: () => {} };
 
-/** See the comment of this module. */
 export class ExchangeStream extends Http2Stream implements HttpExchange {
   readonly method: string;
   readonly query: string;

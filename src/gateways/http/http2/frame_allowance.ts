@@ -10,7 +10,6 @@ import type { Clock } from "../../../runtime/runtime.ts";
 /** A call that was answered pays for so many: some clients send a ping or a window with each. */
 const FRAMES_A_CALL = 4;
 
-/** See the comment of this module. */
 export class FrameAllowance {
   readonly #clock: Clock;
   #usedCount = 0;

@@ -29,7 +29,6 @@ const NO_PIECES: readonly Uint8Array[] = [];
 
 const encoder = new TextEncoder();
 
-/** See the comment of this module. */
 export class GrpcStream extends Http2Stream implements GrpcCall {
   /** See {@linkcode GrpcCall}. */
   tally: GrpcCall["tally"] = null;

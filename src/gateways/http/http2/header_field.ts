@@ -5,7 +5,6 @@
  * @module
  */
 
-/** See the comment of this module. */
 export interface HeaderField {
   readonly name: string;
   readonly value: string;

@@ -61,7 +61,6 @@ interface PartialHeaders {
   bytes: number;
 }
 
-/** See the comment of this module. */
 export class Http2Connection implements HttpProtocol, StreamOwner {
   readonly client: HttpClient;
   readonly sender: Http2Sender;

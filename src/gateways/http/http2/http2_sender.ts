@@ -48,7 +48,6 @@ export interface Sending {
   sent(bytes: number): void;
 }
 
-/** See the comment of this module. */
 export class Http2Sender {
   readonly headers: HeaderWriter;
   readonly #builder = new ByteBuilder();

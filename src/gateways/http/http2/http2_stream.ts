@@ -39,7 +39,6 @@ export interface StreamStart {
   readonly headers: HeaderList;
 }
 
-/** See the comment of this module. */
 export abstract class Http2Stream implements Sending, Receiving, Mortal {
   readonly id: number;
   readonly client: HttpClient;

@@ -6,7 +6,6 @@
  */
 import { RequestWindow } from "../../../collections/request_window.ts";
 
-/** See the comment of this module. */
 export class OpenStreams<Stream extends { readonly id: number }> {
   readonly #window = new RequestWindow<Stream>();
 

@@ -37,7 +37,6 @@ export interface Receiving {
   readonly isFinished: boolean;
 }
 
-/** See the comment of this module. */
 export class RequestRoom<Stream extends Receiving> {
   readonly #sender: Http2Sender;
   readonly #streams: { values(): readonly Stream[] };

@@ -18,7 +18,6 @@ export interface Mortal {
   expire(): void;
 }
 
-/** See the comment of this module. */
 export class StreamDeadlines {
   readonly #clock: Clock;
   readonly #streams: () => readonly Mortal[];
