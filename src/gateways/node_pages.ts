@@ -23,7 +23,7 @@ import type { HttpAnswer, HttpRequest, ProcessUsage } from "../runtime/process.t
 import type { Address, NodeId } from "../types.ts";
 import type { ToldEvent } from "../wire/messages/client_messages.ts";
 import type { StatusMember } from "../wire/messages/node_status.ts";
-import { PageGuard } from "../pages/page_guard.ts";
+import { PageGuard } from "./page_guard.ts";
 
 /** How a node is, in the words of `raft health`. */
 export interface NodeHealth {

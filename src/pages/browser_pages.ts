@@ -15,7 +15,7 @@ import type { HttpAnswer, HttpRequest } from "../runtime/process.ts";
 import type { Clock, PeerCertificate } from "../runtime/runtime.ts";
 import type { LiveView } from "../wire/messages/live_view.ts";
 import { STARTING } from "../gateways/node_pages.ts";
-import type { PageGuard } from "./page_guard.ts";
+import type { PageGuard } from "../gateways/page_guard.ts";
 
 /** What the pages are made of. */
 export interface BrowserPagesOptions {

@@ -13,7 +13,7 @@ import type { Clock } from "../runtime/runtime.ts";
 import type { Address } from "../types.ts";
 import { BrowserPages } from "./browser_pages.ts";
 import { ClusterWatcher } from "./feeds/cluster_watcher.ts";
-import { PageGuard } from "./page_guard.ts";
+import { PageGuard } from "../gateways/page_guard.ts";
 
 /** How the pages are served. */
 export interface ClusterPagesOptions {

@@ -87,7 +87,7 @@ export async function openHttpPages(
   const { NodePages } = await import("../gateways/node_pages.ts");
   const { BrowserPages } = await import("./browser_pages.ts");
   const { ClusterWatcher } = await import("./feeds/cluster_watcher.ts");
-  const { PageGuard, rememberFor } = await import("./page_guard.ts");
+  const { PageGuard, rememberFor } = await import("../gateways/page_guard.ts");
   const readToken = tokenPath === undefined ? null : () => host.files.read(tokenPath);
   const guard = new PageGuard(readToken);
   const fault = await guard.fault();

@@ -70,6 +70,7 @@ export interface SnapshotSource {
   readonly totalBytes: number;
 }
 
+/** The bytes of one snapshot, piece by piece. */
 export class SnapshotDownload {
   /** What is on its way. */
   readonly source: SnapshotSource;

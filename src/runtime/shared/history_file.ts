@@ -40,7 +40,7 @@ export class HistoryFile {
     try {
       fs.appendFileSync(this.#path, `${line}\n`, { mode: MODE });
     } catch {
-      // See the comment of this module.
+      // The history is then that of this shell alone.
     }
   }
 

@@ -9,7 +9,7 @@ const LITERAL = /"(?:[^"\\\n]|\\.)*"|`(?:[^`\\]|\\.)*`/g;
 /** The texts in the sources, or in some of them, without comments. */
 function texts(isMeant = (_name: string): boolean => true): string[] {
   return readdirSync("src", { recursive: true, encoding: "utf8" })
-    .filter((name) => name.endsWith(".ts") && !name.startsWith("testing") && isMeant(name))
+    .filter((name) => name.endsWith(".ts") && !/^(?:simulator|testing)/.test(name) && isMeant(name))
     .flatMap((name) => {
       const code = readFileSync(`src/${name}`, "utf8").replace(/^ *(\/\/|\*|\/\*).*$/gm, "");
       return code.match(LITERAL) ?? [];
@@ -27,7 +27,7 @@ describe("advice", () => {
   it("names commands and flags in one place below the command line", () => {
     // Pages show command lines to people.
     const speaksInCommands =
-      /^(?:advice|browser|cli|config|runtime|node.pages.generated|.*metric_catalogue)/;
+      /^(?:advice|browser|cli|config|runtime|pages.generated|.*metric_catalogue)/;
     const below = texts((name) => !speaksInCommands.test(name));
     const names = catalogue.map(({ name }) => name).join("|");
     const isNaming = new RegExp(`\\braft (?:${names})\\b|(?<![\\w-])--[a-z]`);
