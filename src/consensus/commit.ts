@@ -33,7 +33,8 @@ export function maybeCommit(state: ConsensusState): void {
     state.commitNoticeArmed = true;
     state.outbox.arm("commitNotice");
   }
-  maybeStartReadRound(state);
+  // Reads wait for the first entry that is committed in a term.
+  if (state.reads.waiting.length > 0) maybeStartReadRound(state);
   advanceMembership(state);
 }
 

@@ -81,15 +81,16 @@ export function advanceMembership(state: ConsensusState): void {
 
 /** Makes learners voters that are to become so and have caught up. */
 export function maybePromote(state: ConsensusState): void {
-  if (state.role !== "leader" || refusalOfTheMoment(state) !== null) return;
   const { configuration } = state.membership.latest;
+  if (configuration.promotions.length === 0 || refusalOfTheMoment(state) !== null) return;
   const ready = configuration.promotions.filter((id) => isCaughtUp(state, id));
   if (ready.length > 0) begin(state, withPromoted(configuration, ready));
 }
 
 /** Gives the cluster its next format where every member is ready for it. */
 export function maybeRaiseFormat(state: ConsensusState): void {
-  if (state.role !== "leader" || refusalOfTheMoment(state) !== null) return;
+  const isNewest = state.membership.latest.configuration.format >= state.formatWord.formatMax;
+  if (isNewest || refusalOfTheMoment(state) !== null) return;
   const format = nextFormat(state);
   if (format !== null) raiseFormat(state, format);
 }
