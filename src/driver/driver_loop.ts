@@ -228,7 +228,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     }
     // Clients' requests may be about to come in, to share what those that wait will cost.
     if (this.#turns.isGathering) return;
-    if (reads.isDue && !this.#turns.queries.mayGrow(reads)) {
+    if (reads.hasQueries && reads.isDue && !this.#turns.queries.mayGrow(reads)) {
       consensus.step({ type: "readIndex", readId: reads.ask() });
       this.#armReadTimer();
     }
@@ -460,13 +460,13 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   }
 
   applied(position: AppliedPosition): void {
-    const { cache, ticks, reads, taker, states } = this;
+    const { cache, ticks, reads, watches, taker, states } = this;
     cache.release(Math.min(position.index, this.compactableIndex));
     ticks.update();
-    reads.applied();
-    this.watches.applied();
+    if (reads.hasQueries) reads.applied();
+    if (watches.hasReaders) watches.applied();
     taker.applied(position);
-    states.applied(position.index);
+    if (states.awaitsEntries) states.applied(position.index);
     this.#options.node.applied();
     this.#checkDrained();
     if (this.#backlog.applied(position.index)) this.wake();

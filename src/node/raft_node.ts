@@ -257,6 +257,11 @@ export class RaftNode implements ServedNode {
     return this.#running?.driver.appliedIndex ?? 0;
   }
 
+  /** Has a function be called whenever entries were applied. */
+  afterApplied(tell: () => void): void {
+    this.#node.afterApplied.add(tell);
+  }
+
   /** Resolves when the node has come so far; see `Raft`. */
   ready(readiness: Readiness, options: WaitOptions = {}): Promise<void> {
     const waiter = {};
@@ -596,10 +601,8 @@ export class RaftNode implements ServedNode {
         },
         membersChanged: () => this.#followMembers(),
         applied: () => {
-          this.#storeRoom?.applied();
-          this.#named.applied();
+          for (const tell of this.#node.afterApplied) tell();
           if (this.#areMembersUntold) this.#tellMembers();
-          this.news?.changed("applied");
         },
         saveFormat: (format) => this.#members.saveFormat(format),
         deviates: (index) => this.#members.deviates(index),

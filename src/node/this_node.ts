@@ -41,6 +41,8 @@ export class ThisNode {
   readonly owner: NodeOwner;
   readonly logger: Journal;
   readonly timing: RaftTiming;
+  /** Called when entries were applied. A part is in here for as long as that matters to it. */
+  readonly afterApplied = new Set<() => void>();
   readonly #startedAtMs: number;
   /** The way to its peers; there from the moment when somebody listens to them. */
   transport!: TcpTransport;

@@ -55,6 +55,8 @@ interface RaisedAlarm extends ToldAlarm {
 
 /** The states of one cluster, as one node sees them. */
 export class StateComparison {
+  /** Says to the driver that entries are of interest: no timer runs that will look at them. */
+  awaitsEntries = true;
   readonly #options: StateComparisonOptions;
   readonly #driver: Pick<Facts & Inbox, "push" | "readableIndex" | "term">;
   readonly #reads: Pick<Reads, "refuse">;
@@ -129,7 +131,8 @@ export class StateComparison {
 
   /** Entries were applied: where no more follow for a while, the state is compared as it is. */
   applied(index: Index): void {
-    if (this.#timer !== null || this.#isClosed || index <= this.#takenIndex) return;
+    if (!this.awaitsEntries || this.#isClosed || index <= this.#takenIndex) return;
+    this.awaitsEntries = false;
     this.#armedIndex = index;
     this.#timer = this.#options.clock.setTimer(() => this.#expired(), STATE_HASH_INTERVAL_MS);
   }
@@ -181,6 +184,7 @@ export class StateComparison {
 
   #expired(): void {
     this.#timer = null;
+    this.awaitsEntries = true;
     const index = this.#driver.readableIndex;
     if (index < 0) return;
     if (index === this.#armedIndex) this.take(index);

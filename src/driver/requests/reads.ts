@@ -67,6 +67,8 @@ interface ReadsParts {
 
 /** The queries of one node. */
 export class Reads {
+  /** Says to the driver that queries may wait here: else no turn and no entry is of interest. */
+  hasQueries = false;
   readonly #options: ReadsOptions;
   readonly #driver: Facts & Inbox;
   readonly #parts: ReadsParts;
@@ -137,6 +139,7 @@ export class Reads {
 
   /** Takes a query, or answers that the queue is full. */
   add(query: Query): void {
+    this.hasQueries = true;
     const { length } = this.#waiting;
     if (length < READS_WAITING_MAX) this.#waiting.push(query);
     else refuse(query, `${length} wait for confirmation`);
@@ -144,6 +147,7 @@ export class Reads {
 
   /** Takes a query that needs no confirmation: it is served as soon as the state may be asked. */
   addStale(query: Query, maxAgeMs: number): void {
+    this.hasQueries = true;
     if (this.#driver.readableIndex >= 0) this.#serveStale(query, maxAgeMs);
     else if (this.#stale.length < READS_WAITING_MAX) this.#stale.push({ query, maxAgeMs });
     else refuse(query, `${this.#stale.length} wait for the state to be whole`);
@@ -151,6 +155,7 @@ export class Reads {
 
   /** Takes a query that needs no confirmation: it may be served once `readIndex` is applied. */
   addConfirmed(query: Query, readIndex: Index): void {
+    this.hasQueries = true;
     if (readIndex <= this.#driver.readableIndex) this.#serve(query);
     else if (this.#confirmedCount < READS_WAITING_MAX) this.#confirm(readIndex, [query]);
     else refuse(query, `${this.#confirmedCount} wait to be served`);
@@ -201,6 +206,7 @@ export class Reads {
       const { query, ageMs } = this.#nextLong.shift()!;
       this.#serve(query, ageMs);
     }
+    this.hasQueries = !this.isEmpty;
   }
 
   /** Serves a few; where their answers are large some of them wait for their turn. */

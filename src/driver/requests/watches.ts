@@ -100,6 +100,8 @@ interface WatchesParts {
 }
 
 export class Watches {
+  /** Says to the driver that somebody may watch: else no entry is of interest. */
+  hasReaders = false;
   readonly #options: WatchesOptions;
   readonly #driver: Facts;
   readonly #parts: WatchesParts;
@@ -133,6 +135,7 @@ export class Watches {
     this.cancel(sink, requestId);
     const reader = this.#readers.get(sink) ?? new Reader(sink, this.#parts.shares, this.#unread);
     this.#readers.set(sink, reader);
+    this.hasReaders = true;
     const { consistency, maxAgeMs } = freshness;
     const isJudged = (sink.judge ?? null) !== null;
     const kept = isJudged ? request.slice() : null;
@@ -187,7 +190,8 @@ export class Watches {
 
   /** Entries were applied, or a snapshot restored. */
   applied(): void {
-    if (this.#readers.size === 0) return;
+    this.hasReaders = this.#readers.size > 0;
+    if (!this.hasReaders) return;
     const { refusal } = this.#parts.reads;
     if (refusal !== null) return this.failAll(() => refusal);
     this.#follow();

@@ -70,8 +70,6 @@ export class NamedNodes {
   readonly #sightings = new Map<Address, Sighting>();
   /** Where certificates keep it from asking: two clusters seldom have one authority. */
   readonly #untrusted = new Map<Address, { readonly reason: string; readonly atMs: number }>();
-  /** What is yet to be said: whether the node goes on is known once its log is applied. */
-  #isUntold = false;
   /** It has had no other member since it started. */
   #isAlone = true;
   readonly #pauses = new Set<TimerHandle>();
@@ -113,11 +111,6 @@ export class NamedNodes {
     const address = this.#members.addressOf(peer);
     if (!this.#addresses.includes(address) || !this.#members.addresses.isAtHome(peer)) return;
     this.#heard(address, { reply, way: null });
-  }
-
-  /** Entries were applied. */
-  applied(): void {
-    if (this.#isUntold) this.#tell();
   }
 
   /** Both clusters and the way out, for the status. */
@@ -213,15 +206,16 @@ export class NamedNodes {
   }
 
   /** Ends the node, or warns. */
-  #tell(): void {
-    const { identity, logger, owner, running } = this.#node;
+  readonly #tell = (): void => {
+    const { afterApplied, identity, logger, owner, running } = this.#node;
     if (this.#closing.signal.aborted) return;
     const isEmpty = this.#isAlone && this.#members.all.length === 1 &&
       identity.formerClusterIds.length === 0 && this.#isBlank();
     // The first key may be in what is not applied yet.
-    this.#isUntold = isEmpty &&
-      running!.driver.appliedIndex < running!.consensus.status().lastIndex;
-    if (this.#isUntold) return;
+    if (isEmpty && running!.driver.appliedIndex < running!.consensus.status().lastIndex) {
+      return void afterApplied.add(this.#tell);
+    }
+    afterApplied.delete(this.#tell);
     for (const sightings of this.#others) {
       const message = this.#say(this.#message(sightings));
       const ends = isEmpty && sightings.some(({ address }) => address !== this.#ownEntry);
@@ -232,7 +226,7 @@ export class NamedNodes {
         fix: fix.map((step) => this.#say(step)).join("; "),
       });
     }
-  }
+  };
 
   #message(sightings: readonly Sighting[]): Words {
     const { identity, directory: { path } } = this.#node;

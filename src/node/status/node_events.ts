@@ -77,6 +77,7 @@ export interface ToldNode {
   readonly nodeId: NodeId;
   readonly leader: LeaderHint | null;
   readonly appliedIndex: Index;
+  afterApplied(tell: () => void): void;
   status(): { readonly term: Term; readonly members: readonly StatusMember[] };
 }
 
@@ -149,7 +150,9 @@ export class NodeNews {
    */
   watch(name: RaftEventName): void {
     checkWord("the event", name, Object.keys(views));
-    if (!this.#told.has(name)) this.#told.set(name, views[name](this.#node).key);
+    if (this.#told.has(name)) return;
+    this.#told.set(name, views[name](this.#node).key);
+    if (name === "applied") this.#node.afterApplied(() => this.changed(name));
   }
 
   /** Something may have changed. */

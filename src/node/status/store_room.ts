@@ -13,13 +13,15 @@ const STATES = ["", "The store is nearly full", "The store is full, and refuses 
 
 export class StoreRoom {
   readonly #node: ThisNode;
-  readonly #store: Pick<KeyValueStore, "quota">;
+  readonly #store: KeyValueStore;
   #told: Fullness = 0;
 
   /** Nothing was said yet. */
-  constructor(node: ThisNode, store: Pick<KeyValueStore, "quota">) {
+  constructor(node: ThisNode, store: KeyValueStore) {
     this.#node = node;
     this.#store = store;
+    node.afterApplied.add(this.#look);
+    store.quotaChanged = () => void node.afterApplied.add(this.#look);
   }
 
   /** What the status says. */
@@ -29,9 +31,10 @@ export class StoreRoom {
     return [quotaNote(STATES[fullness], quotaUse(usedBytes, quotaBytes))];
   }
 
-  /** Entries were applied. */
-  applied(): void {
+  /** Entries were applied; without a quota the next ones do not matter. */
+  readonly #look = (): void => {
     const { fullness, usedBytes, quotaBytes } = this.#store.quota;
+    if (quotaBytes === 0) this.#node.afterApplied.delete(this.#look);
     const before = this.#told;
     if (fullness === before) return;
     this.#told = fullness;
@@ -40,7 +43,7 @@ export class StoreRoom {
     const fields = { event: "quota", reason: quotaUse(usedBytes, quotaBytes) };
     if (fullness > before) logger.warn(STATES[fullness], fields);
     else logger.info("The store has room again", fields);
-  }
+  };
 
   get #isLeader(): boolean {
     return this.#node.running?.consensus.isLeader ?? false;

@@ -61,9 +61,8 @@ export function quotaState(data: KeyValueData): QuotaState {
   return { usedBytes, quotaBytes, fullness };
 }
 
-/** Says why a command must not enter the log for the size of the store; null where it may. */
+/** Says why a command must not enter the log of a store that has a quota; null where it may. */
 export function quotaRefusal(data: KeyValueData, bytes: Uint8Array): RefusedError | null {
-  if (data.settings.quotaBytes === 0) return null;
   const state = quotaState(data);
   const { usedBytes, quotaBytes, fullness } = state;
   const isFull = fullness === FULL;

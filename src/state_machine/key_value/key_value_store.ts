@@ -157,6 +157,13 @@ export class KeyValueStore implements HookedStateMachine {
    */
   stepsAtOnce: number = STEPS_AT_ONCE;
 
+  /**
+   * Called when the store may have another quota.
+   *
+   * @ignore
+   */
+  quotaChanged: () => void = () => {};
+
   /** How many keys there are. */
   get keyCount(): number {
     return this.#work === null ? this.#data.table.count : this.#countsBefore.keys;
@@ -302,6 +309,7 @@ export class KeyValueStore implements HookedStateMachine {
     this.#lastDigest = digestOfCommand(command);
     const result = applyKeyValueCommand(this.#data, command, this.#revision);
     if (command.type === "setAccess") this.access.rulesChanged();
+    if (command.type === "setQuota") this.quotaChanged();
     return "type" in result ? encodeKvResult(result) : result;
   }
 
@@ -367,7 +375,7 @@ export class KeyValueStore implements HookedStateMachine {
 
   /** Keeps writes out of the log of a full store; see {@linkcode HookedStateMachine.shortage}. */
   shortage(bytes: Uint8Array): RefusedError | null {
-    return quotaRefusal(this.#data, bytes);
+    return this.#data.settings.quotaBytes === 0 ? null : quotaRefusal(this.#data, bytes);
   }
 
   /**
@@ -552,6 +560,7 @@ export class KeyValueStore implements HookedStateMachine {
     this.#revision = revision;
     this.#work = null;
     this.access.rulesChanged();
+    this.quotaChanged();
   }
 }
 

@@ -360,7 +360,9 @@ export class SegmentedLog implements Log {
       this.#run(next);
     } else if (hasRoom && (this.#queue.hasSync || this.#pending.bytes >= UNIT_BYTES_MAX)) {
       if (this.#pending.bytes > 0) this.#writeUnit();
-    } else if (hasRoom && this.#store.spares.isReady) this.#room.found();
+    } else if (hasRoom && this.#room.shortage !== null && this.#store.spares.isReady) {
+      this.#room.found();
+    }
   }
 
   #enqueue(run: () => Promise<void>, makesRoom = false): Promise<void> {
