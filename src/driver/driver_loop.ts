@@ -30,7 +30,6 @@ import { ActivityRecorder } from "./activity.ts";
 import { type ApplyFollower, ApplyLoop } from "./apply/apply_loop.ts";
 import { positionOf } from "./apply/restore_state.ts";
 import { StateComparison } from "./apply/state_comparison.ts";
-import { Backlog } from "./backlog.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import { EntrySender } from "./entry_sender.ts";
 import type { AppliedPosition, Facts, Inbox } from "./inbox.ts";
@@ -42,6 +41,7 @@ import { Admission, tooEarlyError } from "./requests/admission.ts";
 import { LeaderRequests } from "./requests/leader_requests.ts";
 import { ClientShares } from "./requests/client_shares.ts";
 import {
+  Backlog,
   type Proposal,
   type ProposalBatch,
   Proposals,

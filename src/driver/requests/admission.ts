@@ -1,7 +1,18 @@
 /**
- * Which commands may enter the log: all that can be known of one before it is there. What is in the
- * log is applied whatever it says, on every node; so whoever is refused here is told that nothing
- * was applied, and what to do.
+ * The admission of commands to the log: every check that can be made of one before it is there.
+ * What is in the log is applied whatever it says, on every node; so whoever is refused here is told
+ * that nothing was applied, and what to do.
+ *
+ * "Is there room?" is asked at four places, each for what it alone knows:
+ *
+ * 1. The client, for its own memory: beyond CLIENT_REQUESTS_MAX under way a request waits there,
+ *    which costs the cluster nothing (client/operations/request_scheduler.ts).
+ * 2. The connection, for the node's memory: it holds any client to that number, also one that is
+ *    not ours (node/clients/client_service_connection.ts).
+ * 3. Here, for the state: the store's quota, and a client's share of leases and sessions. Who
+ *    passes joins a queue that is bounded for all clients together (proposals.ts).
+ * 4. The core, for the log: whether enough voters have disk space, and how much is appended and not
+ *    committed. It refuses a whole batch (consensus/own_entries.ts).
  *
  * @module
  */

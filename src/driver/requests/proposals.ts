@@ -9,10 +9,12 @@ import { assert } from "../../assert.ts";
 import { LeadershipLostError, OverloadedError, type RaftError } from "../../errors.ts";
 import {
   PROPOSALS_BATCH_MAX,
+  PROPOSALS_PER_MS_MAX,
   PROPOSALS_WAITING_BYTES_MAX,
   PROPOSALS_WAITING_MAX,
 } from "../../limits.ts";
 import type { ProposalReadings } from "../../observability/node_readings.ts";
+import type { Clock } from "../../runtime/runtime.ts";
 import type { RecordBatch } from "../../storage/log/log.ts";
 import {
   type BatchHeader,
@@ -44,6 +46,8 @@ export class Proposals {
   #waiting: Proposal[] = [];
   /** Those that were left over when a batch was taken: they waited for longer than #waiting. */
   readonly #leftOver = new FairQueue<Proposal>();
+  /** Of both together. */
+  #waitingCount = 0;
   #waitingBytes = 0;
   /** Taken out for the core, and neither in the log nor answered so far. */
   #taken: ProposalBatch | null = null;
@@ -73,7 +77,7 @@ export class Proposals {
 
   /** How many of them. */
   get waitingCount(): number {
-    return this.#waiting.length + this.#leftOver.size;
+    return this.#waitingCount;
   }
 
   /** How many are in the log and not applied. */
@@ -104,6 +108,7 @@ export class Proposals {
       return;
     }
     this.#waiting.push(proposal);
+    this.#waitingCount += 1;
     this.#waitingBytes += bytes;
   }
 
@@ -114,9 +119,10 @@ export class Proposals {
   takeWaiting(bytesMax: number): Proposal[] {
     assert(this.isWaiting, "no proposal waits");
     const fits = this.waitingCount <= PROPOSALS_BATCH_MAX && this.#waitingBytes <= bytesMax;
-    if (fits && this.#leftOver.size === 0) {
+    if (fits && this.#waiting.length === this.#waitingCount) {
       const all = this.#waiting;
       this.#waiting = [];
+      this.#waitingCount = 0;
       this.#waitingBytes = 0;
       return all;
     }
@@ -130,6 +136,7 @@ export class Proposals {
       bytes += next;
       taken.push(this.#leftOver.take());
     }
+    this.#waitingCount -= taken.length;
     this.#waitingBytes -= bytes;
     return taken;
   }
@@ -176,6 +183,7 @@ export class Proposals {
     const waiting = [...taken, ...this.#leftOver.takeAll(), ...this.#waiting];
     this.#taken = null;
     this.#waiting = [];
+    this.#waitingCount = 0;
     this.#waitingBytes = 0;
     this.#refusedCount += waiting.length;
     for (const proposal of waiting) proposal.sink.proposalFailed(proposal.requestId, error());
@@ -205,6 +213,64 @@ export class Proposals {
       this.#logged = this.#logged.slice(this.#head);
       this.#head = 0;
     }
+  }
+}
+
+/**
+ * Keeps a leader's log to as many commands that are not applied as keep node and line busy. What is
+ * in the log keeps its order, so whoever came later would wait for all of it; what is held back is
+ * taken from each client in turn.
+ */
+export class Backlog {
+  readonly #clock: Clock;
+  readonly #proposals: Proposals;
+  /** Commands wait until some of those in the log are applied. */
+  #isHolding = false;
+  /** The shortest time in which commands in the log were applied, in milliseconds. */
+  #commitMs = 0;
+  /** An entry whose way is measured, and when it went into the log. */
+  #measured: { readonly index: Index; readonly atMs: number } | null = null;
+
+  /** Nothing is in the log yet. */
+  constructor(clock: Clock, proposals: Proposals) {
+    this.#clock = clock;
+    this.#proposals = proposals;
+  }
+
+  /** Whether the commands that wait have to go on waiting; only where this node `mayHold` them. */
+  holds(mayHold: boolean): boolean {
+    this.#isHolding = mayHold && this.#isFull;
+    return this.#isHolding;
+  }
+
+  /** Commands were appended, up to this entry. */
+  appended(index: Index): void {
+    this.#measured ??= { index, atMs: this.#clock.nowMs() };
+  }
+
+  /** Entries were applied; true where commands that were held back can go on. */
+  applied(index: Index): boolean {
+    if (this.#measured !== null && index >= this.#measured.index) {
+      const tookMs = this.#clock.nowMs() - this.#measured.atMs;
+      this.#measured = null;
+      this.#commitMs = this.#commitMs === 0 ? tookMs : Math.min(this.#commitMs, tookMs);
+    }
+    return this.#isHolding && !this.#isFull;
+  }
+
+  /**
+   * Another leadership may have other ways. True where commands were held back: this node may have
+   * to refuse them now.
+   */
+  roleChanged(): boolean {
+    this.#measured = null;
+    this.#commitMs = 0;
+    return this.#isHolding;
+  }
+
+  get #isFull(): boolean {
+    const onTheirWay = PROPOSALS_PER_MS_MAX * this.#commitMs;
+    return this.#proposals.inLogCount >= Math.max(PROPOSALS_BATCH_MAX, onTheirWay);
   }
 }
 
