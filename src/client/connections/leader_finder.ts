@@ -14,7 +14,7 @@
  *
  * @module
  */
-import type { Clock, DialingRuntime } from "../../runtime/runtime.ts";
+import type { Clock, DialingRuntime, Random } from "../../runtime/runtime.ts";
 import { Backoff } from "../../transport/backoff.ts";
 import type { Address, NodeId, Term } from "../../types.ts";
 import type { ClientAnswer, StatusAnswer } from "../../wire/messages/client_messages.ts";
@@ -69,7 +69,9 @@ export class LeaderFinder {
   readonly #clock: Clock;
   readonly #directory: EndpointDirectory;
   readonly #owner: LeaderFinderOwner;
-  readonly #backoff: Backoff;
+  readonly #random: Random;
+  /** The pauses of the search that is under way; null where none is. */
+  #backoff: Backoff | null = null;
   readonly #timer: EarliestTimer;
   #leader: Endpoint | null = null;
   /** The term in which the leader said that it leads; 0 where it was only named. */
@@ -88,11 +90,7 @@ export class LeaderFinder {
     this.#clock = clock;
     this.#directory = owner.directory;
     this.#owner = owner;
-    this.#backoff = new Backoff(random, {
-      firstMs: BACKOFF_FIRST_MS,
-      maxMs: BACKOFF_MAX_MS,
-      isFirstAtOnce: true,
-    });
+    this.#random = random;
     this.#timer = new EarliestTimer(clock, () => this.#startRound());
   }
 
@@ -111,7 +109,12 @@ export class LeaderFinder {
     if (this.#isScheduled || this.#isClosed) return;
     this.#isScheduled = true;
     // A search that starts after a quiet time is a new one, and starts at once.
-    if (this.#clock.nowMs() - this.#lastRoundMs > 2 * BACKOFF_MAX_MS) this.#backoff.reset();
+    if (this.#clock.nowMs() - this.#lastRoundMs > 2 * BACKOFF_MAX_MS) this.#backoff = null;
+    this.#backoff ??= new Backoff(this.#random, {
+      firstMs: BACKOFF_FIRST_MS,
+      maxMs: BACKOFF_MAX_MS,
+      isFirstAtOnce: true,
+    });
     const delayMs = this.#backoff.nextMs();
     if (delayMs === 0) this.#clock.defer(() => this.#startRound());
     else this.#timer.arm(this.#clock.nowMs() + delayMs);
@@ -124,7 +127,7 @@ export class LeaderFinder {
    * @param nowMs The clock's milliseconds.
    */
   confirmed(nowMs: number): void {
-    this.#backoff.reset();
+    this.#backoff = null;
     if (this.#leader !== null) this.refreshMembers(nowMs, this.#leader);
   }
 

@@ -8,7 +8,7 @@ import { counted, isOrAre } from "../../counted.ts";
 import { DeniedError, OverloadedError, saidOf } from "../../errors.ts";
 import { CLIENT_REQUESTS_MAX, PROPOSALS_WAITING_BYTES_MAX } from "../../limits.ts";
 import type { Clock, DialingRuntime } from "../../runtime/runtime.ts";
-import { RequestIds } from "../../state_machine/exactly_once/request_ids.ts";
+import { RequestIds } from "../../state_machine/exactly_once/command_id.ts";
 import type { Address, ClusterId, LogTimeMs } from "../../types.ts";
 import type { StatusAnswer } from "../../wire/messages/client_messages.ts";
 import type { HelloReply } from "../../wire/messages/hello.ts";
@@ -61,8 +61,8 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   /** Operations that are on no connection. */
   readonly #waiting = new Set<Operation>();
   readonly #timer: EarliestTimer;
-  /** Operations that are not under way yet. */
-  readonly #queue: RequestQueue;
+  /** Operations that are not under way yet; null until one had to wait for its turn. */
+  #queue: RequestQueue | null = null;
   #isAdmitting = false;
   /** How many operations are under way, and their bytes. */
   #count = 0;
@@ -98,7 +98,6 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     this.processHold = new ProcessHold(runtime.clock, this.directory);
     this.finder = new LeaderFinder(runtime, this);
     this.#timer = new EarliestTimer(runtime.clock, () => this.#onTimer());
-    this.#queue = new RequestQueue(runtime.clock, (operation) => this.#expired(operation));
   }
 
   /** The cluster, empty until a node said hello. */
@@ -141,9 +140,15 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     // It takes no turn from others, and nobody waits for its end.
     if (operation.isLasting) return operation.retry();
     operation.order = this.#startedCount++;
-    if (this.#queue.isEmpty && this.#hasRoomFor(operation)) {
-      this.#admit(operation, operation.startedMs);
-    } else this.#queue.add(operation);
+    if (this.#queuedCount === 0 && this.#hasRoomFor(operation)) {
+      return this.#admit(operation, operation.startedMs);
+    }
+    this.#queue ??= new RequestQueue(this.clock, (late) => this.#expired(late));
+    this.#queue.add(operation);
+  }
+
+  get #queuedCount(): number {
+    return this.#queue?.size ?? 0;
   }
 
   #hasRoomFor({ bytes }: Operation): boolean {
@@ -160,14 +165,14 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   }
 
   /** Lets go what has room now. One that fails at once makes room for the next. */
-  #admitQueued(): void {
+  #admitQueued(queue: RequestQueue): void {
     if (this.#isAdmitting) return;
     this.#isAdmitting = true;
     const nowMs = this.clock.nowMs();
     for (;;) {
-      const next = this.#queue.first;
+      const next = queue.first;
       if (next === null || !this.#hasRoomFor(next)) break;
-      this.#queue.remove(next);
+      queue.remove(next);
       this.#admit(next, nowMs);
     }
     this.#isAdmitting = false;
@@ -193,13 +198,13 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
 
   /** How many requests have no outcome yet, and how many had theirs. */
   get counts(): RequestCounts {
-    const open = this.#count + this.#queue.size;
+    const open = this.#count + this.#queuedCount;
     return { open, settled: this.#startedCount - open };
   }
 
   /** Resolves when everything that was asked so far has its outcome; for one who waits. */
   settled(): Promise<void> {
-    const left = this.#count + this.#queue.size;
+    const left = this.#count + this.#queuedCount;
     if (left === 0) return Promise.resolve();
     return new Promise((resolve) => {
       this.#settling = { before: this.#startedCount, left, resolve };
@@ -215,10 +220,10 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     }
     if (operation.signal !== null) this.aborts.remove(operation.signal, operation);
     this.#waiting.delete(operation);
-    if (!operation.isUnderWay) return void this.#queue.remove(operation);
+    if (!operation.isUnderWay) return void this.#queue?.remove(operation);
     this.#count--;
     this.#bytes -= operation.bytes;
-    if (!this.#queue.isEmpty) this.#admitQueued();
+    if (this.#queue?.isEmpty === false) this.#admitQueued(this.#queue);
     if (operation.isAwaited) this.processHold.leave();
   }
 

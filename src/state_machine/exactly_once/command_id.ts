@@ -39,6 +39,7 @@
 import { assert } from "../../assert.ts";
 import { getUint32BigEndian, putUint32BigEndian } from "../../bytes.ts";
 import { InvalidRequestError } from "../../errors.ts";
+import type { Random } from "../../runtime/runtime.ts";
 import { type Index, INTEGER_MAX, type LogTimeMs } from "../../types.ts";
 
 /** The bytes in front of the command in a payload: its id. */
@@ -271,4 +272,31 @@ export function decodeSessionControl(command: Uint8Array): SessionControl | null
   if (command.length !== 1) return null;
   const [control] = command;
   return control === SessionControl.keepAlive || control === SessionControl.close ? control : null;
+}
+
+/** Random bytes are drawn for so many ids at once: the call costs more than the bytes. */
+const IDS_AT_ONCE = 256;
+
+/** Gives each command of one client an id of its own. */
+export class RequestIds {
+  readonly #random: Random;
+  #pool: Uint8Array = new Uint8Array(0);
+  /** How many bytes of the pool were given out. */
+  #usedBytes = 0;
+
+  /** Draws nothing before the first id. */
+  constructor(random: Random) {
+    this.#random = random;
+  }
+
+  /** A new id, made at this log time. */
+  next(logTimeMs: LogTimeMs): Uint8Array {
+    if (this.#usedBytes === this.#pool.length) {
+      this.#pool = this.#random.fill(new Uint8Array(IDS_AT_ONCE * REQUEST_ID_RANDOM_BYTES));
+      this.#usedBytes = 0;
+    }
+    const id = makeRequestId(logTimeMs, this.#pool, this.#usedBytes);
+    this.#usedBytes += REQUEST_ID_RANDOM_BYTES;
+    return id;
+  }
 }

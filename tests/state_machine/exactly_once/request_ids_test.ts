@@ -5,7 +5,7 @@ import {
   formatRequestId,
   requestIssueTimeMs,
 } from "../../../src/state_machine/exactly_once/command_id.ts";
-import { RequestIds } from "../../../src/state_machine/exactly_once/request_ids.ts";
+import { RequestIds } from "../../../src/state_machine/exactly_once/command_id.ts";
 
 /** Fills with numbers that are all different, and counts how often it was asked. */
 class CountingRandom implements Random {

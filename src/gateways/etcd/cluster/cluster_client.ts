@@ -19,7 +19,7 @@ import type {
 import type { WatchLine } from "../../../driver/requests/unread_news.ts";
 import type { RaftError } from "../../../errors.ts";
 import type { Random, TimerHandle } from "../../../runtime/runtime.ts";
-import { RequestIds } from "../../../state_machine/exactly_once/request_ids.ts";
+import { RequestIds } from "../../../state_machine/exactly_once/command_id.ts";
 import type { Index, LogTimeMs } from "../../../types.ts";
 import type { ResponseHeader } from "../../../wire/etcd/key_value_messages.ts";
 import type {
