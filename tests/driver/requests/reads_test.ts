@@ -92,6 +92,18 @@ class ReadsWorld {
 }
 
 describe("Reads", () => {
+  it("says that it has queries for as long as one waits for its entries", () => {
+    const world = new ReadsWorld();
+    world.reads.addConfirmed(world.makeQuery(), 12);
+    const said = [world.reads.hasQueries];
+    for (const index of [11, 12]) {
+      world.driver.appliedIndex = index;
+      world.reads.applied();
+      said.push(world.reads.hasQueries);
+    }
+    assert.deepEqual([said, world.served], [[true, true, false], [0]]);
+  });
+
   it("has the clients take turns where more are confirmed than are served in one go", async () => {
     const world = new ReadsWorld();
     const client = {};
