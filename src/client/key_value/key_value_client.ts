@@ -18,10 +18,14 @@ import { comesBefore } from "../../state_machine/byte_string.ts";
 import { keyRange, prefixRange } from "../../state_machine/key_value/key_range.ts";
 import type { Bytes, Index, NodeId, Term } from "../../types.ts";
 import type { Consistency } from "../../wire/messages/client_messages.ts";
-import { encodeKvCommand, encodeKvQuery, isLaterCommand } from "../../wire/messages/kv_codec.ts";
+import {
+  encodeKvCommand,
+  encodeKvQuery,
+  type FirstCommand,
+  type LaterCommand,
+} from "../../wire/messages/kv_codec.ts";
 import {
   type KvAccessResult,
-  type KvCommand,
   type KvCondition,
   type KvCopyQuery,
   type KvCopyResult,
@@ -171,7 +175,7 @@ export interface ListOptions extends ReadOptions {
  *
  * @example In the process of a node, whether it leads or not; a `RaftClient` does as well
  * ```ts
- * import { KeyValueClient, Raft } from "raft";
+ * import { KeyValueClient, ConditionFailedError } from "raft";
  *
  * await using raft = await Raft.start({
  *   nodeId: 1,
@@ -186,8 +190,7 @@ export interface ListOptions extends ReadOptions {
  *
  * @example Read, change, and write what nobody else has written meanwhile
  * ```ts
- * import { ConditionFailedError } from "raft";
- *
+ *  *
  * for (;;) {
  *   const item = await store.getItem("tags");
  *   const tags = item === null ? "new" : `${new TextDecoder().decode(item.value)},new`;
@@ -338,7 +341,7 @@ export class KeyValueClient {
       condition,
       returnPrevious,
     };
-    const command: KvCommand = lifetime === undefined ? put : { ...put, lifetime };
+    const command: FirstCommand = lifetime === undefined ? put : { ...put, lifetime };
     const outcome = await this.#propose(command, options);
     const { type, revision, created, previous } = resultOf(outcome, "put");
     const { term, index, duplicate, commandId } = outcome;
@@ -360,7 +363,7 @@ export class KeyValueClient {
   ): Promise<KvDeleteResult & AppliedCommand> {
     checkOptions(options);
     const condition = conditionOf(options);
-    const command: KvCommand = { type: "delete", key: toBytes(key), condition };
+    const command: FirstCommand = { type: "delete", key: toBytes(key), condition };
     return await this.#delete(command, options);
   }
 
@@ -379,7 +382,7 @@ export class KeyValueClient {
   ): Promise<KvDeleteResult & AppliedCommand> {
     checkOptions(options);
     const dryRun = options.dryRun ?? false;
-    const command: KvCommand = { type: "deletePrefix", prefix: toBytes(prefix), dryRun };
+    const command: FirstCommand = { type: "deletePrefix", prefix: toBytes(prefix), dryRun };
     return await this.#delete(command, options);
   }
 
@@ -402,7 +405,7 @@ export class KeyValueClient {
     if (!Number.isSafeInteger(amount)) {
       throw new InvalidRequestError(`Cannot add ${amount}: want an integer within 2^53 - 1`);
     }
-    const command: KvCommand = { type: "increment", key: toBytes(key), amount };
+    const command: FirstCommand = { type: "increment", key: toBytes(key), amount };
     const outcome = await this.#propose(command, options);
     const { type, revision, value } = resultOf(outcome, "increment");
     const { term, index, duplicate, commandId } = outcome;
@@ -440,7 +443,7 @@ export class KeyValueClient {
     const command = encodeTransaction(transaction);
     const isApplied = isWriting(command);
     const outcome = isApplied
-      ? await this.#propose(command, options)
+      ? await this.#proposeLater(command, options)
       : await this.#client.query(encodeKvQuery(command), options);
     const result = resultOf(outcome, "transaction");
     return describeResult(transaction, result, isApplied) as TransactionResult<Then, Else>;
@@ -641,7 +644,7 @@ export class KeyValueClient {
     checkIndex("changesMax", changesMax);
     checkIndex("bytesMax", bytesMax);
     const command = { type: "keepHistory", changesMax, bytesMax } as const;
-    return resultOf(await this.#propose(command, options), "history");
+    return resultOf(await this.#proposeLater(command, options), "history");
   }
 
   /**
@@ -655,7 +658,7 @@ export class KeyValueClient {
    */
   async compactHistory(revision: Index, options: ProposeOptions = {}): Promise<KvHistoryResult> {
     checkIndex("revision", revision);
-    const outcome = await this.#propose({ type: "compact", revision }, options);
+    const outcome = await this.#proposeLater({ type: "compact", revision }, options);
     try {
       return resultOf(outcome, "history");
     } catch (error) {
@@ -691,7 +694,7 @@ export class KeyValueClient {
    */
   async setQuota(quotaBytes: number, options: ProposeOptions = {}): Promise<KvQuotaResult> {
     checkIndex("quotaBytes", quotaBytes);
-    return resultOf(await this.#propose({ type: "setQuota", quotaBytes }, options), "quota");
+    return resultOf(await this.#proposeLater({ type: "setQuota", quotaBytes }, options), "quota");
   }
 
   /**
@@ -737,7 +740,7 @@ export class KeyValueClient {
       checkWord("may", may, ["read", "write"]);
       return { name, may, prefix: toBytes(prefix) };
     });
-    const outcome = await this.#propose({ type: "setAccess", rules, revision }, options);
+    const outcome = await this.#proposeLater({ type: "setAccess", rules, revision }, options);
     try {
       return resultOf(outcome, "access");
     } catch (error) {
@@ -846,12 +849,15 @@ export class KeyValueClient {
   }
 
   /** (Results are put together field by field: spreading costs microseconds on Node 20.) */
-  #propose(command: KvCommand, options: ProposeOptions): Promise<ProposeOutcome> {
+  #propose(command: FirstCommand, options: ProposeOptions): Promise<ProposeOutcome> {
     // Whoever implements a Proposer may say Uint8Array, and has no shared memory either.
-    const outcome = this.#client.propose(encodeKvCommand(command), options) as Promise<
-      ProposeOutcome
-    >;
-    return isLaterCommand(command) ? outcome.catch(explainNewerCommand) : outcome;
+    return this.#client.propose(encodeKvCommand(command), options) as Promise<ProposeOutcome>;
+  }
+
+  /** The same for a command that an older leader does not know. */
+  #proposeLater(command: LaterCommand, options: ProposeOptions): Promise<ProposeOutcome> {
+    const outcome = this.#client.propose(encodeKvCommand(command), options);
+    return outcome.catch(explainNewerCommand) as Promise<ProposeOutcome>;
   }
 
   async #changeLease(
@@ -871,7 +877,7 @@ export class KeyValueClient {
   }
 
   async #delete(
-    command: KvCommand,
+    command: FirstCommand,
     options: ProposeOptions,
   ): Promise<KvDeleteResult & AppliedCommand> {
     const outcome = await this.#propose(command, options);

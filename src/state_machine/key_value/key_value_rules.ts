@@ -11,8 +11,9 @@
  */
 import { unreachable } from "../../assert.ts";
 import { LEASE_KEYS_JUDGED_MAX, LIST_ITEMS_MAX } from "../../limits.ts";
+import { Command_Which } from "../../wire/format/generated/tags.ts";
 import type { Caller } from "../../wire/messages/hello.ts";
-import { decodeKvWatch } from "../../wire/messages/kv_codec.ts";
+import { decodeKvWatch, tagOfKvCommand } from "../../wire/messages/kv_codec.ts";
 import {
   type PlainGet,
   type PlainPut,
@@ -28,11 +29,7 @@ import type {
   KvQuery,
   KvTransaction,
 } from "../../wire/messages/kv_messages.ts";
-import {
-  decodeKvCommand,
-  decodeKvQuery,
-  isAccessCommand,
-} from "../../wire/messages/kv_request_decoder.ts";
+import { decodeKvCommand, decodeKvQuery } from "../../wire/messages/kv_request_decoder.ts";
 import { ProtocolError } from "../../errors.ts";
 import { comesBefore, fromByteString, toByteString } from "../byte_string.ts";
 import type { MachineAccess, MachineJudge, Missing } from "../machine_access.ts";
@@ -64,7 +61,7 @@ export class KeyValueRules implements MachineAccess {
 
   /** Whether a command changes the rules. */
   isAboutRules(command: Uint8Array): boolean {
-    return isAccessCommand(command);
+    return tagOfKvCommand(command) === Command_Which.SET_ACCESS;
   }
 
   /** Judges what somebody asks. */

@@ -8,8 +8,9 @@
 import { ProtocolError, type RefusedError } from "../../errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../limits.ts";
 import { type Format, FORMAT_MIN, type Index, type LogTimeMs } from "../../types.ts";
+import { Command_Which } from "../../wire/format/generated/tags.ts";
 import { UnknownMemberError } from "../../wire/format/message_check.ts";
-import { encodeKvResult } from "../../wire/messages/kv_codec.ts";
+import { encodeKvResult, tagOfKvCommand } from "../../wire/messages/kv_codec.ts";
 import { encodePutResult, type PlainPut, readPlainPut } from "../../wire/messages/kv_hot_codec.ts";
 import {
   type KvCommand,
@@ -23,7 +24,6 @@ import {
   decodeKvQuery,
   formatOfKvCommand,
   formatOfKvQuery,
-  isLeaseGrant,
   isNewerKvCommand,
 } from "../../wire/messages/kv_request_decoder.ts";
 import { fromByteString } from "../byte_string.ts";
@@ -87,7 +87,7 @@ const AT_LAST_ENTRY: QueryContext = { logTimeMs: 0 };
  *
  * @example A node whose program looks at the store itself
  * ```ts
- * import { KeyValueStore, Raft } from "raft";
+ * import { KeyValueStore } from "raft";
  *
  * const stateMachine = new KeyValueStore();
  * export const start = (dataPath: string): Promise<Raft> =>
@@ -395,7 +395,8 @@ export class KeyValueStore implements HookedStateMachine {
 
   /** Whether a command asks for a lease; see {@linkcode HookedStateMachine.grantsLease}. */
   grantsLease(bytes: Uint8Array): boolean {
-    return isLeaseGrant(bytes);
+    const tag = tagOfKvCommand(bytes);
+    return tag === Command_Which.LEASE_GRANT || tag === Command_Which.LEASE_GRANT_AS;
   }
 
   /** Whether there is a lease with this id. */

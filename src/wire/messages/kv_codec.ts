@@ -53,7 +53,7 @@ import {
   uint32,
   unionOf,
 } from "../format/struct_codec.ts";
-import { type StructView, viewFlat } from "../format/struct_view.ts";
+import { StructView, viewFlat } from "../format/struct_view.ts";
 import { buildFlat, type StructWriter } from "../format/struct_writer.ts";
 import { formatEtcdId, halvesOf, joinHalves, parseEtcdId } from "./etcd_id.ts";
 import {
@@ -142,8 +142,15 @@ const PUT = { key: data(0), value: data(1), condition: condition(2), returnPrevi
 const PUT_EXPIRING = group<Omit<KvPut, "type">>(Command_Which.PUT_EXPIRING, { lifetime, ...PUT });
 
 /** The commands that 961584f knows, which are read in a way of their own: kv_request_decoder.ts. */
-type FirstCommand = KvPut | KvDelete | KvDeletePrefix | KvIncrement | KvLeaseGrant | KvLeaseChange;
-type LaterCommand = Exclude<KvCommand, FirstCommand>;
+export type FirstCommand =
+  | KvPut
+  | KvDelete
+  | KvDeletePrefix
+  | KvIncrement
+  | KvLeaseGrant
+  | KvLeaseChange;
+/** The commands that it does not know. */
+export type LaterCommand = Exclude<KvCommand, FirstCommand>;
 
 /** All commands of 961584f but puts of keys that expire. */
 const PERMANENT = unionOf<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">, unknown>(
@@ -219,8 +226,7 @@ export const LATER_COMMANDS: Codec<LaterCommand> = unionOf<LaterCommand, unknown
   members: LATER_COMMAND_MEMBERS,
 });
 
-/** Whether it is a command that 961584f does not know. */
-export function isLaterCommand(command: KvCommand): command is LaterCommand {
+function isLaterCommand(command: KvCommand): command is LaterCommand {
   return command.type in LATER_COMMAND_MEMBERS;
 }
 
@@ -426,6 +432,13 @@ export function encodeKvCommand(command: KvCommand): Uint8Array {
     if (isLaterCommand(command)) LATER_COMMANDS.write(root, command);
     else COMMANDS.write(root, command);
   });
+}
+
+/** Which command any bytes are, if they are one: it may be one that this build does not know. */
+export function tagOfKvCommand(bytes: Uint8Array): Command_Which {
+  // A struct without a data section has no tag: so are plain puts written.
+  const hasData = bytes.length >= 16 && (bytes[4] !== 0 || bytes[5] !== 0);
+  return hasData ? StructView.at(bytes, 0).uint16(2) : Command_Which.PUT;
 }
 
 /** Encodes a query. */

@@ -14,7 +14,6 @@
  * @module
  */
 import { Message, ObjectSize, Struct } from "capnp-ts";
-import { getUint32 } from "../../bytes.ts";
 import { ProtocolError } from "../../errors.ts";
 import { type Format, FORMAT_MAX, FORMAT_MIN } from "../../types.ts";
 import { kvCommandLayout, kvConditionLayout, kvQueryLayout } from "../format/generated/layouts.ts";
@@ -22,7 +21,7 @@ import { checkMessage, type StructLayout, UnknownMemberError } from "../format/m
 import { Command_Which, Query_Which } from "../format/generated/tags.ts";
 import type { Codec } from "../format/struct_codec.ts";
 import { StructView } from "../format/struct_view.ts";
-import { COMMANDS, LATER_COMMANDS, LATER_QUERIES, QUERIES } from "./kv_codec.ts";
+import { COMMANDS, LATER_COMMANDS, LATER_QUERIES, QUERIES, tagOfKvCommand } from "./kv_codec.ts";
 import {
   type PlainGet,
   type PlainPut,
@@ -73,26 +72,7 @@ const COMMAND_FORMATS: Readonly<Record<Command_Which, Format>> = {
 
 /** The format of a cluster that a command needs. */
 export function formatOfKvCommand(bytes: Uint8Array): Format {
-  return COMMAND_FORMATS[tagOfCommand(bytes) as Command_Which] ?? FORMAT_MAX;
-}
-
-/** Whether the bytes are a command that asks for a lease. */
-export function isLeaseGrant(bytes: Uint8Array): boolean {
-  const tag = tagOfCommand(bytes);
-  return tag === Command_Which.LEASE_GRANT || tag === Command_Which.LEASE_GRANT_AS;
-}
-
-function tagOfCommand(bytes: Uint8Array): number {
-  return bytes.length >= 16 ? StructView.at(bytes, 0).uint16(2) : Command_Which.PUT;
-}
-
-/** Whether the bytes are a command that says who may do what. */
-export function isAccessCommand(bytes: Uint8Array): boolean {
-  if (bytes.length < 16) return false;
-  // Asked of every command: few have the tag where it would be.
-  const tagAt = 8 + 8 * (getUint32(bytes, 0) >> 2) + 2;
-  return bytes[tagAt] === Command_Which.SET_ACCESS &&
-    StructView.at(bytes, 0).uint16(2) === Command_Which.SET_ACCESS;
+  return COMMAND_FORMATS[tagOfKvCommand(bytes)] ?? FORMAT_MAX;
 }
 
 /**
