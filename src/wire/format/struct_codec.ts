@@ -240,7 +240,8 @@ export function unionOf<Value extends { readonly type: string }, Common>(
       const tag = struct.uint16(union.tagByte);
       const type = types.get(tag);
       assert(type !== undefined, () => `the check of messages lets member ${tag} pass`);
-      const value = { type, ...common.read(struct), ...members[type]!.read(struct) };
+      // Not by spreading, which costs microseconds on Node 20.
+      const value = Object.assign({ type }, common.read(struct), members[type]!.read(struct));
       return value as unknown as Value;
     },
     write: (struct, value) => {

@@ -22,7 +22,6 @@ export interface StructSize {
 
 /** The room that a message gets at first. */
 const MESSAGE_BYTES = 512;
-const NO_ROOM = new Uint8Array(0);
 /** So much is kept for the next one: a page of a long list fits. */
 const SPARE_BYTES_MAX = 2 * LIST_BYTES_MAX;
 
@@ -37,7 +36,7 @@ const utf8 = new TextEncoder();
 export function buildFramed(size: StructSize, fill: (root: StructWriter) => void): Uint8Array {
   const message = new MessageBytes();
   message.allocate(FRAME_HEADER_BYTES);
-  fill(new StructWriter(message, message.addStruct(message.allocate(8), size), size));
+  fill(message.addRoot(size));
   const frame = message.take();
   putUint32(frame, 4, (frame.length - FRAME_HEADER_BYTES) / 8);
   return frame;
@@ -45,27 +44,31 @@ export function buildFramed(size: StructSize, fill: (root: StructWriter) => void
 
 /** Builds a message of one segment without a segment table. */
 export function buildFlat(size: StructSize, fill: (root: StructWriter) => void): Uint8Array {
-  return buildFramed(size, fill).subarray(FRAME_HEADER_BYTES);
+  const message = new MessageBytes();
+  fill(message.addRoot(size));
+  return message.take();
 }
 
 /**
- * Zeros for the next long message. Without them each one grows to its length by copies, which are
- * garbage then, and all pages of a long list do. Empty while a message is made there.
+ * Zeros for the next message. Without them a short one pays more for its room than for its fields,
+ * and a long one grows by copies, which are garbage then. Null while a message is made there.
  */
-let spare: Uint8Array = NO_ROOM;
+let spare: Uint8Array | null = null;
 
 /** A message that grows. Whatever nobody has written to is zero. */
 class MessageBytes {
-  bytes: Uint8Array = new Uint8Array(MESSAGE_BYTES);
+  bytes: Uint8Array = spare ?? new Uint8Array(MESSAGE_BYTES);
   length = 0;
+
+  constructor() {
+    spare = null;
+  }
 
   /** What was written, in memory of its own. */
   take(): Uint8Array {
     const { bytes, length } = this;
     const taken = bytes.slice(0, length);
-    if (bytes.length > spare.length && bytes.length <= SPARE_BYTES_MAX) {
-      spare = bytes.fill(0, 0, length);
-    }
+    if (bytes.length <= SPARE_BYTES_MAX) spare = bytes.fill(0, 0, length);
     return taken;
   }
 
@@ -75,13 +78,15 @@ class MessageBytes {
     this.length += Math.ceil(byteCount / 8) * 8;
     if (this.length > this.bytes.length) {
       const { bytes } = this;
-      if (this.length <= spare.length) {
-        this.bytes = spare;
-        spare = NO_ROOM;
-      } else this.bytes = new Uint8Array(Math.max(this.length, 2 * bytes.length));
+      this.bytes = new Uint8Array(Math.max(this.length, 2 * bytes.length));
       this.bytes.set(bytes);
     }
     return start;
+  }
+
+  /** Adds the root pointer and the struct that it leads to. */
+  addRoot(size: StructSize): StructWriter {
+    return new StructWriter(this, this.addStruct(this.allocate(8), size), size);
   }
 
   /** Adds a struct, to which the pointer at `pointer` leads from now on. */
