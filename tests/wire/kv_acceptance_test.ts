@@ -14,6 +14,7 @@ import { describe, it } from "node:test";
 import { putUint32 } from "../../src/bytes.ts";
 import { ProtocolError } from "../../src/errors.ts";
 import { UnknownMemberError } from "../../src/wire/format/message_check.ts";
+import { buildFlat, type StructWriter } from "../../src/wire/format/struct_writer.ts";
 import { decodeKvCommand, decodeKvQuery } from "../../src/wire/messages/kv_request_decoder.ts";
 
 /** What is read, with bytes as hexadecimal digits; or why nothing is. */
@@ -141,12 +142,42 @@ function* strangeMessages(isQuery: boolean, tag: number): Generator<Uint8Array, 
   }
 }
 
+/** What a pointer may lead to: nothing, so many bytes, or a condition with its tag and value. */
+type Target = null | number | { readonly tag: number; readonly value: null | number };
+
+const TARGETS: readonly Target[] = [
+  ...[null, 0, 5],
+  ...[0, 1, 2].flatMap((tag) => [null, 0, 5].map((value) => ({ tag, value }))),
+];
+
+/** Commands in which nothing overlaps, and whose pointers lead to anything, used or not. */
+function* orderedCommands(dataWords: number): Generator<Uint8Array, void> {
+  for (let tag = 0; tag < Object.keys(SUMMARIES.command).length; tag += 1) {
+    for (const first of [null, 0, 5]) {
+      for (const targets of TARGETS.flatMap((second) => TARGETS.map((third) => [second, third]))) {
+        yield buildFlat({ dataWords, pointers: 3 }, (root) => {
+          root.uint16(2, tag);
+          root.integer(8, 7);
+          for (const [slot, target] of [first, ...targets].entries()) point(root, { slot, target });
+        });
+      }
+    }
+  }
+}
+
+function point(struct: StructWriter, { slot, target }: { slot: number; target: Target }): void {
+  if (target === null) return;
+  if (typeof target === "number") return struct.data(slot, new Uint8Array(target).fill(slot + 1));
+  const condition = struct.struct(slot, { dataWords: 2, pointers: 1 });
+  condition.uint16(0, target.tag);
+  point(condition, { slot: 0, target: target.value });
+}
+
 /** What all these messages mean, in short. */
-function summaryOf(isQuery: boolean, tag: number): string {
-  const decode = isQuery ? decodeKvQuery : decodeKvCommand;
+function summaryOf(decode: (bytes: Uint8Array) => object, messages: Iterable<Uint8Array>): string {
   const hash = createHash("sha256");
   let read = 0;
-  for (const bytes of strangeMessages(isQuery, tag)) {
+  for (const bytes of messages) {
     const outcome = outcomeOf(decode, bytes);
     if (outcome.startsWith("{")) read += 1;
     hash.update(`${outcome}\n`);
@@ -166,9 +197,16 @@ describe("commands and queries that no writer makes", () => {
   for (const kind of ["command", "query"] as const) {
     it(`mean the same for ever: those of each ${kind} whose pointers lead anywhere`, () => {
       const found = Object.keys(SUMMARIES[kind]).map((type, tag) => {
-        return [type, summaryOf(kind === "query", tag)];
+        const decode = kind === "query" ? decodeKvQuery : decodeKvCommand;
+        return [type, summaryOf(decode, strangeMessages(kind === "query", tag))];
       });
       assert.deepEqual(Object.fromEntries(found), SUMMARIES[kind]);
     });
   }
+
+  it("mean the same for ever: commands that are in order, which are read without capnp-ts", () => {
+    for (const dataWords of [2, 3]) {
+      assert.equal(summaryOf(decodeKvCommand, orderedCommands(dataWords)), "2700 6883fadae345b386");
+    }
+  });
 });

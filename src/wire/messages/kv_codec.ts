@@ -54,16 +54,13 @@ import {
   unionOf,
 } from "../format/struct_codec.ts";
 import { StructView, viewFlat } from "../format/struct_view.ts";
-import { buildFlat, type StructWriter } from "../format/struct_writer.ts";
+import { buildFlat, type StructSize, type StructWriter } from "../format/struct_writer.ts";
 import { formatEtcdId, halvesOf, joinHalves, parseEtcdId } from "./etcd_id.ts";
 import {
-  encodeChange,
-  encodeChangeResult,
   encodeGet,
   encodeGetResult,
   encodePlainPut,
   encodePutResult,
-  readChangeResult,
   readGetResult,
   readPutResult,
 } from "./kv_hot_codec.ts";
@@ -420,6 +417,13 @@ const RESULTS = unionOf<KvResult, unknown>(kvResultLayout, {
   },
 });
 
+/**
+ * The frequent commands and results have a struct that is shorter than the schema's: what they do
+ * not use of it is left out. These sizes stay, for nodes of different builds compare their answers.
+ */
+const SHORT_COMMAND: StructSize = { dataWords: 2, pointers: 3 };
+const SHORT_RESULT: StructSize = { dataWords: 4, pointers: 1 };
+
 /** Encodes a command. */
 export function encodeKvCommand(command: KvCommand): Uint8Array {
   if (
@@ -428,10 +432,26 @@ export function encodeKvCommand(command: KvCommand): Uint8Array {
   ) {
     return encodePlainPut(command.key, command.value);
   }
-  return encodeChange(command) ?? buildFlat(kvCommandLayout, (root) => {
+  return buildFlat(sizeOfCommand(command), (root) => {
     if (isLaterCommand(command)) LATER_COMMANDS.write(root, command);
     else COMMANDS.write(root, command);
   });
+}
+
+function sizeOfCommand(command: KvCommand): StructSize {
+  switch (command.type) {
+    case "increment":
+      return SHORT_COMMAND;
+    case "delete":
+      return command.condition.type === "none" ? SHORT_COMMAND : kvCommandLayout;
+    case "put": {
+      const { condition, returnPrevious, lifetime } = command;
+      const isShort = condition.type !== "value" && !returnPrevious && lifetime === undefined;
+      return isShort ? SHORT_COMMAND : kvCommandLayout;
+    }
+    default:
+      return kvCommandLayout;
+  }
 }
 
 /** Which command any bytes are, if they are one: it may be one that this build does not know. */
@@ -478,8 +498,9 @@ export function encodeKvResult(result: KvResult): Uint8Array {
     return encodePutResult(result.revision, result.created);
   }
   if (result.type === "get") return encodeGetResult(result);
-  return encodeChangeResult(result) ??
-    buildFlat(kvResultLayout, (root) => RESULTS.write(root, result));
+  const { type } = result;
+  const isShort = type === "delete" || type === "increment" || type === "conditionFailed";
+  return buildFlat(isShort ? SHORT_RESULT : kvResultLayout, (root) => RESULTS.write(root, result));
 }
 
 /**
@@ -488,6 +509,6 @@ export function encodeKvResult(result: KvResult): Uint8Array {
  * @throws {ProtocolError} If the bytes are none.
  */
 export function decodeKvResult(bytes: Uint8Array): KvResult {
-  return readPutResult(bytes) ?? readGetResult(bytes) ?? readChangeResult(bytes) ??
+  return readPutResult(bytes) ?? readGetResult(bytes) ??
     RESULTS.read(viewFlat(bytes, kvResultLayout));
 }

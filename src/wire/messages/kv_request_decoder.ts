@@ -1,34 +1,30 @@
 /**
- * Decodes what clients ask the key-value state machine.
+ * The decoder of what clients ask the key-value state machine.
  *
  * Whoever can reach the port can have any bytes written to the log as a command, and every node, of
  * whatever build, has to do the same with them. Bytes that no Cap'n Proto writer makes, such as
  * fields that overlap, mean what capnp-ts 0.9.3 takes them for: it moves structs that are shorter
  * than the schema's while it reads, and stumbles over pointers in them that no field uses. So
  * commands, and queries with them, are read by capnp-ts ({@linkcode LibraryView}) where they are
- * not laid out as the hot ones. kv_acceptance_test.ts holds it to that. What 961584f does not know
- * is read as it lies there, by {@linkcode StructView}.
+ * not laid out as ours. kv_acceptance_test.ts holds it to that. What 961584f does not know is read
+ * as it lies there, by {@linkcode StructView}.
  *
  * What is decoded may hold views of the bytes that it was decoded from: copy what you keep.
  *
  * @module
  */
 import { Message, ObjectSize, Struct } from "capnp-ts";
+import { getUint32 } from "../../bytes.ts";
 import { ProtocolError } from "../../errors.ts";
 import { type Format, FORMAT_MAX, FORMAT_MIN } from "../../types.ts";
 import { kvCommandLayout, kvConditionLayout, kvQueryLayout } from "../format/generated/layouts.ts";
+import { paddedBytes, structSize } from "../format/hot_frame.ts";
 import { checkMessage, type StructLayout, UnknownMemberError } from "../format/message_check.ts";
 import { Command_Which, Query_Which } from "../format/generated/tags.ts";
 import type { Codec } from "../format/struct_codec.ts";
 import { StructView } from "../format/struct_view.ts";
 import { COMMANDS, LATER_COMMANDS, LATER_QUERIES, QUERIES, tagOfKvCommand } from "./kv_codec.ts";
-import {
-  type PlainGet,
-  type PlainPut,
-  readChange,
-  readPlainGet,
-  readPlainPut,
-} from "./kv_hot_codec.ts";
+import { type PlainGet, type PlainPut, readPlainGet, readPlainPut } from "./kv_hot_codec.ts";
 import { type KvCommand, type KvQuery, NO_CONDITION } from "./kv_messages.ts";
 
 const plainPut: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
@@ -39,7 +35,7 @@ const plainGet: PlainGet = { keyStart: 0, keyEnd: 0 };
  * that this one does not know. Bytes that are nothing at all are not.
  */
 export function isNewerKvCommand(bytes: Uint8Array): boolean {
-  if (readPlainPut(bytes, plainPut) || readChange(bytes) !== null) return false;
+  if (readPlainPut(bytes, plainPut)) return false;
   try {
     checkMessage(bytes, { segmentStart: 0, layout: kvCommandLayout });
     return false;
@@ -87,12 +83,48 @@ export function decodeKvCommand(bytes: Uint8Array): KvCommand {
     const value = bytes.subarray(plainPut.valueStart, plainPut.valueEnd);
     return { type: "put", key, value, condition: NO_CONDITION, returnPrevious: false };
   }
-  const change = readChange(bytes);
-  if (change !== null) return change;
   checkMessage(bytes, { segmentStart: 0, layout: kvCommandLayout });
   const view = StructView.at(bytes, 0);
   if (view.uint16(2) >= Command_Which.TRANSACTION) return LATER_COMMANDS.read(view);
+  if (isInOrder(bytes)) return COMMANDS.read(view);
   return readByLibrary(bytes, COMMAND, COMMANDS);
+}
+
+/** The sizes that we write: of a command, of a short one, and of a condition. */
+const COMMAND_SIZES = [structSize(3, 3), structSize(2, 3)];
+const CONDITION_SIZE = structSize(2, 1);
+
+/**
+ * Whether a command is laid out as we write it: what its pointers lead to follows it in their
+ * order, up to the end. Nothing overlaps then, so capnp-ts would find what lies there, and take
+ * several microseconds of every node for it.
+ */
+function isInOrder(bytes: Uint8Array): boolean {
+  const size = getUint32(bytes, 4);
+  return getUint32(bytes, 0) === 0 && COMMAND_SIZES.includes(size) &&
+    endInOrder(bytes, { start: 8, size }) === bytes.length;
+}
+
+/** Where a struct ends with all that its pointers lead to; -1 where that is not in their order. */
+function endInOrder(
+  bytes: Uint8Array,
+  { start, size }: { readonly start: number; readonly size: number },
+): number {
+  const pointersStart = start + 8 * (size & 0xffff);
+  const pointersEnd = pointersStart + 8 * (size >>> 16);
+  let end = pointersEnd;
+  for (let at = pointersStart; at < pointersEnd && end >= 0; at += 8) {
+    const low = getUint32(bytes, at);
+    const high = getUint32(bytes, at + 4);
+    if (low === 0 && high === 0) continue;
+    // A pointer counts words from its own end; its last two bits are 0 for a struct, 1 for a list.
+    const toEnd = 4 * ((end - at - 8) / 8);
+    const isBytes = low === toEnd + 1 && (high & 7) === 2;
+    const isCondition = low === toEnd && high === CONDITION_SIZE && size !== CONDITION_SIZE;
+    if (isBytes) end += paddedBytes(high >>> 3);
+    else end = isCondition ? endInOrder(bytes, { start: end, size: high }) : -1;
+  }
+  return end;
 }
 
 /**

@@ -17,8 +17,8 @@ import {
   readHotRange,
   readHotTransaction,
 } from "../../../wire/etcd/hot_codec.ts";
+import { encodeKvCommand } from "../../../wire/messages/kv_codec.ts";
 import {
-  encodeChange,
   encodeGet,
   encodePlainPut,
   readGetResult,
@@ -77,9 +77,9 @@ const transaction: HotCall = {
     if (!readHotTransaction(bytes, request) || !isFit(request)) return false;
     const { key, value, revision } = request;
     const condition = { type: "revision", revision } as const;
-    const command = encodeChange({ type: "put", key, value, condition, returnPrevious: false });
-    if (command !== null) client.propose(command, taker);
-    return command !== null;
+    const put = { type: "put", key, value, condition, returnPrevious: false } as const;
+    client.propose(encodeKvCommand(put), taker);
+    return true;
   },
   respond(result, { node }) {
     const found = readPutResult(result);
