@@ -48,12 +48,10 @@ import {
   encodeSignOfLife,
   readAccepted,
   readAppendEntries,
-  readReadIndex,
   readSignOfLife,
   type SignOfLife,
   writeAccepted,
   writeAppendEntries,
-  writeReadIndex,
 } from "./peer_hot_codec.ts";
 
 /** Hashes of a state: integers from 0 to 2^32 − 1. */
@@ -241,15 +239,13 @@ export function writePeerMessage(
   message: PeerWord | Greeting,
   records: readonly Uint8Array[] = NO_RECORDS,
 ): void {
+  // By hand, as they carry every command: a new field of these two goes there and into the table.
   if (message.type === "appendEntriesRequest") {
     return writeAppendEntries(target, { message, records });
   }
   assert(records.length === 0, () => `a "${message.type}" carries no records`);
   if (message.type === "appendEntriesResponse" && message.accepted && !message.storageFull) {
     return writeAccepted(target, message);
-  }
-  if (message.type === "readIndexRequest" || message.type === "readIndexResponse") {
-    return writeReadIndex(target, message);
   }
   const frame = buildFramed(layouts.peerPeerMessageLayout, (root) => {
     if (message.type === "hello" || message.type === "helloReply") fillGreeting(root, message);
@@ -277,7 +273,8 @@ export function encodePeerMessage(
  */
 export function decodePeerFrame(frame: Uint8Array): PeerFrame | Greeting | SignOfLife {
   verifyFrame(frame);
-  return readAppendEntries(frame) ?? readAccepted(frame) ?? readReadIndex(frame) ??
+  // What is placed by hand is read so, where it lies as this build writes it.
+  return readAppendEntries(frame) ?? readAccepted(frame) ??
     readSignOfLife(frame) ?? readAnyLayout(frame);
 }
 

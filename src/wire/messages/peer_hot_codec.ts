@@ -1,7 +1,7 @@
 /**
- * The messages between peers that are placed by hand (see hot_frame.ts): AppendEntries, the hottest
- * of all; ReadIndex, of which every linearizable read at a follower takes two; and signs of life,
- * which are what a cluster at rest does, where code that runs seldom is slow.
+ * The messages between peers that are placed by hand (see hot_frame.ts), for peer_codec.ts:
+ * AppendEntries, the hottest of all; and signs of life, which are what a cluster at rest does,
+ * where code that runs seldom is slow.
  *
  * ```
  * request, 6 words of data and 1 pointer        accepted response, 4 words of data
@@ -16,28 +16,22 @@
  *     88  pointer to the entries, null for none
  *     96  the records
  *
- * ReadIndex: request    response                  sign of life
- *     40  readId        readId                        40  receivedBytes
- *     48                union tag (16 bits), zero     48  intervalMs (32 bits), zero
- *     56                readIndex, or zero
+ * sign of life
+ *     40  receivedBytes
+ *     48  intervalMs (32 bits), zero
  * ```
  *
  * @module
  */
 import { assert } from "../../assert.ts";
 import { getUint32, getUint64, putUint32 } from "../../bytes.ts";
-import type {
-  AppendEntriesAccepted,
-  AppendEntriesRequest,
-  ReadIndexRequest,
-  ReadIndexResponse,
-} from "../../consensus/messages.ts";
+import type { AppendEntriesAccepted, AppendEntriesRequest } from "../../consensus/messages.ts";
 import { ProtocolError } from "../../errors.ts";
 import { APPEND_BYTES_MAX, FRAME_BYTES_MAX } from "../../limits.ts";
 import { INTEGER_MAX } from "../../types.ts";
 import type { ByteBuilder } from "../format/byte_builder.ts";
 import { sealFrame, sealParts } from "../format/frame.ts";
-import { PeerMessage_Which as Which, ReadIndexResponse_Which } from "../format/generated/tags.ts";
+import { PeerMessage_Which as Which } from "../format/generated/tags.ts";
 import {
   byteListSize,
   envelopeId,
@@ -68,11 +62,6 @@ const ACCEPTED: Member = { tag: Which.APPEND_ENTRIES_RESPONSE, size: structSize(
 const ACCEPTED_BYTES = MEMBER_OFFSET + 32;
 /** The promise of a response is stored in 16 bits. */
 const PROMISE_MS_MAX = 0xffff;
-
-const READ_REQUEST: Member = { tag: Which.READ_INDEX_REQUEST, size: structSize(1, 0) };
-const READ_REQUEST_BYTES = MEMBER_OFFSET + 8;
-const READ_RESPONSE: Member = { tag: Which.READ_INDEX_RESPONSE, size: structSize(3, 0) };
-const READ_RESPONSE_BYTES = MEMBER_OFFSET + 24;
 
 const SIGN: Member = { tag: Which.SIGN_OF_LIFE, size: structSize(2, 0) };
 const SIGN_BYTES = MEMBER_OFFSET + 16;
@@ -288,40 +277,6 @@ export function readAccepted(frame: Uint8Array): AppendEntriesAccepted | null {
     storageFull: false,
     ageToken: getUint32(frame, 64),
   };
-}
-
-/** Appends a ReadIndex request or response to what `target` holds. */
-export function writeReadIndex(
-  target: ByteBuilder,
-  message: ReadIndexRequest | ReadIndexResponse,
-): void {
-  const isRequest = message.type === "readIndexRequest";
-  const frameBytes = isRequest ? READ_REQUEST_BYTES : READ_RESPONSE_BYTES;
-  const member = isRequest ? READ_REQUEST : READ_RESPONSE;
-  const offset = startFrame(target, frameBytes, member, message.term);
-  const bytes = target.bytes;
-  putInteger(bytes, offset + 40, message.readId);
-  if (!isRequest && message.readIndex !== null) {
-    putUint32(bytes, offset + 48, ReadIndexResponse_Which.READ_INDEX);
-    putInteger(bytes, offset + 56, message.readIndex);
-  }
-  sealFrame(bytes.subarray(offset, offset + frameBytes));
-}
-
-/** Reads either in the hand-placed layout, or returns null. */
-export function readReadIndex(frame: Uint8Array): ReadIndexRequest | ReadIndexResponse | null {
-  const isRequest = frame.length === READ_REQUEST_BYTES;
-  if (!isRequest && frame.length !== READ_RESPONSE_BYTES) return null;
-  if (!holdsMember(frame, isRequest ? READ_REQUEST : READ_RESPONSE)) return null;
-  const term = envelopeId(frame);
-  const readId = getUint64(frame, 40);
-  if (term > INTEGER_MAX || readId > INTEGER_MAX) return null;
-  if (isRequest) return { type: "readIndexRequest", term, readId };
-  const tag = getUint32(frame, 48);
-  const readIndex = getUint64(frame, 56);
-  if (tag > ReadIndexResponse_Which.READ_INDEX || readIndex > INTEGER_MAX) return null;
-  const isUnavailable = tag === ReadIndexResponse_Which.UNAVAILABLE;
-  return { type: "readIndexResponse", term, readId, readIndex: isUnavailable ? null : readIndex };
 }
 
 /** Encodes a sign of life, which is sent alone. */
