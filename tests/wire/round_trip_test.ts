@@ -10,7 +10,6 @@ import { decodeClientMessage, writeClientMessage } from "../../src/wire/messages
 import type { ClientMessage } from "../../src/wire/messages/client_messages.ts";
 import type { Greeting } from "../../src/wire/messages/hello.ts";
 import { decodeHelloFrame } from "../../src/wire/messages/hello_codec.ts";
-import { encodeKvChanges } from "../../src/wire/messages/kv_changes_codec.ts";
 import * as kv from "../../src/wire/messages/kv_codec.ts";
 import type { KvTransaction } from "../../src/wire/messages/kv_messages.ts";
 import { decodeKvCommand, decodeKvQuery } from "../../src/wire/messages/kv_request_decoder.ts";
@@ -67,7 +66,7 @@ function encodeClient(message: ClientMessage): Uint8Array {
   return builder.take();
 }
 
-test("peer messages decode to what was encoded, by hand and by capnp-ts", () => {
+test("peer messages decode to what was encoded, by hand and by table", () => {
   for (const message of peerMessages) {
     const frame = encodePeerMessage(message);
     const wanted = received(message, new Uint8Array(0));
@@ -76,7 +75,7 @@ test("peer messages decode to what was encoded, by hand and by capnp-ts", () => 
   }
 });
 
-test("client messages decode to what was encoded, by hand and by capnp-ts", () => {
+test("client messages decode to what was encoded, by hand and by table", () => {
   for (const message of clientMessages) {
     const frame = encodeClient(message);
     assert.deepEqual(decodeClientMessage(frame), message);
@@ -226,14 +225,6 @@ test("transactions lie within each other as deep as they may have steps, and no 
   assert.deepEqual(kv.encodeKvCommand(decodeKvCommand(deepest)), deepest);
   assert.throws(() => decodeKvCommand(nested(TRANSACTION_STEPS_MAX + 1)), ProtocolError);
   assert.throws(() => decodeKvCommand(nested(2000)), ProtocolError);
-});
-
-test("changes that were placed by hand decode to what was encoded", () => {
-  const found = kvResults.filter((result) => result.type === "changes");
-  assert.ok(found.some(({ changes }) => changes.length > 1));
-  for (const result of [...found, { type: "changes" as const, revision: 2 ** 40, changes: [] }]) {
-    assert.deepEqual(kv.decodeKvResult(encodeKvChanges(result)), result);
-  }
 });
 
 test("a command that is none is a ProtocolError, for the state machine to answer", () => {

@@ -36,7 +36,6 @@ import {
   WATCHES_MAX,
 } from "../../limits.ts";
 import type { Bytes, Index } from "../../types.ts";
-import { encodeKvChanges } from "../../wire/messages/kv_changes_codec.ts";
 import { decodeKvWatch, encodeKvResult } from "../../wire/messages/kv_codec.ts";
 import type { KvChange, KvItem, KvWatch } from "../../wire/messages/kv_messages.ts";
 import { comesBefore, toByteString } from "../byte_string.ts";
@@ -478,7 +477,7 @@ export class KeyValueWatches implements MachineWatches {
       at += changes.length;
       // The next one may be of the same revision, which is not told before that is.
       const before = at === numbers.length ? revision : history.revisionOf(numbers[at]!);
-      const result = encodeKvChanges({ revision: before - 1, changes });
+      const result = encodeKvResult({ type: "changes", revision: before - 1, changes });
       for (const { reader, watches } of told) {
         this.#toldCount += changes.length * watches.length;
         reader.told(watches, result);
@@ -666,5 +665,5 @@ function tellProgressTo(parties: Iterable<Party>, revision: Index): void {
 }
 
 function encodeProgress(revision: Index): Uint8Array {
-  return encodeKvChanges({ revision, changes: [] });
+  return encodeKvResult({ type: "changes", revision, changes: [] });
 }

@@ -1,6 +1,6 @@
 /**
- * What watches are told, placed by hand: every change of a watched key is written so. The bytes are
- * valid Cap'n Proto, which kv_codec.ts reads:
+ * The changes that watches are told, as bytes and back, for kv_codec.ts. They are placed by hand,
+ * as valid Cap'n Proto: by a table each would cost several times as much.
  *
  * ```
  *   0  root pointer                    40  for each change 24 bytes: its kind and deadline, and
@@ -15,7 +15,10 @@
 import { putUint32, putUint64 } from "../../bytes.ts";
 import { Result_Which } from "../format/generated/tags.ts";
 import { byteListSize, paddedBytes, structSize } from "../format/hot_frame.ts";
+import { nullable } from "../format/struct_codec.ts";
+import { enumName, type StructView } from "../format/struct_view.ts";
 import type { KvChange, KvChanges, KvEntry } from "./kv_messages.ts";
+import { ENTRY } from "./kv_transaction_codec.ts";
 
 const OPS: readonly KvChange["op"][] = ["put", "delete", "expire"];
 const LIST_OFFSET = 40;
@@ -25,7 +28,7 @@ const ENTRY_BYTES = 48;
 const COMPOSITE = 7;
 
 /** Encodes changes and how far they go. */
-export function encodeKvChanges({ revision, changes }: Omit<KvChanges, "type">): Uint8Array {
+export function encodeKvChanges({ revision, changes }: KvChanges): Uint8Array {
   let size = LIST_OFFSET;
   for (const change of changes) {
     size += CHANGE_BYTES + entryBytes(change);
@@ -79,4 +82,21 @@ function putEntry(bytes: Uint8Array, pointer: number, start: number, entry: KvEn
 /** The low half of a pointer to a struct. */
 function pointerTo(target: number, pointer: number): number {
   return ((target - pointer - 8) >>> 3) << 2;
+}
+
+const previous = nullable(1, ENTRY);
+
+/** Reads them from the root of a result that was checked, whatever its layout. */
+export function readKvChanges(root: StructView): KvChanges {
+  return { type: "changes", revision: root.integer(0), changes: root.structs(0).map(readChange) };
+}
+
+function readChange(struct: StructView): KvChange {
+  const change = {
+    op: enumName(OPS, struct.uint16(0)),
+    ...ENTRY.read(struct.struct(0)),
+    previous: previous.read(struct),
+  };
+  const deadlineMs = struct.uint16(2) * 2 ** 32 + struct.uint32(4);
+  return deadlineMs === 0 ? change : { ...change, deadlineMs };
 }

@@ -12,7 +12,6 @@
 import { ProtocolError } from "../../errors.ts";
 import {
   kvAccessRuleLayout,
-  kvChangeLayout,
   kvCommandLayout,
   kvConditionLayout,
   kvCopiedEntryLayout,
@@ -56,6 +55,7 @@ import {
 import { StructView, viewFlat } from "../format/struct_view.ts";
 import { buildFlat, type StructSize, type StructWriter } from "../format/struct_writer.ts";
 import { formatEtcdId, halvesOf, joinHalves, parseEtcdId } from "./etcd_id.ts";
+import { encodeKvChanges, readKvChanges } from "./kv_changes_codec.ts";
 import {
   encodeGet,
   encodeGetResult,
@@ -66,7 +66,7 @@ import {
 } from "./kv_hot_codec.ts";
 import {
   type KvAccessRule,
-  type KvChange,
+  type KvChanges,
   type KvCommand,
   type KvCondition,
   type KvCopyResult,
@@ -306,28 +306,6 @@ const leases: Field<readonly KvLease[]> = {
   },
 };
 
-const CHANGE: Codec<KvChange> = {
-  size: kvChangeLayout,
-  read: (struct) => {
-    const change = {
-      op: op.read(struct),
-      ...structAt(0, ENTRY).read(struct),
-      previous: nullable(1, ENTRY).read(struct),
-    };
-    const deadlineMs = struct.uint16(2) * 2 ** 32 + struct.uint32(4);
-    return deadlineMs === 0 ? change : { ...change, deadlineMs };
-  },
-  write: (struct, change) => {
-    const { deadlineMs = 0 } = change;
-    op.write(struct, change.op);
-    struct.uint16(2, Math.floor(deadlineMs / 2 ** 32));
-    struct.uint32(4, deadlineMs >>> 0);
-    structAt(0, ENTRY).write(struct, change);
-    nullable(1, ENTRY).write(struct, change.previous);
-  },
-};
-const op = choice(0, ["put", "delete", "expire"]);
-
 const history = structAt<Omit<KvHistoryResult, "type" | "revision">>(
   0,
   structOf(kvHistoryLayout, {
@@ -368,7 +346,8 @@ const withRevision = <Rest>(tag: number, rest: Field<Rest>) => ({
   },
 });
 
-const RESULTS = unionOf<KvResult, unknown>(kvResultLayout, {
+/** All results but what watches are told: kv_changes_codec.ts. */
+const RESULTS = unionOf<Exclude<KvResult, KvChanges>, unknown>(kvResultLayout, {
   tagByte: 10,
   common: {},
   members: {
@@ -406,7 +385,6 @@ const RESULTS = unionOf<KvResult, unknown>(kvResultLayout, {
     compacted: group(Result_Which.COMPACTED, { revision, keptFrom: integer(16) }),
     futureRevision: group(Result_Which.FUTURE_REVISION, { revision }),
     keyNotFound: group(Result_Which.KEY_NOT_FOUND, { revision, key: bytes(0) }),
-    changes: group(Result_Which.CHANGES, { revision, changes: list(0, CHANGE) }),
     access: group(Result_Which.ACCESS, { revision, rules: list(0, ACCESS_RULE) }),
     quota: group(Result_Which.QUOTA, {
       revision,
@@ -498,6 +476,7 @@ export function encodeKvResult(result: KvResult): Uint8Array {
     return encodePutResult(result.revision, result.created);
   }
   if (result.type === "get") return encodeGetResult(result);
+  if (result.type === "changes") return encodeKvChanges(result);
   const { type } = result;
   const isShort = type === "delete" || type === "increment" || type === "conditionFailed";
   return buildFlat(isShort ? SHORT_RESULT : kvResultLayout, (root) => RESULTS.write(root, result));
@@ -509,6 +488,8 @@ export function encodeKvResult(result: KvResult): Uint8Array {
  * @throws {ProtocolError} If the bytes are none.
  */
 export function decodeKvResult(bytes: Uint8Array): KvResult {
-  return readPutResult(bytes) ?? readGetResult(bytes) ??
-    RESULTS.read(viewFlat(bytes, kvResultLayout));
+  const plain = readPutResult(bytes) ?? readGetResult(bytes);
+  if (plain !== null) return plain;
+  const root = viewFlat(bytes, kvResultLayout);
+  return root.uint16(10) === Result_Which.CHANGES ? readKvChanges(root) : RESULTS.read(root);
 }
