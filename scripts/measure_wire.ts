@@ -13,15 +13,16 @@ import { ByteBuilder } from "../src/wire/format/byte_builder.ts";
 import { FrameDecoder } from "../src/wire/format/frame.ts";
 import { decodeClientMessage, writeClientMessage } from "../src/wire/messages/client_codec.ts";
 import type { ClientMessage } from "../src/wire/messages/client_messages.ts";
-import { decodeKvResult, encodeKvCommand } from "../src/wire/messages/kv_codec.ts";
-import { decodeKvCommand } from "../src/wire/messages/kv_request_decoder.ts";
 import {
+  decodeKvResult,
   encodeGet,
   encodeGetResult,
+  encodeKvCommand,
   encodePutResult,
   readPlainGet,
   readPlainPut,
-} from "../src/wire/messages/kv_hot_codec.ts";
+} from "../src/wire/messages/kv_codec.ts";
+import { decodeKvCommand } from "../src/wire/messages/kv_request_decoder.ts";
 import { NO_CONDITION } from "../src/wire/messages/kv_messages.ts";
 import { decodePeerFrame, writePeerMessage } from "../src/wire/messages/peer_codec.ts";
 import { encodeAppendEntries } from "../src/wire/messages/peer_hot_codec.ts";

@@ -13,7 +13,7 @@ import { encodeProposals } from "../../src/driver/requests/proposals.ts";
 import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
 import { writeClientMessage } from "../../src/wire/messages/client_codec.ts";
 import type { ProposeAnswer, ProposeRequest } from "../../src/wire/messages/client_messages.ts";
-import { encodePlainPut, encodePutResult } from "../../src/wire/messages/kv_hot_codec.ts";
+import { encodePlainPut, encodePutResult } from "../../src/wire/messages/kv_codec.ts";
 import { encodePeerMessage } from "../../src/wire/messages/peer_codec.ts";
 
 const VALUE_BYTES = 128;

@@ -2,8 +2,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
-import { decodeClientMessage, writeClientMessage } from "../../src/wire/messages/client_codec.ts";
-import { RESULT_COPIED_BYTES_MAX } from "../../src/wire/messages/client_hot_codec.ts";
+import {
+  decodeClientMessage,
+  RESULT_COPIED_BYTES_MAX,
+  writeClientMessage,
+} from "../../src/wire/messages/client_codec.ts";
 import type { ProposeAnswer, QueryAnswer } from "../../src/wire/messages/client_messages.ts";
 
 const small = new Uint8Array(RESULT_COPIED_BYTES_MAX).fill(1);

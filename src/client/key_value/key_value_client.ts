@@ -18,12 +18,7 @@ import { comesBefore } from "../../state_machine/byte_string.ts";
 import { keyRange, prefixRange } from "../../state_machine/key_value/key_range.ts";
 import type { Bytes, Index, NodeId, Term } from "../../types.ts";
 import type { Consistency } from "../../wire/messages/client_messages.ts";
-import {
-  encodeKvCommand,
-  encodeKvQuery,
-  type FirstCommand,
-  type LaterCommand,
-} from "../../wire/messages/kv_codec.ts";
+import { encodeKvCommand, encodeKvQuery } from "../../wire/messages/kv_codec.ts";
 import {
   type KvAccessResult,
   type KvCondition,
@@ -50,6 +45,7 @@ import {
   NO_CONDITION,
   PLAIN_RANGE,
 } from "../../wire/messages/kv_messages.ts";
+import type { FirstCommand, LaterCommand } from "../../wire/messages/kv_tables.ts";
 import { isWriting } from "../../wire/messages/kv_transaction_codec.ts";
 import {
   clusterOf,

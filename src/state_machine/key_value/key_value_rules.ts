@@ -13,13 +13,14 @@ import { unreachable } from "../../assert.ts";
 import { LEASE_KEYS_JUDGED_MAX, LIST_ITEMS_MAX } from "../../limits.ts";
 import { Command_Which } from "../../wire/format/generated/tags.ts";
 import type { Caller } from "../../wire/messages/hello.ts";
-import { decodeKvWatch, tagOfKvCommand } from "../../wire/messages/kv_codec.ts";
 import {
+  decodeKvWatch,
   type PlainGet,
   type PlainPut,
   readPlainGet,
   readPlainPut,
-} from "../../wire/messages/kv_hot_codec.ts";
+  tagOfKvCommand,
+} from "../../wire/messages/kv_codec.ts";
 import type {
   KvAccessResult,
   KvAccessRule,

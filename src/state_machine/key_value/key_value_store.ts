@@ -10,8 +10,13 @@ import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../limits.ts";
 import { type Format, FORMAT_MIN, type Index, type LogTimeMs } from "../../types.ts";
 import { Command_Which } from "../../wire/format/generated/tags.ts";
 import { UnknownMemberError } from "../../wire/format/message_check.ts";
-import { encodeKvResult, tagOfKvCommand } from "../../wire/messages/kv_codec.ts";
-import { encodePutResult, type PlainPut, readPlainPut } from "../../wire/messages/kv_hot_codec.ts";
+import {
+  encodeKvResult,
+  encodePutResult,
+  type PlainPut,
+  readPlainPut,
+  tagOfKvCommand,
+} from "../../wire/messages/kv_codec.ts";
 import {
   type KvCommand,
   type KvQuery,

@@ -12,7 +12,7 @@
 import { assert } from "../../assert.ts";
 import type { LongWork } from "../long_work.ts";
 import type { Index } from "../../types.ts";
-import type { PlainPut } from "../../wire/messages/kv_hot_codec.ts";
+import type { PlainPut } from "../../wire/messages/kv_codec.ts";
 import type { KvKeys } from "../../wire/messages/kv_messages.ts";
 import { finishHash, HASH_SEED, hashInteger, hashKey } from "../content_hash.ts";
 import { type EntryId, EntryPages, type KeyValueEntry, NO_ENTRY } from "./entry_pages.ts";

@@ -1,399 +1,69 @@
 /**
- * Messages between clients and nodes as frames and back. What is hot is placed by hand
- * (client_hot_codec.ts); all the rest has a table that says where its fields are (struct_codec.ts).
+ * Messages between clients and nodes as frames and back. client_tables.ts says where their fields
+ * are. The five that make up nearly all traffic are placed by hand (see hot_frame.ts), and read by
+ * the table only where another build has laid them out otherwise:
+ *
+ * ```
+ * propose, 2 pointers          query, 2 words, 1 pointer     answers, 3 words, 1 pointer
+ *     40  pointer: commandId       40  consistency (16 bits)     40  index        servedBy
+ *     48  pointer: command         48  maxAgeMs                  48  term         index
+ *     56  commandId                56  pointer: query            56  duplicate    ageMs
+ *     72  command                  64  query                     64  pointer: result
+ *                                                                72  result
+ * ```
+ *
+ * The answer of a watch: 40 servedBy, 48 and 56 the pointers to others and result, which follow.
  *
  * @module
  */
-import { commandWords, type Words } from "../../advice.ts";
 import { assert } from "../../assert.ts";
-import { counted } from "../../counted.ts";
-import { type Lack, ProtocolError } from "../../errors.ts";
-import { MEMBERS_MAX, SNAPSHOT_SEND_BYTES_MAX } from "../../limits.ts";
+import { getUint32, getUint64, putUint32 } from "../../bytes.ts";
+import { INTEGER_MAX } from "../../types.ts";
 import type { ByteBuilder } from "../format/byte_builder.ts";
 import { sealFrame, verifyFrame } from "../format/frame.ts";
-import * as layouts from "../format/generated/layouts.ts";
+import { clientClientMessageLayout } from "../format/generated/layouts.ts";
 import { ClientMessage_Which as Which } from "../format/generated/tags.ts";
-import { putInteger } from "../format/hot_frame.ts";
+import {
+  byteListSize,
+  envelopeId,
+  holdsMember,
+  lastBytesCount,
+  type Member,
+  paddedBytes,
+  putInteger,
+  startFrame,
+  structSize,
+} from "../format/hot_frame.ts";
 import { ID_BYTES } from "../format/id_bytes.ts";
-import {
-  bool,
-  choice,
-  data,
-  duration,
-  type Field,
-  group,
-  id,
-  ids,
-  integer,
-  integers,
-  listOf,
-  member,
-  memberOf,
-  nullable,
-  optional,
-  structOf,
-  text,
-  texts,
-  uint32,
-  unionOf,
-} from "../format/struct_codec.ts";
 import { viewFramed } from "../format/struct_view.ts";
-import { buildFramed } from "../format/struct_writer.ts";
-import {
-  CONSISTENCIES,
-  readPropose,
-  readProposeAnswer,
-  readQuery,
-  readQueryAnswer,
-  readRequestIds,
-  readWatchAnswer,
-  writePropose,
-  writeProposeAnswer,
-  writeQuery,
-  writeQueryAnswer,
-  writeWatchAnswer,
-} from "./client_hot_codec.ts";
+import { buildFramed, wholeMs } from "../format/struct_writer.ts";
 import type {
-  ChangeMembershipRequest,
   ClientMessage,
-  ErrorAnswer,
-  ErrorCode,
-  MemberAction,
-  MemberChange,
-  StatusAnswer,
+  ProposeAnswer,
+  ProposeRequest,
+  QueryAnswer,
+  QueryRequest,
+  WatchAnswer,
 } from "./client_messages.ts";
-import type { Greeting } from "./hello.ts";
-import type { NodeActivity, ShownMessage } from "./node_activity.ts";
+import { CONSISTENCIES, MESSAGES, readRequestIds } from "./client_tables.ts";
 import { fillGreeting, readGreeting } from "./hello_codec.ts";
 
-const ERROR_CODES: readonly ErrorCode[] = [
-  "notLeader",
-  "overloaded",
-  "noQuorum",
-  "leadershipLost",
-  "requestExpired",
-  "tooLarge",
-  "invalidRequest",
-  "shutdown",
-  "tooStale",
-  "internal",
-  "refused",
-  "changeInProgress",
-  "answerForgotten",
-  "notFound",
-  "sessionExpired",
-];
-const LACKS: readonly Lack[] = ["nothing", "room", "share", "upgrade"];
-const APPLIED: readonly ErrorAnswer["applied"][] = ["no", "yes", "unknown"];
+const PROPOSE: Member = { tag: Which.PROPOSE, size: structSize(0, 2) };
+const PROPOSE_ID_OFFSET = 56;
+const PROPOSE_COMMAND_OFFSET = 72;
+const QUERY: Member = { tag: Which.QUERY, size: structSize(2, 1) };
+const QUERY_OFFSET = 64;
+const PROPOSE_ANSWER: Member = { tag: Which.PROPOSE_ANSWER, size: structSize(3, 1) };
+const QUERY_ANSWER: Member = { tag: Which.QUERY_ANSWER, size: structSize(3, 1) };
+const ANSWER_RESULT_OFFSET = 72;
+const WATCH_ANSWER: Member = { tag: Which.WATCH_ANSWER, size: structSize(1, 2) };
+const WATCH_OTHERS_OFFSET = 64;
 
-const NODE_ROLES: readonly StatusAnswer["role"][] = ["follower", "candidate", "leader", "learner"];
-const ACTIONS: readonly MemberAction[] = [
-  "add",
-  "addLearner",
-  "promote",
-  "demote",
-  "remove",
-  "setAddress",
-  "rejoin",
-];
-
-const CHANGES = listOf<MemberChange>(0, layouts.clientMemberChangeLayout, {
-  action: choice(0, ACTIONS),
-  id: integer(8),
-  address: text(0),
-  instanceId: id(1),
-});
-
-/** The changes of one request, which are not checked by the schema. */
-const checkedChanges: Field<readonly MemberChange[]> = {
-  read: (struct) => {
-    const { length } = struct.structs(0);
-    if (length < 1 || length > MEMBERS_MAX) {
-      throw new ProtocolError(`Cannot make ${length} changes at once: want 1 to ${MEMBERS_MAX}`);
-    }
-    const changes = CHANGES.read(struct);
-    for (const { id } of changes) {
-      if (id < 1) throw new ProtocolError(`Cannot use the member id ${id}: want one from 1 on`);
-    }
-    return changes;
-  },
-  write: (struct, changes) => {
-    const { length } = changes;
-    assert(length <= MEMBERS_MAX, () => `${length} changes are at most ${MEMBERS_MAX}`);
-    CHANGES.write(struct, changes);
-  },
-};
-
-const checkedCommandId: Field<Uint8Array> = {
-  read: (struct) => {
-    const commandId = struct.data(0);
-    if (commandId.length === ID_BYTES) return commandId;
-    throw new ProtocolError(
-      `Cannot use a command id of ${counted(commandId.length, "byte")}: want ${ID_BYTES}`,
-    );
-  },
-  write: data(0).write,
-};
-
-/** Request ids, 8 bytes each. */
-const requestIds: Field<readonly number[]> = {
-  read: (struct) => readRequestIds(struct.data(0)),
-  write: (struct, ids) => {
-    const bytes = new Uint8Array(ids.length * 8);
-    for (const [i, id] of ids.entries()) putInteger(bytes, i * 8, id);
-    data(0).write(struct, bytes);
-  },
-};
-
-/** Lines for people: those for who types commands, and what is else for who writes a program. */
-function wordsAt(commandSlot: number, programSlot: number): Field<readonly Words[]> {
-  return {
-    read: (struct) => {
-      const programs = struct.texts(programSlot);
-      return struct.texts(commandSlot).map((command, i) => {
-        const program = programs[i] ?? "";
-        return program === "" ? command : { program, command };
-      });
-    },
-    write: (struct, lines) => {
-      texts(commandSlot).write(struct, lines.map(commandWords));
-      if (lines.every((line) => typeof line === "string")) return;
-      const programs = lines.map((line) => typeof line === "string" ? "" : line.program);
-      texts(programSlot).write(struct, programs);
-    },
-  };
-}
-
-const snapshotBytes: Field<Uint8Array> = {
-  read: data(0).read,
-  write: (struct, bytes) => {
-    assert(bytes.length <= SNAPSHOT_SEND_BYTES_MAX, () => `${bytes.length} bytes in one message`);
-    data(0).write(struct, bytes);
-  },
-};
-
-const MESSAGE_KINDS: readonly ShownMessage["kind"][] = [
-  "other",
-  "heartbeat",
-  "entries",
-  "answer",
-  "vote",
-  "snapshot",
-];
-
-/** Milliseconds with a fraction, as whole microseconds. */
-const fineDuration = (byte: number): Field<number> => ({
-  read: (struct) => struct.integer(byte) / 1000,
-  write: (struct, ms) => struct.integer(byte, Math.round(ms * 1000)),
-});
-
-/** Whether a response agrees; null for what is none. */
-const agreement: Field<boolean | null> = {
-  read: (struct) => struct.bool(80) ? struct.bool(81) : null,
-  write: (struct, agrees) => {
-    bool(80).write(struct, agrees !== null);
-    bool(81).write(struct, agrees === true);
-  },
-};
-
-const COMMITS = listOf(2, layouts.clientCommitLayout, { tookMs: fineDuration(0) });
-
-const ACTIVITY = structOf<NodeActivity>(layouts.clientActivityLayout, {
-  votedFor: integer(0),
-  electionTimer: {
-    read: (struct) => {
-      const durationMs = struct.integer(16);
-      return durationMs === 0 ? null : { leftMs: struct.integer(8), durationMs };
-    },
-    write: (struct, timer) => {
-      duration(8).write(struct, timer?.leftMs ?? 0);
-      duration(16).write(struct, timer?.durationMs ?? 0);
-    },
-  },
-  termRuns: listOf(0, layouts.clientTermRunLayout, { term: integer(0), firstIndex: integer(8) }),
-  messages: listOf(1, layouts.clientSentMessageLayout, {
-    number: integer(0),
-    kind: choice(8, MESSAGE_KINDS),
-    to: integer(16),
-    entries: integer(24),
-    firstIndex: integer(32),
-    agrees: agreement,
-    ageMs: fineDuration(40),
-  }),
-  messageCount: integer(24),
-  commitMs: {
-    read: (struct) => COMMITS.read(struct).map(({ tookMs }) => tookMs),
-    write: (struct, times) => COMMITS.write(struct, times.map((tookMs) => ({ tookMs }))),
-  },
-});
-
-const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
-  layouts.clientStatusAnswerLayout,
-  {
-    nodeId: integer(0),
-    role: choice(8, NODE_ROLES),
-    term: integer(16),
-    leaderId: integer(24),
-    leaderAddress: text(0),
-    clusterId: id(1),
-    clusterName: text(2),
-    commitIndex: integer(32),
-    appliedIndex: integer(40),
-    firstIndex: integer(48),
-    lastIndex: integer(56),
-    logTimeMs: integer(64),
-    leaderContactAgeMs: duration(72),
-    configurationIndex: integer(80),
-    version: text(4),
-    uptimeMs: duration(88),
-    members: listOf(3, layouts.clientStatusMemberLayout, {
-      id: integer(0),
-      address: text(0),
-      voter: bool(64),
-      reachable: bool(65),
-      matchIndex: integer(16),
-      version: text(1),
-    }),
-    notes: texts(5),
-    snapshotIndex: integer(96),
-    joint: bool(80),
-    promotions: integers(6, layouts.storageMemberIdLayout),
-    transferTarget: integer(104),
-    alarms: listOf(7, layouts.clientAlarmLayout, {
-      nodeId: integer(0),
-      index: integer(8),
-      message: text(0),
-    }),
-    format: uint32(12),
-    formatWaits: listOf(8, layouts.clientFormatWaitLayout, { id: integer(0), reason: text(0) }),
-    drained: integers(9, layouts.storageMemberIdLayout),
-    activity: optional(nullable(10, ACTIVITY), null),
-    wallTimeMs: optional(integer(112), 0),
-  },
-);
-
-/** Every message with a request id; the hot ones, for other builds may lay them out otherwise. */
-const MESSAGES = unionOf<Exclude<ClientMessage, Greeting>, { requestId: number }>(
-  layouts.clientClientMessageLayout,
-  {
-    tagByte: 4,
-    common: { requestId: integer(8) },
-    members: {
-      propose: member(Which.PROPOSE, layouts.clientProposeLayout, {
-        commandId: checkedCommandId,
-        command: data(1),
-      }),
-      query: member(Which.QUERY, layouts.clientQueryLayout, {
-        consistency: choice(0, CONSISTENCIES),
-        maxAgeMs: duration(8),
-        query: data(0),
-      }),
-      status: group(Which.STATUS, {}),
-      activity: group(Which.ACTIVITY, {}),
-      proposeAnswer: member(Which.PROPOSE_ANSWER, layouts.clientProposeAnswerLayout, {
-        index: integer(0),
-        term: integer(8),
-        duplicate: bool(128),
-        result: data(0),
-      }),
-      queryAnswer: member(Which.QUERY_ANSWER, layouts.clientQueryAnswerLayout, {
-        servedBy: integer(0),
-        index: integer(8),
-        ageMs: duration(16),
-        result: data(0),
-      }),
-      statusAnswer: memberOf(Which.STATUS_ANSWER, STATUS_ANSWER),
-      errorAnswer: member<Omit<ErrorAnswer, "type" | "requestId">>(
-        Which.ERROR_ANSWER,
-        layouts.clientErrorAnswerLayout,
-        {
-          code: choice(0, ERROR_CODES),
-          applied: choice(2, APPLIED),
-          message: text(0),
-          leaderId: integer(8),
-          leaderAddress: text(1),
-          logTimeMs: integer(16),
-          why: texts(2),
-          fix: wordsAt(3, 4),
-          isDenied: optional(bool(32), false),
-          lacks: optional(choice(6, LACKS), "nothing"),
-        },
-      ),
-      changeMembership: member<Omit<ChangeMembershipRequest, "type" | "requestId">>(
-        Which.CHANGE_MEMBERSHIP,
-        layouts.clientChangeMembershipLayout,
-        {
-          changes: checkedChanges,
-          force: bool(0),
-          replaces: optional(ids(1), [], (value) => value.length === 0),
-          joinIndex: optional(integer(8), 0),
-          isDrain: optional(bool(1), false),
-        },
-      ),
-      transferLeadership: member(
-        Which.TRANSFER_LEADERSHIP,
-        layouts.clientTransferLeadershipLayout,
-        {
-          target: integer(0),
-        },
-      ),
-      triggerSnapshot: group(Which.TRIGGER_SNAPSHOT, {}),
-      membershipAnswer: member(Which.MEMBERSHIP_ANSWER, layouts.clientMembershipAnswerLayout, {
-        configurationIndex: integer(0),
-      }),
-      transferAnswer: member(Which.TRANSFER_ANSWER, layouts.clientTransferAnswerLayout, {
-        leaderId: integer(0),
-        term: integer(8),
-      }),
-      snapshotAnswer: member(Which.SNAPSHOT_ANSWER, layouts.clientSnapshotAnswerLayout, {
-        index: integer(0),
-      }),
-      openSnapshot: member(Which.OPEN_SNAPSHOT, layouts.clientOpenSnapshotLayout, {
-        consistency: choice(0, CONSISTENCIES),
-      }),
-      readSnapshot: member(Which.READ_SNAPSHOT, layouts.clientReadSnapshotLayout, {
-        offset: integer(0),
-      }),
-      snapshotOpened: member(Which.SNAPSHOT_OPENED, layouts.clientSnapshotOpenedLayout, {
-        nodeId: integer(0),
-        snapshotId: id(0),
-        clusterId: id(1),
-        index: integer(8),
-        term: integer(16),
-        totalBytes: integer(24),
-      }),
-      watch: member(Which.WATCH, layouts.clientWatchLayout, {
-        consistency: choice(0, CONSISTENCIES),
-        maxAgeMs: duration(8),
-        watch: data(0),
-      }),
-      cancelWatch: group(Which.CANCEL_WATCH, {}),
-      watchAnswer: member(Which.WATCH_ANSWER, layouts.clientWatchAnswerLayout, {
-        servedBy: integer(0),
-        others: requestIds,
-        result: data(1),
-      }),
-      events: member(Which.EVENTS, layouts.clientEventsLayout, {
-        after: integer(0),
-        waitMs: duration(8),
-      }),
-      eventsAnswer: member(Which.EVENTS_ANSWER, layouts.clientEventsAnswerLayout, {
-        nodeId: integer(0),
-        events: listOf(0, layouts.clientEventLayout, {
-          number: integer(0),
-          ageMs: duration(8),
-          name: text(0),
-          message: text(1),
-          details: text(2),
-        }),
-      }),
-      snapshotData: member(Which.SNAPSHOT_DATA, layouts.clientSnapshotDataLayout, {
-        offset: integer(0),
-        data: snapshotBytes,
-      }),
-    },
-  },
-);
+/**
+ * Results up to this size are read as a copy, larger ones as a view of the frame. A copy of so few
+ * bytes costs less than a view, and whoever keeps it need not copy it out of the frame again.
+ */
+export const RESULT_COPIED_BYTES_MAX = 32;
 
 /** Appends any message to what `target` holds, so that one socket write carries many. */
 export function writeClientMessage(target: ByteBuilder, message: ClientMessage): void {
@@ -409,7 +79,7 @@ export function writeClientMessage(target: ByteBuilder, message: ClientMessage):
     case "watchAnswer":
       return writeWatchAnswer(target, message);
     default: {
-      const frame = buildFramed(layouts.clientClientMessageLayout, (root) => {
+      const frame = buildFramed(clientClientMessageLayout, (root) => {
         if (message.type === "hello" || message.type === "helloReply") fillGreeting(root, message);
         else MESSAGES.write(root, message);
       });
@@ -431,6 +101,173 @@ export function decodeClientMessage(frame: Uint8Array): ClientMessage {
 }
 
 function readAnyLayout(frame: Uint8Array): ClientMessage {
-  const root = viewFramed(frame, layouts.clientClientMessageLayout);
+  const root = viewFramed(frame, clientClientMessageLayout);
   return readGreeting(root) ?? MESSAGES.read(root);
+}
+
+/** Appends a propose to what `target` holds. */
+function writePropose(target: ByteBuilder, request: ProposeRequest): void {
+  const { commandId, command } = request;
+  if (commandId.length !== ID_BYTES) assert(false, `command id of ${commandId.length} bytes is 16`);
+  const frameBytes = PROPOSE_COMMAND_OFFSET + paddedBytes(command.length);
+  const offset = startFrame(target, frameBytes, PROPOSE, request.requestId);
+  const bytes = target.bytes;
+  putUint32(bytes, offset + 40, (1 << 2) | 1);
+  putUint32(bytes, offset + 44, byteListSize(ID_BYTES));
+  putUint32(bytes, offset + 48, (2 << 2) | 1);
+  putUint32(bytes, offset + 52, byteListSize(command.length));
+  bytes.set(commandId, offset + PROPOSE_ID_OFFSET);
+  bytes.set(command, offset + PROPOSE_COMMAND_OFFSET);
+  sealFrame(bytes.subarray(offset, offset + frameBytes));
+}
+
+/** Reads a propose in the hand-placed layout, or returns null. Holds views of the frame. */
+function readPropose(frame: Uint8Array): ProposeRequest | null {
+  if (frame.length < PROPOSE_COMMAND_OFFSET || !holdsMember(frame, PROPOSE)) return null;
+  const requestId = envelopeId(frame);
+  if (requestId > INTEGER_MAX) return null;
+  if (getUint32(frame, 40) !== 5 || getUint32(frame, 44) !== byteListSize(ID_BYTES)) return null;
+  const high = getUint32(frame, 52);
+  const end = PROPOSE_COMMAND_OFFSET + (high >>> 3);
+  if (getUint32(frame, 48) !== 9 || (high & 7) !== 2) return null;
+  if (PROPOSE_COMMAND_OFFSET + paddedBytes(high >>> 3) !== frame.length) return null;
+  const commandId = frame.subarray(PROPOSE_ID_OFFSET, PROPOSE_COMMAND_OFFSET);
+  const command = frame.subarray(PROPOSE_COMMAND_OFFSET, end);
+  return { type: "propose", requestId, commandId, command };
+}
+
+/** Appends a query to what `target` holds. */
+function writeQuery(target: ByteBuilder, request: QueryRequest): void {
+  const { query } = request;
+  const consistency = CONSISTENCIES.indexOf(request.consistency);
+  if (consistency < 0) assert(false, `"${request.consistency}" is a consistency`);
+  const frameBytes = QUERY_OFFSET + paddedBytes(query.length);
+  const offset = startFrame(target, frameBytes, QUERY, request.requestId);
+  const bytes = target.bytes;
+  bytes[offset + 40] = consistency;
+  putInteger(bytes, offset + 48, wholeMs(request.maxAgeMs));
+  putUint32(bytes, offset + 56, 1);
+  putUint32(bytes, offset + 60, byteListSize(query.length));
+  bytes.set(query, offset + QUERY_OFFSET);
+  sealFrame(bytes.subarray(offset, offset + frameBytes));
+}
+
+/** Reads a query in the hand-placed layout, or returns null. Holds a view of the frame. */
+function readQuery(frame: Uint8Array): QueryRequest | null {
+  if (frame.length < QUERY_OFFSET || !holdsMember(frame, QUERY)) return null;
+  const requestId = envelopeId(frame);
+  if (requestId > INTEGER_MAX) return null;
+  const consistency = CONSISTENCIES[getUint32(frame, 40)];
+  const maxAgeMs = getUint64(frame, 48);
+  const count = lastBytesCount(frame, 56);
+  if (consistency === undefined || maxAgeMs > INTEGER_MAX || count < 0) return null;
+  const query = frame.subarray(QUERY_OFFSET, QUERY_OFFSET + count);
+  return { type: "query", requestId, consistency, maxAgeMs, query };
+}
+
+/** Appends the answer of a propose to what `target` holds; its result is copied. */
+function writeProposeAnswer(target: ByteBuilder, answer: ProposeAnswer): void {
+  const { result } = answer;
+  const frameBytes = ANSWER_RESULT_OFFSET + paddedBytes(result.length);
+  const offset = startFrame(target, frameBytes, PROPOSE_ANSWER, answer.requestId);
+  const bytes = target.bytes;
+  putInteger(bytes, offset + 40, answer.index);
+  putInteger(bytes, offset + 48, answer.term);
+  bytes[offset + 56] = answer.duplicate ? 1 : 0;
+  putResult(bytes, offset, result);
+  sealFrame(bytes.subarray(offset, offset + frameBytes));
+}
+
+/** Reads the answer of a propose in the hand-placed layout, or returns null. */
+function readProposeAnswer(frame: Uint8Array): ProposeAnswer | null {
+  const result = readResult(frame, PROPOSE_ANSWER);
+  if (result === null) return null;
+  const requestId = envelopeId(frame);
+  const index = getUint64(frame, 40);
+  const term = getUint64(frame, 48);
+  const duplicate = getUint32(frame, 56);
+  if (requestId > INTEGER_MAX || index > INTEGER_MAX || term > INTEGER_MAX) return null;
+  if (duplicate > 1) return null;
+  return { type: "proposeAnswer", requestId, index, term, duplicate: duplicate === 1, result };
+}
+
+/** Appends the answer of a query to what `target` holds; its result is copied. */
+function writeQueryAnswer(target: ByteBuilder, answer: QueryAnswer): void {
+  const { result } = answer;
+  const frameBytes = ANSWER_RESULT_OFFSET + paddedBytes(result.length);
+  const offset = startFrame(target, frameBytes, QUERY_ANSWER, answer.requestId);
+  const bytes = target.bytes;
+  putInteger(bytes, offset + 40, answer.servedBy);
+  putInteger(bytes, offset + 48, answer.index);
+  putInteger(bytes, offset + 56, wholeMs(answer.ageMs));
+  putResult(bytes, offset, result);
+  sealFrame(bytes.subarray(offset, offset + frameBytes));
+}
+
+/** Reads the answer of a query in the hand-placed layout, or returns null. */
+function readQueryAnswer(frame: Uint8Array): QueryAnswer | null {
+  const result = readResult(frame, QUERY_ANSWER);
+  if (result === null) return null;
+  const requestId = envelopeId(frame);
+  const servedBy = getUint64(frame, 40);
+  const index = getUint64(frame, 48);
+  const ageMs = getUint64(frame, 56);
+  if (requestId > INTEGER_MAX || servedBy > INTEGER_MAX) return null;
+  if (index > INTEGER_MAX || ageMs > INTEGER_MAX) return null;
+  return { type: "queryAnswer", requestId, servedBy, index, ageMs, result };
+}
+
+/** Appends what watches are told to what `target` holds; the result is copied. */
+function writeWatchAnswer(target: ByteBuilder, answer: WatchAnswer): void {
+  const { others, result } = answer;
+  const resultOffset = WATCH_OTHERS_OFFSET + 8 * others.length;
+  const frameBytes = resultOffset + paddedBytes(result.length);
+  const offset = startFrame(target, frameBytes, WATCH_ANSWER, answer.requestId);
+  const bytes = target.bytes;
+  putInteger(bytes, offset + 40, answer.servedBy);
+  putUint32(bytes, offset + 48, (1 << 2) | 1);
+  putUint32(bytes, offset + 52, byteListSize(8 * others.length));
+  putUint32(bytes, offset + 56, (others.length << 2) | 1);
+  putUint32(bytes, offset + 60, byteListSize(result.length));
+  for (let i = 0; i < others.length; i += 1) {
+    putInteger(bytes, offset + WATCH_OTHERS_OFFSET + 8 * i, others[i]!);
+  }
+  bytes.set(result, offset + resultOffset);
+  sealFrame(bytes.subarray(offset, offset + frameBytes));
+}
+
+/** Reads that in the hand-placed layout, or returns null. Holds a view of the frame. */
+function readWatchAnswer(frame: Uint8Array): WatchAnswer | null {
+  if (frame.length < WATCH_OTHERS_OFFSET || !holdsMember(frame, WATCH_ANSWER)) return null;
+  const requestId = envelopeId(frame);
+  const servedBy = getUint64(frame, 40);
+  const othersHigh = getUint32(frame, 52);
+  const othersBytes = othersHigh >>> 3;
+  const resultHigh = getUint32(frame, 60);
+  const start = WATCH_OTHERS_OFFSET + othersBytes;
+  const end = start + (resultHigh >>> 3);
+  const isPlaced = getUint32(frame, 48) === 5 && (othersHigh & 7) === 2 && othersBytes % 8 === 0 &&
+    getUint32(frame, 56) === ((othersBytes >>> 1) | 1) && (resultHigh & 7) === 2 &&
+    start + paddedBytes(resultHigh >>> 3) === frame.length;
+  if (!isPlaced || requestId > INTEGER_MAX || servedBy > INTEGER_MAX) return null;
+  const others = readRequestIds(frame.subarray(WATCH_OTHERS_OFFSET, start));
+  return { type: "watchAnswer", requestId, servedBy, others, result: frame.subarray(start, end) };
+}
+
+function putResult(bytes: Uint8Array, offset: number, result: Uint8Array): void {
+  putUint32(bytes, offset + 64, 1);
+  putUint32(bytes, offset + 68, byteListSize(result.length));
+  bytes.set(result, offset + ANSWER_RESULT_OFFSET);
+}
+
+function readResult(frame: Uint8Array, member: Member): Uint8Array | null {
+  if (frame.length < ANSWER_RESULT_OFFSET || !holdsMember(frame, member)) return null;
+  const count = lastBytesCount(frame, 64);
+  if (count < 0) return null;
+  if (count > RESULT_COPIED_BYTES_MAX) {
+    return frame.subarray(ANSWER_RESULT_OFFSET, ANSWER_RESULT_OFFSET + count);
+  }
+  const result = new Uint8Array(count);
+  for (let i = 0; i < count; i += 1) result[i] = frame[ANSWER_RESULT_OFFSET + i]!;
+  return result;
 }

@@ -1,399 +1,65 @@
 /**
  * The commands, queries and results of the key-value state machine as bytes and back. They are
- * flat: one segment without a segment table, as their length is known wherever they travel. What is
- * hot is placed by hand (kv_hot_codec.ts); all the rest has a table that says where its fields are
- * (struct_codec.ts). Commands and queries are decoded in kv_request_decoder.ts: a client does not
- * need that.
+ * flat: one segment without a segment table, as their length is known wherever they travel.
+ * Commands and queries are decoded in kv_request_decoder.ts: a client does not need that. What is
+ * decoded may hold views of the bytes that it was decoded from: copy what you keep.
  *
- * What is decoded may hold views of the bytes that it was decoded from: copy what you keep.
+ * kv_tables.ts says where the fields are. Plain puts, gets and their results run hundreds of
+ * thousands of times a second, and a table costs microseconds: they are placed by hand, in the
+ * second half of this file. Their bytes are valid Cap'n Proto, cut after the last word that is not
+ * zero; what is laid out otherwise is read by the table.
+ *
+ * ```
+ * put                      get               result of a put        result of a get
+ *   0  root pointer          0  root pointer   0  root pointer        0  root pointer
+ *   8  pointer to the key    8  pointer        8  revision            8  revision
+ *  16  pointer to the value 16  the key       16  created, if so     16  found, union tag
+ *  24  the key                                                       24  createRevision
+ *      the value                                                     32  version
+ *                                                                    40  pointer to the value
+ *                                                                    48  the value
+ * ```
  *
  * @module
  */
-import { ProtocolError } from "../../errors.ts";
+import { getUint32, getUint64, putUint32 } from "../../bytes.ts";
+import { type Bytes, INTEGER_MAX } from "../../types.ts";
+import { ByteBuilder } from "../format/byte_builder.ts";
 import {
-  kvAccessRuleLayout,
   kvCommandLayout,
-  kvConditionLayout,
-  kvCopiedEntryLayout,
-  kvCopyLayout,
-  kvEtcdIdLayout,
-  kvHistoryLayout,
-  kvItemLayout,
-  kvLeaseLayout,
   kvQueryLayout,
   kvResultLayout,
   kvWatchLayout,
 } from "../format/generated/layouts.ts";
+import { Command_Which, Result_Which } from "../format/generated/tags.ts";
 import {
-  Command_Which,
-  Condition_Which,
-  Query_Which,
-  Result_Which,
-} from "../format/generated/tags.ts";
-import {
-  bool,
-  choice,
-  type Codec,
-  data,
-  type Field,
-  group,
-  integer,
-  list,
-  listOf,
-  memberOf,
-  type Members,
-  nullable,
-  optional,
-  signedInteger,
-  structAt,
-  structOf,
-  text,
-  uint16,
-  uint32,
-  unionOf,
-} from "../format/struct_codec.ts";
+  byteListSize,
+  lastBytesCount,
+  paddedBytes,
+  putInteger,
+  structSize,
+} from "../format/hot_frame.ts";
 import { StructView, viewFlat } from "../format/struct_view.ts";
-import { buildFlat, type StructSize, type StructWriter } from "../format/struct_writer.ts";
-import { formatEtcdId, halvesOf, joinHalves, parseEtcdId } from "./etcd_id.ts";
+import { buildFlat, type StructSize } from "../format/struct_writer.ts";
 import { encodeKvChanges, readKvChanges } from "./kv_changes_codec.ts";
-import {
-  encodeGet,
-  encodeGetResult,
-  encodePlainPut,
-  encodePutResult,
-  readGetResult,
-  readPutResult,
-} from "./kv_hot_codec.ts";
-import {
-  type KvAccessRule,
-  type KvChanges,
-  type KvCommand,
-  type KvCondition,
-  type KvCopyResult,
-  type KvDelete,
-  type KvDeletePrefix,
-  type KvGet,
-  type KvHistoryResult,
-  type KvIncrement,
-  type KvItem,
-  type KvLease,
-  type KvLeaseChange,
-  type KvLeaseGrant,
-  type KvLeaseGrantAs,
-  type KvLeaseQuery,
-  type KvLeasesQuery,
-  type KvLifetime,
-  type KvList,
-  type KvPut,
-  type KvQuery,
-  type KvResult,
-  type KvWatch,
-  NO_CONDITION,
+import type {
+  KvCommand,
+  KvGetResult,
+  KvPutResult,
+  KvQuery,
+  KvResult,
+  KvWatch,
 } from "./kv_messages.ts";
 import {
-  bytes,
-  ENTRY,
-  keysAt,
-  RANGE,
-  transaction,
-  transactionResult,
-} from "./kv_transaction_codec.ts";
-
-const CONDITION = unionOf<KvCondition, unknown>(kvConditionLayout, {
-  tagByte: 0,
-  common: {},
-  members: {
-    none: group(Condition_Which.NONE, {}),
-    revision: group(Condition_Which.REVISION, { revision: integer(8) }),
-    value: group(Condition_Which.VALUE, { value: data(0) }),
-    absent: group(Condition_Which.ABSENT, {}),
-    present: group(Condition_Which.PRESENT, {}),
-  },
-});
-
-/** A condition; where there is none, there is no struct either. */
-const condition = (slot: number): Field<KvCondition> => ({
-  read: (struct) => struct.has(slot) ? structAt(slot, CONDITION).read(struct) : NO_CONDITION,
-  write: (struct, value) => {
-    if (value.type !== "none") structAt(slot, CONDITION).write(struct, value);
-  },
-});
-
-const lifetime: Field<KvLifetime | undefined> = {
-  read: (struct) => {
-    const ttlMs = struct.integer(8);
-    const leaseId = struct.integer(16);
-    if (ttlMs !== 0 && leaseId !== 0) {
-      throw new ProtocolError(`Cannot read a put with the time ${ttlMs} and lease ${leaseId}`);
-    }
-    return leaseId === 0 ? { type: "ttl", ttlMs } : { type: "lease", leaseId };
-  },
-  write: (struct, value) => {
-    if (value?.type === "ttl") integer(8).write(struct, value.ttlMs);
-    if (value?.type === "lease") integer(16).write(struct, value.leaseId);
-  },
-};
-
-const PUT = { key: data(0), value: data(1), condition: condition(2), returnPrevious: bool(0) };
-/** The lifetime is read first: see kv_request_decoder.ts. */
-const PUT_EXPIRING = group<Omit<KvPut, "type">>(Command_Which.PUT_EXPIRING, { lifetime, ...PUT });
-
-/** The commands that 961584f knows, which are read in a way of their own: kv_request_decoder.ts. */
-export type FirstCommand =
-  | KvPut
-  | KvDelete
-  | KvDeletePrefix
-  | KvIncrement
-  | KvLeaseGrant
-  | KvLeaseChange;
-/** The commands that it does not know. */
-export type LaterCommand = Exclude<KvCommand, FirstCommand>;
-
-/** All commands of 961584f but puts of keys that expire. */
-const PERMANENT = unionOf<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">, unknown>(
-  kvCommandLayout,
-  {
-    tagByte: 2,
-    common: {},
-    members: {
-      put: group(Command_Which.PUT, PUT),
-      delete: {
-        ...group(Command_Which.DELETE, { key: data(0), condition: condition(1) }),
-        // The condition is read first, though the key is written first: see kv_request_decoder.ts.
-        read: group(Command_Which.DELETE, { condition: condition(1), key: data(0) }).read,
-      },
-      deletePrefix: group(Command_Which.DELETE_PREFIX, { prefix: data(0), dryRun: bool(0) }),
-      increment: group(Command_Which.INCREMENT, { key: data(0), amount: signedInteger(8) }),
-      leaseGrant: group(Command_Which.LEASE_GRANT, { ttlMs: integer(8) }),
-      leaseKeepAlive: group(Command_Which.LEASE_KEEP_ALIVE, { leaseId: integer(8) }),
-      leaseRevoke: group(Command_Which.LEASE_REVOKE, { leaseId: integer(8) }),
-    },
-  },
-);
-
-/** The fields of the commands that 961584f knows. */
-export const COMMANDS: Codec<FirstCommand> = {
-  size: kvCommandLayout,
-  read: (struct) =>
-    struct.uint16(2) === PUT_EXPIRING.tag
-      ? { type: "put", ...PUT_EXPIRING.read(struct) }
-      : PERMANENT.read(struct),
-  write: (struct, command) => {
-    if (command.type !== "put" || command.lifetime === undefined) {
-      return PERMANENT.write(struct, command);
-    }
-    uint16(2).write(struct, PUT_EXPIRING.tag);
-    PUT_EXPIRING.write(struct, command);
-  },
-};
-
-/** The id of a lease in two halves: see etcd_id.ts. */
-const etcdIdAt = (byte: number): Field<bigint> => ({
-  read: (struct) => joinHalves(struct.uint32(byte), struct.uint32(byte + 4)),
-  write: (struct, etcdId) => {
-    const [low, high] = halvesOf(etcdId);
-    struct.uint32(byte, low);
-    struct.uint32(byte + 4, high);
-  },
-});
-
-const ACCESS_RULE = structOf<KvAccessRule>(kvAccessRuleLayout, {
-  name: text(0),
-  may: choice(0, ["read", "write"]),
-  prefix: data(1),
-});
-
-const LATER_COMMAND_MEMBERS: Members<LaterCommand> = {
-  transaction: { tag: Command_Which.TRANSACTION, ...transaction },
-  compact: group(Command_Which.COMPACT, { revision: integer(8) }),
-  keepHistory: group(Command_Which.KEEP_HISTORY, { changesMax: integer(8), bytesMax: integer(16) }),
-  setAccess: group(Command_Which.SET_ACCESS, { rules: list(0, ACCESS_RULE), revision: integer(8) }),
-  setQuota: group(Command_Which.SET_QUOTA, { quotaBytes: integer(8) }),
-  leaseGrantAs: group<Omit<KvLeaseGrantAs, "type">>(Command_Which.LEASE_GRANT_AS, {
-    ttlMs: integer(8),
-    etcdId: etcdIdAt(16),
-    remainingSeconds: optional(uint32(4), 0),
-  }),
-};
-
-/** The fields of the other ones. */
-export const LATER_COMMANDS: Codec<LaterCommand> = unionOf<LaterCommand, unknown>(kvCommandLayout, {
-  tagByte: 2,
-  common: {},
-  members: LATER_COMMAND_MEMBERS,
-});
-
-function isLaterCommand(command: KvCommand): command is LaterCommand {
-  return command.type in LATER_COMMAND_MEMBERS;
-}
-
-/** The queries that 961584f knows. */
-type FirstQuery = KvGet | KvList | KvLeaseQuery | KvLeasesQuery;
-type LaterQuery = Exclude<KvQuery, FirstQuery>;
-
-/** The fields of the queries that it knows. */
-export const QUERIES: Codec<FirstQuery> = unionOf<FirstQuery, unknown>(kvQueryLayout, {
-  tagByte: 0,
-  common: {},
-  members: {
-    get: group(Query_Which.GET, { key: data(0) }),
-    list: group(Query_Which.LIST, {
-      prefix: data(0),
-      after: data(1),
-      limit: uint32(4),
-      withValues: bool(16),
-    }),
-    lease: group(Query_Which.LEASE, { leaseId: integer(8), after: data(0), limit: uint32(4) }),
-    leases: group(Query_Which.LEASES, { afterId: integer(8), limit: uint32(4) }),
-  },
-});
-
-const LATER_QUERY_MEMBERS: Members<LaterQuery> = {
-  range: memberOf(Query_Which.RANGE, RANGE),
-  transaction: { tag: Query_Which.TRANSACTION, ...transaction },
-  history: group(Query_Which.HISTORY, {}),
-  access: group(Query_Which.ACCESS, {}),
-  quota: group(Query_Which.QUOTA, {}),
-  copy: group(Query_Which.COPY, { keys: keysAt(0), revision: integer(8) }),
-};
-
-/** The fields of the other ones. */
-export const LATER_QUERIES: Codec<LaterQuery> = unionOf<LaterQuery, unknown>(kvQueryLayout, {
-  tagByte: 0,
-  common: {},
-  members: LATER_QUERY_MEMBERS,
-});
-
-const isLaterQuery = (query: KvQuery): query is LaterQuery => query.type in LATER_QUERY_MEMBERS;
-
-const ITEM = structOf<KvItem>(kvItemLayout, {
-  revision: integer(0),
-  createRevision: integer(8),
-  version: integer(16),
-  key: bytes(0),
-  value: bytes(1),
-});
-/** A lease without the id that clients of etcd know, for which there is no room in it. */
-const LEASE = structOf<Omit<KvLease, "etcdId">>(kvLeaseLayout, {
-  id: integer(0),
-  ttlMs: integer(8),
-  remainingMs: integer(16),
-  keyCount: integer(24),
-});
-const ETCD_IDS = listOf(1, kvEtcdIdLayout, { etcdId: etcdIdAt(0) });
-
-const withEtcdId = (lease: KvLease, etcdId = 0n): KvLease =>
-  etcdId === 0n ? lease : { ...lease, etcdId: formatEtcdId(etcdId) };
-const etcdIdOf = (lease: KvLease): bigint => parseEtcdId(lease.etcdId ?? "") ?? 0n;
-
-const lease: Field<KvLease> = {
-  read: (struct) => withEtcdId(structAt(0, LEASE).read(struct), etcdIdAt(16).read(struct)),
-  write: (struct, value) => {
-    structAt(0, LEASE).write(struct, value);
-    etcdIdAt(16).write(struct, etcdIdOf(value));
-  },
-};
-
-const leases: Field<readonly KvLease[]> = {
-  read: (struct) => {
-    const etcdIds = ETCD_IDS.read(struct);
-    return list(0, LEASE).read(struct).map((one, at) => withEtcdId(one, etcdIds[at]?.etcdId));
-  },
-  write: (struct, values) => {
-    list(0, LEASE).write(struct, values);
-    if (!values.some(({ etcdId }) => etcdId !== undefined)) return;
-    ETCD_IDS.write(struct, values.map((one) => ({ etcdId: etcdIdOf(one) })));
-  },
-};
-
-const history = structAt<Omit<KvHistoryResult, "type" | "revision">>(
-  0,
-  structOf(kvHistoryLayout, {
-    changesMax: integer(0),
-    bytesMax: integer(8),
-    changes: integer(16),
-    bytes: integer(24),
-    keptFrom: integer(32),
-  }),
-);
-
-const copy = structAt<Omit<KvCopyResult, "type" | "revision">>(
-  0,
-  structOf(kvCopyLayout, {
-    entries: listOf(0, kvCopiedEntryLayout, {
-      leaseId: integer(0),
-      deadlineMs: integer(8),
-      key: bytes(0),
-      value: bytes(1),
-    }),
-    more: bool(0),
-    logTimeMs: integer(8),
-    changesMax: integer(16),
-    bytesMax: integer(24),
-  }),
-);
-
-const revision = integer(0);
-const more = bool(64);
-
-/** A result that has all but its revision in a struct of its own. */
-const withRevision = <Rest>(tag: number, rest: Field<Rest>) => ({
-  tag,
-  read: (struct: StructView) => ({ revision: revision.read(struct), ...rest.read(struct) }),
-  write: (struct: StructWriter, value: Rest & { readonly revision: number }): void => {
-    revision.write(struct, value.revision);
-    rest.write(struct, value);
-  },
-});
-
-/** All results but what watches are told: kv_changes_codec.ts. */
-const RESULTS = unionOf<Exclude<KvResult, KvChanges>, unknown>(kvResultLayout, {
-  tagByte: 10,
-  common: {},
-  members: {
-    put: group(Result_Which.PUT, { revision, created: bool(64), previous: nullable(0, ITEM) }),
-    delete: group(Result_Which.DELETE, { revision, count: integer(16) }),
-    increment: group(Result_Which.INCREMENT, { revision, value: signedInteger(16) }),
-    conditionFailed: group(Result_Which.CONDITION_FAILED, { revision, current: nullable(0, ITEM) }),
-    invalid: group(Result_Which.INVALID, { message: text(0) }),
-    get: group(Result_Which.GET, {
-      found: bool(64),
-      revision,
-      createRevision: integer(16),
-      version: integer(24),
-      value: bytes(0),
-    }),
-    list: group(Result_Which.LIST, { revision, items: list(0, ITEM), more }),
-    lease: group(Result_Which.LEASE, {
-      revision,
-      lease,
-      items: list(1, ITEM),
-      more,
-    }),
-    leases: group(Result_Which.LEASES, { revision, leases, more }),
-    leaseNotFound: group(Result_Which.LEASE_NOT_FOUND, { revision, leaseId: integer(16) }),
-    leaseIdTaken: group(Result_Which.LEASE_ID_TAKEN, { revision, etcdId: etcdIdAt(16) }),
-    range: group(Result_Which.RANGE, {
-      revision,
-      entries: list(0, ENTRY),
-      count: integer(16),
-      more,
-    }),
-    transaction: { tag: Result_Which.TRANSACTION, ...transactionResult },
-    history: withRevision(Result_Which.HISTORY, history),
-    copy: withRevision(Result_Which.COPY, copy),
-    compacted: group(Result_Which.COMPACTED, { revision, keptFrom: integer(16) }),
-    futureRevision: group(Result_Which.FUTURE_REVISION, { revision }),
-    keyNotFound: group(Result_Which.KEY_NOT_FOUND, { revision, key: bytes(0) }),
-    access: group(Result_Which.ACCESS, { revision, rules: list(0, ACCESS_RULE) }),
-    quota: group(Result_Which.QUOTA, {
-      revision,
-      quotaBytes: integer(16),
-      usedBytes: integer(24),
-      isFull: bool(64),
-    }),
-  },
-});
+  COMMANDS,
+  isLaterCommand,
+  isLaterQuery,
+  LATER_COMMANDS,
+  LATER_QUERIES,
+  QUERIES,
+  RESULTS,
+  WATCH,
+} from "./kv_tables.ts";
 
 /**
  * The frequent commands and results have a struct that is shorter than the schema's: what they do
@@ -408,6 +74,7 @@ export function encodeKvCommand(command: KvCommand): Uint8Array {
     command.type === "put" && command.condition.type === "none" && !command.returnPrevious &&
     command.lifetime === undefined
   ) {
+    // By hand: an option that is added to puts has to keep them out of this branch.
     return encodePlainPut(command.key, command.value);
   }
   return buildFlat(sizeOfCommand(command), (root) => {
@@ -448,14 +115,6 @@ export function encodeKvQuery(query: KvQuery): Uint8Array {
   });
 }
 
-const WATCH = structOf<KvWatch>(kvWatchLayout, {
-  keys: keysAt(0),
-  from: integer(0),
-  withPrevious: bool(64),
-  withoutPuts: bool(65),
-  withoutDeletes: bool(66),
-});
-
 /** Encodes what a client wants to be told of. */
 export function encodeKvWatch(watch: KvWatch): Uint8Array {
   return buildFlat(kvWatchLayout, (root) => WATCH.write(root, watch));
@@ -472,6 +131,7 @@ export function decodeKvWatch(bytes: Uint8Array): KvWatch {
 
 /** Encodes a result. */
 export function encodeKvResult(result: KvResult): Uint8Array {
+  // The three that are placed by hand.
   if (result.type === "put" && result.previous === null) {
     return encodePutResult(result.revision, result.created);
   }
@@ -492,4 +152,180 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
   if (plain !== null) return plain;
   const root = viewFlat(bytes, kvResultLayout);
   return root.uint16(10) === Result_Which.CHANGES ? readKvChanges(root) : RESULTS.read(root);
+}
+
+// Plain puts and gets, by hand.
+
+const PUT_SIZE = structSize(0, 2);
+const PUT_BYTES_OFFSET = 24;
+const GET_SIZE = structSize(0, 1);
+const GET_KEY_OFFSET = 16;
+const PUT_RESULT_SIZE = structSize(1, 0);
+const PUT_RESULT_CREATED_SIZE = structSize(2, 0);
+const GET_RESULT_SIZE = structSize(4, 1);
+const GET_RESULT_MISSING_SIZE = structSize(2, 0);
+const GET_RESULT_VALUE_OFFSET = 48;
+/** The word that holds `found` (bit 0) and the union tag 5 (bits 16 to 31). */
+const GET_RESULT_WORD = 5 << 16;
+
+/** V8 allocates arrays up to this size in 0.1 µs, and larger ones in more than 1 µs. */
+const SMALL_ARRAY_BYTES = 64;
+
+/** Larger arrays are cut from shared allocations. They are soon copied to a socket or a log. */
+const slabs = new ByteBuilder();
+
+/** Zeros to be filled by the caller. */
+function allocate(count: number): Uint8Array {
+  if (count <= SMALL_ARRAY_BYTES) return new Uint8Array(count);
+  slabs.reserve(count);
+  return slabs.take();
+}
+
+/** Where the bytes of a plain put are, as offsets. One object serves many calls. */
+export interface PlainPut {
+  keyStart: number;
+  keyEnd: number;
+  valueStart: number;
+  valueEnd: number;
+}
+
+/** Where the key of a get is: offsets into the query. One object serves many calls. */
+export interface PlainGet {
+  keyStart: number;
+  keyEnd: number;
+}
+
+/** Encodes a put without a condition that does not ask for the previous value. */
+export function encodePlainPut(key: Uint8Array, value: Uint8Array): Uint8Array {
+  const keyBytes = paddedBytes(key.length);
+  const bytes = allocate(PUT_BYTES_OFFSET + keyBytes + paddedBytes(value.length));
+  putUint32(bytes, 4, PUT_SIZE);
+  putUint32(bytes, 8, (1 << 2) | 1);
+  putUint32(bytes, 12, byteListSize(key.length));
+  putUint32(bytes, 16, ((keyBytes >>> 3) << 2) | 1);
+  putUint32(bytes, 20, byteListSize(value.length));
+  bytes.set(key, PUT_BYTES_OFFSET);
+  bytes.set(value, PUT_BYTES_OFFSET + keyBytes);
+  return bytes;
+}
+
+/**
+ * Finds key and value of a put as {@linkcode encodePlainPut} writes it, without copies or objects.
+ *
+ * @param bytes Bytes that hold the command from `start` to `end`.
+ * @param target Gets the offsets of key and value in `bytes`.
+ * @returns False if the command is anything else; `target` is undefined then.
+ */
+export function readPlainPut(
+  bytes: Uint8Array,
+  target: PlainPut,
+  start = 0,
+  end: number = bytes.length,
+): boolean {
+  if (end - start < PUT_BYTES_OFFSET || getUint32(bytes, start + 4) !== PUT_SIZE) return false;
+  if (getUint32(bytes, start) !== 0 || getUint32(bytes, start + 8) !== 5) return false;
+  const keyHigh = getUint32(bytes, start + 12);
+  const valueHigh = getUint32(bytes, start + 20);
+  if ((keyHigh & 7) !== 2 || (valueHigh & 7) !== 2) return false;
+  const keyBytes = paddedBytes(keyHigh >>> 3);
+  if (getUint32(bytes, start + 16) !== (((keyBytes >>> 3) << 2) | 1)) return false;
+  target.keyStart = start + PUT_BYTES_OFFSET;
+  target.keyEnd = target.keyStart + (keyHigh >>> 3);
+  target.valueStart = target.keyStart + keyBytes;
+  target.valueEnd = target.valueStart + (valueHigh >>> 3);
+  return target.valueStart + paddedBytes(valueHigh >>> 3) === end;
+}
+
+/** Encodes a get. */
+export function encodeGet(key: Uint8Array): Uint8Array {
+  const bytes = allocate(GET_KEY_OFFSET + paddedBytes(key.length));
+  putUint32(bytes, 4, GET_SIZE);
+  putUint32(bytes, 8, 1);
+  putUint32(bytes, 12, byteListSize(key.length));
+  bytes.set(key, GET_KEY_OFFSET);
+  return bytes;
+}
+
+/**
+ * Finds the key of a get as {@linkcode encodeGet} writes it.
+ *
+ * @returns False if the query is anything else; `target` is undefined then.
+ */
+export function readPlainGet(query: Uint8Array, target: PlainGet): boolean {
+  if (query.length < GET_KEY_OFFSET || getUint32(query, 4) !== GET_SIZE) return false;
+  if (getUint32(query, 0) !== 0) return false;
+  const count = lastBytesCount(query, 8);
+  target.keyStart = GET_KEY_OFFSET;
+  target.keyEnd = GET_KEY_OFFSET + count;
+  return count >= 0;
+}
+
+/** Encodes the result of a put that does not carry the previous value. */
+export function encodePutResult(revision: number, created: boolean): Uint8Array {
+  const bytes = new Uint8Array(created ? 24 : 16);
+  putUint32(bytes, 4, created ? PUT_RESULT_CREATED_SIZE : PUT_RESULT_SIZE);
+  putInteger(bytes, 8, revision);
+  if (created) bytes[16] = 1;
+  return bytes;
+}
+
+/** Reads such a result, or returns null where the bytes are anything else. */
+export function readPutResult(bytes: Uint8Array): KvPutResult | null {
+  const created = bytes.length === 24;
+  if (!created && bytes.length !== 16) return null;
+  const size = created ? PUT_RESULT_CREATED_SIZE : PUT_RESULT_SIZE;
+  if (getUint32(bytes, 0) !== 0 || getUint32(bytes, 4) !== size) return null;
+  if (created && (getUint32(bytes, 16) !== 1 || getUint32(bytes, 20) !== 0)) return null;
+  const revision = getUint64(bytes, 8);
+  if (revision > INTEGER_MAX) return null;
+  return { type: "put", revision, created, previous: null };
+}
+
+/** Encodes the result of a get. */
+export function encodeGetResult(result: Omit<KvGetResult, "type">): Uint8Array {
+  if (!result.found) {
+    const missing = new Uint8Array(24);
+    putUint32(missing, 4, GET_RESULT_MISSING_SIZE);
+    putUint32(missing, 16, GET_RESULT_WORD);
+    return missing;
+  }
+  const { value } = result;
+  const bytes = allocate(GET_RESULT_VALUE_OFFSET + paddedBytes(value.length));
+  putUint32(bytes, 4, GET_RESULT_SIZE);
+  putInteger(bytes, 8, result.revision);
+  putUint32(bytes, 16, GET_RESULT_WORD | 1);
+  putInteger(bytes, 24, result.createRevision);
+  putInteger(bytes, 32, result.version);
+  putUint32(bytes, 40, 1);
+  putUint32(bytes, 44, byteListSize(value.length));
+  bytes.set(value, GET_RESULT_VALUE_OFFSET);
+  return bytes;
+}
+
+/** Reads the result of a get as it is written here, or returns null where it is anything else. */
+export function readGetResult(bytes: Uint8Array): KvGetResult | null {
+  if (bytes.length === 24) return readMissing(bytes);
+  if (bytes.length < GET_RESULT_VALUE_OFFSET || getUint32(bytes, 4) !== GET_RESULT_SIZE) {
+    return null;
+  }
+  if (getUint32(bytes, 0) !== 0 || getUint32(bytes, 16) !== (GET_RESULT_WORD | 1)) return null;
+  const count = lastBytesCount(bytes, 40);
+  const revision = getUint64(bytes, 8);
+  const createRevision = getUint64(bytes, 24);
+  const version = getUint64(bytes, 32);
+  if (count < 0 || revision > INTEGER_MAX) return null;
+  if (createRevision > INTEGER_MAX || version > INTEGER_MAX) return null;
+  const end = GET_RESULT_VALUE_OFFSET + count;
+  const value = bytes.subarray(GET_RESULT_VALUE_OFFSET, end) as Bytes;
+  return { type: "get", found: true, revision, createRevision, version, value };
+}
+
+/** Reads the result of a get that did not find its key. */
+function readMissing(bytes: Uint8Array): KvGetResult | null {
+  const isMissing = getUint32(bytes, 0) === 0 && getUint32(bytes, 4) === GET_RESULT_MISSING_SIZE &&
+    getUint64(bytes, 8) === 0 && getUint32(bytes, 16) === GET_RESULT_WORD &&
+    getUint32(bytes, 20) === 0;
+  if (!isMissing) return null;
+  const value = new Uint8Array(0);
+  return { type: "get", found: false, revision: 0, createRevision: 0, version: 0, value };
 }

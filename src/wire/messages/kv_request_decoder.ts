@@ -23,9 +23,15 @@ import { checkMessage, type StructLayout, UnknownMemberError } from "../format/m
 import { Command_Which, Query_Which } from "../format/generated/tags.ts";
 import type { Codec } from "../format/struct_codec.ts";
 import { StructView } from "../format/struct_view.ts";
-import { COMMANDS, LATER_COMMANDS, LATER_QUERIES, QUERIES, tagOfKvCommand } from "./kv_codec.ts";
-import { type PlainGet, type PlainPut, readPlainGet, readPlainPut } from "./kv_hot_codec.ts";
+import {
+  type PlainGet,
+  type PlainPut,
+  readPlainGet,
+  readPlainPut,
+  tagOfKvCommand,
+} from "./kv_codec.ts";
 import { type KvCommand, type KvQuery, NO_CONDITION } from "./kv_messages.ts";
+import { COMMANDS, LATER_COMMANDS, LATER_QUERIES, QUERIES } from "./kv_tables.ts";
 
 const plainPut: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
 const plainGet: PlainGet = { keyStart: 0, keyEnd: 0 };

@@ -124,10 +124,11 @@ const COMPARE: Codec<KvCompare> = {
   },
 };
 
-const lifetime: Field<KvLifetime | undefined> = {
+/** The time to live of a put and, behind it, its lease; undefined where it has neither. */
+export const lifetimeAt = (byte: number): Field<KvLifetime | undefined> => ({
   read: (struct) => {
-    const ttlMs = struct.integer(0);
-    const leaseId = struct.integer(8);
+    const ttlMs = struct.integer(byte);
+    const leaseId = struct.integer(byte + 8);
     if (ttlMs !== 0 && leaseId !== 0) {
       throw new ProtocolError(`Cannot read a put with the time ${ttlMs} and lease ${leaseId}`);
     }
@@ -135,10 +136,10 @@ const lifetime: Field<KvLifetime | undefined> = {
     return ttlMs === 0 ? undefined : { type: "ttl", ttlMs };
   },
   write: (struct, value) => {
-    if (value?.type === "ttl") struct.integer(0, value.ttlMs);
-    if (value?.type === "lease") struct.integer(8, value.leaseId);
+    if (value?.type === "ttl") struct.integer(byte, value.ttlMs);
+    if (value?.type === "lease") struct.integer(byte + 8, value.leaseId);
   },
-};
+});
 
 /** How many compares and steps in the lists belong to a transaction. */
 interface Branches {
@@ -161,7 +162,7 @@ const OPERATION = unionOf<Exclude<KvOperation, KvTransaction> | Branches, unknow
         returnPrevious: bool(128),
         keepValue: bool(129),
         keepLease: bool(130),
-        lifetime,
+        lifetime: lifetimeAt(0),
       }),
       delete: member<Omit<KvDeleteOperation, "type">>(
         Operation_Which.DELETE,

@@ -16,7 +16,7 @@ import type { CommandsAhead } from "../../../src/state_machine/state_machine.ts"
 import { RECORD_HEADER_BYTES, recordBytes, sealRecord } from "../../../src/storage/log/record.ts";
 import { Prng } from "../../../src/simulator/prng.ts";
 import { EntryKind } from "../../../src/types.ts";
-import { encodePlainPut } from "../../../src/wire/messages/kv_hot_codec.ts";
+import { encodePlainPut } from "../../../src/wire/messages/kv_codec.ts";
 
 interface Entry {
   readonly payload: Uint8Array;

@@ -8,13 +8,14 @@ import { assert } from "../../../assert.ts";
 import { RaftClient } from "../../../client/raft_client.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import type { Consistency } from "../../../wire/messages/client_messages.ts";
-import { encodeKvCommand, encodeKvQuery } from "../../../wire/messages/kv_codec.ts";
 import {
+  encodeKvCommand,
+  encodeKvQuery,
   type PlainGet,
   type PlainPut,
   readPlainGet,
   readPlainPut,
-} from "../../../wire/messages/kv_hot_codec.ts";
+} from "../../../wire/messages/kv_codec.ts";
 import { NO_CONDITION } from "../../../wire/messages/kv_messages.ts";
 import type { Reach } from "../../cluster/cluster.ts";
 import { BENCH_KEY_BYTES, putBenchKey } from "./bench_keys.ts";

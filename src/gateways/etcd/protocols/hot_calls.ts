@@ -17,13 +17,13 @@ import {
   readHotRange,
   readHotTransaction,
 } from "../../../wire/etcd/hot_codec.ts";
-import { encodeKvCommand } from "../../../wire/messages/kv_codec.ts";
 import {
   encodeGet,
+  encodeKvCommand,
   encodePlainPut,
   readGetResult,
   readPutResult,
-} from "../../../wire/messages/kv_hot_codec.ts";
+} from "../../../wire/messages/kv_codec.ts";
 import type { GrpcCall } from "../../http/calls.ts";
 import type { EtcdClient, ResultTaker } from "../cluster/etcd_client.ts";
 import type { UnaryCall } from "../etcd_calls.ts";
