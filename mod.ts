@@ -197,7 +197,6 @@ export type {
   ReadOptions,
   TransactionOptions,
 } from "./src/client/key_value/key_value_client.ts";
-export type { BytesOrText } from "./src/client/key_value/bytes_or_text.ts";
 export type {
   Compare,
   DeletePrefixStep,
@@ -306,6 +305,7 @@ export type { Words } from "./src/advice.ts";
 export type {
   Address,
   Bytes,
+  BytesOrText,
   ClusterId,
   Configuration,
   Format,

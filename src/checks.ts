@@ -7,10 +7,12 @@
 import { splitAddress } from "./address.ts";
 import { counted } from "./counted.ts";
 import { InvalidRequestError } from "./errors.ts";
-import type { Bytes, MemberChange, MemberChangeRequest, NodeId } from "./types.ts";
+import type { Bytes, BytesOrText, MemberChange, MemberChangeRequest, NodeId } from "./types.ts";
 
 const CONSISTENCIES = ["linearizable", "lease", "stale"];
 const ACTIONS = ["add", "addLearner", "promote", "demote", "remove", "setAddress", "rejoin"];
+
+const encoder = new TextEncoder();
 
 /** What a number may be. */
 export interface NumberRange {
@@ -130,6 +132,17 @@ export function checkMethods(name: string, value: unknown, methods: readonly str
  */
 export function checkBytes(name: string, value: unknown): void {
   if (!isBytes(value)) throw invalid(name, value, "a Uint8Array");
+}
+
+/**
+ * The bytes of a key or a value.
+ *
+ * @throws {InvalidRequestError} If it is none.
+ */
+export function toBytes(value: BytesOrText): Uint8Array {
+  if (typeof value === "string") return encoder.encode(value);
+  if (isBytes(value)) return value;
+  throw invalid("a key or a value", value, "a string or a Uint8Array");
 }
 
 /**

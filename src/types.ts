@@ -11,6 +11,9 @@
  */
 export type Bytes = ReturnType<Uint8Array["slice"]>;
 
+/** A key or a value: bytes, or text that stands for its UTF-8. */
+export type BytesOrText = Uint8Array | string;
+
 /** A position in the replicated log. The first entry has index 1; 0 means "before the first". */
 export type Index = number;
 

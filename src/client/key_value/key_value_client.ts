@@ -11,12 +11,13 @@ import {
   checkText,
   checkWord,
   invalid,
+  toBytes,
 } from "../../checks.ts";
 import { InvalidRequestError, RefusedError, RevisionCompactedError } from "../../errors.ts";
 import { LEASE_GRANT_TRIES } from "../../limits.ts";
 import { comesBefore } from "../../state_machine/byte_string.ts";
 import { keyRange, prefixRange } from "../../state_machine/key_value/key_range.ts";
-import type { Bytes, Index, NodeId, Term } from "../../types.ts";
+import type { Bytes, BytesOrText, Index, NodeId, Term } from "../../types.ts";
 import type { Consistency } from "../../wire/messages/client_messages.ts";
 import { encodeKvCommand, encodeKvQuery } from "../../wire/messages/kv_codec.ts";
 import {
@@ -55,7 +56,6 @@ import {
   type QueryOptions,
 } from "../proposer.ts";
 import { watchOpenerOf } from "../watch_opener.ts";
-import { type BytesOrText, toBytes } from "./bytes_or_text.ts";
 import { ConditionFailedError, olderNodeError, readResult, resultOf } from "./key_value_answer.ts";
 import { KeyValueWatch, type WatchOptions } from "./key_value_watch.ts";
 import {

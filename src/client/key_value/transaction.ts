@@ -4,7 +4,7 @@
  * @module
  */
 import { unreachable } from "../../assert.ts";
-import { checkIndex, checkNumber, checkObject, checkWord, invalid } from "../../checks.ts";
+import { checkIndex, checkNumber, checkObject, checkWord, invalid, toBytes } from "../../checks.ts";
 import {
   AnswerForgottenError,
   InternalError,
@@ -13,7 +13,7 @@ import {
   TooLargeError,
 } from "../../errors.ts";
 import { keyRange, prefixRange } from "../../state_machine/key_value/key_range.ts";
-import type { Index } from "../../types.ts";
+import type { BytesOrText, Index } from "../../types.ts";
 import {
   type KvCompare,
   type KvEntry,
@@ -27,7 +27,6 @@ import {
   type KvTransactionResult,
   PLAIN_RANGE,
 } from "../../wire/messages/kv_messages.ts";
-import { type BytesOrText, toBytes } from "./bytes_or_text.ts";
 
 /**
  * What must hold of a key, or of each key with a prefix: one thing, such as `value`. A key that

@@ -13,9 +13,8 @@
  */
 import { AbortedError, RevisionCompactedError } from "../../errors.ts";
 import type { Clock, Runtime } from "../../runtime/runtime.ts";
-import type { Bytes, Index } from "../../types.ts";
+import type { Bytes, BytesOrText, Index } from "../../types.ts";
 import type { KvEntry } from "../../wire/messages/kv_messages.ts";
-import type { BytesOrText } from "../key_value/bytes_or_text.ts";
 import { ConditionFailedError, LeaseNotFoundError } from "../key_value/key_value_answer.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
 import type { QueryOptions, RequestOptions } from "../proposer.ts";
@@ -154,7 +153,7 @@ async function* placesBackwards(
  *
  * @example
  * ```ts
- * import { lockPlaces } from "raft";
+ * import { lockPlaces, acquireLock, tryLock } from "raft";
  *
  * const [holder, ...waiting] = await lockPlaces(store, "backup");
  * console.log(holder === undefined ? "free" : `${waiting.length} wait`);
@@ -378,8 +377,7 @@ export async function breakLock(
  * @throws {AbortedError} If its signal gave up waiting.
  * @example
  * ```ts
- * import { acquireLock } from "raft";
- *
+ *  *
  * await using lock = await acquireLock(store, "backup", { ttlMs: 10_000 });
  * // Fetched only as long as the lock is there, and written only where it still is.
  * const answer = await fetch("data:,state", { signal: lock.lost });
@@ -404,8 +402,7 @@ export async function acquireLock(
  * @returns Null where somebody does.
  * @example
  * ```ts
- * import { tryLock } from "raft";
- *
+ *  *
  * await using lock = await tryLock(store, "nightly");
  * console.log(lock === null ? "another machine does it" : "it is our turn");
  * ```

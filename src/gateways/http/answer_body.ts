@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { type BytesOrText, toBytes } from "../../client/key_value/bytes_or_text.ts";
+import { toBytes } from "../../checks.ts";
+import type { BytesOrText } from "../../types.ts";
 
 /** A text, bytes, or bytes in pieces: one long piece would have to be put together first. */
 export type AnswerBody = BytesOrText | readonly Uint8Array[];

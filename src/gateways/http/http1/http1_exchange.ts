@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { toBytes } from "../../../client/key_value/bytes_or_text.ts";
+import { toBytes } from "../../../checks.ts";
 import type { ByteBuilder } from "../../../wire/format/byte_builder.ts";
 import { type AnswerBody, bodyPieces, lengthOf } from "../answer_body.ts";
 import type { HttpClient, HttpExchange } from "../calls.ts";

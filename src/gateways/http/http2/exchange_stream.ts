@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { toBytes } from "../../../client/key_value/bytes_or_text.ts";
+import { toBytes } from "../../../checks.ts";
 import { WRITE_BUFFER_BYTES_MAX } from "../../../limits.ts";
 import { type AnswerBody, bodyPieces, lengthOf } from "../answer_body.ts";
 import type { HttpExchange } from "../calls.ts";
