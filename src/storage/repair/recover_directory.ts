@@ -32,7 +32,7 @@ import { assert } from "../../assert.ts";
 import { hasQuorum, memberOf } from "../../consensus/quorum.ts";
 import { BadDataError, RefusedError } from "../../errors.ts";
 import { FORMER_CLUSTERS_MAX } from "../../limits.ts";
-import { type FileSystem, randomHexId, type Runtime } from "../../runtime/runtime.ts";
+import { randomHexId, type Runtime } from "../../runtime/runtime.ts";
 import {
   type ClusterId,
   type Configuration,
@@ -55,12 +55,9 @@ import { readOwner } from "../inspection/directory_contents.ts";
 import { syncLog } from "../log/log.ts";
 import { encodeEntry } from "../log/record.ts";
 import type { SegmentedLog } from "../log/segmented_log.ts";
+import { removeOldSnapshots } from "../snapshots/snapshot_directory.ts";
 import { verifyBackup } from "../snapshots/snapshot_file.ts";
-import {
-  parseSnapshotName,
-  type SnapshotMeta,
-  snapshotPath,
-} from "../snapshots/snapshot_format.ts";
+import { type SnapshotMeta, snapshotPath } from "../snapshots/snapshot_format.ts";
 import { copySnapshot, publishSnapshot } from "../snapshots/snapshot_writer.ts";
 import { checkNoGap, checkTerm, discardStaleLog } from "../stores.ts";
 
@@ -255,7 +252,8 @@ async function apply(
   }
   if (kept !== null) {
     if (kept !== snapshot) await publishSnapshot(files, path, kept);
-    await removeOthers(files, path, kept);
+    const newest = { ...kept, state: "snapshot" } as const;
+    await removeOldSnapshots(files, { path: `${path}/snapshots`, newest, isNewCluster: true });
   }
   await appendConfiguration(parts, extent, alone);
   const former = [...identity.formerClusterIds, identity.clusterId];
@@ -273,17 +271,6 @@ async function apply(
   };
   await directory.replaceIdentity(recovered);
   return outcomeOf(recovered, extent, { former: identity.clusterId, wasDone: false });
-}
-
-/** Removes all snapshots but one. */
-async function removeOthers(files: FileSystem, path: string, kept: SnapshotMeta): Promise<void> {
-  const directory = `${path}/snapshots`;
-  for (const name of await files.readDirectory(directory)) {
-    const parsed = parseSnapshotName(name);
-    if (parsed === null || parsed.snapshotId === kept.snapshotId) continue;
-    await files.remove(`${directory}/${name}`);
-  }
-  await files.syncDirectory(directory);
 }
 
 /** Appends the configuration of this node alone, in a new term, unless it is the last one there. */

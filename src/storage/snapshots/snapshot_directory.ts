@@ -7,8 +7,9 @@
  * A snapshot is written or received beside, synced, renamed to its name, and the directory synced:
  * the rename is the commit point. A crash before it leaves a file that does not count: one that was
  * being written is removed at the next start, one that was being received is continued. A crash
- * after it may leave older snapshots, which the next one removes. So a file with the name of a
- * complete snapshot that is not whole is never the trace of a crash: it was damaged.
+ * after it may leave older snapshots, which the next one removes ({@linkcode removeOldSnapshots}).
+ * So a file with the name of a complete snapshot that is not whole is never the trace of a crash:
+ * it was damaged.
  *
  * @module
  */
@@ -91,7 +92,7 @@ export class SnapshotDirectory implements SnapshotStore {
       await files.makeDirectory(path);
       await files.syncDirectory(dataPath);
       await files.syncDirectory(path);
-      const found = await store.#find();
+      const found = await findSnapshots(files, path);
       for (const name of found) if (name.state === "writing") await store.#remove(name);
       const newest = found.findLast(({ state }) => state === "snapshot");
       if (newest !== undefined) store.#latest = await store.#inspect(newest);
@@ -219,7 +220,7 @@ export class SnapshotDirectory implements SnapshotStore {
       this.#receiver = null;
       const name: SnapshotName = { snapshotId, lastIncludedIndex, state: "receiving" };
       const wanted = snapshotName(name);
-      for (const other of await this.#find()) {
+      for (const other of await findSnapshots(this.#runtime.files, this.#path)) {
         if (other.state === "receiving" && snapshotName(other) !== wanted) {
           await this.#remove(other);
         }
@@ -262,7 +263,12 @@ export class SnapshotDirectory implements SnapshotStore {
     await files.syncDirectory(this.#path);
     this.#checkNewest(lastIncludedIndex);
     this.#latest = snapshot;
-    await this.#removeOlder(published);
+    try {
+      await removeOldSnapshots(files, { path: this.#path, newest: published });
+    } catch (error) {
+      // One that stays is no harm.
+      if (!(error instanceof FileError)) throw error;
+    }
     return snapshot;
   }
 
@@ -270,26 +276,6 @@ export class SnapshotDirectory implements SnapshotStore {
     const newest = this.#latest?.meta.lastIncludedIndex ?? 0;
     if (lastIncludedIndex >= newest) return;
     throw new ProtocolError(`a newer snapshot is stored, of index ${newest}`);
-  }
-
-  /** Removes the complete snapshots but the newest; one that stays is no harm. */
-  async #removeOlder(newest: SnapshotName): Promise<void> {
-    const kept = snapshotName(newest);
-    try {
-      for (const name of await this.#find()) {
-        if (name.state !== "snapshot" || snapshotName(name) === kept) continue;
-        await this.#runtime.files.remove(this.#pathOf(name));
-      }
-      await this.#runtime.files.syncDirectory(this.#path);
-    } catch (error) {
-      if (!(error instanceof FileError)) throw error;
-    }
-  }
-
-  /** The files of snapshots, ascending by index. */
-  async #find(): Promise<SnapshotName[]> {
-    const names = await this.#runtime.files.readDirectory(this.#path);
-    return names.map(parseSnapshotName).filter((name) => name !== null);
   }
 
   async #remove(name: SnapshotName): Promise<void> {
@@ -320,4 +306,36 @@ export class SnapshotDirectory implements SnapshotStore {
       await file.close();
     }
   }
+}
+
+/** Which snapshots have become old. */
+interface Replacement {
+  /** That of the directory `snapshots`. */
+  readonly path: string;
+  /** The one that replaces the others: complete, and durable under its name. */
+  readonly newest: SnapshotName;
+  /** Whether the others are of a former cluster: nothing of that may stay, complete or not. */
+  readonly isNewCluster?: boolean;
+}
+
+/**
+ * Removes the snapshots that a newer one replaces, durably. Nothing else removes a complete one: it
+ * is said here how many are kept, which is the newest alone.
+ *
+ * @throws {FileError} If one stays.
+ */
+export async function removeOldSnapshots(
+  files: SnapshotFiles,
+  { path, newest, isNewCluster = false }: Replacement,
+): Promise<void> {
+  const others = (await findSnapshots(files, path))
+    .filter((name) => snapshotName(name) !== snapshotName(newest));
+  const old = isNewCluster ? others : others.filter(({ state }) => state === "snapshot");
+  for (const name of old) await files.remove(`${path}/${snapshotName(name)}`);
+  await files.syncDirectory(path);
+}
+
+/** The files of snapshots, ascending by index. */
+async function findSnapshots(files: SnapshotFiles, path: string): Promise<SnapshotName[]> {
+  return (await files.readDirectory(path)).map(parseSnapshotName).filter((name) => name !== null);
 }

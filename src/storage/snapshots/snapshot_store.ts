@@ -5,7 +5,7 @@
  *
  * A snapshot covers the log from its start to one entry, and is never changed. Only complete ones
  * are ever seen: what was not written or received to its end does not count, whatever happened. The
- * newest one is kept; those before it are removed once it is durable.
+ * newest one is kept; those before it are removed once it is durable (snapshot_directory.ts).
  *
  * One snapshot is written and one is received at a time. The caller is one node.
  *
