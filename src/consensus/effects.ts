@@ -105,7 +105,7 @@ export interface Refusal {
   readonly reason: "not_leader" | "overloaded" | "transferring" | "no_room";
 }
 
-/** Why a transfer of leadership came to nothing. */
+/** Why a transfer of leadership came to nothing; leader_requests.ts has the words for each. */
 export type TransferFailure =
   | "not_leader"
   | "not_a_voter"

@@ -37,15 +37,25 @@ interface Transfer {
   readonly reject: (error: RaftError) => void;
 }
 
-/** Why a leader keeps its office, where one sentence says it. */
-const KEPT_OFFICE: ReadonlyMap<TransferFailure, string> = new Map([
-  ["not_a_voter", "it is not a voter"],
-  ["no_other_voter", "there is no other voter"],
-  ["replaced", "another transfer was asked for meanwhile"],
-  ["target_gone", "it is no voter any more"],
-  ["timed_out", "nobody took over within an election timeout, so this node leads on"],
-  ["elected_again", "this node was elected again"],
-]);
+/** The failures of a transfer after which this node leads as before. */
+type KeptOffice = Exclude<TransferFailure, "not_leader" | "leader_unknown">;
+
+/** Why a leader keeps its office, where the caller has named the node that was to take it. */
+const KEPT_OFFICE: Readonly<Record<KeptOffice, string>> = {
+  "not_a_voter": "it is not a voter",
+  "no_other_voter": "there is no other voter",
+  "target_down": "it is not connected to the leader",
+  "replaced": "another transfer was asked for meanwhile",
+  "target_gone": "it is no voter any more",
+  "timed_out": "nobody took over within an election timeout, so this node leads on",
+  "elected_again": "this node was elected again",
+};
+
+/** The same where any voter would have done. */
+const KEPT_OFFICE_OF_ANY: Readonly<Record<KeptOffice, string>> = {
+  ...KEPT_OFFICE,
+  "target_down": "no other voter is connected to the leader",
+};
 
 /** Those who wait at one node. */
 export class LeaderRequests {
@@ -149,8 +159,7 @@ export class LeaderRequests {
         `Handed leadership over${whom}, and heard of no leader within an election timeout`,
       );
     }
-    const who = target === null ? "no other voter is" : "it is not";
-    const why = KEPT_OFFICE.get(failure) ?? `${who} connected to the leader`;
+    const why = (target === null ? KEPT_OFFICE_OF_ANY : KEPT_OFFICE)[failure];
     return new RefusedError(`Cannot transfer leadership${whom}: ${why}`, []);
   }
 }

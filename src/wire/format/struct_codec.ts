@@ -89,7 +89,10 @@ export const formatMax = (byte: number): Field<Format> => ({
   write: (struct, value) => struct.uint16(byte, value),
 });
 
-/** An enum; `names` has those of its values, in their order. */
+/**
+ * An enum; `names` has those of its values, in their order. Give it a list `as const`: then a table
+ * does not compile where a name of the field's type is missing.
+ */
 export const choice = <Name extends string>(
   byte: number,
   names: readonly Name[],

@@ -8,7 +8,7 @@ import { commandWords, type Words } from "../../advice.ts";
 import { assert } from "../../assert.ts";
 import { getUint64 } from "../../bytes.ts";
 import { counted } from "../../counted.ts";
-import { type Lack, ProtocolError } from "../../errors.ts";
+import { ProtocolError } from "../../errors.ts";
 import { MEMBERS_MAX, SNAPSHOT_SEND_BYTES_MAX } from "../../limits.ts";
 import { INTEGER_MAX } from "../../types.ts";
 import * as layouts from "../format/generated/layouts.ts";
@@ -41,20 +41,17 @@ import {
 import type {
   ChangeMembershipRequest,
   ClientMessage,
-  Consistency,
   ErrorAnswer,
-  ErrorCode,
-  MemberAction,
   MemberChange,
   StatusAnswer,
 } from "./client_messages.ts";
 import type { Greeting } from "./hello.ts";
-import type { NodeActivity, ShownMessage } from "./node_activity.ts";
+import type { NodeActivity } from "./node_activity.ts";
 
 /** The values of the schema's enum, in its order. */
-export const CONSISTENCIES: readonly Consistency[] = ["linearizable", "lease", "stale"];
+export const CONSISTENCIES = ["linearizable", "lease", "stale"] as const;
 
-const ERROR_CODES: readonly ErrorCode[] = [
+const ERROR_CODES = [
   "notLeader",
   "overloaded",
   "noQuorum",
@@ -70,12 +67,12 @@ const ERROR_CODES: readonly ErrorCode[] = [
   "answerForgotten",
   "notFound",
   "sessionExpired",
-];
-const LACKS: readonly Lack[] = ["nothing", "room", "share", "upgrade"];
-const APPLIED: readonly ErrorAnswer["applied"][] = ["no", "yes", "unknown"];
+] as const;
+const LACKS = ["nothing", "room", "share", "upgrade"] as const;
+const APPLIED = ["no", "yes", "unknown"] as const;
 
-const NODE_ROLES: readonly StatusAnswer["role"][] = ["follower", "candidate", "leader", "learner"];
-const ACTIONS: readonly MemberAction[] = [
+const NODE_ROLES = ["follower", "candidate", "leader", "learner"] as const;
+const ACTIONS = [
   "add",
   "addLearner",
   "promote",
@@ -83,7 +80,7 @@ const ACTIONS: readonly MemberAction[] = [
   "remove",
   "setAddress",
   "rejoin",
-];
+] as const;
 
 const CHANGES = listOf<MemberChange>(0, layouts.clientMemberChangeLayout, {
   action: choice(0, ACTIONS),
@@ -177,14 +174,14 @@ const snapshotBytes: Field<Uint8Array> = {
   },
 };
 
-const MESSAGE_KINDS: readonly ShownMessage["kind"][] = [
+const MESSAGE_KINDS = [
   "other",
   "heartbeat",
   "entries",
   "answer",
   "vote",
   "snapshot",
-];
+] as const;
 
 /** Milliseconds with a fraction, as whole microseconds. */
 const fineDuration = (byte: number): Field<number> => ({

@@ -27,12 +27,10 @@ import { type StructView, viewFramed } from "../format/struct_view.ts";
 import { buildFramed, type StructWriter } from "../format/struct_writer.ts";
 import {
   type Caller,
-  type Forwarding,
   type Greeting,
   type Hello,
   HELLO_MAGIC_FIRST,
   HELLO_MAGIC_SECOND,
-  type HelloRefusal,
   type HelloReply,
 } from "./hello.ts";
 
@@ -44,8 +42,8 @@ const HELLO_TAG = 0;
 const HELLO_REPLY_TAG = 1;
 
 const ROLES = ["peer", "client", "bulk"] as const;
-const FORWARDINGS: readonly Forwarding[] = ["none", "wanted", "done"];
-const REFUSALS: readonly HelloRefusal[] = [
+const FORWARDINGS = ["none", "wanted", "done"] as const;
+const REFUSALS = [
   "none",
   "wrongCluster",
   "wrongInstance",
@@ -57,7 +55,7 @@ const REFUSALS: readonly HelloRefusal[] = [
   "removedMember",
   "formerCluster",
   "wrongCertificate",
-];
+] as const;
 
 const CALLER_ROLES = ["nobody", "noRole", "reader", "writer", "operator"] as const;
 

@@ -20,7 +20,7 @@ import { enumName, type StructView } from "../format/struct_view.ts";
 import type { KvChange, KvChanges, KvEntry } from "./kv_messages.ts";
 import { ENTRY } from "./kv_transaction_codec.ts";
 
-const OPS: readonly KvChange["op"][] = ["put", "delete", "expire"];
+const OPS = ["put", "delete", "expire"] as const;
 const LIST_OFFSET = 40;
 const CHANGE_BYTES = 24;
 const ENTRY_BYTES = 48;

@@ -10,7 +10,6 @@ import type {
   AppendEntriesResponse,
   InstallSnapshotRequest,
   Message,
-  SnapshotStatus,
 } from "../../consensus/messages.ts";
 import { ProtocolError } from "../../errors.ts";
 import type { Index, Term } from "../../types.ts";
@@ -84,7 +83,7 @@ export type PeerFrame =
   | AppendEntriesFrame
   | StateHashMessage;
 
-const SNAPSHOT_STATUSES: readonly SnapshotStatus[] = ["receiving", "installed", "refused"];
+const SNAPSHOT_STATUSES = ["receiving", "installed", "refused"] as const;
 
 type Body<Message> = Omit<Message, "type" | "term">;
 
