@@ -1,5 +1,5 @@
 /**
- * `raft ls`: keys in their order, read a page at a time.
+ * `raft ls`: keys in their order, read a page at a time by `list` of key_value_client.ts.
  *
  * @module
  */

@@ -16,7 +16,7 @@ import {
 import { InvalidRequestError, RefusedError, RevisionCompactedError } from "../../errors.ts";
 import { LEASE_GRANT_TRIES } from "../../limits.ts";
 import { comesBefore } from "../../state_machine/byte_string.ts";
-import { keyRange, prefixRange } from "../../state_machine/key_value/key_range.ts";
+import { keyRange, prefixRange, rangeOfList } from "../../state_machine/key_value/key_range.ts";
 import type { Bytes, BytesOrText, Index, NodeId, Term } from "../../types.ts";
 import type { Consistency } from "../../wire/messages/client_messages.ts";
 import { encodeKvCommand, encodeKvQuery } from "../../wire/messages/kv_codec.ts";
@@ -36,6 +36,7 @@ import {
   type KvLeaseGrant,
   type KvLeaseResult,
   type KvLifetime,
+  type KvList,
   type KvListResult,
   type KvPutResult,
   type KvQuery,
@@ -233,7 +234,8 @@ export class KeyValueClient {
     // A copy: the caller may use the memory of a key again before the answer is there.
     const name = new Uint8Array(toBytes(key));
     if (options?.revision !== undefined) {
-      const { entries } = await this.#read(keyRange(name), options);
+      const range = { keys: keyRange(name), revision: options.revision };
+      const { entries } = await this.#range(range, options);
       return entries[0] ?? null;
     }
     const outcome = await this.#client.query(encodeKvQuery({ type: "get", key: name }), options);
@@ -297,7 +299,8 @@ export class KeyValueClient {
     options: ReadOptions = {},
   ): Promise<KvGetResult & AnsweredQuery> {
     if (options?.revision !== undefined) {
-      const { entries, servedBy, ageMs } = await this.#read(keyRange(toBytes(key)), options);
+      const range = { keys: keyRange(toBytes(key)), revision: options.revision };
+      const { entries, servedBy, ageMs } = await this.#range(range, options);
       const { revision, createRevision, version, value } = entries[0] ?? NOTHING;
       const found = entries.length > 0;
       return { type: "get", found, revision, createRevision, version, value, servedBy, ageMs };
@@ -460,22 +463,20 @@ export class KeyValueClient {
     checkOptions(options);
     const { after = "", limit = 0, withValues = true, revision } = options;
     checkIndex("limit", limit);
-    if (revision !== undefined) {
-      const keys = behind(toBytes(after), prefixRange(toBytes(prefix)));
-      const { entries, more, servedBy, ageMs } = await this.#read(keys, {
-        ...options,
-        limit,
-        withValues,
-      });
-      return { type: "list", revision, items: entries, more, servedBy, ageMs };
-    }
-    const query: KvQuery = {
+    const query: KvList = {
       type: "list",
       prefix: toBytes(prefix),
       after: toBytes(after),
       limit,
       withValues,
     };
+    if (revision !== undefined) {
+      const range = { ...rangeOfList(query), revision };
+      const { entries, more, servedBy, ageMs } = await this.#range(range, options);
+      return { type: "list", revision, items: entries, more, servedBy, ageMs };
+    }
+    // A range under its older name, which every node knows. For anything more, such as a count,
+    // send the range itself, as above.
     const outcome = await this.#client.query(encodeKvQuery(query), options);
     const result = resultOf(outcome, "list");
     return { ...result, servedBy: outcome.servedBy, ageMs: outcome.ageMs };
@@ -582,15 +583,13 @@ export class KeyValueClient {
     return this.#watch(keys, options);
   }
 
-  /** Reads a page of keys as they were at a revision, 0 for now. */
-  async #read(
-    keys: KvKeys,
-    options: ReadOptions & Partial<Pick<KvRange, "limit" | "withValues">>,
+  /** Reads a page of keys, or counts them: all that is not given is as in `PLAIN_RANGE`. */
+  async #range(
+    range: Pick<KvRange, "keys" | "revision"> & Partial<KvRange>,
+    options: QueryOptions,
   ): Promise<KvRangeResult & AnsweredQuery> {
-    const { revision = 0, limit = 0, withValues = true } = options;
-    checkIndex("revision", revision);
-    const query = encodeKvQuery({ ...PLAIN_RANGE, keys, revision, limit, withValues });
-    const outcome = await this.#client.query(query, options);
+    checkIndex("revision", range.revision);
+    const outcome = await this.#client.query(encodeKvQuery({ ...PLAIN_RANGE, ...range }), options);
     const result = resultOf(outcome, "range");
     return { ...result, servedBy: outcome.servedBy, ageMs: outcome.ageMs };
   }
@@ -606,7 +605,7 @@ export class KeyValueClient {
   }
 
   #watch(keys: KvKeys, options: WatchOptions): KeyValueWatch {
-    const read = (part: KvKeys, revision: Index) => this.#read(part, { ...options, revision });
+    const read = (part: KvKeys, revision: Index) => this.#range({ keys: part, revision }, options);
     return new KeyValueWatch({ open: watchOpenerOf(this.#client), read }, keys, options);
   }
 
@@ -916,12 +915,3 @@ function checkCondition(condition: KvCondition): void {
 }
 
 const CONDITIONS = ["none", "revision", "value", "absent", "present"];
-
-/** Those of some keys that are greater than `after`. */
-function behind(after: Uint8Array, keys: KvKeys): KvKeys {
-  if (comesBefore(after, keys.key)) return keys;
-  // The next key there can be has a zero byte more.
-  const key = new Uint8Array(after.length + 1);
-  key.set(after);
-  return { key, end: keys.end };
-}

@@ -7,7 +7,12 @@
  *
  * @module
  */
-import type { KvKeys } from "../../wire/messages/kv_messages.ts";
+import {
+  type KvKeys,
+  type KvList,
+  type KvRange,
+  PLAIN_RANGE,
+} from "../../wire/messages/kv_messages.ts";
 import { comesBefore } from "../byte_string.ts";
 
 const ONE_KEY = new Uint8Array(0);
@@ -26,6 +31,12 @@ export function prefixRange(prefix: Uint8Array): KvKeys {
   const end = prefix.slice(0, length);
   end[length - 1]! += 1;
   return { key: prefix, end };
+}
+
+/** The range that a list stands for. */
+export function rangeOfList({ prefix, after, limit, withValues }: KvList): KvRange {
+  const key = comesBefore(after, prefix) ? prefix : endOfRange(keyRange(after))!;
+  return { ...PLAIN_RANGE, keys: { key, end: prefixRange(prefix).end }, limit, withValues };
 }
 
 /** Whether a range is of one key. */

@@ -27,9 +27,9 @@ import type {
   KvTransaction,
 } from "../../wire/messages/kv_messages.ts";
 import { formatEtcdId } from "../../wire/messages/etcd_id.ts";
-import { comesBefore, fromByteString, toByteString } from "../byte_string.ts";
+import { fromByteString, toByteString } from "../byte_string.ts";
 import type { LongWork } from "../long_work.ts";
-import { endOfRange, keyRange, prefixRange } from "./key_range.ts";
+import { rangeOfList } from "./key_range.ts";
 import { invalidResult, keyFault, type KeyValueData, prefixFault } from "./key_value_data.ts";
 import type { KeyLease } from "./key_value_leases.ts";
 import { quotaState } from "./key_value_quota.ts";
@@ -98,27 +98,13 @@ function answerGet(table: KeyValueTable, query: KvGet): KvResult {
   return { type: "get", found: true, revision, createRevision, version, value };
 }
 
+/** A list is a range under its older name, which also a store without a history answers. */
 function* answerList(table: KeyValueTable, query: KvList, revision: Index): LongWork<KvResult> {
-  const { prefix, after } = query;
-  const fault = prefixFault(prefix);
+  const fault = prefixFault(query.prefix);
   if (fault !== null) return invalidResult(fault);
-  const itemsMax = countMaxOf(query);
-  const items: KvItem[] = [];
-  let bytes = 0;
-  let more = false;
-  const key = comesBefore(after, prefix) ? prefix : endOfRange(keyRange(after))!;
-  for (const id of table.walk({ key, end: prefixRange(prefix).end })) {
-    yield;
-    if (id === NO_ENTRY) continue;
-    const entry = table.entryOf(id);
-    const value = query.withValues ? entry.value : NO_BYTES;
-    bytes += entry.key.length + value.length;
-    more = items.length >= itemsMax || (bytes > LIST_BYTES_MAX && items.length > 0);
-    if (more) break;
-    const { revision, createRevision, version } = entry;
-    items.push({ key: entry.key, value, revision, createRevision, version });
-  }
-  return { type: "list", revision, items, more };
+  // Its pages are cut by the bytes of keys and values alone.
+  const { entries, more } = yield* answerRange(table, rangeOfList(query), { entryBytes: 0 });
+  return { type: "list", revision, items: entries, more };
 }
 
 /** Answers what came with the history. */

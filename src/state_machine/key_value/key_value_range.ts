@@ -1,5 +1,6 @@
 /**
- * Answers ranges: what is found is filtered, sorted and cut, in this order, as etcd does.
+ * The answer to a range, and so to a list: what is found is filtered, sorted and cut, in this
+ * order, as etcd does.
  *
  * @module
  */
@@ -44,16 +45,22 @@ export function answerBytesOf({ key, value }: Pick<KvEntry, "key" | "value">): n
   return key.length + value.length + ENTRY_BYTES;
 }
 
+/** How an answer is cut. */
+interface AnswerRoom {
+  /** The most bytes of entries, also where there is but one. */
+  readonly bytesMax?: number;
+  /** What an entry is taken to need besides its key and value. */
+  readonly entryBytes?: number;
+}
+
 /**
  * Answers a range of a revision that can be read. The entries are views of the table: they hold
  * until it changes.
- *
- * @param bytesMax The most bytes of entries, also where there is but one.
  */
 export function* answerRange(
   table: KeyValueTable,
   range: KvRange,
-  bytesMax = Infinity,
+  { bytesMax = Infinity, entryBytes = ENTRY_BYTES }: AnswerRoom = {},
 ): LongWork<KvRangeResult> {
   const { keys, revision, order, countOnly } = range;
   const withCount = countOnly || range.withCount;
@@ -92,7 +99,7 @@ export function* answerRange(
   let bytes = 0;
   for (const entry of found) {
     const described = describeEntry(entry, range.withValues ? entry.value : NO_BYTES);
-    bytes += answerBytesOf(described);
+    bytes += described.key.length + described.value.length + entryBytes;
     if (bytes > bytesMax || (bytes > LIST_BYTES_MAX && entries.length > 0)) break;
     entries.push(described);
   }

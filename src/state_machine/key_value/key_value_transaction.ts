@@ -205,7 +205,7 @@ class Execution {
 
   /** Reads as much as the answer has room for. */
   *#read(range: KvRange): LongWork<KvRangeResult> {
-    const found = yield* answerRange(this.#data.table, range, this.#bytesLeft);
+    const found = yield* answerRange(this.#data.table, range, { bytesMax: this.#bytesLeft });
     for (const entry of found.entries) this.#bytesLeft -= answerBytesOf(entry);
     return { ...found, entries: found.entries.map(copyOf) };
   }

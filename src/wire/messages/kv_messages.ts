@@ -278,7 +278,10 @@ export interface KvGet {
   readonly key: Uint8Array;
 }
 
-/** Reads keys with a prefix, ascending byte by byte. */
+/**
+ * Reads keys with a prefix, ascending byte by byte: the older name of a {@linkcode KvRange}, which
+ * also nodes of 0.1.0 know. It gets no more fields: a count, an order or a revision is a range.
+ */
 export interface KvList {
   readonly type: "list";
   /** May be empty: every key. */
