@@ -5,8 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ProtocolError } from "../../src/errors.ts";
-import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
-import { decodeClientMessage, writeClientMessage } from "../../src/wire/messages/client_codec.ts";
+import { decodeClientMessage } from "../../src/wire/messages/client_codec.ts";
 import type { ClientMessage, MemberChange } from "../../src/wire/messages/client_messages.ts";
 import * as kv from "../../src/wire/messages/kv_codec.ts";
 import { decodeKvCommand, decodeKvQuery } from "../../src/wire/messages/kv_request_decoder.ts";
@@ -23,7 +22,14 @@ import {
   type PeerWord,
 } from "../../src/wire/messages/peer_codec.ts";
 import type { SignOfLife } from "../../src/wire/messages/peer_hot_codec.ts";
-import { appendEntries, bytesOf, clientMessages, peerMessages, records } from "./wire_samples.ts";
+import {
+  appendEntries,
+  bytesOf,
+  clientMessages,
+  encodeClient,
+  peerMessages,
+  records,
+} from "./wire_samples.ts";
 import { fc } from "../fast_check.ts";
 
 /** Plain objects: deep equality tells those without a prototype apart. */
@@ -279,12 +285,6 @@ const kvResult: fc.Arbitrary<KvResult> = fc.oneof(
     more: bool,
   }),
 );
-
-function encodeClient(message: ClientMessage): Uint8Array {
-  const builder = new ByteBuilder();
-  writeClientMessage(builder, message);
-  return builder.take();
-}
 
 test("property: what is encoded is what is decoded", () => {
   fc.assert(fc.property(peerMessage, (message) => {

@@ -6,8 +6,7 @@ import { ProtocolError } from "../../src/errors.ts";
 import { TRANSACTION_STEPS_MAX } from "../../src/limits.ts";
 import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
 import { CHECKSUM_OFFSET, FrameDecoder, sealFrame } from "../../src/wire/format/frame.ts";
-import { decodeClientMessage, writeClientMessage } from "../../src/wire/messages/client_codec.ts";
-import type { ClientMessage } from "../../src/wire/messages/client_messages.ts";
+import { decodeClientMessage } from "../../src/wire/messages/client_codec.ts";
 import type { Greeting } from "../../src/wire/messages/hello.ts";
 import { decodeHelloFrame } from "../../src/wire/messages/hello_codec.ts";
 import * as kv from "../../src/wire/messages/kv_codec.ts";
@@ -28,6 +27,7 @@ import {
   clientMessages,
   configuration,
   countingBytes,
+  encodeClient,
   hello,
   identity,
   kvCommands,
@@ -58,12 +58,6 @@ function received(
   const { entries, ...rest } = message;
   const entryCount = entries === null ? 0 : entries.lastIndex - entries.firstIndex + 1;
   return { ...rest, entryCount, records: recordBytes };
-}
-
-function encodeClient(message: ClientMessage): Uint8Array {
-  const builder = new ByteBuilder();
-  writeClientMessage(builder, message);
-  return builder.take();
 }
 
 test("peer messages decode to what was encoded, by hand and by table", () => {

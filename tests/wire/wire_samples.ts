@@ -6,6 +6,8 @@
 import type { AppendEntriesRequest } from "../../src/consensus/messages.ts";
 import { RECORD_HEADER_BYTES, recordBytes, sealRecord } from "../../src/storage/log/record.ts";
 import type { Bytes, Configuration } from "../../src/types.ts";
+import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
+import { writeClientMessage } from "../../src/wire/messages/client_codec.ts";
 import type { ClientMessage } from "../../src/wire/messages/client_messages.ts";
 import type { Greeting, Hello, HelloReply } from "../../src/wire/messages/hello.ts";
 import type {
@@ -577,3 +579,10 @@ export const identity: Identity = {
   earlierCluster: { clusterId: instanceId, member: "10.0.0.2:7238" },
   renumberTo: 1_000_000_001_524,
 };
+
+/** The frame of a message, as this build writes it. */
+export function encodeClient(message: ClientMessage): Uint8Array {
+  const builder = new ByteBuilder();
+  writeClientMessage(builder, message);
+  return builder.take();
+}
