@@ -1,5 +1,5 @@
 /**
- * What the key-value store answers: the result that was asked for, or why nothing was done, as an
+ * An answer of the key-value store: the result that was asked for, or why nothing was done, as an
  * error.
  *
  * @module

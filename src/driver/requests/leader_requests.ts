@@ -1,7 +1,7 @@
 /**
- * What only a leader does, for somebody who waits for its outcome: changes of the members, and
- * transfers of leadership. The core gets each request as a source, and hands it back with the
- * outcome.
+ * The requests that only a leader carries out, for somebody who waits for their outcome: changes of
+ * the members, and transfers of leadership. The core gets each request as a source, and hands it
+ * back with the outcome.
  *
  * @module
  */

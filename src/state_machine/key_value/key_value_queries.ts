@@ -1,5 +1,5 @@
 /**
- * What the queries of the key-value store answer. Nothing here throws: a query that cannot be
+ * The answers to the key-value store's queries. Nothing here throws: a query that cannot be
  * answered is told so.
  *
  * @module

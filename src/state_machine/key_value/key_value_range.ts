@@ -1,6 +1,5 @@
 /**
- * The answer to a range, and so to a list: what is found is filtered, sorted and cut, in this
- * order, as etcd does.
+ * The answer to a range: what is found is filtered, sorted and cut, in this order, as etcd does.
  *
  * @module
  */

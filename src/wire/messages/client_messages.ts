@@ -1,6 +1,6 @@
 /**
- * What clients and nodes say to each other, as data. `requestId` pairs an answer with its request
- * on one connection; answers come in any order.
+ * The messages between clients and nodes, as data. `requestId` pairs an answer with its request on
+ * one connection; answers come in any order.
  *
  * @module
  */

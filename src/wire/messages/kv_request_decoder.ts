@@ -6,7 +6,7 @@
  * fields that overlap, mean what capnp-ts 0.9.3 takes them for: it moves structs that are shorter
  * than the schema's while it reads, and stumbles over pointers in them that no field uses. So
  * commands, and queries with them, are read by capnp-ts ({@linkcode LibraryView}) where they are
- * not laid out as ours. kv_acceptance_test.ts holds it to that. What 961584f does not know is read
+ * not laid out as ours. kv_acceptance_test.ts holds it to that. What 0.1.0 does not know is read
  * as it lies there, by {@linkcode StructView}.
  *
  * What is decoded may hold views of the bytes that it was decoded from: copy what you keep.

@@ -116,7 +116,7 @@ const PUT = { key: data(0), value: data(1), condition: condition(2), returnPrevi
 /** The lifetime is read first: see kv_request_decoder.ts. */
 const PUT_EXPIRING = group<Omit<KvPut, "type">>(Command_Which.PUT_EXPIRING, { lifetime, ...PUT });
 
-/** The commands that 961584f knows, which are read in a way of their own: kv_request_decoder.ts. */
+/** The commands that 0.1.0 knows, which are read in a way of their own: kv_request_decoder.ts. */
 export type FirstCommand =
   | KvPut
   | KvDelete
@@ -127,7 +127,7 @@ export type FirstCommand =
 /** The commands that it does not know. */
 export type LaterCommand = Exclude<KvCommand, FirstCommand>;
 
-/** All commands of 961584f but puts of keys that expire. */
+/** All commands of 0.1.0 but puts of keys that expire. */
 const PERMANENT = unionOf<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">, unknown>(
   kvCommandLayout,
   {
@@ -149,7 +149,7 @@ const PERMANENT = unionOf<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">
   },
 );
 
-/** The fields of the commands that 961584f knows. */
+/** The fields of the commands that 0.1.0 knows. */
 export const COMMANDS: Codec<FirstCommand> = {
   size: kvCommandLayout,
   read: (struct) =>
@@ -206,7 +206,7 @@ export function isLaterCommand(command: KvCommand): command is LaterCommand {
   return command.type in LATER_COMMAND_MEMBERS;
 }
 
-/** The queries that 961584f knows. */
+/** The queries that 0.1.0 knows. */
 type FirstQuery = KvGet | KvList | KvLeaseQuery | KvLeasesQuery;
 type LaterQuery = Exclude<KvQuery, FirstQuery>;
 

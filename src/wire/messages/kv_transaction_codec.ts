@@ -1,6 +1,5 @@
 /**
- * What reads and changes several keys, as fields of a message: ranges, transactions and what they
- * find.
+ * The tables of what reads and changes several keys: ranges, transactions and what they find.
  *
  * A transaction may have others as steps. A message has all of them in one list, each in front of
  * its own steps, and says how many those are: so the depth of a message is bounded, whatever a

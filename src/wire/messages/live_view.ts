@@ -1,6 +1,6 @@
 /**
- * What `/live` answers: the cluster as whoever serves the page sees it now. A page asks a few times
- * a second, and all that look share one view. It grows by fields; none is taken away.
+ * The answer of `/live`: the cluster as whoever serves the page sees it now. A page asks a few
+ * times a second, and all that look share one view. It grows by fields; none is taken away.
  *
  * @module
  */

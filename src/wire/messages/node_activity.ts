@@ -1,5 +1,5 @@
 /**
- * What a node is doing at a moment, for people who look at the cluster. It is gathered while
+ * The activity of a node at a moment, for people who look at the cluster. It is gathered while
  * somebody asks for it, and costs nothing where nobody does.
  *
  * @module

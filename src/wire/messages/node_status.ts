@@ -1,6 +1,6 @@
 /**
- * How a node sees itself and its cluster. A program reads {@linkcode NodeStatus}; what a node
- * answers on the wire is the same without what follows from it.
+ * The status of a node: how it sees itself and its cluster. A program reads {@linkcode NodeStatus};
+ * what a node answers on the wire is the same without what follows from it.
  *
  * @module
  */

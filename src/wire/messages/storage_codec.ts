@@ -1,6 +1,6 @@
 /**
- * What a data directory holds besides log records, and the payload of a configuration entry, as
- * Cap'n Proto messages in stream framing. Whoever stores one adds a checksum of its own.
+ * The contents of a data directory besides log records, and the payload of a configuration entry,
+ * as Cap'n Proto messages in stream framing. Whoever stores one adds a checksum of its own.
  *
  * Bytes that are no such message are a ProtocolError here; a caller that reads a file turns it into
  * a BadDataError with the file's name and the way out.
