@@ -79,6 +79,7 @@ export const traps: readonly Trap[] = [
     tests: [
       "tests/consensus/commit_test.ts",
       "tests/consensus/election_test.ts",
+      "tests/consensus/joint_consensus_test.ts",
       "tests/consensus/confirmation_lease_test.ts",
       "tests/consensus/quorum_test.ts",
       "tests/consensus/confirmation_reads_test.ts",

@@ -2,7 +2,14 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { CoreCluster } from "../../src/simulator/cores/cluster.ts";
 import { configurationOf, entriesOfTerms } from "../../src/simulator/cores/log.ts";
-import { loneLeader, loneNode, onlyAnswer, sentTo } from "../kit/core_lone_node.ts";
+import {
+  loneLeader,
+  loneNode,
+  nodesOfEveryRole,
+  onlyAnswer,
+  roleOf,
+  sentTo,
+} from "../kit/core_lone_node.ts";
 import { appendEntries } from "../kit/core_messages.ts";
 import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
@@ -21,22 +28,24 @@ function matchOf(node: CoreNode, fields: Parameters<typeof appendEntries>[0]): n
 }
 
 describe("append_entries", () => {
-  it("rejects an older term and names its own", () => {
-    const node = loneNode({ currentTerm: 5 });
-    const armed = node.timers.get("election");
-    const answer = answerTo(node, { term: 4 });
-    assert.deepEqual([answer.accepted, answer.term], [false, 5]);
-    assert.equal(node.core.leaderId, null);
-    assert.equal(node.timers.get("election"), armed, "a stale leader holds off no election");
+  it("rejects an older term in every role, and names its own", () => {
+    for (const node of nodesOfEveryRole()) {
+      const before = [roleOf(node), node.core.leaderId];
+      const armed = node.timers.get("election");
+      const answer = answerTo(node, { term: 0, terms: [0] });
+      assert.deepEqual([answer.accepted, answer.term], [false, 1]);
+      assert.deepEqual([roleOf(node), node.core.leaderId], before);
+      assert.equal(node.timers.get("election"), armed, "a stale leader holds off no election");
+    }
   });
 
   it("rejects when prevLogTerm differs or the log is shorter, and still hears the leader", () => {
-    for (const prev of [{ prevLogIndex: 2, prevLogTerm: 2 }, { prevLogIndex: 9, prevLogTerm: 2 }]) {
-      const node = loneNode({ terms: [1, 1], currentTerm: 2 });
+    for (const [prevLogIndex, prevLogTerm] of [[1, 2], [2, 1], [3, 2]] as const) {
+      const node = loneNode({ terms: [1, 2] });
       const armed = node.timers.get("election");
-      const answer = answerTo(node, { term: 2, ...prev, terms: [2] });
+      const answer = answerTo(node, { term: 2, prevLogIndex, prevLogTerm, terms: [2] });
       assert.equal(answer.accepted, false);
-      assert.deepEqual(node.terms, [1, 1]);
+      assert.deepEqual(node.terms, [1, 2]);
       assert.equal(node.core.leaderId, 2);
       assert.notEqual(node.timers.get("election"), armed);
     }
@@ -51,19 +60,11 @@ describe("append_entries", () => {
     assert.equal(answerTo(node, { term: 1, readSequence: 9 }).readSequence, 0);
   });
 
-  it("acknowledges entries once they are durable, not before", () => {
-    const node = loneNode({ syncsAtOnce: false });
-    node.receive(2, appendEntries({ terms: [1, 1] }));
-    assert.deepEqual(node.takeOutgoing(), []);
-    node.sync();
-    const answer = onlyAnswer(node, "appendEntriesResponse");
-    assert.ok(answer.accepted && answer.matchIndex === 2);
-  });
-
   it("trap 23: acknowledges only what is durable, also for an empty or repeated request", () => {
     const node = loneNode({ syncsAtOnce: false, terms: [1] });
     const entries = { prevLogIndex: 1, prevLogTerm: 1, terms: [1, 1] };
     node.receive(2, appendEntries(entries));
+    assert.deepEqual(node.takeOutgoing(), []);
     assert.equal(matchOf(node, entries), 1, "a repeated request");
     assert.equal(matchOf(node, { prevLogIndex: 3, prevLogTerm: 1 }), 1, "a heartbeat");
     node.sync();
@@ -111,7 +112,7 @@ describe("append_entries", () => {
     assert.equal(node.core.lastIndex, 5, "nothing conflicts, so nothing goes");
   });
 
-  it("ancestor A2: a longer stale tail is neither acknowledged nor committed", () => {
+  it("trap 18, ancestor A2: a longer stale tail is neither acknowledged nor committed", () => {
     const node = loneNode({ terms: [1, 2, 2, 2], currentTerm: 3 });
     assert.equal(matchOf(node, { term: 3, prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 4 }), 1);
     assert.equal(node.core.commitIndex, 1);
@@ -125,7 +126,7 @@ describe("append_entries", () => {
     assert.ok(answer.accepted && answer.matchIndex === 1);
   });
 
-  it("trap 17: commits the smaller of leaderCommit and the last new entry, and never less", () => {
+  it("trap 17, ancestor A6: commits min(leaderCommit, last new entry), and never less", () => {
     const node = loneNode({ terms: [1, 1, 1, 1], currentTerm: 1 });
     const commitAfter = (fields: Parameters<typeof appendEntries>[0]): number => {
       matchOf(node, fields);
@@ -138,23 +139,10 @@ describe("append_entries", () => {
     assert.equal(commitAfter({ prevLogIndex: 4, prevLogTerm: 1, leaderCommit: 0 }), 3);
   });
 
-  it("ancestor A6: a commit index never goes backwards", () => {
-    const node = loneNode({ terms: [1, 1, 1], currentTerm: 1 });
-    matchOf(node, { prevLogIndex: 3, prevLogTerm: 1, leaderCommit: 3 });
-    matchOf(node, { prevLogIndex: 0, leaderCommit: 1 });
-    assert.equal(node.core.commitIndex, 3);
-  });
-
-  it("trap 18: a heartbeat commits what it matched, not what this log happens to hold", () => {
-    const node = loneNode({ terms: [1, 2, 2], currentTerm: 3 });
-    matchOf(node, { term: 3, prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 3 });
-    assert.equal(node.core.commitIndex, 1);
-  });
-
-  it("trap 19: an old or shorter request of the same leader removes nothing", () => {
+  it("trap 19: appends what it lacks, and an old or shorter request removes nothing", () => {
     const node = loneNode();
-    const whole = { terms: [1, 1, 1, 1] };
-    matchOf(node, whole);
+    matchOf(node, { terms: [1, 1] });
+    matchOf(node, { terms: [1, 1, 1, 1] });
     matchOf(node, { terms: [1, 1] });
     matchOf(node, { prevLogIndex: 1, prevLogTerm: 1, terms: [1] });
     matchOf(node, { prevLogIndex: 2, prevLogTerm: 1 });
@@ -163,9 +151,13 @@ describe("append_entries", () => {
   });
 
   it("trap 19: truncates from the first entry that differs, and only from there", () => {
-    const node = loneNode({ terms: [1, 1, 2, 2, 2], currentTerm: 3 });
-    matchOf(node, { term: 3, prevLogIndex: 1, prevLogTerm: 1, terms: [1, 2, 3] });
-    assert.deepEqual(node.terms, [1, 1, 2, 3]);
+    for (const terms of [[1, 2, 3], [2, 3]]) {
+      const kept = [1, ...terms.slice(0, -1)];
+      const node = loneNode({ terms: [...kept, 2, 2], currentTerm: 3 });
+      matchOf(node, { term: 3, prevLogIndex: 1, prevLogTerm: 1, terms });
+      assert.deepEqual(node.terms, [...kept, 3]);
+      assert.deepEqual(node.storage.entries, node.log);
+    }
   });
 
   it("trap 20: fails rather than truncate what is committed", () => {

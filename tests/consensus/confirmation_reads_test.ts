@@ -74,6 +74,24 @@ describe("read_index", () => {
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: 3 }]);
   });
 
+  it("a new leader has all that is committed, and does not know how far that goes", () => {
+    const cluster = new CoreCluster({ nodes: 3 });
+    cluster.elect(1);
+    const index = cluster.propose(1, "a");
+    // Node 2 has the entry, and has not heard that it is committed.
+    cluster.stabilize();
+    const before = cluster.node(2).core.commitIndex;
+    cluster.crash(1);
+    cluster.node(2).fire("leaderContact");
+    cluster.node(3).fire("leaderContact");
+    cluster.node(2).fire("election");
+    while (!cluster.node(2).core.isLeader && cluster.inFlight.length > 0) cluster.deliver();
+    assert.ok(cluster.node(2).core.lastIndex > index && before < index, `it knows of ${before}`);
+    assert.equal(cluster.node(2).core.commitIndex, before);
+    cluster.stabilize();
+    assert.equal(cluster.node(2).core.commitIndex, index + 1, "with the no-op of its term");
+  });
+
   it("trap 40: an answer to an older message confirms nothing", () => {
     const node = readyLeader();
     ask(node, 1);
@@ -164,12 +182,18 @@ describe("read_index", () => {
     assert.equal(cluster.outcome(1, readId)?.readIndex, 1);
   });
 
-  it("a follower's read asks the leader and waits for its answer", () => {
+  it("a read at any node includes every write that was answered before it", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.elect(1);
-    const readId = cluster.read(2);
-    cluster.stabilize();
-    assert.deepEqual(cluster.outcome(2, readId), { readId, readIndex: 1 });
+    for (const payload of ["a", "b", "c"]) {
+      const index = cluster.propose(1, payload);
+      cluster.stabilize();
+      for (const id of [1, 2, 3]) {
+        const readId = cluster.read(id);
+        cluster.stabilize();
+        assert.equal(cluster.outcome(id, readId)?.readIndex, index, `read at node ${id}`);
+      }
+    }
   });
 
   it("a follower's reads that were lost with the connection to the leader end", () => {

@@ -3,8 +3,14 @@ import { describe, it } from "node:test";
 import { Consensus } from "../../src/consensus/consensus.ts";
 import type { ConsensusOptions } from "../../src/consensus/state.ts";
 import { configurationOf } from "../../src/simulator/cores/log.ts";
-import { acknowledgeAll, loneLeader, loneNode } from "../kit/core_lone_node.ts";
-import { accepted, appendEntries, rejected, requestVote } from "../kit/core_messages.ts";
+import {
+  acknowledgeAll,
+  loneLeader,
+  loneNode,
+  nodesOfEveryRole,
+  roleOf,
+} from "../kit/core_lone_node.ts";
+import { accepted, appendEntries, rejected, requestVote, vote } from "../kit/core_messages.ts";
 
 const fresh: ConsensusOptions = {
   nodeId: 1,
@@ -67,14 +73,25 @@ describe("consensus", () => {
     assert.deepEqual([node.log.length, node.storage.currentTerm], [1, 1]);
   });
 
-  it("any answer with a newer term ends a leadership", () => {
-    for (const answer of [accepted({ term: 5 }), rejected({ term: 5 })]) {
-      const node = loneLeader();
-      node.receive(3, answer);
-      assert.deepEqual([node.core.isLeader, node.core.term, node.core.leaderId], [false, 5, null]);
-      assert.equal(node.storage.currentTerm, 5);
-      assert.equal(node.timers.has("heartbeat"), false);
-      assert.ok(node.timers.has("election"));
+  it("a message with a newer term makes a follower of that term, in every role", () => {
+    const messages = [
+      appendEntries({ term: 9 }),
+      accepted({ term: 9 }),
+      rejected({ term: 9 }),
+      vote({ term: 9, voteGranted: false }),
+      vote({ term: 9, voteGranted: false, preVote: true }),
+    ];
+    for (const message of messages) {
+      for (const node of nodesOfEveryRole()) {
+        node.receive(3, message);
+        assert.deepEqual([roleOf(node), node.core.term], ["follower", 9], message.type);
+        assert.deepEqual([node.storage.currentTerm, node.storage.votedFor], [9, 0]);
+        assert.equal(node.core.leaderId, message.type === "appendEntriesRequest" ? 3 : null);
+        assert.deepEqual([node.timers.has("heartbeat"), node.timers.has("election")], [
+          false,
+          true,
+        ]);
+      }
     }
   });
 

@@ -2,7 +2,13 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { CoreCluster } from "../../src/simulator/cores/cluster.ts";
 import { configurationOf } from "../../src/simulator/cores/log.ts";
-import { acknowledgeAll, loneLeader, loneNode } from "../kit/core_lone_node.ts";
+import {
+  acknowledgeAll,
+  loneLeader,
+  loneNode,
+  nodesOfEveryRole,
+  roleOf,
+} from "../kit/core_lone_node.ts";
 import { accepted, appendEntries, rejected, requestVote, vote } from "../kit/core_messages.ts";
 import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
@@ -24,15 +30,26 @@ describe("election", () => {
     assert.deepEqual(node.storage.currentTerm, 5, "a pre-vote raises no term");
   });
 
-  it("asks the voters of both halves of a joint configuration", () => {
-    const configuration = configurationOf([1, 2], { votersOld: [1, 3] });
-    const node = loneNode({ configuration });
+  it("with a quorum of pre-votes raises its term, votes for itself, and asks everybody", () => {
+    const node = loneNode({ terms: [1], currentTerm: 4, voters: [1, 2, 3, 4, 5] });
     node.fire("election");
-    assert.deepEqual(node.takeOutgoing().map(({ to }) => to), [2, 3]);
-    node.receive(2, vote({ preVote: true }));
-    assert.equal(node.core.status().role, "preCandidate");
-    node.receive(3, vote({ preVote: true }));
-    assert.equal(node.core.status().role, "candidate");
+    node.takeOutgoing();
+    const armed = node.timers.get("election");
+    for (const from of [2, 3]) node.receive(from, vote({ term: 5, preVote: true }));
+    assert.deepEqual([roleOf(node), node.core.term], ["candidate", 5]);
+    assert.deepEqual([node.storage.currentTerm, node.storage.votedFor], [5, 1]);
+    assert.notEqual(node.timers.get("election"), armed);
+    const requests = node.takeOutgoing();
+    assert.deepEqual(requests.map(({ to }) => to), [2, 3, 4, 5]);
+    const expected = requestVote({ term: 5, lastLogIndex: 1, lastLogTerm: 1 });
+    for (const { message } of requests) assert.deepEqual(message, expected);
+  });
+
+  it("a candidate begins another election at its timeout", () => {
+    const node = nodesOfEveryRole()[2]!;
+    node.fire("election");
+    node.receive(3, vote({ term: 2, preVote: true }));
+    assert.deepEqual([roleOf(node), node.core.term], ["candidate", 2]);
   });
 
   it("a node without a vote never campaigns and keeps its timer", () => {
@@ -90,21 +107,15 @@ describe("election", () => {
     assert.equal(cluster.node(1).core.term, 9);
   });
 
-  it("trap 15: a single node leads after a restart although it voted before", () => {
-    const node = loneNode({ voters: [1], terms: [1, 1], currentTerm: 3, votedFor: 1 });
-    node.fire("election");
-    assert.equal(node.core.isLeader, true);
-    assert.equal(node.core.commitIndex, 3, "the no-op commits what was there");
-    assert.deepEqual(node.terms, [1, 1, 4]);
-    assert.equal(node.appliedIndex, 3);
-  });
-
-  it("ancestor A11: a solitary node starts with any persisted vote", () => {
+  it("trap 15, ancestor A11: a single node leads after a restart, whomever it voted for", () => {
     for (const votedFor of [0, 1, 2]) {
-      const node = loneNode({ voters: [1], currentTerm: 3, votedFor });
+      const node = loneNode({ voters: [1], terms: [1, 1], currentTerm: 3, votedFor });
       node.fire("election");
       assert.equal(node.core.isLeader, true);
       assert.deepEqual([node.storage.currentTerm, node.storage.votedFor], [4, 1]);
+      assert.equal(node.core.commitIndex, 3, "the no-op commits what was there");
+      assert.deepEqual(node.terms, [1, 1, 4]);
+      assert.equal(node.appliedIndex, 3);
     }
   });
 
@@ -175,15 +186,6 @@ describe("election", () => {
     assert.equal(node.core.leaderId, null, "whoever sends a term is not its leader");
     node.receive(2, appendEntries({ term: 9 }));
     assert.equal(node.core.leaderId, 2);
-  });
-
-  it("ancestor A7: the leader of the term that this node voted in becomes known", () => {
-    const node = loneLeader();
-    acknowledgeAll(node, [2]);
-    node.receive(3, rejected({ term: 5 }));
-    assert.deepEqual([node.core.leaderId, node.core.term], [null, 5]);
-    node.receive(3, appendEntries({ term: 5, prevLogIndex: 1, prevLogTerm: 1 }));
-    assert.equal(node.core.leaderId, 3);
   });
 
   it("succeeds a leader whose process is gone, without an election timeout", () => {

@@ -13,6 +13,7 @@ import {
   loneLeader,
   loneNode,
   onlyAnswer,
+  roleOf,
   sentTo,
 } from "../kit/core_lone_node.ts";
 import {
@@ -23,6 +24,7 @@ import {
   rejected,
 } from "../kit/core_messages.ts";
 import type { CoreNode } from "../../src/simulator/cores/node.ts";
+import { proposalOf } from "../../src/simulator/cores/cluster.ts";
 
 /** Node 1 leads term 2, with entries 1 to 6 committed and 1 to 5 compacted; 3 was silent. */
 function compactedLeader(): CoreNode {
@@ -92,13 +94,19 @@ describe("install_snapshot at a follower", () => {
     assert.deepEqual([node.core.commitIndex, node.core.lastIndex], [3, 3]);
   });
 
-  it("replaces a log that ends before, and goes on behind it", () => {
-    const node = loneNode({ terms: [1] });
-    receive(node, installSnapshot(snapshotOf([1, 1, 1])));
-    node.takeOutgoing();
-    node.receive(2, appendEntries({ prevLogIndex: 3, prevLogTerm: 1, terms: [1, 1] }));
-    const answer = onlyAnswer(node, "appendEntriesResponse");
-    assert.ok(answer.accepted && answer.matchIndex === 5);
+  it("replaces a log that lacks the last entry, and checks what comes by the snapshot", () => {
+    for (const terms of [[], [1], [1, 1, 1], [1, 1, 1, 1, 1]]) {
+      const node = loneNode({ terms, currentTerm: 2 });
+      receive(node, installSnapshot(snapshotOf([1, 2, 2])));
+      assert.deepEqual([node.core.lastIndex, node.baseIndex], [3, 3], `it was ${terms}`);
+      node.takeOutgoing();
+      const behind = { term: 3, prevLogIndex: 3, terms: [3, 3] };
+      node.receive(2, appendEntries({ ...behind, prevLogTerm: 3 }));
+      assert.equal(onlyAnswer(node, "appendEntriesResponse").accepted, false, "of another term");
+      node.receive(2, appendEntries({ ...behind, prevLogTerm: 2 }));
+      const answer = onlyAnswer(node, "appendEntriesResponse");
+      assert.ok(answer.accepted && answer.matchIndex === 5);
+    }
   });
 
   it("a leader of an older term is refused, and told the newer one", () => {
@@ -106,6 +114,15 @@ describe("install_snapshot at a follower", () => {
     node.receive(2, installSnapshot(snapshotOf([1, 1]), { term: 3 }));
     const answer = onlyAnswer(node, "installSnapshotResponse");
     assert.deepEqual([answer.status, answer.term, node.receptions], ["refused", 4, []]);
+  });
+
+  it("a chunk is word of the leader: it sets back the election timer and ends a candidacy", () => {
+    const node = loneNode({ terms: [1] });
+    node.fire("election");
+    const armed = node.timers.get("election");
+    node.receive(2, installSnapshot(snapshotOf([1, 1]), { term: 1 }));
+    assert.notEqual(node.timers.get("election"), armed);
+    assert.deepEqual([roleOf(node), node.core.leaderId], ["follower", 2]);
   });
 
   it("promises nothing that is not durable, and acknowledges it when it is", () => {
@@ -251,6 +268,17 @@ describe("install_snapshot at a leader", () => {
     const served = compactedLeader();
     discover(served);
     assert.equal(served.core.compactableIndex, 5);
+  });
+
+  it("only what is applied, and so committed, is discarded", () => {
+    const node = loneLeader({ terms: [1, 1, 1] });
+    acknowledgeAll(node, [2]);
+    node.run(proposalOf(["not committed"]));
+    assert.equal(node.core.compactableIndex, 4);
+    assert.throws(
+      () => node.core.step({ type: "compacted", index: 5 }),
+      /are compacted, appliable/,
+    );
   });
 
   it("trap 27: drops the answers of another session", () => {

@@ -58,34 +58,13 @@ describe("membership change", () => {
 
   it("trap 34: a configuration is in effect at the leader when it is appended", () => {
     const cluster = ledCluster(3, 5);
-    cluster.isolate(1);
+    const { core } = cluster.node(1);
+    const before = core.membershipVersion;
+    cluster.isolate(core.nodeId);
     assert.equal(cluster.change(1, [{ action: "remove", id: 3 }]), undefined);
+    assert.notEqual(core.membershipVersion, before, "by which its driver notices");
     assert.equal(seenBy(cluster, 1), "1 2 < 1 2 3");
     assert.equal(seenBy(cluster, 2), "1 2 3");
-  });
-
-  it("a change of voters is joint until both halves have it, then it is left by itself", () => {
-    const cluster = ledCluster(3, 5);
-    cluster.change(1, [{ action: "addLearner", id: 4 }, { action: "addLearner", id: 5 }]);
-    cluster.stabilize();
-    cluster.cut(1, 4);
-    cluster.change(1, [
-      { action: "promote", id: 4 },
-      { action: "promote", id: 5 },
-      { action: "remove", id: 2 },
-      { action: "remove", id: 3 },
-    ]);
-    assert.equal(seenBy(cluster, 1), "1 4 5 < 1 2 3");
-    cluster.cut(1, 2);
-    cluster.cut(1, 3);
-    cluster.stabilize();
-    assert.equal(seenBy(cluster, 5), "1 4 5 < 1 2 3", "a majority of the new voters only");
-    assert.equal(seenBy(cluster, 1), "1 4 5 < 1 2 3");
-    cluster.heal();
-    cluster.heartbeat(1);
-    cluster.heartbeat(1);
-    for (const id of [1, 2, 3, 4, 5]) assert.equal(seenBy(cluster, id), "1 4 5");
-    assert.equal(cluster.node(1).changes.at(-1)?.type, "done");
   });
 
   it("the outcome tells when the last entry of the change is committed, with its index", () => {

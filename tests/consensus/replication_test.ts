@@ -4,7 +4,7 @@ import type { AppendEntriesRequest } from "../../src/consensus/messages.ts";
 import { INFLIGHT_MESSAGES_MAX } from "../../src/limits.ts";
 import { CoreCluster, proposalOf } from "../../src/simulator/cores/cluster.ts";
 import { acknowledgeAll, loneLeader, sentTo } from "../kit/core_lone_node.ts";
-import { accepted, rejected } from "../kit/core_messages.ts";
+import { accepted, appendEntries, rejected } from "../kit/core_messages.ts";
 import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 /** The AppendEntries that left for node 2. */
@@ -298,6 +298,15 @@ describe("replication", () => {
     const probing = loneLeader({ terms: [1, 1, 1] });
     probing.receive(2, rejected({ term: 2, prevLogIndex: 2, hintIndex: 1, hintTerm: 1 }));
     assert.deepEqual(rangesTo2(probing), [], "the probe is at 3");
+  });
+
+  it("a leader never overwrites or deletes entries of its own log", () => {
+    const node = loneLeader({ terms: [1, 1] });
+    const before = [...node.log];
+    node.receive(2, rejected({ term: 2, prevLogIndex: 2 }));
+    node.receive(3, rejected({ term: 2, prevLogIndex: 2, hintIndex: 1, hintTerm: 1 }));
+    assert.throws(() => node.receive(2, appendEntries({ term: 2, terms: [2] })), /two leaders/);
+    assert.deepEqual(node.log, before);
   });
 
   it("trap 29: finds the match in one round trip for each term that differs", () => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Consensus } from "../../src/consensus/consensus.ts";
 import { configurationOf } from "../../src/simulator/cores/log.ts";
-import { loneLeader, loneNode, onlyAnswer } from "../kit/core_lone_node.ts";
+import { loneLeader, loneNode, nodesOfEveryRole, onlyAnswer } from "../kit/core_lone_node.ts";
 import { appendEntries, requestVote, vote } from "../kit/core_messages.ts";
 import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
@@ -49,6 +49,13 @@ describe("request_vote", () => {
     assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true, "asked again");
   });
 
+  it("refuses an older term and names its own", () => {
+    const node = loneNode({ currentTerm: 3 });
+    node.receive(2, requestVote({ term: 2, lastLogTerm: 2, lastLogIndex: 9 }));
+    const answer = onlyAnswer(node, "requestVoteResponse");
+    assert.deepEqual([answer.voteGranted, answer.term], [false, 3]);
+  });
+
   it("re-arms the election timer when it grants, and not when it refuses", () => {
     const node = loneNode({ currentTerm: 1, votedFor: 2 });
     const armed = node.timers.get("election");
@@ -79,7 +86,7 @@ describe("request_vote", () => {
     assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
   });
 
-  it("trap 5: compares the last terms first and the indexes only between equal terms", () => {
+  it("trap 5, ancestor A3: compares the last terms first, then the indexes", () => {
     const cases = [
       { lastLogTerm: 3, lastLogIndex: 1, granted: true },
       { lastLogTerm: 2, lastLogIndex: 3, granted: true },
@@ -95,12 +102,6 @@ describe("request_vote", () => {
         assert.equal(answer.voteGranted, granted, JSON.stringify({ ...log, preVote }));
       }
     }
-  });
-
-  it("ancestor A3: votes for a newer last term with a shorter log", () => {
-    const node = loneNode({ terms: [1, 1, 1, 1] });
-    node.receive(2, requestVote({ term: 3, lastLogTerm: 2, lastLogIndex: 2 }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
   });
 
   it("trap 14: who joins votes once its log names its own data directory, not its id alone", () => {
@@ -223,6 +224,12 @@ describe("request_vote", () => {
     assert.equal(node.core.isLeader, true);
   });
 
+  it("a candidate has given its vote to itself", () => {
+    const [, , candidate] = nodesOfEveryRole();
+    candidate!.receive(3, requestVote());
+    assert.equal(onlyAnswer(candidate!, "requestVoteResponse").voteGranted, false);
+  });
+
   it("a candidate ignores votes of another term", () => {
     const node = loneNode({ currentTerm: 4 });
     node.fire("election");
@@ -240,17 +247,5 @@ describe("request_vote", () => {
     node.receive(2, vote({ term: 4, voteGranted: false }));
     node.receive(2, vote({ term: 5 }));
     assert.equal(node.core.isLeader, true);
-  });
-
-  it("a candidate adopts the newer term of a refusal", () => {
-    for (const preVote of [true, false]) {
-      const node = loneNode();
-      node.fire("election");
-      if (!preVote) node.receive(2, vote({ term: 1, preVote: true }));
-      node.receive(3, vote({ term: 8, voteGranted: false, preVote }));
-      assert.deepEqual([node.core.status().role, node.core.term], ["follower", 8]);
-      assert.equal(node.storage.currentTerm, 8);
-      assert.ok(node.timers.has("election"));
-    }
   });
 });

@@ -293,6 +293,22 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     await verifySnapshot(store, store.latest!, 10);
   });
 
+  it("a received snapshot takes the place of older ones, whole and partial", async () => {
+    const { bytes, snapshot } = await sample();
+    const files = new MemoryFiles();
+    const store = await openStore(files.runtime);
+    await writeSnapshot(store, 5, "b");
+    const other = await openStore(new MemoryFiles().runtime);
+    const older = await fileOf(other, await writeSnapshot(other, 7, "c"));
+    const partial = await store.receive({ ...metaOf(7, "c"), totalBytes: older.length });
+    await send(partial, older, { piecesMax: 1 });
+    assert.equal(names(files).length, 2);
+    const receiver = await store.receive({ ...snapshot.meta, totalBytes: bytes.length });
+    await send(receiver, bytes);
+    await receiver.finish();
+    assert.deepEqual([store.latest?.meta.lastIncludedIndex, names(files).length], [10, 1]);
+  });
+
   it("goes on after a restart with the parts that are whole", async () => {
     const { bytes, snapshot } = await sample();
     const files = new MemoryFiles();

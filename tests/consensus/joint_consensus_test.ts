@@ -1,23 +1,12 @@
-/**
- * One test a sentence of §6 of the Raft paper (Ongaro and Ousterhout, extended version), cluster
- * membership changes: the name says the claim. Snapshots and clients are in
- * paper_snapshots_test.ts, what comes before in paper_sections_test.ts and paper_test.ts.
- */
+/** Joint consensus (§6 of the paper): what the old and the new voters decide during a change. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { NodeId } from "../src/types.ts";
-import { CoreCluster, proposalOf } from "../src/simulator/cores/cluster.ts";
-import { configurationOf } from "../src/simulator/cores/log.ts";
-import {
-  acknowledgeAll,
-  lead,
-  loneLeader,
-  loneNode,
-  onlyAnswer,
-  roleOf,
-} from "./kit/core_lone_node.ts";
-import { accepted, appendEntries, requestVote, vote } from "./kit/core_messages.ts";
-import type { CoreNode } from "../src/simulator/cores/node.ts";
+import type { NodeId } from "../../src/types.ts";
+import { CoreCluster, proposalOf } from "../../src/simulator/cores/cluster.ts";
+import { configurationOf } from "../../src/simulator/cores/log.ts";
+import { acknowledgeAll, lead, loneLeader, loneNode, roleOf } from "../kit/core_lone_node.ts";
+import { accepted, appendEntries, vote } from "../kit/core_messages.ts";
+import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
 const OLD = [1, 2, 3];
 const NEW = [3, 4, 5];
@@ -63,29 +52,7 @@ function standWith(node: CoreNode, voters: readonly NodeId[]): void {
   if (node.core.term === term) { for (const from of voters) node.receive(from, vote({ term })); }
 }
 
-describe("§6 joint consensus", () => {
-  it("a change goes through a configuration of the old and the new voters, never at once", () => {
-    const cluster = oldCluster();
-    const seen = new Set<string>();
-    beginChange(cluster);
-    while (cluster.inFlight.length > 0) {
-      for (const node of cluster.nodesUp) seen.add(JSON.stringify(votersAt(node)));
-      cluster.deliver();
-    }
-    assert.deepEqual(seen, new Set(["[[1,2,3]]", "[[3,4,5],[1,2,3]]", "[[3,4,5]]"]));
-    const changes = cluster.node(3).log.filter((entry) => entry.configuration !== undefined);
-    const lengths = changes.map(({ configuration }) => configuration!.votersOld.length);
-    assert.deepEqual(lengths, [3, 0]);
-  });
-
-  it("entries go to the servers of both configurations", () => {
-    const cluster = oldCluster();
-    beginChange(cluster);
-    const index = cluster.propose(1, "while it is joint");
-    cluster.stabilize();
-    for (const id of [2, 3, 4, 5]) assert.ok(cluster.node(id).log.length >= index, `node ${id}`);
-  });
-
+describe("joint consensus", () => {
   it("any server of either configuration may lead", () => {
     for (const id of [1, 2, 3, 4, 5]) {
       const node = loneNode({ id, configuration: JOINT, terms: [1] });
@@ -110,7 +77,7 @@ describe("§6 joint consensus", () => {
     }
   });
 
-  it("commitment needs a majority of the old and one of the new, each by itself", () => {
+  it("trap 12: commitment needs a majority of the old and one of the new, each by itself", () => {
     const cases: { from: NodeId[]; commitIndex: number }[] = [
       { from: [2], commitIndex: 0 },
       { from: [2, 3], commitIndex: 0 },
@@ -208,34 +175,6 @@ describe("§6 joint consensus", () => {
     cluster.stabilize();
     assert.deepEqual([cluster.node(id).core.commitIndex, NEW.includes(id)], [index, true]);
   });
-});
-
-describe("§6 three more issues", () => {
-  it("a new server is sent the log without being counted for majorities", () => {
-    const node = loneLeader({ configuration: configurationOf(OLD, { learners: [4, 5] }) });
-    acknowledgeAll(node, [4, 5]);
-    assert.equal(node.core.commitIndex, 0, "node 1 and two without a vote");
-    acknowledgeAll(node, [2]);
-    assert.equal(node.core.commitIndex, 1);
-  });
-
-  it("a new server becomes a voter once it has caught up with the rest, not before", () => {
-    const cluster = new CoreCluster({ nodes: 4, configuration: configurationOf(OLD) });
-    cluster.elect(1);
-    cluster.heartbeat(1);
-    cluster.propose(1, "a", "b", "c");
-    cluster.stabilize();
-    cluster.node(1).entriesPerMessageMax = 1;
-    cluster.change(1, [{ action: "add", id: 4 }]);
-    const { lastIndex } = cluster.node(1).core;
-    for (let hop = 0; votersAt(cluster.node(1)).join() === OLD.join(); hop += 1) {
-      assert.ok(hop < 100, "it never became one");
-      cluster.deliver();
-    }
-    assert.ok(cluster.node(4).log.length >= lastIndex, `at ${cluster.node(4).log.length}`);
-    cluster.stabilize();
-    assert.deepEqual(votersAt(cluster.node(4)), [[1, 2, 3, 4]]);
-  });
 
   it("a leader that is not in the new one manages it without counting itself", () => {
     const node = loneLeader({ voters: [1, 2, 3] });
@@ -254,34 +193,7 @@ describe("§6 three more issues", () => {
     assert.deepEqual([node.core.commitIndex, roleOf(node)], [3, "follower"]);
   });
 
-  it("it steps down when the new one is committed; then one of the new leads", () => {
-    const cluster = oldCluster();
-    beginChange(cluster);
-    cluster.stabilize();
-    assert.equal(roleOf(cluster.node(1)), "follower");
-    assert.equal(cluster.node(1).core.membership.isRemoved, true);
-    if (cluster.leader === null) cluster.elect(4);
-    assert.ok(NEW.includes(cluster.leader!.id));
-  });
-
-  it("who hears a leader gives no vote and takes over no term from who was removed", () => {
-    for (const preVote of [true, false]) {
-      const node = loneNode({ terms: [1], voters: [1, 2] });
-      node.receive(2, appendEntries({ prevLogIndex: 1, prevLogTerm: 1 }));
-      node.takeOutgoing();
-      node.receive(3, requestVote({ term: 9, lastLogTerm: 1, lastLogIndex: 1, preVote }));
-      assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
-      assert.deepEqual([node.core.term, node.core.leaderId], [1, 2]);
-    }
-  });
-
-  it("nor does a leader that a majority answers", () => {
-    const node = loneLeader();
-    node.receive(3, requestVote({ term: 9, lastLogTerm: 1, lastLogIndex: 1 }));
-    assert.deepEqual([node.core.isLeader, node.core.term], [true, 1]);
-  });
-
-  it("so who was removed and is not told deposes nobody, however often it tries", () => {
+  it("who was removed and is not told deposes nobody, however often it tries", () => {
     const cluster = oldCluster();
     cluster.cut(1, 3);
     cluster.change(1, [{ action: "remove", id: 3 }]);
@@ -296,14 +208,5 @@ describe("§6 three more issues", () => {
       cluster.deliver(({ from, to }) => from === 3 || to === 3);
     }
     assert.deepEqual([cluster.leader?.id, cluster.leader?.core.term], [1, term]);
-  });
-
-  it("a normal election is not affected: who has waited an election timeout grants", () => {
-    const node = loneNode({ terms: [1] });
-    node.receive(2, appendEntries({ prevLogIndex: 1, prevLogTerm: 1 }));
-    node.takeOutgoing();
-    node.fire("leaderContact");
-    node.receive(3, requestVote({ term: 2, lastLogTerm: 1, lastLogIndex: 1 }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
   });
 });
