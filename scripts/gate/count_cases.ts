@@ -24,7 +24,7 @@ function findParents(cases: readonly TestCase[]): { all: Set<string>; failed: Se
  *
  * @param cases What a runner reported.
  */
-export function leafCases(cases: readonly TestCase[]): TestCase[] {
+function leafCases(cases: readonly TestCase[]): TestCase[] {
   const parents = findParents(cases);
   return cases.filter(({ path, outcome }) => {
     const name = path.join(separator);

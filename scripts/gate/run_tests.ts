@@ -84,7 +84,7 @@ function denoFileOf({ file, path }: TestCase, output: string): string {
  * @param cases What the runner reported.
  * @param output What the runner printed.
  */
-export function unreportedFiles(
+function unreportedFiles(
   run: Pick<TestRun, "runtime" | "files">,
   cases: readonly TestCase[],
   output: string,
