@@ -12,7 +12,6 @@
  *
  * @module
  */
-import assert from "node:assert/strict";
 import { catalogue as lazyCatalogue } from "../../src/cli/catalogue.ts";
 import { doubtClock } from "../../src/cli/certificate_dates.ts";
 import { runGuardPartner } from "../../src/cli/child/guard_partner.ts";
@@ -225,10 +224,8 @@ export class LineWorld extends ClusterWorld {
   }
 
   /** How a line ends. */
-  async outcome({ ended }: RunningLine): Promise<RanLine> {
-    const ran = await this.settle(ended);
-    assert.ok(!(ran instanceof Error), String(ran));
-    return ran;
+  outcome({ ended }: RunningLine): Promise<RanLine> {
+    return this.result(ended);
   }
 
   /** Runs a command line to its end. */
@@ -240,10 +237,5 @@ export class LineWorld extends ClusterWorld {
   cutOff({ machine }: RunningLine): void {
     const nodes = this.cluster.nodes.map(({ id }) => machineName(id));
     this.world.network.cut({ from: [machine.name], to: nodes, bothWays: true });
-  }
-
-  /** Lets time pass. */
-  async pass(milliseconds: number): Promise<void> {
-    await this.world.scheduler.run({ untilMs: this.nowMs + milliseconds });
   }
 }

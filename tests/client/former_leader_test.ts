@@ -23,7 +23,7 @@ class FormerLeaderWorld extends ClusterWorld {
     await world.until(() => world.cluster.leader !== null && world.cluster.hasFormed, "a leader");
     const { raft } = world.cluster.leader!.running!;
     if (world.cluster.leader !== world.former) {
-      await world.given(raft.transferLeadership({ target: world.former.id }));
+      await world.result(raft.transferLeadership({ target: world.former.id }));
       await world.until(() => world.cluster.leader === world.former, "node 1 to lead");
     }
     return world;
@@ -41,12 +41,6 @@ class FormerLeaderWorld extends ClusterWorld {
     const endpoints = nodes.map(({ id }) => this.cluster.addressOf(id));
     return new KeyValueClient(new RaftClient(runtime, { endpoints, timeoutMs: 20_000 }));
   }
-
-  async given<T>(promise: Promise<T>): Promise<T> {
-    const outcome = await this.settle(promise);
-    assert.ok(!(outcome instanceof Error), String(outcome));
-    return outcome;
-  }
 }
 
 describe("a former leader", () => {
@@ -57,14 +51,14 @@ describe("a former leader", () => {
       const pinned = { endpoint: world.cluster.addressOf(former.id) };
       // Open before the pause: it finds the questions before it hears of the new term.
       const readers = Array.from({ length: READERS }, () => world.client([former]));
-      await world.given(readers[0]!.put("key", "old"));
-      for (const reader of readers) await world.given(reader.get("key", pinned));
+      await world.result(readers[0]!.put("key", "old"));
+      for (const reader of readers) await world.result(reader.get("key", pinned));
       former.machine.runtime!.process.pause();
-      await world.given(world.client(world.rest).put("key", "new"));
+      await world.result(world.client(world.rest).put("key", "new"));
       const reads = readers.map((reader) => reader.get("key", pinned));
       await world.world.scheduler.run({ untilMs: world.world.scheduler.nowMs + 100 });
       former.machine.runtime!.process.resume();
-      for (const read of await world.given(Promise.all(reads))) {
+      for (const read of await world.result(Promise.all(reads))) {
         assert.deepEqual([new TextDecoder().decode(read.value), read.servedBy], ["new", former.id]);
       }
       assert.equal(former.running!.raft.status().role, "follower");
@@ -78,8 +72,8 @@ describe("a former leader", () => {
       const pinned = { endpoint: world.cluster.addressOf(former.id) };
       const others = world.client(rest);
       const reader = world.client([former]);
-      await world.given(others.put("key", "old"));
-      assert.equal((await world.given(reader.get("key", pinned))).servedBy, former.id);
+      await world.result(others.put("key", "old"));
+      assert.equal((await world.result(reader.get("key", pinned))).servedBy, former.id);
       const cut = { from: [machineName(former.id)], to: rest.map(({ id }) => machineName(id)) };
       world.world.network.cut(cut);
       assert.equal(former.running!.raft.status().role, "leader", "it has not noticed");
@@ -90,15 +84,15 @@ describe("a former leader", () => {
         return read;
       });
       const lost = reader.put("lost", "in the minority");
-      await world.given(others.put("key", "new"));
+      await world.result(others.put("key", "new"));
       await world.until(() => former.running!.raft.status().role !== "leader", "it to step down");
       assert.equal(answered, 0);
       world.world.network.mendAll();
-      for (const read of await world.given(Promise.all(reads))) {
+      for (const read of await world.result(Promise.all(reads))) {
         assert.equal(new TextDecoder().decode(read.value), "new");
       }
-      const { revision } = await world.given(lost);
-      const found = await world.given(others.get("lost"));
+      const { revision } = await world.result(lost);
+      const found = await world.result(others.get("lost"));
       assert.deepEqual([found.revision, found.version], [revision, 1], "applied once");
     }
   });

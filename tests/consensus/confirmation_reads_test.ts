@@ -5,17 +5,15 @@ import { ReadQueue } from "../../src/consensus/state.ts";
 import { READS_WAITING_MAX } from "../../src/limits.ts";
 import { CoreCluster } from "../../src/simulator/cores/cluster.ts";
 import { configurationOf } from "../../src/simulator/cores/log.ts";
-import { acknowledgeAll, loneLeader, loneNode, sentTo } from "../kit/core_lone_node.ts";
+import {
+  acknowledgeAll,
+  loneLeader,
+  loneNode,
+  readyLeader,
+  sentTo,
+} from "../kit/core_lone_node.ts";
 import { accepted, appendEntries, rejected, vote } from "../kit/core_messages.ts";
 import type { CoreNode } from "../../src/simulator/cores/node.ts";
-
-/** A leader of term 1 whose no-op is committed. */
-function readyLeader(options: Parameters<typeof loneLeader>[0] = {}): CoreNode {
-  const node = loneLeader(options);
-  acknowledgeAll(node, [2, 3]);
-  node.takeOutgoing();
-  return node;
-}
 
 function ask(node: CoreNode, readId: number): void {
   node.run({ type: "readIndex", readId });

@@ -8,6 +8,7 @@ import {
   loneNode,
   nodesOfEveryRole,
   onlyAnswer,
+  readyLeader,
   roleOf,
 } from "../kit/core_lone_node.ts";
 import { accepted, appendEntries, requestVote, vote } from "../kit/core_messages.ts";
@@ -21,14 +22,6 @@ function transfer(node: CoreNode, target: number | null = 2, source: unknown = "
 function asked(node: CoreNode): number[] {
   return node.takeOutgoing().filter(({ message }) => message.type === "timeoutNow")
     .map(({ to }) => to);
-}
-
-/** A leader of term 1 whose log is at every follower. */
-function readyLeader(options: Parameters<typeof loneLeader>[0] = {}): CoreNode {
-  const node = loneLeader(options);
-  acknowledgeAll(node, [2, 3]);
-  node.takeOutgoing();
-  return node;
 }
 
 describe("leadership_transfer", () => {

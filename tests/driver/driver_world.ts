@@ -28,46 +28,21 @@ import { type Configuration, EntryKind, type Index } from "../../src/types.ts";
 import type { ProposalOutcome } from "../../src/wire/messages/client_messages.ts";
 import { encodeConfiguration } from "../../src/wire/messages/storage_codec.ts";
 import { CounterMachine } from "../state_machine/counter_machine.ts";
+import { HandClock } from "../hand_clock.ts";
 
 export const ELECTION_TIMEOUT_MS = 1_000;
 
 /** Microtasks that any code here needs at most to come to rest. */
 const HOPS = 50;
 
-/** More timers than that in one stretch of time are one that never ends. */
-const TIMERS_IN_A_PASS_MAX = 100_000;
-
-interface SetTimer {
-  readonly callback: () => void;
-  readonly dueMs: number;
-}
-
 /** A clock whose turns and timers run when a test says so. */
-export class DriverClock implements Clock {
-  atMs = 1_000;
+export class DriverClock extends HandClock {
+  override atMs = 1_000;
   #deferred: (() => void)[] = [];
-  readonly #timers = new Set<SetTimer>();
-  nowMs = () => this.atMs;
-  wallMs = () => 0;
 
-  defer = (callback: () => void): void => {
+  override defer = (callback: () => void): void => {
     this.#deferred.push(callback);
   };
-
-  setTimer = (callback: () => void, delayMs: number): SetTimer => {
-    const timer = { callback, dueMs: this.atMs + delayMs };
-    this.#timers.add(timer);
-    return timer;
-  };
-
-  clearTimer = (timer: unknown): void => {
-    this.#timers.delete(timer as SetTimer);
-  };
-
-  /** Timers that were neither fired nor cancelled. */
-  get waiting(): number {
-    return this.#timers.size;
-  }
 
   /** Runs the turns of the loop until nothing is left to do now. */
   async settle(): Promise<void> {
@@ -82,13 +57,8 @@ export class DriverClock implements Clock {
   /** Lets so much time pass, with the timers that come due in it. */
   async pass(durationMs: number): Promise<void> {
     const endMs = this.atMs + durationMs;
-    for (let fired = 0;; fired += 1) {
-      const [next] = [...this.#timers].sort((a, b) => a.dueMs - b.dueMs);
-      if (next === undefined || next.dueMs > endMs) break;
-      assert.ok(fired < TIMERS_IN_A_PASS_MAX, `timers fire for ever at ${this.atMs} ms`);
-      this.atMs = Math.max(this.atMs, next.dueMs);
-      this.#timers.delete(next);
-      next.callback();
+    for (const callback of this.dueUntil(endMs)) {
+      callback();
       await this.settle();
     }
     this.atMs = endMs;

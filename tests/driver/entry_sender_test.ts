@@ -7,24 +7,14 @@ import { TailCache } from "../../src/driver/tail_cache.ts";
 import type { Log, RecordBatch } from "../../src/storage/log/log.ts";
 import type { Transport } from "../../src/transport/transport.ts";
 import { NotingDriver } from "./driver_world.ts";
+import { appendEntries } from "../kit/core_messages.ts";
 
 const BATCH: RecordBatch = { firstIndex: 3, lastIndex: 4, bytes: new Uint8Array(96) };
 
 const EFFECT: SendEntries = {
   to: 2,
   lastIndex: 4,
-  message: {
-    type: "appendEntriesRequest",
-    term: 7,
-    prevLogIndex: 2,
-    prevLogTerm: 6,
-    leaderCommit: 2,
-    readSequence: 0,
-    session: 0,
-    provenToken: 0,
-    isNotice: false,
-    entries: null,
-  },
+  message: appendEntries({ term: 7, prevLogIndex: 2, prevLogTerm: 6, leaderCommit: 2 }),
 };
 
 /** A sender of a leader of term 7 whose cache is empty: entries come from the log, when told to. */

@@ -2,60 +2,23 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Timer } from "../../src/consensus/input.ts";
 import { SuccessionTurns, Timers } from "../../src/driver/timers.ts";
-import type { Clock, Random } from "../../src/runtime/runtime.ts";
+import type { Random } from "../../src/runtime/runtime.ts";
 import { MembershipWorld } from "../node/cluster/membership_world.ts";
+import { HandClock } from "../hand_clock.ts";
 
 const OPTIONS = { heartbeatMs: 100, electionTimeoutMs: 1_000 };
 
-interface SetTimer {
-  readonly callback: () => void;
-  readonly dueMs: number;
-}
-
-/** A clock whose timers fire when a test says so. */
-class HandClock implements Clock {
-  atMs = 0;
-  setCount = 0;
-  readonly #set = new Set<SetTimer>();
-  nowMs = () => this.atMs;
-  wallMs = () => 0;
-  defer = () => assert.fail("timers defer nothing");
-
-  /** Timers that were neither fired nor cancelled. */
-  get waiting(): number {
-    return this.#set.size;
-  }
-
-  setTimer = (callback: () => void, delayMs: number): SetTimer => {
-    this.setCount += 1;
-    const timer = { callback, dueMs: this.atMs + delayMs };
-    this.#set.add(timer);
-    return timer;
-  };
-
-  clearTimer = (timer: unknown): void => {
-    this.#set.delete(timer as SetTimer);
-  };
+/** A clock that can be early, and stand still. */
+class UnevenClock extends HandClock {
+  override defer = () => assert.fail("timers defer nothing");
 
   /** Fires the timer that is due next, so much before it is due. */
   fireEarly(byMs: number): void {
-    const [timer] = [...this.#set];
-    assert.equal(this.#set.size, 1);
+    const [timer] = [...this.timers];
+    assert.equal(this.timers.size, 1);
     this.atMs = timer!.dueMs - byMs;
-    this.#set.delete(timer!);
+    this.timers.delete(timer!);
     timer!.callback();
-  }
-
-  /** Moves time to `toMs`, firing each timer when it is due. */
-  advance(toMs: number): void {
-    for (;;) {
-      const [next] = [...this.#set].sort((a, b) => a.dueMs - b.dueMs);
-      if (next === undefined || next.dueMs > toMs) break;
-      this.atMs = Math.max(this.atMs, next.dueMs);
-      this.#set.delete(next);
-      next.callback();
-    }
-    this.atMs = toMs;
   }
 
   /** Lets time pass without a turn of the loop, then fires what is due. */
@@ -67,7 +30,7 @@ class HandClock implements Clock {
 
 /** Timers, and what expired when. */
 class TimersWorld {
-  readonly clock = new HandClock();
+  readonly clock = new UnevenClock();
   readonly expired: [Timer, number][] = [];
   readonly timers: Timers;
   /** What the next election timeout is drawn from, from 0 to 1. */

@@ -94,3 +94,11 @@ export function onlyAnswer<Type extends Message["type"]>(
   assert(message.type === type, () => `the message is a ${message.type}`);
   return message as Message & { readonly type: Type };
 }
+
+/** A leader whose no-op the nodes 2 and 3 have acknowledged, and that has nothing to send. */
+export function readyLeader(options: LoneNodeOptions = {}): CoreNode {
+  const node = loneLeader(options);
+  acknowledgeAll(node, [2, 3]);
+  node.takeOutgoing();
+  return node;
+}

@@ -52,15 +52,6 @@ class ProgramWorld extends WaitingWorld {
     return [leader, ...rafts.filter((raft) => raft !== leader)] as [Raft, Raft, Raft];
   }
 
-  /** Waits for a promise while the world runs. */
-  async result<Result>(promise: Promise<Result>): Promise<Result> {
-    let isDone = false;
-    const seen = promise.finally(() => isDone = true);
-    seen.catch(() => {});
-    await this.until(() => isDone);
-    return await seen;
-  }
-
   /** The error that a promise ends with. */
   async failure(promise: Promise<unknown>): Promise<RaftError> {
     return await this.result(promise.then(() => assert.fail("it worked"), (error) => error));

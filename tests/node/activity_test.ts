@@ -25,15 +25,6 @@ class ActivityWorld extends ClusterWorld {
     return activity;
   }
 
-  async pass(ms: number, each: () => void = () => {}): Promise<void> {
-    const { scheduler } = this.world;
-    const until = () => {
-      each();
-      return false;
-    };
-    await scheduler.run({ untilMs: scheduler.nowMs + ms, until });
-  }
-
   /** Everybody has done something for a second since somebody looked first. */
   async watched(): Promise<{ leader: SimulatedNode; followers: SimulatedNode[] }> {
     await this.until(() => this.cluster.leader !== null, "a leader");

@@ -30,7 +30,7 @@ export class ClusterWorld {
   readonly cluster: SimulatedCluster;
 
   /** Starts the nodes of a cluster. */
-  constructor(seed: number, options: Omit<SimulatedClusterOptions, "world">) {
+  constructor(seed: number | string, options: Omit<SimulatedClusterOptions, "world">) {
     this.world = new SimulatedWorld({ seed, drain });
     this.cluster = new SimulatedCluster({ world: this.world, ...options });
     this.cluster.startAll();
@@ -59,10 +59,27 @@ export class ClusterWorld {
     return outcome!.value;
   }
 
+  /** What a promise gives while the world runs; it must not fail. */
+  async result<T>(promise: Promise<T>): Promise<T> {
+    const outcome = await this.settle(promise);
+    if (outcome instanceof Error) throw outcome;
+    return outcome;
+  }
+
+  /** Lets time pass, and calls `each` after every event. */
+  async pass(durationMs: number, each: () => void = () => {}): Promise<void> {
+    const { scheduler } = this.world;
+    const until = (): boolean => {
+      each();
+      return false;
+    };
+    await scheduler.run({ untilMs: scheduler.nowMs + durationMs, until });
+    assert.deepEqual(this.cluster.defects, []);
+  }
+
   /** Has whoever leads take this command. */
   async propose(command: Uint8Array): Promise<void> {
     await this.until(() => this.cluster.leader !== null, "a leader");
-    const outcome = await this.settle(this.cluster.leader!.running!.raft.propose(command));
-    assert.ok(!(outcome instanceof Error), String(outcome));
+    await this.result(this.cluster.leader!.running!.raft.propose(command));
   }
 }

@@ -33,12 +33,6 @@ class SlowWorld extends ClusterWorld {
     this.stores = stores;
   }
 
-  async result<T>(promise: Promise<T>): Promise<T> {
-    const outcome = await this.settle(promise);
-    if (outcome instanceof Error) throw outcome;
-    return outcome;
-  }
-
   /** Whether a node has deleted some of the keys, and others not. */
   isWithin(id: NodeId, changesBefore: number): boolean {
     const deleted = this.stores.get(id)!.history.end - changesBefore;

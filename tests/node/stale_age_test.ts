@@ -1,38 +1,17 @@
 /** The ages that nodes tell of their states, with processes that pause and leaders cut off. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import {
-  machineName,
-  SimulatedCluster,
-  type SimulatedNode,
-} from "../../src/simulator/cluster/simulated_cluster.ts";
-import { SimulatedWorld } from "../../src/simulator/world/simulated_runtime.ts";
+import { machineName, type SimulatedNode } from "../../src/simulator/cluster/simulated_cluster.ts";
 import { encodeKvCommand, encodeKvQuery } from "../../src/wire/messages/kv_codec.ts";
-import { drain } from "../microtask_drain.ts";
+import { ClusterWorld } from "./cluster_world.ts";
 
 const HEARTBEAT_MS = 100;
 const KEY = new TextEncoder().encode("k");
 const QUERY = encodeKvQuery({ type: "get", key: KEY });
 
-class AgeWorld {
-  readonly world: SimulatedWorld;
-  readonly cluster: SimulatedCluster;
-
+class AgeWorld extends ClusterWorld {
   constructor(nodeCount: number) {
-    this.world = new SimulatedWorld({ seed: "ages", drain });
-    this.cluster = new SimulatedCluster({
-      world: this.world,
-      nodeCount,
-      heartbeatMs: HEARTBEAT_MS,
-      electionTimeoutMs: 1_000,
-    });
-    this.cluster.startAll();
-  }
-
-  async pass(ms: number): Promise<void> {
-    const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + ms, until: () => false });
-    assert.deepEqual(this.cluster.defects, []);
+    super("ages", { nodeCount, heartbeatMs: HEARTBEAT_MS, electionTimeoutMs: 1_000 });
   }
 
   /** The leader of a cluster that has been at rest for a while. */

@@ -53,6 +53,15 @@ export class WaitingWorld {
     assert.ok(condition(), `What was waited for did not happen: ${condition}\n${this.story}`);
   }
 
+  /** Waits for a promise while the world runs. */
+  async result<Result>(promise: Promise<Result>): Promise<Result> {
+    let isDone = false;
+    const seen = promise.finally(() => isDone = true);
+    seen.catch(() => {});
+    await this.until(() => isDone);
+    return await seen;
+  }
+
   /** Runs for so long, whatever happens. */
   async pass(durationMs: number): Promise<void> {
     await this.world.scheduler.run({ untilMs: this.world.scheduler.nowMs + durationMs });

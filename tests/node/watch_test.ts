@@ -40,12 +40,6 @@ class WatchWorld extends ClusterWorld {
     return new KeyValueClient(client);
   }
 
-  async result<T>(promise: Promise<T>): Promise<T> {
-    const outcome = await this.settle(promise);
-    if (outcome instanceof Error) throw outcome;
-    return outcome;
-  }
-
   async put(count: number, bytes = 0): Promise<void> {
     for (let i = 0; i < count; i += 1) {
       const value = `${this.#written.length} `;

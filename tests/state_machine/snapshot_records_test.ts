@@ -12,6 +12,7 @@ import {
   SnapshotRecordReader,
 } from "../../src/state_machine/snapshot_frames.ts";
 import { fc } from "../fast_check.ts";
+import { asyncChunks } from "./async_chunks.ts";
 
 const FORMAT: SnapshotFormat = { name: "test", kind: 9, version: 1 };
 const KEY_VALUE: SnapshotFormat = { name: "key-value store", kind: 2, version: 2 };
@@ -27,10 +28,6 @@ function framesOf(
   const frames: Uint8Array[] = [];
   for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) frames.push(frame);
   return frames;
-}
-
-async function* asyncChunks(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
-  for (const chunk of chunks) yield chunk;
 }
 
 /** Restores a key-value store from integers as they are, in frames that are as they should be. */

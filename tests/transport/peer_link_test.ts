@@ -22,6 +22,7 @@ import {
   replyOf,
   TransportWorld,
 } from "./transport_world.ts";
+import { appendEntries } from "../kit/core_messages.ts";
 
 const SILENCE_MS = 3_000;
 
@@ -107,15 +108,7 @@ function readRequest(readId: number) {
 function appendOne(payloadBytes: number, index = 1) {
   const batch = createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes });
   const message: AppendEntriesRequest = {
-    type: "appendEntriesRequest",
-    term: 1,
-    prevLogIndex: index - 1,
-    prevLogTerm: 0,
-    leaderCommit: 0,
-    readSequence: 0,
-    session: 0,
-    provenToken: 0,
-    isNotice: false,
+    ...appendEntries({ prevLogIndex: index - 1 }),
     entries: {
       firstIndex: index,
       lastIndex: index,

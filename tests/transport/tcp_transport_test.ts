@@ -88,15 +88,7 @@ function readRequest(readId: number): Message {
 /** An AppendEntries that carries a batch from the start of the log on. */
 function appendOf({ firstIndex, lastIndex }: RecordBatch): Message {
   return {
-    type: "appendEntriesRequest",
-    term: 1,
-    prevLogIndex: firstIndex - 1,
-    prevLogTerm: 0,
-    leaderCommit: 0,
-    readSequence: 0,
-    session: 0,
-    provenToken: 0,
-    isNotice: false,
+    ...appendEntries({ prevLogIndex: firstIndex - 1 }),
     entries: { firstIndex, lastIndex, termRuns: [], configurations: [], source: null },
   };
 }

@@ -3,57 +3,10 @@ import { describe, it } from "node:test";
 import { WaitingNotice } from "../../../src/cli/output/waiting_notice.ts";
 import type { EndpointObservation } from "../../../src/client/pending/request_report.ts";
 import { detectRuntime } from "../../../src/runtime/detect.ts";
-import type { Clock, TimerHandle } from "../../../src/runtime/runtime.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
-
-/** A clock whose timers fire when it is moved on. */
-class HandClock implements Clock {
-  #nowMs = 0;
-  readonly #timers = new Map<TimerHandle, { readonly dueMs: number; readonly fire: () => void }>();
-
-  nowMs(): number {
-    return this.#nowMs;
-  }
-
-  wallMs(): number {
-    return this.#nowMs;
-  }
-
-  setTimer(fire: () => void, delayMs: number): TimerHandle {
-    const handle = {} as TimerHandle;
-    this.#timers.set(handle, { dueMs: this.#nowMs + delayMs, fire });
-    return handle;
-  }
-
-  clearTimer(timer: TimerHandle): void {
-    this.#timers.delete(timer);
-  }
-
-  defer(callback: () => void): void {
-    callback();
-  }
-
-  get timerCount(): number {
-    return this.#timers.size;
-  }
-
-  /** Lets so much time pass, and every timer fire when it is due. */
-  pass(spanMs: number): void {
-    const endMs = this.#nowMs + spanMs;
-    for (;;) {
-      const due = [...this.#timers].filter(([, { dueMs }]) => dueMs <= endMs)
-        .sort(([, one], [, other]) => one.dueMs - other.dueMs)[0];
-      if (due === undefined) break;
-      const [handle, { dueMs, fire }] = due;
-      this.#timers.delete(handle);
-      this.#nowMs = dueMs;
-      fire();
-    }
-    this.#nowMs = endMs;
-  }
-}
+import { HandClock } from "../../hand_clock.ts";
 
 function seen(id: number, text: string, reached: boolean): EndpointObservation {
   return { id, nodeId: id, voter: true, address: `10.0.0.${id}:7238`, reached, text };
@@ -77,14 +30,14 @@ describe("WaitingNotice", () => {
     const { clock, cluster, lines } = watched();
     cluster.requestCounts = { open: 1, settled: 0 };
     cluster.observations = [seen(1, "connection refused", false)];
-    clock.pass(900);
+    clock.advance(clock.atMs + 900);
     assert.deepEqual(lines, []);
-    clock.pass(4_000);
+    clock.advance(clock.atMs + 4_000);
     assert.deepEqual(lines, [
       "waiting for an answer, 4s more at most (--timeout): node 1 at 10.0.0.1:7238: " +
       "connection refused",
     ]);
-    assert.equal(clock.timerCount, 0);
+    assert.equal(clock.waiting, 0);
   });
 
   it("names a leader where nodes answer and none leads, and those that are not there", () => {
@@ -94,7 +47,7 @@ describe("WaitingNotice", () => {
       seen(1, "candidate, term 4", true),
       seen(2, "connection refused", false),
     ];
-    clock.pass(1_500);
+    clock.advance(clock.atMs + 1_500);
     assert.deepEqual(lines, [
       "waiting for a leader, 59s more at most (--timeout): node 2 at 10.0.0.2:7238: " +
       "connection refused",
@@ -105,19 +58,19 @@ describe("WaitingNotice", () => {
     const { clock, cluster, lines, notice } = watched();
     for (let settled = 0; settled < 20; settled += 1) {
       cluster.requestCounts = { open: 3, settled };
-      clock.pass(500);
+      clock.advance(clock.atMs + 500);
     }
     cluster.requestCounts = { open: 0, settled: 20 };
-    clock.pass(10_000);
+    clock.advance(clock.atMs + 10_000);
     assert.deepEqual(lines, []);
     notice.end();
-    assert.equal(clock.timerCount, 0);
+    assert.equal(clock.waiting, 0);
   });
 
   it("says what the command itself waits for, although the cluster answers", () => {
     const { clock, lines, notice } = watched();
     notice.waitsFor("key k", "the key does not exist");
-    clock.pass(1_200);
+    clock.advance(clock.atMs + 1_200);
     assert.deepEqual(lines, [
       "waiting for key k, 4s more at most (--timeout): the key does not exist",
     ]);
@@ -130,11 +83,11 @@ describe("WaitingNotice", () => {
       const clock = new HandClock();
       const cluster = new FakeCluster();
       cluster.requestCounts = { open: 1, settled: 0 };
-      cluster.onAsk = () => clock.pass(1_500);
+      cluster.onAsk = () => clock.advance(clock.atMs + 1_500);
       await cluster.keyValue.put("k", "v");
       const runtime = { ...await detectRuntime(), clock };
       const { exit, errors } = await runLine(["get", "k", ...words], { host, cluster, runtime });
-      assert.deepEqual([exit, clock.timerCount], [0, 0]);
+      assert.deepEqual([exit, clock.waiting], [0, 0]);
       return errors;
     };
     assert.match(await told(true), /^waiting for an answer, 5s more at most/);

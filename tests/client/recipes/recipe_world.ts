@@ -45,10 +45,4 @@ export class RecipeWorld extends ClusterWorld {
     await this.pass(milliseconds);
     for (const node of nodes) this.cluster.start(node);
   }
-
-  /** Lets time pass. */
-  async pass(milliseconds: number): Promise<void> {
-    const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + milliseconds });
-  }
 }

@@ -58,6 +58,14 @@ export interface IntermediateOrder {
   readonly extensions?: readonly Extension[];
 }
 
+/** What differs between the certificates that an authority signs. */
+interface Signed {
+  readonly subject: string | Record<string, string[]>[];
+  readonly fromDays: number;
+  readonly toDays: number;
+  readonly extensions: Extension[];
+}
+
 /** The texts of a certificate. */
 export interface CertificateTexts {
   readonly ca: string;
@@ -108,14 +116,10 @@ export class TestAuthority {
     const { name = "test intermediate", fromDays = -1 } = order;
     const { extensions = [new BasicConstraintsExtension(true, undefined, true)] } = order;
     const keys = await newKeys();
-    const certificate = await X509CertificateGenerator.create({
+    const certificate = await this.#sign(keys, {
       subject: `CN=${name}`,
-      issuer: this.#certificate.subjectName,
-      notBefore: new Date(Date.now() + fromDays * DAY_MS),
-      notAfter: new Date(Date.now() + toDays * DAY_MS),
-      signingAlgorithm: CURVE,
-      publicKey: keys.publicKey,
-      signingKey: this.#keys.privateKey,
+      fromDays,
+      toDays,
       extensions: [...extensions],
     });
     return new TestAuthority(keys, certificate, this);
@@ -131,18 +135,14 @@ export class TestAuthority {
     const names = hosts.map((value) =>
       ({ type: /^[\d.]+$|:/.test(value) ? "ip" : "dns", value }) as const
     );
-    const certificate = await X509CertificateGenerator.create({
+    const certificate = await this.#sign(keys, {
       subject: [
         ...organization === undefined ? [] : [{ O: [organization] }],
         ...units.map((unit) => ({ OU: [unit] })),
         { CN: [name] },
       ],
-      issuer: this.#certificate.subjectName,
-      notBefore: new Date(Date.now() + fromDays * DAY_MS),
-      notAfter: new Date(Date.now() + toDays * DAY_MS),
-      signingAlgorithm: CURVE,
-      publicKey: keys.publicKey,
-      signingKey: this.#keys.privateKey,
+      fromDays,
+      toDays,
       extensions: [
         new ExtendedKeyUsageExtension(isForClients ? uses : [serverAuth]),
         new SubjectAlternativeNameExtension(names),
@@ -155,6 +155,19 @@ export class TestAuthority {
     const [own, signer] = [certificate.toString("pem"), this.ca];
     if (this.#root === null) return { ca: signer, certificate: own, key };
     return { ca: this.#root.ca, certificate: `${own}\n${signer}`, key };
+  }
+
+  /** Signs the public one of these keys, for the time between two days from now. */
+  #sign(keys: CryptoKeyPair, { fromDays, toDays, ...content }: Signed): Promise<X509Certificate> {
+    return X509CertificateGenerator.create({
+      ...content,
+      issuer: this.#certificate.subjectName,
+      notBefore: new Date(Date.now() + fromDays * DAY_MS),
+      notAfter: new Date(Date.now() + toDays * DAY_MS),
+      signingAlgorithm: CURVE,
+      publicKey: keys.publicKey,
+      signingKey: this.#keys.privateKey,
+    });
   }
 
   /** Writes the directory of a node; its certificate has the name of the node unless told. */

@@ -42,12 +42,6 @@ class AccessWorld extends ClusterWorld {
     return new RaftClient(runtime, { endpoints: this.cluster.addresses, timeoutMs: 10_000 });
   }
 
-  async result<T>(promise: Promise<T>): Promise<T> {
-    const outcome = await this.settle(promise);
-    if (outcome instanceof Error) throw outcome;
-    return outcome;
-  }
-
   async denies(promise: Promise<unknown>, words: RegExp): Promise<void> {
     const outcome = await this.settle(promise);
     assert.ok(outcome instanceof DeniedError, `${outcome}`);

@@ -63,17 +63,6 @@ class ExpiryWorld extends ClusterWorld {
     return { client, store: new KeyValueClient(client), runtime, dials };
   }
 
-  async result<T>(promise: Promise<T>): Promise<T> {
-    const outcome = await this.settle(promise);
-    if (outcome instanceof Error) throw outcome;
-    return outcome;
-  }
-
-  async pass(durationMs: number): Promise<void> {
-    const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + durationMs });
-  }
-
   async led(): Promise<this> {
     await this.until(() => this.cluster.leader !== null, "a leader");
     return this;

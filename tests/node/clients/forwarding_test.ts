@@ -31,17 +31,6 @@ class ForwardingWorld extends ClusterWorld {
     const others = this.cluster.nodes.filter((node) => node.id !== id);
     this.world.network.cut({ from: [name], to: others.map(({ machine }) => machine.name) });
   }
-
-  async result<T>(promise: Promise<T>): Promise<T> {
-    const outcome = await this.settle(promise);
-    if (outcome instanceof Error) throw outcome;
-    return outcome;
-  }
-
-  async pass(ms: number): Promise<void> {
-    const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + ms });
-  }
 }
 
 describe("a client that reaches one follower only", () => {

@@ -184,15 +184,6 @@ export class MembershipWorld extends WaitingWorld {
     ).join("\n");
   }
 
-  /** Waits for a promise of a node while the world runs. */
-  async result<Result>(promise: Promise<Result>): Promise<Result> {
-    let done = false;
-    const seen = promise.finally(() => done = true);
-    seen.catch(() => {});
-    await this.until(() => done);
-    return await seen;
-  }
-
   /** Has the leader change the members, when what is under way is done. */
   change(...changes: MemberChange[]): Promise<{ configurationIndex: number }> {
     return this.request({ changes, force: false });

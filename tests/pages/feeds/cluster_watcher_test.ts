@@ -32,11 +32,6 @@ class WatchedWorld extends ClusterWorld {
     assert.ok(!(view instanceof Error), String(view));
     return view;
   }
-
-  async pass(durationMs: number): Promise<void> {
-    const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + durationMs });
-  }
 }
 
 /** How many members do what. */

@@ -19,6 +19,7 @@ import {
   VoteRule,
 } from "../../../src/simulator/checkers/raft_rules.ts";
 import type { Member } from "../../../src/types.ts";
+import { appendEntries } from "../../kit/core_messages.ts";
 
 /** A log with entries of these terms. */
 function logOf(...terms: number[]): ObservedLog {
@@ -45,18 +46,7 @@ function acknowledgement(term: number, matchIndex: number): Message {
 }
 
 function heartbeat(term: number, leaderCommit: number): AppendEntriesRequest {
-  return {
-    type: "appendEntriesRequest",
-    term,
-    prevLogIndex: 0,
-    prevLogTerm: 0,
-    leaderCommit,
-    readSequence: 0,
-    session: 0,
-    provenToken: 0,
-    isNotice: false,
-    entries: null,
-  };
+  return appendEntries({ term, leaderCommit });
 }
 
 describe("Persistence", () => {
@@ -121,18 +111,7 @@ describe("VoteRule", () => {
 
 describe("PromiseRule", () => {
   const round = 5;
-  const request: Message = {
-    type: "appendEntriesRequest",
-    term: 2,
-    prevLogIndex: 0,
-    prevLogTerm: 0,
-    leaderCommit: 0,
-    readSequence: round,
-    session: 0,
-    provenToken: 0,
-    isNotice: false,
-    entries: null,
-  };
+  const request: Message = appendEntries({ term: 2, readSequence: round });
   const promise: Message = {
     type: "appendEntriesResponse",
     accepted: true,

@@ -13,6 +13,7 @@ import {
 import { DEDUPLICATION_LIMITS } from "../../../src/state_machine/exactly_once/deduplication.ts";
 import type { StateMachine } from "../../../src/state_machine/state_machine.ts";
 import { CounterMachine, decodeSum } from "../counter_machine.ts";
+import { asyncChunks } from "../async_chunks.ts";
 
 const QUERY = new Uint8Array(0);
 
@@ -26,10 +27,6 @@ function at(index: number, logTimeMs = index): { index: number; term: number; lo
 
 function payload(id: Uint8Array, ...command: number[]): Uint8Array {
   return encodeCommandPayload(id, Uint8Array.from(command));
-}
-
-async function* asyncChunks(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
-  for (const chunk of chunks) yield chunk;
 }
 
 function drawAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {

@@ -22,6 +22,7 @@ import { readSnapshotFrames } from "../../../src/state_machine/snapshot_frames.t
 import { valuesOf } from "../../slice.ts";
 import { NaiveDeduplication } from "./naive_deduplication.ts";
 import { fc } from "../../fast_check.ts";
+import { asyncChunks } from "../async_chunks.ts";
 
 const SMALL: DeduplicationLimits = {
   idsMax: 24,
@@ -112,10 +113,6 @@ function feed(
 
 function snapshotOf(table: Deduplication): Uint8Array[] {
   return [...encodeDeduplication(table.view())];
-}
-
-async function* asyncChunks(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
-  for (const chunk of chunks) yield chunk;
 }
 
 function restore(chunks: readonly Uint8Array[], limits = SMALL): Promise<Deduplication> {

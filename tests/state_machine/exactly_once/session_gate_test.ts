@@ -16,16 +16,13 @@ import {
 } from "../../../src/state_machine/exactly_once/command_id.ts";
 import { SESSION_LIMITS } from "../../../src/state_machine/exactly_once/session_table.ts";
 import { CounterMachine, decodeSum } from "../counter_machine.ts";
+import { asyncChunks } from "../async_chunks.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const KEEP_ALIVE = Uint8Array.of(SessionControl.keepAlive);
 
 function nonce(number: number): Uint8Array {
   return new Uint8Array(8).fill(number);
-}
-
-async function* once(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
-  for (const chunk of chunks) yield chunk;
 }
 
 /** A gate before a counter, and where its log stands. */
@@ -66,7 +63,7 @@ class GateWorld {
     const chunks = [...{ [Symbol.iterator]: () => this.gate.takeSnapshot() }];
     this.machine = new CounterMachine();
     this.gate = new CommandGate(this.machine);
-    await this.gate.restoreSnapshot(once(chunks));
+    await this.gate.restoreSnapshot(asyncChunks(chunks));
   }
 
   get sum(): number {

@@ -15,6 +15,7 @@ import {
 import { valuesOf } from "../../slice.ts";
 import { NaiveSessionTable } from "./naive_session_table.ts";
 import { fc } from "../../fast_check.ts";
+import { asyncChunks } from "../async_chunks.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 
@@ -48,16 +49,12 @@ const stepArbitrary: fc.Arbitrary<Step> = fc.record({
   timeoutMs: fc.constantFrom(10, 100, 1000),
 });
 
-async function* once(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
-  for (const chunk of chunks) yield chunk;
-}
-
 function snapshotOf(table: SessionTable): Uint8Array[] {
   return [...encodeSessions(table.view())];
 }
 
 function restore(chunks: readonly Uint8Array[], limits = SMALL): Promise<SessionTable> {
-  return restoreSessions(new ByteSource(once(chunks)), limits);
+  return restoreSessions(new ByteSource(asyncChunks(chunks)), limits);
 }
 
 /** A table and its model, fed with the same steps. */

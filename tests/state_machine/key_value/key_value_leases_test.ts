@@ -20,6 +20,7 @@ import {
 import { valuesOf } from "../../slice.ts";
 import { INVALID, NaiveKeyValueStore } from "./naive_key_value_store.ts";
 import { fc } from "../../fast_check.ts";
+import { asyncChunks } from "../async_chunks.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const NO_BYTES = new Uint8Array(0);
@@ -39,10 +40,6 @@ function put(key: string, lifetime?: KvLifetime): KvCommand {
   const command = { key: bytes(key), value: bytes("v"), condition: NO_CONDITION };
   const plain = { type: "put" as const, ...command, returnPrevious: false };
   return lifetime === undefined ? plain : { ...plain, lifetime };
-}
-
-async function* once(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
-  for (const chunk of chunks) yield chunk;
 }
 
 /** A store, its index and its log time. */
@@ -88,7 +85,7 @@ class Replica {
   async restart(): Promise<void> {
     const { snapshot } = this;
     this.store = new KeyValueStore();
-    await this.store.restoreSnapshot(once(snapshot));
+    await this.store.restoreSnapshot(asyncChunks(snapshot));
   }
 }
 

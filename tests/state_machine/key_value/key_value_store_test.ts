@@ -33,6 +33,7 @@ import {
 import { valuesOf } from "../../slice.ts";
 import { INVALID, NaiveKeyValueStore } from "./naive_key_value_store.ts";
 import { fc } from "../../fast_check.ts";
+import { asyncChunks } from "../async_chunks.ts";
 
 function bytes(text: string): Uint8Array {
   return new TextEncoder().encode(text);
@@ -81,10 +82,6 @@ class Replica {
   snapshot(): Uint8Array[] {
     return [...{ [Symbol.iterator]: () => this.store.takeSnapshot() }];
   }
-}
-
-async function* asyncChunks(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
-  for (const chunk of chunks) yield chunk;
 }
 
 function randomBytes(prng: Prng, lengthMax: number): Uint8Array {

@@ -5,47 +5,8 @@ import {
   generateLoad,
   type LoadReport,
 } from "../../../../src/cli/commands/bench/load_generator.ts";
-import type { Clock, TimerHandle } from "../../../../src/runtime/runtime.ts";
-
-/** A clock that moves when nothing else happens. */
-class TestClock implements Clock {
-  #nowMs = 0;
-  #sequence = 0;
-  readonly #timers = new Map<number, { readonly atMs: number; readonly callback: () => void }>();
-
-  nowMs(): number {
-    return this.#nowMs;
-  }
-
-  wallMs(): number {
-    return this.#nowMs;
-  }
-
-  setTimer(callback: () => void, delayMs: number): TimerHandle {
-    this.#timers.set(++this.#sequence, { atMs: this.#nowMs + delayMs, callback });
-    return this.#sequence;
-  }
-
-  clearTimer(timer: TimerHandle): void {
-    this.#timers.delete(timer as number);
-  }
-
-  defer(callback: () => void): void {
-    this.setTimer(callback, 0);
-  }
-
-  /** Fires timers in order until none is left. */
-  async run(): Promise<void> {
-    while (this.#timers.size > 0) {
-      const [next] = [...this.#timers].sort((a, b) => a[1].atMs - b[1].atMs || a[0] - b[0]);
-      const [id, { atMs, callback }] = next!;
-      this.#timers.delete(id);
-      this.#nowMs = atMs;
-      callback();
-      await Promise.resolve();
-    }
-  }
-}
+import type { Clock } from "../../../../src/runtime/runtime.ts";
+import { HandClock } from "../../../hand_clock.ts";
 
 type Done = (error: Error | null) => void;
 
@@ -59,7 +20,7 @@ interface Load {
 }
 
 async function measure({ respond, ...load }: Load): Promise<LoadReport & { peak: number }> {
-  const clock = new TestClock();
+  const clock = new HandClock();
   let underWay = 0;
   let peak = 0;
   const report = generateLoad({
@@ -76,7 +37,10 @@ async function measure({ respond, ...load }: Load): Promise<LoadReport & { peak:
       });
     },
   });
-  await clock.run();
+  for (const callback of clock.dueUntil(Infinity)) {
+    callback();
+    await Promise.resolve();
+  }
   return { ...await report, peak };
 }
 
