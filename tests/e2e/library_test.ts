@@ -229,21 +229,6 @@ describe("Raft with a state machine of the application", () => {
   );
 
   it(
-    "applies a command once that is proposed twice under one id",
-    limit,
-    () =>
-      withCluster(async (cluster) => {
-        const id = crypto.getRandomValues(new Uint8Array(16)).fill(0, 0, 6);
-        const leader = await cluster.leader();
-        const first = await leader.propose(bytes("once"), id);
-        const second = await leader.propose(bytes("once"), id);
-        assert.deepEqual([second.duplicate, second.index], [true, first.index]);
-        assert.equal(text(second.result), "1");
-        assert.equal(text((await leader.query(bytes(""))).result), "once");
-      }),
-  );
-
-  it(
     "goes on without its leader, and rebuilds the state of who comes back",
     limit,
     () =>

@@ -233,7 +233,7 @@ describe("the other files with every kind of damage", () => {
     printCounts("damaged identities", ends);
   });
 
-  it("refuses a snapshot with any byte flipped, and one that was cut", async () => {
+  it("refuses a snapshot with any byte flipped, and one that was cut or has grown", async () => {
     const files = new MemoryFiles();
     const store = await openStore(files.runtime);
     await writeSnapshot(store, 4);
@@ -250,7 +250,9 @@ describe("the other files with every kind of damage", () => {
         await joinHex(opened.state(opened.latest!));
       }, (error) => {
         checkRefusal(error, place);
-        assert.match((error as Error).message, /\.snapshot" at offset \d+/);
+        const { message } = error as Error;
+        assert.ok(message.includes(path), place);
+        assert.match(message, /\.snapshot" at offset \d+/);
         return true;
       }, place);
       ends[end] += 1;
@@ -261,6 +263,7 @@ describe("the other files with every kind of damage", () => {
       await refuse(damaged, `byte ${offset}`);
       await refuse(whole.slice(0, offset), `cut at ${offset}`);
     }
+    await refuse(Uint8Array.of(...whole, ...new Uint8Array(100)), "longer");
     printCounts("damaged snapshots", ends);
     assert.ok(ends["refusals at restoring"] > 2);
   });

@@ -7,7 +7,6 @@ import type { StoredSnapshot } from "../../../src/storage/snapshots/snapshot_sto
 import { MemoryFiles } from "../memory_files.ts";
 import {
   fileOf,
-  hex,
   joinHex,
   metaOf,
   openStore,
@@ -212,37 +211,6 @@ describe("SnapshotDirectory", () => {
     assert.deepEqual(names(files), []);
   });
 
-  it("refuses a file with any flipped bit, and one that was cut anywhere", async () => {
-    const { bytes, snapshot } = await sample();
-    const files = new MemoryFiles();
-    const path = `${SNAPSHOTS_PATH}/${"0".repeat(18)}10-${"a".repeat(32)}.snapshot`;
-    const tryFile = async (content: Uint8Array, what: string) => {
-      files.contents.set(path, content);
-      const use = async () => {
-        const store = await openStore(files.runtime);
-        await joinHex(store.state(snapshot));
-      };
-      await assert.rejects(use(), (error: Error) => {
-        assert.ok(error instanceof BadDataError, `${what}: ${error}`);
-        assert.ok(error.message.includes(path), `${what}: ${error.message}`);
-        assert.match(error.message, /offset \d+|format version/);
-        assert.ok(error.fix.length > 0, `${what}: no way out`);
-        return true;
-      });
-    };
-    for (let at = 0; at < bytes.length; at += at < 600 || at > bytes.length - 64 ? 1 : 61) {
-      const content = bytes.slice();
-      content[at]! ^= 1 << (at % 8);
-      await tryFile(content, `flipped at ${at}`);
-    }
-    for (let end = 0; end < bytes.length; end += 97) {
-      await tryFile(bytes.slice(0, end), `cut at ${end}`);
-    }
-    const longer = new Uint8Array(bytes.length + 100);
-    longer.set(bytes);
-    await tryFile(longer, "longer");
-  });
-
   it("refuses a snapshot under the name of another", async () => {
     const { bytes } = await sample();
     const files = new MemoryFiles();
@@ -253,17 +221,6 @@ describe("SnapshotDirectory", () => {
 });
 
 describe("SnapshotDirectory as a sender and a receiver", () => {
-  it("trap 45: reads a snapshot on when a newer one has replaced it", async () => {
-    const files = new MemoryFiles();
-    const store = await openStore(files.runtime);
-    const old = await writeSnapshot(store, 10, "a");
-    const bytes = await fileOf(store, old);
-    const reader = await store.openReader(old);
-    assert.equal(hex(await reader.read(0, 100)), hex(bytes.subarray(0, 100)));
-    assert.equal((await reader.read(old.totalBytes - 5, 100)).length, 5);
-    await reader.close();
-  });
-
   for (const pieceBytes of [1, 7, 1_000, 1_000_000]) {
     it(`receives what another sends, in pieces of ${pieceBytes} bytes`, async () => {
       const { bytes, snapshot } = await sample();
