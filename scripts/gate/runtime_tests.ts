@@ -16,7 +16,10 @@ const drain = "tests/microtask_drain.ts";
 
 /** What has to be the same on every runtime, or else the rule above would not hold. */
 const testsOfRuntimes =
-  /^tests\/(?:toolchain_|runtime\/|transport\/|simulator\/(?:world\/|determinism_|prng_))/;
+  /^tests\/(?:toolchain_|runtime\/|simulator\/.*(?:scheduler|contract|determinism|prng)_)/;
+
+/** Decodes texts of several encodings, with the runtime's decoder. */
+const testOfEncodings = "tests/transport/pem_file_test.ts";
 
 /** The command line of the npm package starts programs on Node. */
 const testsOfPrograms = /^tests\/cli\/child\//;
@@ -37,6 +40,7 @@ export function findRuntimeTests(files: readonly string[], read: ReadText): Set<
   const importsOf = importsOfTests(read, drain);
   return new Set(files.filter((file) => {
     if (testsOfRuntimes.test(file) || testsOfPrograms.test(file)) return true;
+    if (file === testOfEncodings) return true;
     if (testsOfBun.test(file)) return false;
     return [...importsOf(file)].some((target) => runtimeModules.test(target));
   }));
