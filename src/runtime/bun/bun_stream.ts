@@ -124,10 +124,17 @@ export class BunStream implements ByteStream, BunSocketEvents {
     if (this.#queue.length === 0) this.#socket.shutdown();
   }
 
-  /** Gives the other side a while to end its half, and this side's rest a while to be sent. */
+  /**
+   * Gives the other side a while to end its half, and this side's rest a while to be sent. What the
+   * kernel has by then it goes on to send to a slow reader, as on node:net: a reset would drop it.
+   */
   #linger(): void {
     if (this.#lingerTimer !== null || this.#gone) return;
-    this.#lingerTimer = setTimeout(() => this.destroy(), LINGER_MS);
+    this.#lingerTimer = setTimeout(() => {
+      this.#closing = true;
+      if (this.#queue.length === 0) this.#socket.close();
+      this.destroy();
+    }, LINGER_MS);
   }
 
   /** The socket is gone. */
@@ -202,6 +209,8 @@ export interface BunSocket {
   resume(): void;
   /** Sends the FIN. Where the other side's was seen, this closes. */
   shutdown(): void;
+  /** Closes, and leaves what the kernel has taken to it. */
+  close(): void;
   /** Closes with a reset. Calls `close` before it returns. */
   terminate(): void;
 }

@@ -1,0 +1,53 @@
+/** The end of a connection that Bun's own listener has accepted. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import * as net from "node:net";
+import process from "node:process";
+import { describe, it } from "node:test";
+import * as tls from "node:tls";
+import { detectRuntime } from "../../../src/runtime/detect.ts";
+import type { TlsOptions } from "../../../src/runtime/runtime.ts";
+import { TestAuthority } from "../../e2e/kit/certificates.ts";
+import { runningRuntime } from "../real_harness.ts";
+
+const HOST = "127.0.0.1";
+
+/** More than the kernel of a reader holds, and less than that of a writer. */
+const ANSWER_BYTES = 1 << 20;
+
+/** How much of an answer somebody gets who begins to read when the other side has given up. */
+async function readLate(own: TlsOptions | null): Promise<number> {
+  let closed = (): void => {};
+  const isClosed = new Promise<void>((resolve) => closed = resolve);
+  const { network } = await detectRuntime();
+  const listener = await network.listen({
+    ...{ host: HOST, port: 0, hearsRefused: true },
+    ...own && { tls: own },
+    onConnection(stream) {
+      const data = (): void => {
+        stream.write(new Uint8Array(ANSWER_BYTES));
+        stream.close();
+      };
+      stream.start({ data, closed });
+    },
+  });
+  const to = { host: HOST, port: listener.port };
+  const socket = own === null ? net.connect(to) : tls.connect({ ...to, ca: own.ca });
+  socket.write("?");
+  await isClosed;
+  await listener.close();
+  let bytes = 0;
+  socket.on("data", (chunk) => bytes += chunk.length);
+  await once(socket, "end");
+  return bytes;
+}
+
+describe("BunStream", () => {
+  const skip = (runningRuntime !== "bun" || process.platform !== "linux") && "needs Bun on Linux";
+
+  it("leaves to the kernel what a slow reader has not taken when it ends", { skip }, async () => {
+    const own = await (await TestAuthority.create()).issue({ name: "node-1", isForServers: true });
+    const received = await Promise.all([readLate(null), readLate(own)]);
+    assert.deepEqual(received, [ANSWER_BYTES, ANSWER_BYTES]);
+  });
+});
