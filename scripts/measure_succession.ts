@@ -13,7 +13,6 @@ import type { Page } from "playwright-core";
 import type { RaftClient } from "../mod.ts";
 import { openClusterPages } from "../src/pages/cluster_pages.ts";
 import { detectRuntime } from "../src/runtime/detect.ts";
-import { listenHttp } from "../src/runtime/shared/system_http.ts";
 import { launchBrowser, openLink } from "../tests/browser/kit/browser.ts";
 import { elapse } from "../tests/e2e/kit/eventually.ts";
 import { TestCluster } from "../tests/e2e/kit/test_cluster.ts";
@@ -95,8 +94,7 @@ const browser = await launchBrowser();
 try {
   await cluster.start();
   const { raft: client } = await cluster.client();
-  const { clock } = await detectRuntime();
-  const pages = await openClusterPages({ listenHttp }, { client, clock, listen: "127.0.0.1:0" });
+  const pages = await openClusterPages(await detectRuntime(), { client, listen: "127.0.0.1:0" });
   const { page } = await openLink(browser, pages.link);
   const all: Times[] = [];
   const say = (name: string, times: Times): void =>

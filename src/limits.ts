@@ -469,9 +469,6 @@ export const EXPIRED_PATIENCE_MS = 60_000;
 /** The most connections to the pages that a node shows of itself (`--http`). */
 export const HTTP_CONNECTIONS_MAX = 64;
 
-/** The most requests of one of them whose answers are not on their way yet: browsers have one. */
-export const HTTP_REQUESTS_MAX = 4;
-
 /** The longest request for such a page, line and headers, in bytes. */
 export const HTTP_REQUEST_BYTES_MAX = 8 * KIB;
 

@@ -11,11 +11,12 @@
  *
  * @module
  */
-import type { HttpAnswer, HttpRequest } from "../runtime/process.ts";
+import { JSON_TYPE } from "../gateways/http/calls.ts";
 import type { Clock, PeerCertificate } from "../runtime/runtime.ts";
 import type { LiveView } from "../wire/messages/live_view.ts";
-import { STARTING } from "../gateways/node_pages.ts";
-import type { PageGuard } from "../gateways/page_guard.ts";
+import { STARTING } from "./node_pages.ts";
+import type { PageGuard } from "./page_guard.ts";
+import type { Page, PageRequest } from "./page_server.ts";
 
 /** What the pages are made of. */
 export interface BrowserPagesOptions {
@@ -55,7 +56,7 @@ export class BrowserPages {
   }
 
   /** The page at `path`; null where there is none. */
-  async answer(path: string, request: HttpRequest): Promise<HttpAnswer | null> {
+  async answer(path: string, request: PageRequest): Promise<Page | null> {
     switch (path) {
       case "/":
         return html((await import("./generated/live_page.ts")).page);
@@ -68,7 +69,7 @@ export class BrowserPages {
     }
   }
 
-  async #livePage(request: HttpRequest): Promise<HttpAnswer> {
+  async #livePage(request: PageRequest): Promise<Page> {
     const { guard, clock } = this.#options;
     const refusal = await guard.refusal(request);
     const isTrusted = refusal === null;
@@ -86,8 +87,7 @@ export class BrowserPages {
       ? {}
       : { changes: null, refusal: KEYS_REFUSED, takesToken: guard.takesToken };
     const body = this.#textOf(view, withheld);
-    const contentType = "application/json; charset=utf-8";
-    return { status: 200, contentType, body, headers: HEADERS, isAskedOften: true };
+    return { status: 200, contentType: JSON_TYPE, body, headers: HEADERS, isAskedOften: true };
   }
 
   /** Many look at one view: its text is made once for all who see the same of it. */
@@ -101,7 +101,7 @@ export class BrowserPages {
   }
 
   /** The token opens everything. A certificate may open the pages, and not every key. */
-  async #mayReadKeys(request: HttpRequest): Promise<boolean> {
+  async #mayReadKeys(request: PageRequest): Promise<boolean> {
     const { certificate } = request;
     if (certificate === undefined || "reason" in certificate) return true;
     const { guard, mayReadEverything } = this.#options;
@@ -109,7 +109,7 @@ export class BrowserPages {
   }
 }
 
-function html(body: string): HttpAnswer {
+function html(body: string): Page {
   return { status: 200, contentType: "text/html; charset=utf-8", body, headers: HEADERS };
 }
 

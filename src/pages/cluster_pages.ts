@@ -8,18 +8,18 @@ import { joinAddress } from "../address.ts";
 import type { RaftClient } from "../client/raft_client.ts";
 import { parseAddress } from "../config/address.ts";
 import { InvalidRequestError } from "../errors.ts";
-import type { HostProcess } from "../runtime/process.ts";
-import type { Clock } from "../runtime/runtime.ts";
+import { TEXT_TYPE } from "../gateways/http/calls.ts";
+import type { Runtime } from "../runtime/runtime.ts";
 import type { Address } from "../types.ts";
 import { BrowserPages } from "./browser_pages.ts";
 import { ClusterWatcher } from "./feeds/cluster_watcher.ts";
-import { PageGuard } from "../gateways/page_guard.ts";
+import { PageGuard } from "./page_guard.ts";
+import { servePages } from "./page_server.ts";
 
 /** How the pages are served. */
 export interface ClusterPagesOptions {
   /** Finds the cluster; it stays that of whoever gave it. */
   readonly client: RaftClient;
-  readonly clock: Clock;
   /** `HOST:PORT`; port 0 for any that is free. */
   readonly listen: Address;
   /** Opens events and changed keys; nobody sees them unless given. */
@@ -43,8 +43,8 @@ export interface ClusterPages {
  * @throws {InvalidRequestError} If the token is so short that it opens nothing.
  */
 export async function openClusterPages(
-  host: Pick<HostProcess, "listenHttp">,
-  { client, clock, listen, token }: ClusterPagesOptions,
+  { network, clock }: Pick<Runtime, "network" | "clock">,
+  { client, listen, token }: ClusterPagesOptions,
 ): Promise<ClusterPages> {
   const watcher = new ClusterWatcher({ client, clock, servedBy: null });
   const secret = token === undefined ? null : new TextEncoder().encode(token);
@@ -57,12 +57,13 @@ export async function openClusterPages(
     view: (isTrusted, seen) => watcher.view(isTrusted, seen),
   });
   const wanted = parseAddress(listen);
-  const server = await host.listenHttp({
-    ...wanted,
+  const server = await servePages(wanted, {
+    network,
+    clock,
     answer: async (path, request) =>
       await pages.answer(path, request) ?? {
         status: 404,
-        contentType: "text/plain; charset=utf-8",
+        contentType: TEXT_TYPE,
         body: "There is / (the cluster), /learn and /live (JSON)\n",
       },
   });

@@ -12,12 +12,13 @@ import { InvalidRequestError } from "../errors.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { NodeReadings } from "../observability/node_readings.ts";
 import type { HostProcess } from "../runtime/process.ts";
-import type { Clock, PeerCertificate, Routes } from "../runtime/runtime.ts";
+import type { Clock, Network, PeerCertificate } from "../runtime/runtime.ts";
 import type { Credentials } from "../transport/credentials.ts";
 import type { Address, NodeId } from "../types.ts";
 import type { ToldEvent } from "../wire/messages/client_messages.ts";
 import { NamedListener } from "../node/port/named_listener.ts";
 import type { ClusterWatcher } from "./feeds/cluster_watcher.ts";
+import type { Page, PageRequest } from "./page_server.ts";
 
 /** What the pages are of. */
 interface ShownNode {
@@ -52,8 +53,7 @@ export interface HttpPagesOptions {
   readonly tls?: Credentials | undefined;
   /** Whether a token may be seen on its way. */
   readonly insecure: boolean;
-  /** Where hosts are; see {@linkcode NamedListener}. */
-  readonly routes?: Routes | undefined;
+  readonly network: Network;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -75,7 +75,7 @@ const nowhere: HttpPages = {
  */
 export async function openHttpPages(
   host: HostProcess,
-  { listen, tokenPath, tls, insecure, routes, clock, logger }: HttpPagesOptions,
+  { listen, tokenPath, tls, insecure, network, clock, logger }: HttpPagesOptions,
 ): Promise<HttpPages> {
   if (listen === undefined) return nowhere;
   const isSecret = tls !== undefined || insecure || isLoopback(listen);
@@ -84,10 +84,11 @@ export async function openHttpPages(
   }
   // Files that cannot be used are told now, and not to whoever asks first.
   await tls?.read();
-  const { NodePages } = await import("../gateways/node_pages.ts");
+  const { NodePages } = await import("./node_pages.ts");
   const { BrowserPages } = await import("./browser_pages.ts");
   const { ClusterWatcher } = await import("./feeds/cluster_watcher.ts");
-  const { PageGuard, rememberFor } = await import("../gateways/page_guard.ts");
+  const { PageGuard, rememberFor } = await import("./page_guard.ts");
+  const { servePages } = await import("./page_server.ts");
   const readToken = tokenPath === undefined ? null : () => host.files.read(tokenPath);
   const guard = new PageGuard(readToken);
   const fault = await guard.fault();
@@ -112,16 +113,11 @@ export async function openHttpPages(
     view: async (isTrusted, seen) => await watcher?.view(isTrusted, seen) ?? null,
     mayReadEverything: (certificate) => node?.mayReadEverything(certificate) === true,
   });
+  const answer = async (path: string, request: PageRequest): Promise<Page> =>
+    await browserPages.answer(path, request) ?? await pages.answer(path, request);
   const server = await NamedListener.open(parseAddress(listen), {
-    ...{ routes, clock, logger },
-    open: (at) =>
-      host.listenHttp({
-        ...at,
-        answer: async (path, request) =>
-          await browserPages.answer(path, request) ?? await pages.answer(path, request),
-        tls: tls === undefined ? undefined : () => tls.latest(),
-        clock,
-      }),
+    ...{ routes: network.routes, clock, logger },
+    open: (at) => servePages(at, { network, clock, answer, tls }),
   });
   const { address } = server;
   const scheme = tls === undefined ? "http" : "https";

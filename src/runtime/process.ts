@@ -1,12 +1,10 @@
 /**
  * The process around the program, as the command line sees it: arguments, environment, the three
  * standard streams, signals, child processes, the few file operations that people's files need, and
- * a small HTTP server for pages that a node shows of itself. Nodes and clients never use it: they
- * have the Runtime.
+ * requests to the HTTP servers of others. Nodes and clients never use it: they have the Runtime.
  *
  * @module
  */
-import type { Clock, PeerCertificate, TlsOptions } from "./runtime.ts";
 
 /** The signals that the program reacts to or sends. */
 export type SignalName =
@@ -292,8 +290,6 @@ export interface HostProcess {
   nowMs(): number;
   /** What this process has taken of its machine. */
   usage(): ProcessUsage;
-  /** Listens for requests of pages. Rejects with a NetworkError. */
-  listenHttp(options: HttpServerOptions): Promise<HttpServer>;
   /** Asks the HTTP server of another program. Rejects with a NetworkError. */
   requestHttp(options: HttpRequestOptions): Promise<HttpReply>;
   /** Sets the code to end with; the process ends when nothing is left to do. */
@@ -360,31 +356,6 @@ export interface HostProcess {
   openLinePipe(): Promise<LinePipe>;
 }
 
-/** What a request says besides its path. */
-export interface HttpRequest {
-  /** The header of this name; empty where there is none. */
-  readonly authorization: string;
-  /** What follows the `?` of its address; empty unless given. */
-  readonly query?: string;
-  /** Who asks, or why a certificate does not tell; left out where nothing is encrypted. */
-  readonly certificate?: PeerCertificate | { readonly reason: string };
-}
-
-/** What is answered to a request. */
-export interface HttpAnswer {
-  readonly status: number;
-  /** With its character set, such as `application/json; charset=utf-8`. */
-  readonly contentType: string;
-  readonly body: string;
-  /** What else its head says. */
-  readonly headers?: Readonly<Record<string, string>>;
-  /**
-   * Whoever asks for it does so again within seconds: an encrypted connection is kept for that. A
-   * plain one always is.
-   */
-  readonly isAskedOften?: boolean;
-}
-
 /** A request to the HTTP server of another program. */
 export interface HttpRequestOptions {
   readonly host: string;
@@ -408,25 +379,4 @@ export interface HttpRequestOptions {
 export interface HttpReply {
   readonly status: number;
   readonly text: string;
-}
-
-/** How to listen for requests. */
-export interface HttpServerOptions {
-  readonly host: string;
-  /** 0 chooses one. */
-  readonly port: number;
-  /** Answers a GET of this path, which comes without its query; anything else is refused. */
-  readonly answer: (path: string, request: HttpRequest) => Promise<HttpAnswer>;
-  /** Says what to encrypt with from now on; asked for each connection. Plain unless given. */
-  readonly tls?: (() => Promise<TlsOptions>) | undefined;
-  /** By which a connection outlives its certificate; that of the system unless given. */
-  readonly clock?: Clock;
-}
-
-/** A server that listens. It does not keep the process alive. */
-export interface HttpServer {
-  /** The port in use, also where 0 was asked for. */
-  readonly port: number;
-  /** Ends, with all its connections. */
-  close(): Promise<void>;
 }

@@ -158,6 +158,13 @@ export interface ListenOptions {
    * asked for each connection.
    */
   readonly protocols?: () => readonly string[];
+  /**
+   * With `tls`: each handshake waits for it, so that it meets what was given to
+   * {@linkcode Listener.setTls} by then. It never rejects.
+   *
+   * @ignore
+   */
+  readonly beforeHandshake?: () => Promise<unknown>;
   /** See {@linkcode RefusalWriter}. */
   readonly refusal?: RefusalWriter;
   /**

@@ -4,7 +4,6 @@ import type {
   FileStream,
   GroupOptions,
   HostProcess,
-  HttpServer,
   InputStream,
   LineEditor,
   LineEditorOptions,
@@ -154,10 +153,6 @@ export class FakeHost implements HostProcess {
 
   usage(): ProcessUsage {
     return { residentBytes: 64 * 2 ** 20, cpuSeconds: 1.5 };
-  }
-
-  listenHttp(): Promise<HttpServer> {
-    throw new Error("Nobody listens in a unit test");
   }
 
   /** What other programs answer. */

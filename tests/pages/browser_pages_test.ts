@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BrowserPages } from "../../src/pages/browser_pages.ts";
-import { PageGuard, rememberFor } from "../../src/gateways/page_guard.ts";
+import { PageGuard, rememberFor } from "../../src/pages/page_guard.ts";
 import type { LiveView } from "../../src/wire/messages/live_view.ts";
 
 const TOKEN = "a-token-of-many-characters";

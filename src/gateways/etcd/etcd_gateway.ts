@@ -8,15 +8,14 @@ import type { Requests } from "../../driver/requests/requests.ts";
 import type { WatchLine } from "../../driver/requests/unread_news.ts";
 import { ENTRY_BYTES_MAX, ETCD_WATCH_PROGRESS_MS } from "../../limits.ts";
 import { etcdMetrics } from "../../observability/etcd_metrics.ts";
-import type { HttpAnswer } from "../../runtime/process.ts";
 import type { Clock } from "../../runtime/runtime.ts";
 import type { KeyValueStore } from "../../state_machine/key_value/key_value_store.ts";
 import type { Term } from "../../types.ts";
 import { Forwarders } from "../../node/clients/forwarder.ts";
-import { NodePages } from "../node_pages.ts";
+import { MetricsPage } from "../metrics_page.ts";
 import type { AnsweringNode } from "../../node/gateway.ts";
 import type { ThisNode } from "../../node/this_node.ts";
-import type { HttpClient, HttpOptions } from "../http/calls.ts";
+import type { HttpAnswer, HttpClient, HttpOptions } from "../http/calls.ts";
 import { CallCounts } from "./call_counts.ts";
 import { ClusterClient } from "./cluster/cluster_client.ts";
 import type { EtcdClient } from "./cluster/etcd_client.ts";
@@ -31,7 +30,7 @@ export class EtcdGateway {
   readonly #node: EtcdNode;
   /** The ways to the leader. */
   readonly #forwarders: Forwarders;
-  readonly #pages: NodePages;
+  readonly #metrics: MetricsPage;
   /** Begins when the node stops. */
   readonly stopping: Stopping = new Stopping();
   readonly counts: CallCounts = new CallCounts(etcdCalls);
@@ -41,9 +40,8 @@ export class EtcdGateway {
     this.#answering = answering;
     this.#forwarders = new Forwarders(answering.node.runtime, answering.requests);
     this.#node = new SeenNode(answering);
-    const { node: { options }, requests } = answering;
-    this.#pages = new NodePages({
-      readings: () => requests.readings(),
+    const { node: { options } } = answering;
+    this.#metrics = new MetricsPage({
       usage: options.etcd?.usage ?? (() => null),
       moreMetrics: etcdMetrics,
     });
@@ -82,7 +80,7 @@ export class EtcdGateway {
 
   /** The page that `--http` has, for tools that expect it here, with etcd's names as well. */
   metrics(): Promise<HttpAnswer> {
-    return this.#pages.answer("/metrics");
+    return this.#metrics.answer(this.#answering.requests.readings());
   }
 
   /** Ends what goes on for long. */

@@ -78,6 +78,20 @@ export interface HttpExchange extends Incoming {
   listen(listener: Pick<GrpcListener, "cancelled" | "drained">): void;
 }
 
+/** A whole answer to such a request. */
+export interface HttpAnswer {
+  readonly status: number;
+  /** With its character set, as the next two have it. */
+  readonly contentType: string;
+  readonly body: string;
+}
+
+/** The type of an answer for people. */
+export const TEXT_TYPE = "text/plain; charset=utf-8";
+
+/** The type of an answer for programs. */
+export const JSON_TYPE = "application/json; charset=utf-8";
+
 /** Who takes them. No method throws. */
 export interface HttpHandler {
   grpc(call: GrpcCall): void;

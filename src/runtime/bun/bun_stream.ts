@@ -7,7 +7,7 @@
 import { clearTimeout, setTimeout } from "node:timers";
 import { joinAddress } from "../../address.ts";
 import { plainBytes } from "../../bytes.ts";
-import { KEEP_ALIVE_MS, UNREAD_MS_MAX } from "../../limits.ts";
+import { KEEP_ALIVE_MS } from "../../limits.ts";
 import type { ByteStream, ByteStreamHandler, PeerCertificate } from "../runtime.ts";
 import { LINGER_MS } from "../shared/socket_stream.ts";
 import { watchSocket } from "../shared/stalled_connections.ts";
@@ -42,8 +42,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
     this.remoteAddress = joinAddress({ host: socket.remoteAddress, port: socket.remotePort });
     socket.setNoDelay(true);
     socket.setKeepAlive(true, KEEP_ALIVE_MS);
-    const destroy = (): void => this.destroy();
-    this.#unwatch = watchSocket(socket, { unreadMsMax: UNREAD_MS_MAX, destroy });
+    this.#unwatch = watchSocket(socket, () => this.destroy());
   }
 
   /** Bytes that the kernel has not taken yet. */

@@ -5,6 +5,7 @@
  * @module
  */
 import { joinAddress } from "../../address.ts";
+import { joinBytes } from "../../bytes.ts";
 import type { ListenOptions, TlsOptions } from "../runtime.ts";
 import { beginsWithTls } from "../tls_start.ts";
 import { OpeningStream, SPEAKS_NO_TLS } from "../shared/opening_stream.ts";
@@ -67,6 +68,8 @@ class Entrance implements BunSocketEvents {
   readonly #security: () => Security;
   /** Why the handshake has failed. */
   #error: Error | null = null;
+  /** What has come while the handshake waits; null where it does not. */
+  #hello: Uint8Array[] | null = null;
   #isEncrypted = false;
 
   constructor(socket: UpgradableSocket, options: ListenOptions, security: () => Security) {
@@ -84,7 +87,8 @@ class Entrance implements BunSocketEvents {
   received(first: Uint8Array): void {
     // What follows is for the encrypted socket, which reads it itself.
     if (this.#isEncrypted) return;
-    if (beginsWithTls(first)) return this.#encrypt(first);
+    if (this.#hello !== null) return void this.#hello.push(first);
+    if (beginsWithTls(first)) return this.#prepare(first);
     const stream = new BunStream(this.#socket);
     if (this.#options.isTlsOptional === true) this.opening.become(stream);
     else this.opening.refuse(stream, SPEAKS_NO_TLS);
@@ -98,6 +102,7 @@ class Entrance implements BunSocketEvents {
   }
 
   closed(error: Error | null): void {
+    this.#hello = null;
     const reason = this.#error ?? error;
     // Bun calls this from within terminate, which the program may have called itself.
     queueMicrotask(() =>
@@ -115,6 +120,21 @@ class Entrance implements BunSocketEvents {
     if (protocols === undefined) return {};
     const names = protocols().map((name) => `${String.fromCharCode(name.length)}${name}`);
     return { ALPNProtocols: names.join("") };
+  }
+
+  #prepare(first: Uint8Array): void {
+    const { beforeHandshake } = this.#options;
+    if (beforeHandshake === undefined) return this.#encrypt(first);
+    this.#hello = [first];
+    this.#socket.pause();
+    void beforeHandshake().then(() => {
+      // It has ended meanwhile.
+      if (this.#hello === null) return;
+      const hello = joinBytes(this.#hello);
+      this.#hello = null;
+      this.#socket.resume();
+      this.#encrypt(hello);
+    });
   }
 
   #encrypt(first: Uint8Array): void {

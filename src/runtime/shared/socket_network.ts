@@ -80,7 +80,7 @@ export async function examineTls(tls: TlsOptions): Promise<TlsFacts> {
 }
 
 /** The port that a server listens on. */
-export function portOf(server: net.Server): number {
+function portOf(server: net.Server): number {
   const address = server.address();
   return typeof address === "object" && address !== null ? address.port : 0;
 }

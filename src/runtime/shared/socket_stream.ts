@@ -14,7 +14,7 @@ import type * as net from "node:net";
 import { clearTimeout, setTimeout } from "node:timers";
 import { joinAddress } from "../../address.ts";
 import { plainBytes } from "../../bytes.ts";
-import { KEEP_ALIVE_MS, UNREAD_MS_MAX } from "../../limits.ts";
+import { KEEP_ALIVE_MS } from "../../limits.ts";
 import type { ByteStream, ByteStreamHandler, PeerCertificate } from "../runtime.ts";
 import { watchSocket } from "./stalled_connections.ts";
 import { networkError } from "./system_error.ts";
@@ -33,8 +33,7 @@ export interface Dialing {
 
 /** Ends an accepted socket where the other side takes nothing any more. */
 export function watchAccepted(socket: net.Socket): void {
-  const destroy = (): void => void socket.destroy();
-  socket.once("close", watchSocket(socket, { unreadMsMax: UNREAD_MS_MAX, destroy }));
+  socket.once("close", watchSocket(socket, () => void socket.destroy()));
 }
 
 /** A connection over a socket of node:net or node:tls. */

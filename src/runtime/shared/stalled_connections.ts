@@ -12,7 +12,7 @@
 import { readFile } from "node:fs/promises";
 import type { Socket } from "node:net";
 import { clearInterval, setInterval } from "node:timers";
-import { UNANSWERED_MS_MAX } from "../../limits.ts";
+import { UNANSWERED_MS_MAX, UNREAD_MS_MAX } from "../../limits.ts";
 
 /** How often the table is read; a connection is given up late by as much. */
 const CHECK_MS = UNANSWERED_MS_MAX / 3;
@@ -36,8 +36,6 @@ export interface AcceptedConnection {
   readonly remotePort: number;
   /** The sum of what the program has written, more or less: it stands still while nothing is. */
   readonly writtenBytes: number;
-  /** How long its program may take nothing while the machine answers, in milliseconds. */
-  readonly unreadMsMax: number;
   /** Ends it at once. */
   destroy(): void;
 }
@@ -105,9 +103,7 @@ export class StalledConnections {
     }
     let endedCount = 0;
     for (const [connection, { unansweredTries, sinceMs }] of this.#findings) {
-      if (nowMs - sinceMs < (unansweredTries > 0 ? UNANSWERED_MS_MAX : connection.unreadMsMax)) {
-        continue;
-      }
+      if (nowMs - sinceMs < (unansweredTries > 0 ? UNANSWERED_MS_MAX : UNREAD_MS_MAX)) continue;
       endedCount += 1;
       connection.destroy();
     }
@@ -124,11 +120,11 @@ export const acceptedConnections = new StalledConnections();
  */
 export function watchSocket(
   socket: Pick<Socket, "localPort" | "remoteAddress" | "remotePort" | "bytesWritten">,
-  options: Pick<AcceptedConnection, "unreadMsMax" | "destroy">,
+  destroy: () => void,
 ): () => void {
   const { localPort = 0, remoteAddress = "", remotePort = 0 } = socket;
   const connection: AcceptedConnection = {
-    ...options,
+    destroy,
     localPort,
     remoteHost: remoteAddress,
     remotePort,

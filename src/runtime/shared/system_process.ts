@@ -17,8 +17,6 @@ import type {
   HostProcess,
   HttpReply,
   HttpRequestOptions,
-  HttpServer,
-  HttpServerOptions,
   InputStream,
   LineEditor,
   LineEditorOptions,
@@ -79,12 +77,6 @@ export class SystemProcess implements HostProcess {
   usage(): ProcessUsage {
     const { user, system } = process.cpuUsage();
     return { residentBytes: process.memoryUsage().rss, cpuSeconds: (user + system) / 1e6 };
-  }
-
-  /** Listens for requests of pages; loads what that takes. */
-  async listenHttp(options: HttpServerOptions): Promise<HttpServer> {
-    const { listenHttp } = await import("./system_http.ts");
-    return await listenHttp(options);
   }
 
   /** Asks the HTTP server of another program; loads what that takes. */

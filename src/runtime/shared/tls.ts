@@ -58,7 +58,7 @@ export function secureOptions(options: TlsOptions): SecureOptions {
 const MIN_VERSION = "TLSv1.3";
 
 /** What a server of node:tls is told; throws as {@linkcode secureOptions} does. */
-export function serverOptions(options: TlsOptions): tls.TlsOptions {
+function serverOptions(options: TlsOptions): tls.TlsOptions {
   return { ...secureOptions(options), minVersion: MIN_VERSION };
 }
 
@@ -85,7 +85,7 @@ class EncryptedStream extends SocketStream {
   readonly #source: Handle | null = null;
   #isPaused = false;
 
-  constructor(socket: Socket, certificate: PeerCertificate) {
+  constructor(socket: Socket, certificate: PeerCertificate | null) {
     super(socket, certificate);
     const { _handle } = socket as { readonly _handle?: Handle | null };
     if ("Deno" in globalThis) this.#source = _handle?._parent ?? null;
@@ -128,7 +128,7 @@ export class TlsAcceptor {
     this.#server.on("secureConnection", function (this: Entrance, socket) {
       watchAccepted(socket);
       const judgement = judge(socket);
-      if (isFailure(judgement)) this.opening.refuse(new SocketStream(socket), judgement);
+      if (isFailure(judgement)) this.opening.refuse(new EncryptedStream(socket, null), judgement);
       else this.opening.become(new EncryptedStream(socket, judgement));
     });
     this.#server.on("tlsClientError", function (this: Entrance, error, socket) {
@@ -157,15 +157,22 @@ export class TlsAcceptor {
       socket.pause();
       socket.unshift(first);
       if (beginsWithTls(first)) {
-        const own = { opening, ALPNProtocols: this.#protocols() };
-        const entrance: Entrance = Object.assign(Object.create(this.#server), own);
-        return void entrance.emit("connection", socket);
+        const { beforeHandshake } = this.#options;
+        if (beforeHandshake === undefined) return this.#encrypt(socket, opening);
+        return void beforeHandshake().then(() => this.#encrypt(socket, opening));
       }
       watchAccepted(socket);
       if (this.#options.isTlsOptional === true) opening.become(new SocketStream(socket));
       else opening.refuse(new SocketStream(socket), SPEAKS_NO_TLS);
     });
     this.#options.onConnection(opening);
+  }
+
+  #encrypt(socket: Socket, opening: OpeningStream): void {
+    if (socket.destroyed) return;
+    const own = { opening, ALPNProtocols: this.#protocols() };
+    const entrance: Entrance = Object.assign(Object.create(this.#server), own);
+    entrance.emit("connection", socket);
   }
 
   /** What is spoken on the next connection, as TLS writes it. */
@@ -206,7 +213,7 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
 }
 
 /** Who the other side is, or why it is not let in, after a handshake. */
-export function judgeSocket(
+function judgeSocket(
   socket: tls.TLSSocket,
   options: Pick<Handshake, "side" | "authorities" | "host">,
 ): PeerCertificate | TlsFailure {

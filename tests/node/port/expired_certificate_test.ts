@@ -12,10 +12,11 @@ import { promisify } from "node:util";
 import { Raft, RaftPort } from "../../../mod.ts";
 import { joinBytes } from "../../../src/bytes.ts";
 import { Flag, FrameType, PREFACE } from "../../../src/gateways/http/http2/frames.ts";
+import { servePages } from "../../../src/pages/page_server.ts";
 import { detectRuntime } from "../../../src/runtime/detect.ts";
 import type { TimerHandle } from "../../../src/runtime/runtime.ts";
-import { listenHttp } from "../../../src/runtime/shared/system_http.ts";
 import { SystemClock } from "../../../src/runtime/system_clock.ts";
+import { Credentials } from "../../../src/transport/credentials.ts";
 import { helloOfClient } from "../../../src/transport/dial.ts";
 import { encodeGreeting } from "../../../src/wire/messages/hello_codec.ts";
 import { type CertificateTexts, TestAuthority } from "../../e2e/kit/certificates.ts";
@@ -76,9 +77,8 @@ const GET_2 = joinBytes([
 /** Every kind of port; they trust the authority of the node, and these. */
 async function openDoors(authorities: readonly string[]) {
   const directory = mkdtempSync(join(tmpdir(), "raft-expired-"));
-  let ca = "";
   const write = (others: readonly string[]): void => {
-    ca = [own.ca, ...others].join("\n");
+    const ca = [own.ca, ...others].join("\n");
     const files = { "ca.crt": ca, "node.crt": own.certificate, "node.key": own.key };
     for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
   };
@@ -94,9 +94,9 @@ async function openDoors(authorities: readonly string[]) {
   const port = await RaftPort.open(shared);
   const group = await Raft.start({ port, ...cluster, dataPath: join(directory, "2") });
   let pagesAsked = (): Promise<void> => Promise.resolve();
-  const pages = await listenHttp({
-    ...{ host: HOST, port: 0, clock },
-    tls: () => Promise.resolve({ ...own, ca }),
+  const pages = await servePages({ host: HOST, port: 0 }, {
+    ...runtime,
+    tls: new Credentials({ directory }, { ...runtime, holder: "node" }),
     answer: async (_, { certificate }) => {
       await pagesAsked();
       const body = "reason" in certificate! ? certificate.reason : "welcome";

@@ -1,15 +1,15 @@
 /** Requests to the HTTP server of another program: here the one of our own pages. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { servePages } from "../../../src/pages/page_server.ts";
+import { detectRuntime } from "../../../src/runtime/detect.ts";
 import { requestHttp } from "../../../src/runtime/shared/http_request.ts";
-import { listenHttp } from "../../../src/runtime/shared/system_http.ts";
 
 describe("requestHttp", () => {
   it("sends the headers that it is given", async () => {
     const host = "127.0.0.1";
-    const server = await listenHttp({
-      host,
-      port: 0,
+    const server = await servePages({ host, port: 0 }, {
+      ...await detectRuntime(),
       answer: (_, { authorization }) =>
         Promise.resolve({ status: 200, contentType: "text/plain", body: authorization }),
     });

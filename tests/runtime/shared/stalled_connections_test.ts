@@ -10,7 +10,6 @@ import {
   readConnectionTables,
   StalledConnections,
 } from "../../../src/runtime/shared/stalled_connections.ts";
-import { listenHttp } from "../../../src/runtime/shared/system_http.ts";
 import { createRealHarness } from "../real_harness.ts";
 
 const HEAD = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid\n";
@@ -44,7 +43,6 @@ function connection(
     remoteHost,
     remotePort: 40000,
     writtenBytes: 100,
-    unreadMsMax: UNREAD_MS_MAX,
     ended: false,
     destroy() {
       this.ended = true;
@@ -150,21 +148,5 @@ describe("acceptedConnections", () => {
     for (const socket of [reading, stopped]) socket.destroy();
     await listener.close();
     await harness.dispose();
-  });
-
-  it("end where a reader of a page has stopped", { skip }, async () => {
-    const body = "x".repeat(32 << 20);
-    const answer = () => Promise.resolve({ status: 200, contentType: "text/plain", body });
-    const server = await listenHttp({ host: "127.0.0.1", port: 0, answer });
-    const socket = net.connect({ host: "127.0.0.1", port: server.port });
-    socket.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    await new Promise((resolve) => socket.once("readable", resolve));
-    await passTime();
-    let receivedBytes = 0;
-    socket.on("error", () => {});
-    socket.on("data", (chunk) => receivedBytes += chunk.length);
-    await new Promise((resolve) => socket.once("close", resolve));
-    assert.ok(receivedBytes < body.length, `received ${receivedBytes} bytes`);
-    await server.close();
   });
 });

@@ -138,9 +138,7 @@ async function play(
   const tls = tlsDir === undefined ? undefined : { directory: tlsDir };
   const client = await connectCluster({ runtime, endpoints, tls });
   undo.push(() => client.close());
-  const page = headless
-    ? null
-    : await openDemoPage(host, { runtime, client, firstNode: endpoints[0]! });
+  const page = headless ? null : await openDemoPage(runtime, { client, firstNode: endpoints[0]! });
   if (page !== null) {
     undo.push(() => page.close());
     pageLines(page, host).forEach(context.show);

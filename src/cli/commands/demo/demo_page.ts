@@ -13,27 +13,20 @@ import type { ConnectedCluster } from "../../cluster/cluster.ts";
 
 const TOKEN_BYTES = 18;
 
-/**
- * Serves the page beside the first node, on the next port, or on any where that one is taken.
- *
- * @param host The process that serves it.
- * @param options What it shows.
- */
+/** Serves the page beside the first node, on the next port, or on any where that one is taken. */
 export async function openDemoPage(
-  host: HostProcess,
-  { runtime, client, firstNode }: {
-    readonly runtime: Runtime;
+  runtime: Runtime,
+  { client, firstNode }: {
     readonly client: ConnectedCluster;
     readonly firstNode: Address;
   },
 ): Promise<ClusterPages> {
   const { openClusterPages } = await import("../../../pages/cluster_pages.ts");
-  const { clock, random } = runtime;
   const { host: name, port } = splitAddress(firstNode)!;
-  const token = toBase64(random.fill(new Uint8Array(TOKEN_BYTES)))
+  const token = toBase64(runtime.random.fill(new Uint8Array(TOKEN_BYTES)))
     .replaceAll("+", "-").replaceAll("/", "_");
   const open = (at: number): Promise<ClusterPages> =>
-    openClusterPages(host, { client, clock, listen: `${name}:${at}`, token });
+    openClusterPages(runtime, { client, listen: `${name}:${at}`, token });
   return await open(port + 1).catch((error) => {
     if (error instanceof NetworkError) return open(0);
     throw error;

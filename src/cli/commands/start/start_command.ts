@@ -350,7 +350,7 @@ export const start = declareCommand({
       tokenPath: values.httpToken,
       tls: await pageCredentials(context, values),
       insecure: values.insecure,
-      routes: (await context.runtime()).network.routes,
+      network: (await context.runtime()).network,
       clock: (await context.runtime()).clock,
       logger,
     });

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { HttpAnswer } from "../../../runtime/process.ts";
+import type { HttpAnswer } from "../../http/calls.ts";
 import { catchUp } from "../cluster/catch_up.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { administrationOf } from "../cluster/node_administration.ts";

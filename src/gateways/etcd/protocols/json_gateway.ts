@@ -7,12 +7,11 @@
  * @module
  */
 import { ProtocolError } from "../../../errors.ts";
-import type { HttpAnswer } from "../../../runtime/process.ts";
 import { nextTurn } from "../../../runtime/next_turn.ts";
 import type { Clock } from "../../../runtime/runtime.ts";
 import { fromJson, jsonPieces, parseJson, toJson } from "../../../wire/protobuf/json.ts";
 import type { MessageType, Sendable } from "../../../wire/protobuf/message_type.ts";
-import type { HttpExchange } from "../../http/calls.ts";
+import type { HttpAnswer, HttpExchange } from "../../http/calls.ts";
 import type { CallTally } from "../call_counts.ts";
 import type {
   Answering,

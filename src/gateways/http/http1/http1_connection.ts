@@ -30,12 +30,19 @@ const UNREADABLE: RequestHead = {
   asksToContinue: false,
 };
 
+/** What it is made of, besides its stream. */
+export interface Http1Options extends Pick<HttpOptions, "clock" | "closed"> {
+  readonly handler: { http(exchange: Http1Exchange): void };
+  /** The most bytes in front of a body; HTTP_HEADERS_BYTES_MAX unless given. */
+  readonly headBytesMax?: number;
+}
+
 export class Http1Connection implements HttpProtocol, ExchangeOwner {
   readonly client: HttpClient;
   readonly builder: ByteBuilder = new ByteBuilder();
   readonly #stream: ByteStream;
-  readonly #options: HttpOptions;
-  readonly #reader = new RequestReader();
+  readonly #options: Http1Options;
+  readonly #reader: RequestReader;
   /** The request that is read or answered. */
   #exchange: Http1Exchange | null = null;
   /** Whether all of it was read. */
@@ -50,9 +57,10 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #complaint: string | null = null;
 
   /** A connection whose first bytes are none of HTTP/2. */
-  constructor(stream: ByteStream, options: HttpOptions) {
+  constructor(stream: ByteStream, options: Http1Options) {
     this.#stream = stream;
     this.#options = options;
+    this.#reader = new RequestReader(options.headBytesMax);
     const { remoteAddress, certificate = null } = stream;
     this.client = { remoteAddress, certificate };
   }

@@ -66,6 +66,7 @@ export class Http1Exchange implements HttpExchange {
   #listener: Listener = NOBODY;
   #state: AnswerState = "waits";
   #endsConnection = false;
+  #moreHeaders: Readonly<Record<string, string>> = {};
 
   /** A request whose head has come. */
   constructor(owner: ExchangeOwner, head: RequestHead) {
@@ -88,6 +89,11 @@ export class Http1Exchange implements HttpExchange {
     return this.#body.heldBytes;
   }
 
+  /** Whether the client may have another request for this connection. */
+  get isKeptAlive(): boolean {
+    return this.#head.isKeptAlive;
+  }
+
   /** Whether the client was told that the connection ends with the answer. */
   get endsConnection(): boolean {
     return this.#endsConnection;
@@ -106,6 +112,16 @@ export class Http1Exchange implements HttpExchange {
   /** All that was sent with it. */
   body(): Promise<Uint8Array> {
     return this.#body.read();
+  }
+
+  /** Nobody will ask for that: nothing of it is kept. */
+  dropBody(): void {
+    this.#body.fail("The body is not wanted");
+  }
+
+  /** Has the answer say this too, by names in lower case; before it begins. */
+  addHeaders(headers: Readonly<Record<string, string>>): void {
+    this.#moreHeaders = headers;
   }
 
   /** Answers as a whole. */
@@ -204,9 +220,10 @@ export class Http1Exchange implements HttpExchange {
     // In HTTP/1.0 an answer in pieces ends with the connection.
     const endsByClosing = isOld && this.#state === "goes on";
     if (!endsByClosing) lines.push(length);
+    for (const [name, value] of Object.entries(this.#moreHeaders)) lines.push(`${name}: ${value}`);
     this.#endsConnection = endsByClosing || !isKeptAlive || this.#owner.isStopping;
     if (this.#endsConnection) lines.push("connection: close");
-    else if (isOld) lines.push("connection: keep-alive");
+    else if (isOld || "keep-alive" in this.#moreHeaders) lines.push("connection: keep-alive");
     this.#builder.append(encoder.encode(`${lines.join("\r\n")}\r\n\r\n`));
   }
 

@@ -56,6 +56,7 @@ export type RequestPart = RequestHead | Uint8Array | "end";
 type Place = "line" | "headers" | "body" | "pieceLine" | "piece" | "pieceEnd" | "trailers" | "end";
 
 export class RequestReader {
+  readonly #headBytesMax: number;
   #bytes: Uint8Array = NO_BYTES;
   /** Before this everything was read. */
   #at = 0;
@@ -70,6 +71,11 @@ export class RequestReader {
   /** What is left of the body, or of a piece of it. */
   #leftBytes = 0;
   #bodyBytes = 0;
+
+  /** The line and the headers of a request may have so many bytes. */
+  constructor(headBytesMax: number = HTTP_HEADERS_BYTES_MAX) {
+    this.#headBytesMax = headBytesMax;
+  }
 
   /** Whether a request has begun, and its head is not complete. */
   get isWithinHead(): boolean {
@@ -137,7 +143,7 @@ export class RequestReader {
 
   #line(): string | null {
     const isOfBody = this.#place === "pieceLine" || this.#place === "pieceEnd";
-    const bytesMax = isOfBody ? CHUNK_LINE_BYTES_MAX : HTTP_HEADERS_BYTES_MAX;
+    const bytesMax = isOfBody ? CHUNK_LINE_BYTES_MAX : this.#headBytesMax;
     const end = this.#bytes.indexOf(LINE_FEED, this.#at);
     const length = (end < 0 ? this.#bytes.length : end + 1) - this.#at;
     if (this.#lineBytes + length > bytesMax) {

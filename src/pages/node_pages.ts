@@ -13,17 +13,15 @@
  *
  * @module
  */
-import type { Metric } from "../observability/metric_catalogue.ts";
+import { type HttpAnswer, JSON_TYPE, TEXT_TYPE } from "../gateways/http/calls.ts";
+import { MetricsPage } from "../gateways/metrics_page.ts";
 import type { NodeReadings } from "../observability/node_readings.ts";
-import {
-  loadPrometheusMetrics,
-  type PrometheusMetrics,
-} from "../observability/prometheus_metrics.ts";
-import type { HttpAnswer, HttpRequest, ProcessUsage } from "../runtime/process.ts";
+import type { ProcessUsage } from "../runtime/process.ts";
 import type { Address, NodeId } from "../types.ts";
 import type { ToldEvent } from "../wire/messages/client_messages.ts";
 import type { StatusMember } from "../wire/messages/node_status.ts";
 import { PageGuard } from "./page_guard.ts";
+import type { PageRequest } from "./page_server.ts";
 
 /** How a node is, in the words of `raft health`. */
 export interface NodeHealth {
@@ -47,14 +45,9 @@ export interface NodePagesOptions {
   readonly hasStopped?: () => boolean;
   /** Null where nobody can tell. */
   readonly usage: () => ProcessUsage | null;
-  /** Told beside the metrics that every node has; none unless given. */
-  readonly moreMetrics?: readonly Metric[];
 }
 
-const JSON_TYPE = "application/json; charset=utf-8";
-const TEXT_TYPE = "text/plain; charset=utf-8";
-
-const NOBODY: HttpRequest = { authorization: "" };
+const NOBODY: PageRequest = { authorization: "" };
 
 /** What is said of a node before it is there. */
 export const STARTING = "the node is starting: it reads what it has on disk";
@@ -62,19 +55,17 @@ export const STARTING = "the node is starting: it reads what it has on disk";
 export class NodePages {
   readonly #options: NodePagesOptions;
   readonly #guard: PageGuard;
-  /** Loaded with the first request for it. */
-  #metrics: Promise<PrometheusMetrics> | null = null;
-  /** What the text under way is made of. */
-  #readings: NodeReadings | null = null;
+  readonly #metrics: MetricsPage;
 
   /** Reads nothing before it is asked. */
   constructor(options: NodePagesOptions) {
     this.#options = options;
     this.#guard = options.guard ?? new PageGuard(null);
+    this.#metrics = new MetricsPage(options);
   }
 
   /** The page at `path`. */
-  async answer(path: string, request: HttpRequest = NOBODY): Promise<HttpAnswer> {
+  async answer(path: string, request: PageRequest = NOBODY): Promise<HttpAnswer> {
     switch (path) {
       case "/metrics":
         return await this.#metricsPage();
@@ -107,13 +98,7 @@ export class NodePages {
     if (readings === null) {
       return { status: 503, contentType: TEXT_TYPE, body: `${this.#starting}\n` };
     }
-    this.#metrics ??= loadPrometheusMetrics(() => ({
-      ...this.#readings!,
-      process: this.#options.usage(),
-    }), this.#options.moreMetrics);
-    const metrics = await this.#metrics;
-    this.#readings = readings;
-    return { status: 200, contentType: metrics.contentType, body: await metrics.text() };
+    return await this.#metrics.answer(readings);
   }
 
   #healthPage(): HttpAnswer {

@@ -1,5 +1,5 @@
 /**
- * Who may see the pages that tell more than names, addresses and numbers. Over TLS that is whoever
+ * The guard of the pages that tell more than names, addresses and numbers. Over TLS it lets in who
  * has the certificate of an operator, or one without a role; and everywhere whoever has the token,
  * as `Authorization: Bearer TOKEN`, or as the password that a browser asks for. The file is read
  * for each such page, so a new token counts at once.
@@ -8,12 +8,11 @@
  */
 import { NO_TOKEN, operatorWanted, TOKEN_WANTED } from "../advice.ts";
 import { counted } from "../counted.ts";
-import type { HttpAnswer, HttpRequest } from "../runtime/process.ts";
+import { type HttpAnswer, TEXT_TYPE } from "../gateways/http/calls.ts";
 import type { Clock } from "../runtime/runtime.ts";
 import { Sha256 } from "../runtime/sha256.ts";
 import { callerOf } from "../node/clients/caller.ts";
-
-const TEXT = "text/plain; charset=utf-8";
+import type { PageRequest } from "./page_server.ts";
 
 /** A shorter one is guessed. */
 const TOKEN_CHARACTERS_MIN = 16;
@@ -40,17 +39,17 @@ export class PageGuard {
   }
 
   /** Answers in place of a page that is not for whoever asks; null where it is. */
-  async refusal(request: HttpRequest): Promise<HttpAnswer | null> {
+  async refusal(request: PageRequest): Promise<HttpAnswer | null> {
     const { certificate } = request;
     const objection = certificate === undefined ? NO_TOKEN : objectionTo(certificate);
     if (objection === null || await this.hasToken(request)) return null;
-    if (!this.takesToken) return { status: 403, contentType: TEXT, body: `${objection}\n` };
+    if (!this.takesToken) return { status: 403, contentType: TEXT_TYPE, body: `${objection}\n` };
     const reasons = certificate === undefined ? [TOKEN_WANTED] : [TOKEN_WANTED, objection];
-    return { status: 401, contentType: TEXT, body: `${reasons.join("\n")}\n` };
+    return { status: 401, contentType: TEXT_TYPE, body: `${reasons.join("\n")}\n` };
   }
 
   /** Whether a request brings the token. */
-  async hasToken({ authorization }: HttpRequest): Promise<boolean> {
+  async hasToken({ authorization }: PageRequest): Promise<boolean> {
     const given = tokenOf(authorization);
     if (this.#readToken === null || given === "") return false;
     const token = textOf(await this.#readToken());
@@ -79,7 +78,7 @@ export function rememberFor(
 }
 
 /** Why a certificate does not open the pages; null where it does. */
-function objectionTo(certificate: NonNullable<HttpRequest["certificate"]>): string | null {
+function objectionTo(certificate: NonNullable<PageRequest["certificate"]>): string | null {
   if ("reason" in certificate) return operatorWanted(certificate.reason);
   const { name, role } = callerOf(certificate)!;
   if (role === null || role === "operator") return null;

@@ -6,18 +6,34 @@ import { afterEach, beforeEach, describe, it } from "node:test";
 import {
   HTTP_CONNECTIONS_MAX,
   HTTP_REQUEST_BYTES_MAX,
-  HTTP_REQUESTS_MAX,
-} from "../../../src/limits.ts";
-import type { HttpRequest, HttpServer } from "../../../src/runtime/process.ts";
-import { NetworkError } from "../../../src/runtime/runtime.ts";
-import { HttpConnections } from "../../../src/runtime/shared/http_connections.ts";
-import { listenHttp } from "../../../src/runtime/shared/system_http.ts";
-import { type CertificateTexts, TestAuthority } from "../../e2e/kit/certificates.ts";
+  HTTP_REQUEST_MS_MAX,
+  HTTP_UNREAD_MS_MAX,
+} from "../../src/limits.ts";
+import type { Opened } from "../../src/node/port/named_listener.ts";
+import { type Page, type PageRequest, servePages } from "../../src/pages/page_server.ts";
+import { detectRuntime } from "../../src/runtime/detect.ts";
+import { type ListenOptions, NetworkError } from "../../src/runtime/runtime.ts";
+import { Credentials } from "../../src/transport/credentials.ts";
+import { DriverClock } from "../driver/driver_world.ts";
+import { type CertificateTexts, TestAuthority } from "../e2e/kit/certificates.ts";
+import { HandStream } from "../gateways/http/hand_stream.ts";
 
 const HOST = "127.0.0.1";
+const ANY_PORT = { host: HOST, port: 0 };
+
+const runtime = await detectRuntime();
 
 const authority = await TestAuthority.create();
 const certificate = await authority.issue({ name: "node-1", isForServers: true });
+
+/** Credentials that are these texts, as they are whenever they are read. */
+function credentialsOf(latest: () => CertificateTexts): Credentials {
+  const read = (path: string): Promise<Uint8Array> =>
+    Promise.resolve(new TextEncoder().encode(latest()[path as "ca" | "certificate" | "key"]));
+  const files = () => Promise.resolve({ read, readDirectory: () => Promise.resolve([]) });
+  const source = { caFile: "ca", certificateFile: "certificate", keyFile: "key" };
+  return new Credentials(source, { ...runtime, files, holder: "node" });
+}
 
 /** A connection that has sent `text`, and everything that comes until it is closed. */
 function talk(
@@ -39,20 +55,19 @@ function talk(
 }
 
 for (const secure of [null, {}]) {
-  describe(secure === null ? "listenHttp" : "listenHttp with TLS", () => testPages(secure));
+  describe(secure === null ? "servePages" : "servePages with TLS", () => testPages(secure));
 }
 
 function testPages(secure: tls.ConnectionOptions | null): void {
-  const options = secure === null ? {} : { tls: () => Promise.resolve(certificate) };
-  let server: HttpServer;
+  const options = secure === null ? {} : { tls: credentialsOf(() => certificate) };
+  let server: Opened;
   const paths: string[] = [];
   let asked = (): void => {};
 
   beforeEach(async () => {
     paths.length = 0;
-    server = await listenHttp({
-      host: HOST,
-      port: 0,
+    server = await servePages(ANY_PORT, {
+      ...runtime,
       ...options,
       answer: (path, { query }) => {
         paths.push(path);
@@ -105,10 +120,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     assert.deepEqual(paths, []);
   });
 
-  const isClosed = secure !== null && "Deno" in globalThis;
-  it("keeps the connection for a page that is asked for often", {
-    skip: isClosed && "Deno answers once on an encrypted connection",
-  }, async () => {
+  it("keeps the connection for a page that is asked for often", async () => {
     const { socket, ended } = talk(server.port, "GET /often HTTP/1.1\r\nHost: a\r\n\r\n", secure);
     await new Promise((resolve) => socket.once("data", resolve));
     socket.write("GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
@@ -128,6 +140,17 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     assert.match(await held[0]!.ended, /page \/often /);
   });
 
+  it("makes room of those who say nothing, too", async () => {
+    const silent = [];
+    for (let i = 0; i < HTTP_CONNECTIONS_MAX; i += 1) {
+      const one = talk(server.port, "", null);
+      silent.push(one);
+      await new Promise((resolve) => one.socket.once("connect", resolve));
+    }
+    assert.match(await ask("GET /health HTTP/1.1"), /page \/health /);
+    assert.equal(await silent[0]!.ended, "");
+  });
+
   it("says what went wrong where a page fails, and goes on", async () => {
     assert.match(
       await ask("GET /broken HTTP/1.1"),
@@ -139,12 +162,9 @@ function testPages(secure: tls.ConnectionOptions | null): void {
   it("refuses what is too long or no HTTP, and closes", async () => {
     const long = "x".repeat(2 * HTTP_REQUEST_BYTES_MAX);
     const { ended } = talk(server.port, `GET / HTTP/1.1\r\nX: ${long}`, secure);
-    // Node ends an encrypted connection before this is sent.
-    assert.match(await ended, secure === null ? /^HTTP\/1\.1 431 / : /^(?:HTTP\/1\.1 431 |$)/);
-    assert.match(
-      await talk(server.port, "\0\0\0\0rubbish\r\n\r\n", secure).ended,
-      /^(?:HTTP\/1\.1 400 |$)/,
-    );
+    assert.match(await ended, /^HTTP\/1\.1 431 /);
+    const rubbish = talk(server.port, "\0\0\0\0rubbish\r\n\r\n", secure);
+    assert.match(await rubbish.ended, /^HTTP\/1\.1 400 /);
     assert.deepEqual(paths, []);
   });
 
@@ -159,22 +179,16 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     assert.equal(await ask("GET / HTTP/1.1"), "", "one too many");
     await server.close();
     for (const answer of held) assert.equal(await answer, "");
-    server = await listenHttp({
-      host: HOST,
-      port: server.port,
+    server = await servePages({ host: HOST, port: server.port }, {
+      ...runtime,
       answer: () => Promise.reject(new Error("nobody asks")),
     });
   });
 
-  it("ends a connection that asks on and on without an answer", async () => {
-    const asked = "GET /held HTTP/1.1\r\nHost: a\r\n\r\n".repeat(1_000);
-    assert.equal(await talk(server.port, asked, secure).ended, "");
-    assert.deepEqual(paths, Array(HTTP_REQUESTS_MAX).fill("/held"));
-  });
-
   it("rejects where the port is taken, with the address", async () => {
     const answer = () => Promise.reject(new Error("nobody asks"));
-    await assert.rejects(listenHttp({ host: HOST, port: server.port, answer }), (error) => {
+    const taken = { host: HOST, port: server.port };
+    await assert.rejects(servePages(taken, { ...runtime, answer }), (error) => {
       assert.ok(error instanceof NetworkError);
       assert.equal(error.code, "EADDRINUSE");
       assert.match(error.message, new RegExp(`Cannot listen on "127.0.0.1:${server.port}"`));
@@ -183,17 +197,16 @@ function testPages(secure: tls.ConnectionOptions | null): void {
   });
 }
 
-describe("listenHttp with TLS", () => {
+describe("servePages with TLS", () => {
   const asked = "GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
-  let server: HttpServer;
+  let server: Opened;
   let latest: CertificateTexts;
 
   beforeEach(async () => {
     latest = certificate;
-    server = await listenHttp({
-      host: HOST,
-      port: 0,
-      tls: () => Promise.resolve(latest),
+    server = await servePages(ANY_PORT, {
+      ...runtime,
+      tls: credentialsOf(() => latest),
       answer: (_, { certificate }) =>
         Promise.resolve({
           status: 200,
@@ -238,38 +251,82 @@ describe("listenHttp with TLS", () => {
   });
 });
 
-describe("HttpConnections", () => {
-  it("ends those that do not ask again in time", async () => {
-    const connections = new HttpConnections(1);
-    const listener = net.createServer((socket) => {
-      connections.take(socket);
-      connections.asked(socket);
-      connections.answered(socket);
+describe("a connection of servePages", () => {
+  const GET = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+
+  /** A client made by hand; its pages are answered when the test says so. */
+  async function connect() {
+    const [stream, clock] = [new HandStream(), new DriverClock()];
+    const waiting: ((page: Page) => void)[] = [];
+    const listen = ({ onConnection }: ListenOptions) => {
+      onConnection(stream);
+      return Promise.resolve({ port: 1, openFilesMax: null, close: () => Promise.resolve() });
+    };
+    await servePages(ANY_PORT, {
+      network: { listen, connect: () => assert.fail("nobody dials") },
+      clock,
+      answer: () => new Promise((resolve) => waiting.push(resolve)),
     });
-    await new Promise<void>((resolve) => listener.listen(0, HOST, resolve));
-    assert.equal(await talk((listener.address() as net.AddressInfo).port, "", null).ended, "");
-    listener.close();
+    const send = (text: string): void => stream.receive(new TextEncoder().encode(text));
+    const answer = async (): Promise<string> => {
+      waiting.shift()!({ status: 200, contentType: "text/plain", body: "page" });
+      await clock.settle();
+      return new TextDecoder().decode(stream.take());
+    };
+    return { stream, clock, waiting, send, answer };
+  }
+
+  it("ends where it asks nothing in time", async () => {
+    const { stream, clock, send } = await connect();
+    await clock.pass(HTTP_REQUEST_MS_MAX - 1);
+    send("GET / HTTP/1.1\r\n");
+    assert.equal(stream.isClosed, false);
+    await clock.pass(1);
+    assert.equal(stream.isClosed, true);
   });
 
-  it("ends those that ask nothing in time, and no others", async () => {
-    const connections = new HttpConnections(1);
-    const accepted: net.Socket[] = [];
-    const listener = net.createServer((socket) => {
-      connections.take(socket);
-      if (accepted.push(socket) === 1) connections.asked(socket);
-    });
-    await new Promise<void>((resolve) => listener.listen(0, HOST, resolve));
-    const { port } = listener.address() as net.AddressInfo;
-    const asking = talk(port, "", null);
-    await new Promise((resolve) => asking.socket.once("connect", resolve));
-    assert.equal(await talk(port, "", null).ended, "");
-    accepted[0]!.end("answer");
-    assert.equal(await asking.ended, "answer");
-    listener.close();
+  it("stays while its page is made, and ends where it does not ask again in time", async () => {
+    const { stream, clock, send, answer } = await connect();
+    send(GET);
+    await clock.pass(10 * HTTP_REQUEST_MS_MAX);
+    assert.match(await answer(), /keep-alive: timeout=5\r\nconnection: keep-alive\r\n\r\npage$/);
+    await clock.pass(HTTP_REQUEST_MS_MAX - 1);
+    assert.equal(stream.isClosed, false);
+    await clock.pass(1);
+    assert.equal(stream.isClosed, true);
+  });
+
+  it("has one page made at a time, however many it asks for", async () => {
+    const { stream, clock, waiting, send, answer } = await connect();
+    send(GET.repeat(1_000));
+    assert.equal(waiting.length, 1);
+    await answer();
+    await clock.pass(10 * HTTP_REQUEST_MS_MAX);
+    assert.deepEqual([waiting.length, stream.isClosed], [1, false]);
+  });
+
+  it("stays while it reads slowly, and ends where it has stopped", async () => {
+    const { stream, clock, send, answer } = await connect();
+    send(GET.replace("Host", "Connection: close\r\nHost"));
+    stream.writeBufferedBytes = 1_000;
+    await answer();
+    await clock.pass(HTTP_UNREAD_MS_MAX);
+    stream.writeBufferedBytes -= 1;
+    await clock.pass(HTTP_UNREAD_MS_MAX);
+    assert.equal(stream.isClosed, false);
+    await clock.pass(HTTP_REQUEST_MS_MAX);
+    assert.equal(stream.isClosed, true);
+  });
+
+  it("ends with the answer to a request that has a body", async () => {
+    const { stream, send, answer } = await connect();
+    send(GET.replace("Host", "Content-Length: 100\r\nHost"));
+    assert.match(await answer(), /GMT\r\nconnection: close\r\n\r\npage$/);
+    assert.equal(stream.isClosed, true);
   });
 });
 
-function describeHolder(certificate: HttpRequest["certificate"]): string {
+function describeHolder(certificate: PageRequest["certificate"]): string {
   if (certificate === undefined) return "";
   return "reason" in certificate ? certificate.reason : certificate.commonName;
 }

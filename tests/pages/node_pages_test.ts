@@ -1,7 +1,7 @@
 /** The pages of a node: who is served, who is not, and what a status has. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { NodePages } from "../../src/gateways/node_pages.ts";
+import { NodePages } from "../../src/pages/node_pages.ts";
 import type { NodeReadings } from "../../src/observability/node_readings.ts";
 import { nodeReadings, raftReadings } from "../observability/fake_readings.ts";
 import { sampleOf } from "../observability/prometheus_text.ts";
