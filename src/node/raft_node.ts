@@ -389,7 +389,10 @@ export class RaftNode implements ServedNode {
       ]);
   }
 
-  /** What it is doing; see {@linkcode Requests}. */
+  /**
+   * What it is doing; see {@linkcode Requests}. What the driver does not know of that is added
+   * here, such as what `usage` of the options says of the process.
+   */
   activity(): NodeActivity {
     return this.#running?.driver.activity() ?? NO_ACTIVITY;
   }

@@ -87,6 +87,7 @@ export interface EtcdOptions {
   /**
    * What the process takes, for its metrics.
    *
+   * @deprecated Use `usage` of the node's options.
    * @ignore
    */
   readonly usage?: () => ProcessUsage;
@@ -96,6 +97,12 @@ export interface EtcdOptions {
 export interface NodeOptions extends NodeSettings, ConnectionBounds {
   /** The world around the node; that of the runtime at hand unless given. */
   readonly runtime?: Runtime;
+  /**
+   * The memory and the processor time that its process takes; it cannot tell unless given.
+   *
+   * @ignore
+   */
+  readonly usage?: () => ProcessUsage;
   /** A positive integer, unique in the cluster, the same for the life of the data directory. */
   readonly nodeId: NodeId;
   /**

@@ -42,7 +42,7 @@ export class EtcdGateway {
     this.#node = new SeenNode(answering);
     const { node: { options } } = answering;
     this.#metrics = new MetricsPage({
-      usage: options.etcd?.usage ?? (() => null),
+      usage: options.usage ?? options.etcd?.usage ?? (() => null),
       moreMetrics: etcdMetrics,
     });
   }

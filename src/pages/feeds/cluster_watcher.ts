@@ -13,7 +13,7 @@
 import type { RaftClient } from "../../client/raft_client.ts";
 import type { Clock, TimerHandle } from "../../runtime/runtime.ts";
 import type { Address, NodeId } from "../../types.ts";
-import type { LiveMember, LiveStatus, LiveView } from "../../wire/messages/live_view.ts";
+import { type LiveMember, liveStatusOf, type LiveView } from "../../wire/messages/live_view.ts";
 import type { NodeStatus, StatusMember } from "../../wire/messages/node_status.ts";
 import { ChangeFeed } from "./change_feed.ts";
 import { EventFeed } from "./event_feed.ts";
@@ -316,22 +316,4 @@ function lagOf(id: NodeId, { nodeId, lastIndex, members }: NodeStatus): number |
   // A new leader has not heard yet what the log of a silent member holds.
   if (member === undefined || (member.matchIndex === 0 && !member.reachable)) return null;
   return Math.max(0, lastIndex - member.matchIndex);
-}
-
-function liveStatusOf(status: NodeStatus): LiveStatus {
-  const { role, term, leader, nodeId, members, version, uptimeMs } = status;
-  const { commitIndex, appliedIndex, firstIndex, lastIndex, snapshotIndex } = status;
-  return {
-    role,
-    term,
-    leaderId: leader?.id ?? 0,
-    commitIndex,
-    appliedIndex,
-    firstIndex,
-    lastIndex,
-    snapshotIndex,
-    reaches: members.filter(({ id, reachable }) => reachable && id !== nodeId).map(({ id }) => id),
-    version,
-    uptimeMs,
-  };
 }

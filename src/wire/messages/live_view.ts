@@ -4,24 +4,41 @@
  *
  * @module
  */
-import type { Address, Index, NodeId, Term } from "../../types.ts";
+import type { Address, Index, NodeId } from "../../types.ts";
 import type { NodeActivity } from "./node_activity.ts";
+import type { NodeStatus } from "./node_status.ts";
+
+/** The fields of a node's status that the page gets as they are. Its activity it gets whole. */
+const PASSED_ON = [
+  "role",
+  "term",
+  "commitIndex",
+  "appliedIndex",
+  "firstIndex",
+  "lastIndex",
+  "snapshotIndex",
+  "version",
+  "uptimeMs",
+] as const;
+
+type PassedOn = Pick<NodeStatus, typeof PASSED_ON[number]>;
 
 /** What a member answered last. */
-export interface LiveStatus {
-  readonly role: "follower" | "candidate" | "leader" | "learner";
-  readonly term: Term;
+export interface LiveStatus extends PassedOn {
   /** 0 for none. */
   readonly leaderId: NodeId;
-  readonly commitIndex: Index;
-  readonly appliedIndex: Index;
-  readonly firstIndex: Index;
-  readonly lastIndex: Index;
-  readonly snapshotIndex: Index;
   /** The members that it has a connection to. */
   readonly reaches: readonly NodeId[];
-  readonly version: string;
-  readonly uptimeMs: number;
+}
+
+/** That of a member which has told this status. */
+export function liveStatusOf(status: NodeStatus): LiveStatus {
+  const { leader, nodeId, members } = status;
+  return {
+    ...Object.fromEntries(PASSED_ON.map((name) => [name, status[name]])) as PassedOn,
+    leaderId: leader?.id ?? 0,
+    reaches: members.filter(({ id, reachable }) => reachable && id !== nodeId).map(({ id }) => id),
+  };
 }
 
 /** A member of the cluster. */

@@ -33,6 +33,10 @@ export interface ShownMessage {
   readonly ageMs: number;
 }
 
+// The live page gets this whole. A new field is optional, as older nodes do not tell it; it has a
+// place in `Activity` of schema/client.capnp and in `ACTIVITY` of client_codec.ts, gets its value
+// in `activity` of node/raft_node.ts, and is shown by browser/live/node_details.tsx.
+
 /** What a node is doing. */
 export interface NodeActivity {
   /** Whom it voted for in its term; 0 for nobody. */

@@ -195,12 +195,11 @@ function nodeSettingsOf(values: StartValues): Pick<NodeOptions, NodeSettingName>
 }
 
 /** Where and how clients of etcd are answered; undefined for nowhere. */
-function etcdOptionsOf({ host }: CommandContext, values: StartValues): NodeOptions["etcd"] {
+function etcdOptionsOf(values: StartValues): NodeOptions["etcd"] {
   return values.etcd === undefined ? undefined : {
     ...parseAddress(values.etcd),
     watchProgressMs: values.etcdWatchProgressMs,
     maxRequestBytes: values.etcdMaxRequestBytes,
-    usage: () => host.usage(),
   };
 }
 
@@ -266,7 +265,8 @@ async function runNode(
     ...plan,
     commandLine: commandLineOf(values, context.resolved),
     listen: parseAddress(await listenOf(plan, { values, routes: runtime.network.routes })),
-    etcd: etcdOptionsOf(context, values),
+    etcd: etcdOptionsOf(values),
+    usage: () => context.host.usage(),
     ...nodeSettingsOf(values),
     tls: tlsFilesOf(context.globals),
     tlsOptional: values.tlsOptional,
