@@ -25,7 +25,7 @@ import {
   WINDOW_BYTES_FIRST,
   WINDOW_BYTES_MAX,
 } from "../../../src/gateways/http/http2/http2_sender.ts";
-import { OpenStreams } from "../../../src/gateways/http/http2/open_streams.ts";
+import { OpenStreams } from "../../../src/gateways/http/http2/http2_stream.ts";
 import { ByteBuilder } from "../../../src/wire/format/byte_builder.ts";
 import { tlsOption } from "../../../tests/e2e/kit/tls_everywhere.ts";
 import { RequestHeaders } from "./request_headers.ts";

@@ -6,18 +6,19 @@
  * those on top of it more, and a client that leaves in the middle of calls makes it abort Deno.
  *
  * What a client can cost is bounded: what it sends by {@linkcode RequestRoom}, and how often it
- * asks for nothing by {@linkcode FrameAllowance}. Of answers that it does not take,
+ * asks for nothing by HTTP_IDLE_FRAMES_MAX. Of answers that it does not take,
  * WRITE_BUFFER_BYTES_MAX wait, each for UNREAD_MS_MAX. Nothing is read while it does not read.
  *
  * @module
  */
 import { hostOf } from "../../../address.ts";
-import { getUint32BigEndian, putUint32BigEndian } from "../../../bytes.ts";
+import { getUint32BigEndian, joinBytes, putUint32BigEndian } from "../../../bytes.ts";
 import {
   CLIENT_REQUESTS_MAX,
   HELLO_TIMEOUT_MS,
   HTTP_HEADERS_BYTES_MAX,
   HTTP_IDLE_FRAMES_MAX,
+  HTTP_IDLE_FRAMES_PER_MS,
   STOP_PATIENCE_MS,
   UNREAD_MS_MAX,
 } from "../../../limits.ts";
@@ -27,17 +28,18 @@ import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
 import { closeWhenSent } from "../close_when_sent.ts";
 import { GRPC_STATUS } from "../grpc_status.ts";
 import { ExchangeStream } from "./exchange_stream.ts";
-import { FrameAllowance } from "./frame_allowance.ts";
-import { checkFrame, unpad } from "./frame_rules.ts";
-import { Flag, type Frame, FrameReader, FrameType, PREFACE } from "./frames.ts";
+import { checkFrame, Flag, type Frame, FrameReader, FrameType, PREFACE, unpad } from "./frames.ts";
 import { GrpcStream } from "./grpc_stream.ts";
 import { ErrorCode, Http2Error } from "./http2_error.ts";
 import { Http2Sender, WINDOW_BYTES_FIRST, WINDOW_BYTES_MAX } from "./http2_sender.ts";
-import type { Http2Stream, StreamOwner } from "./http2_stream.ts";
-import { OpenStreams } from "./open_streams.ts";
+import {
+  type Http2Stream,
+  OpenStreams,
+  StreamDeadlines,
+  type StreamOwner,
+} from "./http2_stream.ts";
 import { areTrailers, type ReadBlock, RequestReader } from "./request_reader.ts";
 import { FIRST_WINDOW_BYTES, RequestRoom } from "./request_room.ts";
-import { StreamDeadlines } from "./stream_deadlines.ts";
 
 /** Settings by their numbers (RFC 9113, 6.5.2). */
 const Setting = {
@@ -52,6 +54,9 @@ const SETTING_BYTES = 6;
 
 /** What a stream takes in memory besides its headers and data, at most, with its timers. */
 const STREAM_BYTES = 4096;
+
+/** A call that was answered pays for so many: some clients send a ping or a window with each. */
+const IDLE_FRAMES_A_CALL = 4;
 
 /** Headers of which not all has come. */
 interface PartialHeaders {
@@ -71,13 +76,15 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   readonly #requests = new RequestReader();
   readonly #streams = new OpenStreams<Http2Stream>();
   readonly #deadlines: StreamDeadlines;
-  readonly #allowance: FrameAllowance;
   readonly #room: RequestRoom<Http2Stream>;
   /** How much of the preface has come. */
   #prefaceBytes = 0;
   #hasSettings = false;
   #lastStreamId = 0;
   #partialHeaders: PartialHeaders | null = null;
+  /** Frames that brought no call further and are not paid for, and when they were too many last. */
+  #idleCount = 0;
+  #tooIdleAtMs: number;
   #isStopping = false;
   #isDismissed = false;
   #isClosed = false;
@@ -92,8 +99,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     const { remoteAddress, certificate = null } = stream;
     this.client = { remoteAddress, certificate };
     this.sender = new Http2Sender(stream, clock, (isFull) => this.#fullChanged(isFull));
-    this.#deadlines = new StreamDeadlines(clock, () => this.#streams.values());
-    this.#allowance = new FrameAllowance(clock);
+    this.#deadlines = new StreamDeadlines(clock, this.#streams);
+    this.#tooIdleAtMs = clock.nowMs();
     this.#timer = clock.setTimer(() => this.#checkGreeted(), HELLO_TIMEOUT_MS);
     this.#greet();
     this.#room = new RequestRoom(this.sender, this.#streams, (refused, reason) => {
@@ -196,7 +203,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   answered(stream: Http2Stream): void {
     // The client need not send the rest.
     if (!stream.hasEnded) this.sender.reset(stream.id, ErrorCode.noError);
-    this.#allowance.answered();
+    this.#idleCount = Math.max(0, this.#idleCount - IDLE_FRAMES_A_CALL);
     this.#forget(stream);
     if (this.#isStopping) this.#closeIfDone();
   }
@@ -328,13 +335,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
     if ((flags & Flag.endHeaders) === 0) return;
     this.#partialHeaders = null;
-    const block = new Uint8Array(partial.bytes);
-    let at = 0;
-    for (const piece of partial.pieces) {
-      block.set(piece, at);
-      at += piece.length;
-    }
-    this.#headersEnded(streamId, partial.isEnd, this.#requests.read(block, 0, at));
+    const block = this.#requests.read(joinBytes(partial.pieces), 0, partial.bytes);
+    this.#headersEnded(streamId, partial.isEnd, block);
   }
 
   /** The headers of a request are there, or those behind its body. */
@@ -492,9 +494,18 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#room.forget(stream);
   }
 
-  /** A frame has brought no call further. */
+  /**
+   * A frame has brought no call further: a ping, settings, a reset, or what comes for a stream that
+   * is over. Each costs little, and a client could go on for ever.
+   */
   #countIdle(): void {
-    if (this.#allowance.use()) return;
+    this.#idleCount += 1;
+    if (this.#idleCount <= HTTP_IDLE_FRAMES_MAX) return;
+    const { nowMs } = this;
+    const regained = (nowMs - this.#tooIdleAtMs) * HTTP_IDLE_FRAMES_PER_MS;
+    this.#tooIdleAtMs = nowMs;
+    this.#idleCount = Math.max(0, this.#idleCount - Math.floor(regained));
+    if (this.#idleCount <= HTTP_IDLE_FRAMES_MAX) return;
     const reason = `More than ${HTTP_IDLE_FRAMES_MAX} frames at once have asked for nothing`;
     throw new Http2Error(ErrorCode.enhanceYourCalm, reason, "http_idle_frames");
   }

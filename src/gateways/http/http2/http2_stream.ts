@@ -1,17 +1,18 @@
 /**
  * One stream of a connection: a request and its answer. What kind of request it is, its subclass
- * knows.
+ * knows. Behind it stands how a connection keeps its streams, and sees to their deadlines.
  *
  * @module
  */
+import { RequestWindow } from "../../../collections/request_window.ts";
 import { UNREAD_MS_MAX, WATCH_UNREAD_BYTES_MAX } from "../../../limits.ts";
+import type { Clock, TimerHandle } from "../../../runtime/runtime.ts";
 import type { HttpClient } from "../calls.ts";
 import { GRPC_STATUS, type GrpcStatus } from "../grpc_status.ts";
 import type { HeaderList } from "./header_reader.ts";
 import type { Http2Sender, Sending } from "./http2_sender.ts";
 import type { RequestHead } from "./request_reader.ts";
 import { FIRST_WINDOW_BYTES, type Receiving } from "./request_room.ts";
-import type { Mortal } from "./stream_deadlines.ts";
 
 /** The connection of a stream. */
 export interface StreamOwner {
@@ -39,7 +40,7 @@ export interface StreamStart {
   readonly headers: HeaderList;
 }
 
-export abstract class Http2Stream implements Sending, Receiving, Mortal {
+export abstract class Http2Stream implements Sending, Receiving {
   readonly id: number;
   readonly client: HttpClient;
   readonly path: string;
@@ -85,7 +86,7 @@ export abstract class Http2Stream implements Sending, Receiving, Mortal {
     return this.queuedBytes < WATCH_UNREAD_BYTES_MAX && !this.sender.isFull;
   }
 
-  /** See {@linkcode Mortal}. */
+  /** When its time is over, on the monotonic clock; infinite for never. */
   get dueMs(): number {
     return Math.min(this.isFinished ? Infinity : this.#waitsUntilMs, this.#readsUntilMs);
   }
@@ -110,7 +111,7 @@ export abstract class Http2Stream implements Sending, Receiving, Mortal {
     } else if (this.takesMore && this.queuedBytes + bytes >= WATCH_UNREAD_BYTES_MAX) this.drained();
   }
 
-  /** See {@linkcode Mortal}. */
+  /** Its time is over. */
   expire(): void {
     if (this.owner.nowMs >= this.#readsUntilMs) this.owner.unread(this);
     else this.refuse(GRPC_STATUS.deadlineExceeded, "The client waits no longer");
@@ -135,4 +136,87 @@ export abstract class Http2Stream implements Sending, Receiving, Mortal {
   abstract refuse(status: GrpcStatus, message: string): void;
   /** Writes the last frame. */
   protected abstract writeEnd(): void;
+}
+
+/**
+ * The open streams of a connection by their ids. A client gives them odd ones, ascending, and
+ * nearly always each: so they lie in a window, as the requests of this project's own client do.
+ */
+export class OpenStreams<Stream extends { readonly id: number }> {
+  readonly #window = new RequestWindow<Stream>();
+
+  /** How many there are. */
+  get size(): number {
+    return this.#window.size;
+  }
+
+  /** The stream with an id; null where there is none. */
+  get(id: number): Stream | null {
+    return id % 2 === 0 ? null : this.#window.get((id + 1) / 2);
+  }
+
+  /** Takes one in, whose id is odd and greater than those of all before. */
+  add(stream: Stream): void {
+    this.#window.skipTo((stream.id + 1) / 2);
+    this.#window.add(stream);
+  }
+
+  /** Forgets one. */
+  delete({ id }: Stream): void {
+    this.#window.take((id + 1) / 2);
+  }
+
+  /** All that are open now, in the order in which they began. */
+  values(): Stream[] {
+    return this.#window.requestIds().map((number) => this.#window.get(number)!);
+  }
+}
+
+/** It looks at least so often: runtimes have timers for some days, and clients may say years. */
+const LOOK_MS_MAX = 24 * 60 * 60 * 1000;
+
+/**
+ * The timer that looks at the streams of a connection when the time of one of them may be over. One
+ * serves all: nearly every call is answered long before its time, and a timer of its own would cost
+ * more than the call.
+ */
+export class StreamDeadlines {
+  readonly #clock: Clock;
+  readonly #streams: OpenStreams<Http2Stream>;
+  #timer: TimerHandle | null = null;
+  #wakeAtMs = Infinity;
+
+  /** Watches these streams. */
+  constructor(clock: Clock, streams: OpenStreams<Http2Stream>) {
+    this.#clock = clock;
+    this.#streams = streams;
+  }
+
+  /** Something is due at `atMs`. */
+  wakeAt(atMs: number): void {
+    if (atMs >= this.#wakeAtMs) return;
+    this.close();
+    this.#wakeAtMs = atMs;
+    const delayMs = Math.max(0, atMs - this.#clock.nowMs());
+    this.#timer = this.#clock.setTimer(() => this.#look(), Math.min(delayMs, LOOK_MS_MAX));
+  }
+
+  /** Nothing is due any more. */
+  close(): void {
+    if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
+    this.#timer = null;
+    this.#wakeAtMs = Infinity;
+  }
+
+  #look(): void {
+    this.#timer = null;
+    this.#wakeAtMs = Infinity;
+    const nowMs = this.#clock.nowMs();
+    let nextMs = Infinity;
+    for (const stream of this.#streams.values()) {
+      if (stream.dueMs <= nowMs) stream.expire();
+      else nextMs = Math.min(nextMs, stream.dueMs);
+    }
+    if (nextMs !== Infinity) this.wakeAt(nextMs);
+  }
 }
