@@ -5,8 +5,11 @@
  */
 import assert from "node:assert/strict";
 import { ProtocolError } from "../../src/errors.ts";
-import { Http1Error } from "../../src/gateways/http/http1/http1_error.ts";
-import { type RequestPart, RequestReader } from "../../src/gateways/http/http1/request_reader.ts";
+import {
+  Http1Error,
+  type RequestPart,
+  RequestReader,
+} from "../../src/gateways/http/http1/request_reader.ts";
 import {
   hotRequest,
   readHotPut,

@@ -4,9 +4,9 @@
  *
  * @module
  */
+import type { BytesOrText } from "../../types.ts";
 import type { LimitReports } from "../../observability/limit_reports.ts";
 import type { ByteStreamHandler, Clock, PeerCertificate } from "../../runtime/runtime.ts";
-import type { AnswerBody } from "./answer_body.ts";
 
 /** Who is at the other end of a connection. */
 export interface HttpClient {
@@ -59,6 +59,12 @@ export interface GrpcListener {
   drained(): void;
 }
 
+/** Who hears that the client is gone before an answer has ended, or reads again. */
+export type ExchangeListener = Pick<GrpcListener, "cancelled" | "drained">;
+
+/** A text, bytes, or bytes in pieces: one long piece would have to be put together first. */
+export type AnswerBody = BytesOrText | readonly Uint8Array[];
+
 /** A request of HTTP that is no call of gRPC. */
 export interface HttpExchange extends Incoming {
   /** In capitals. */
@@ -74,8 +80,8 @@ export interface HttpExchange extends Incoming {
   /** Sends a piece of it. */
   write(piece: string | Uint8Array): void;
   end(): void;
-  /** Says who hears that the client is gone before the answer has ended, or reads again. */
-  listen(listener: Pick<GrpcListener, "cancelled" | "drained">): void;
+  /** Says who hears of its client. */
+  listen(listener: ExchangeListener): void;
 }
 
 /** A whole answer to such a request. */

@@ -10,9 +10,8 @@ import type { ByteStream, TimerHandle } from "../../../runtime/runtime.ts";
 import { ByteBuilder } from "../../../wire/format/byte_builder.ts";
 import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
 import { closeWhenSent } from "../close_when_sent.ts";
-import { Http1Error } from "./http1_error.ts";
 import { type ExchangeOwner, Http1Exchange } from "./http1_exchange.ts";
-import { type RequestHead, type RequestPart, RequestReader } from "./request_reader.ts";
+import { Http1Error, type RequestHead, type RequestPart, RequestReader } from "./request_reader.ts";
 
 /** A stream does not say when it drained: so often one that is full is looked at. */
 const DRAIN_CHECK_MS = 50;

@@ -5,9 +5,8 @@
  */
 import { toBytes } from "../../../checks.ts";
 import type { ByteBuilder } from "../../../wire/format/byte_builder.ts";
-import { type AnswerBody, bodyPieces, lengthOf } from "../answer_body.ts";
-import type { HttpClient, HttpExchange } from "../calls.ts";
-import { RequestBody } from "../request_body.ts";
+import type { AnswerBody, ExchangeListener, HttpClient, HttpExchange } from "../calls.ts";
+import { bodyPieces, lengthOf, NOBODY, RequestBody } from "../exchange.ts";
 import type { RequestHead } from "./request_reader.ts";
 
 const encoder = new TextEncoder();
@@ -31,10 +30,6 @@ const REASONS: Readonly<Record<number, string>> = {
   501: "Not Implemented",
   503: "Service Unavailable",
 };
-
-type Listener = Parameters<HttpExchange["listen"]>[0];
-
-const NOBODY: Listener = { cancelled: () => {}, drained: () => {} };
 
 /** How far an answer is; one that is over may be for want of a client. */
 type AnswerState = "waits" | "goes on" | "is over";
@@ -63,7 +58,7 @@ export class Http1Exchange implements HttpExchange {
   readonly #head: RequestHead;
   readonly #builder: ByteBuilder;
   readonly #body = new RequestBody();
-  #listener: Listener = NOBODY;
+  #listener: ExchangeListener = NOBODY;
   #state: AnswerState = "waits";
   #endsConnection = false;
   #moreHeaders: Readonly<Record<string, string>> = {};
@@ -168,7 +163,7 @@ export class Http1Exchange implements HttpExchange {
   }
 
   /** Says who hears that the client is gone, or reads again. */
-  listen(listener: Listener): void {
+  listen(listener: ExchangeListener): void {
     this.#listener = listener;
   }
 

@@ -14,8 +14,7 @@
  */
 import { joinBytes } from "../../../bytes.ts";
 import { FRAME_BYTES_MAX, HTTP_HEADERS_BYTES_MAX } from "../../../limits.ts";
-import { splitTarget } from "../request_target.ts";
-import { Http1Error } from "./http1_error.ts";
+import { splitTarget } from "../exchange.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const LINE_FEED = 10;
@@ -51,6 +50,20 @@ export interface RequestHead {
 
 /** What comes of a request: its head, pieces of its body, its end. */
 export type RequestPart = RequestHead | Uint8Array | "end";
+
+/** A request that cannot be read: its client is told, and the connection ends. */
+export class Http1Error extends Error {
+  /** The class name, stable under minification. */
+  override readonly name = "Http1Error";
+  /** 400, or what says it closer. */
+  readonly status: number;
+
+  /** Creates the error. */
+  constructor(status: number, message: string) {
+    super(message);
+    this.status = status;
+  }
+}
 
 /** Where it is in a request. */
 type Place = "line" | "headers" | "body" | "pieceLine" | "piece" | "pieceEnd" | "trailers" | "end";

@@ -5,21 +5,16 @@
  */
 import { toBytes } from "../../../checks.ts";
 import { WRITE_BUFFER_BYTES_MAX } from "../../../limits.ts";
-import { type AnswerBody, bodyPieces, lengthOf } from "../answer_body.ts";
-import type { HttpExchange } from "../calls.ts";
+import type { AnswerBody, ExchangeListener, HttpExchange } from "../calls.ts";
+import { bodyPieces, lengthOf, NOBODY, RequestBody } from "../exchange.ts";
 import { GRPC_STATUS, type GrpcStatus } from "../grpc_status.ts";
-import { RequestBody } from "../request_body.ts";
 import { Flag, FrameType } from "./frames.ts";
 import { Http2Stream, type StreamOwner, type StreamStart } from "./http2_stream.ts";
-
-type Listener = Parameters<HttpExchange["listen"]>[0];
-
-const NOBODY: Listener = { cancelled: () => {}, drained: () => {} };
 
 export class ExchangeStream extends Http2Stream implements HttpExchange {
   readonly method: string;
   readonly query: string;
-  #listener: Listener = NOBODY;
+  #listener: ExchangeListener = NOBODY;
   readonly #body = new RequestBody();
   #hasBegun = false;
 
@@ -59,7 +54,7 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
   }
 
   /** Says who hears that the client is gone, or reads again. */
-  listen(listener: Listener): void {
+  listen(listener: ExchangeListener): void {
     this.#listener = listener;
   }
 

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { splitTarget } from "../request_target.ts";
+import { splitTarget } from "../exchange.ts";
 import { type HeaderList, HeaderReader } from "./header_reader.ts";
 
 /** What a request says of itself. */

@@ -1,11 +1,18 @@
 /**
- * What is sent with a request that is no call of gRPC, put together as it comes.
+ * The parts of a request that is no call of gRPC, and of its answer, which are the same in both
+ * versions of HTTP.
  *
  * @module
  */
+import { toBytes } from "../../checks.ts";
 import { FRAME_BYTES_MAX } from "../../limits.ts";
 import { ByteBuilder } from "../../wire/format/byte_builder.ts";
+import type { AnswerBody, ExchangeListener } from "./calls.ts";
 
+/** Who hears of a request before somebody listens. */
+export const NOBODY: ExchangeListener = { cancelled: () => {}, drained: () => {} };
+
+/** What is sent with a request, put together as it comes. */
 export class RequestBody {
   /** A copy: a piece of a few bytes may be a part of many more, which would stay with it. */
   readonly #builder = new ByteBuilder();
@@ -54,4 +61,20 @@ export class RequestBody {
     this.#outcome ??= outcome;
     this.#settle?.();
   }
+}
+
+/** The bytes of an answer, in order. */
+export function bodyPieces(body: AnswerBody): readonly Uint8Array[] {
+  return typeof body === "string" || body instanceof Uint8Array ? [toBytes(body)] : body;
+}
+
+/** How many bytes there are in all. */
+export function lengthOf(pieces: readonly Uint8Array[]): number {
+  return pieces.reduce((sum, { length }) => sum + length, 0);
+}
+
+/** The path of a request, and what stands behind the question mark. */
+export function splitTarget(target: string): [path: string, query: string] {
+  const question = target.indexOf("?");
+  return question < 0 ? [target, ""] : [target.slice(0, question), target.slice(question + 1)];
 }
