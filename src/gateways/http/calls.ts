@@ -1,6 +1,6 @@
 /**
- * What an HTTP connection hands on, whichever version it speaks: calls of gRPC, which only HTTP/2
- * carries, and requests for a page or a JSON answer.
+ * The calls and requests that an HTTP connection hands on, whichever version it speaks: calls of
+ * gRPC, which only HTTP/2 carries, and requests for a page or a JSON answer.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Looks at a cluster while somebody looks at its page, and asks it for nothing otherwise. All who
- * look share what is found, so many cost the cluster no more than one.
+ * The watcher of a cluster: it asks while somebody looks at the page, and for nothing otherwise.
+ * All who look share what is found, so many cost the cluster no more than one.
  *
  * Each member is asked by itself, again and again: one that hangs holds up nobody. It is silent
  * once its connection has ended, or from the moment on at which an answer is overdue, whether it

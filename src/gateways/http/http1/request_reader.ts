@@ -1,5 +1,5 @@
 /**
- * Reads requests of HTTP/1.1 (RFC 9112) from bytes, in whatever pieces they come.
+ * The reader of requests of HTTP/1.1 (RFC 9112) from bytes, in whatever pieces they come.
  *
  * It takes what is written as the standard says, and nothing else: where two programs read one
  * request differently, whoever stands between them can be deceived. So lines end with both

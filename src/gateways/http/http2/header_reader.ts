@@ -1,6 +1,6 @@
 /**
- * Reads header blocks (RFC 7541). A block may name what earlier ones had, so each is read whole,
- * also where nobody wants its headers.
+ * The reader of header blocks (RFC 7541). A block may name what earlier ones had, so each is read
+ * whole, also where nobody wants its headers.
  *
  * What a client can cost is bounded: the table has {@linkcode TABLE_BYTES_MAX}, and a list ends at
  * HTTP_HEADERS_BYTES_MAX, however few bytes stand for it.

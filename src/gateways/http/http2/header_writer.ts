@@ -1,6 +1,6 @@
 /**
- * Writes the header blocks of answers (RFC 7541). What nearly every answer says is put into the
- * table of the client, and takes a byte from then on; all else is written out.
+ * The writer of the header blocks of answers (RFC 7541). What nearly every answer says is put into
+ * the table of the client, and takes a byte from then on; all else is written out.
  *
  * @module
  */

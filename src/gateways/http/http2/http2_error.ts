@@ -1,5 +1,5 @@
 /**
- * What is wrong with what a client sends, by the numbers of RFC 9113, section 7.
+ * The faults in what a client sends, by the numbers of RFC 9113, section 7.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What goes to a client over HTTP/2: frames into one buffer, which a socket write empties at the
- * end of each turn, and data as fast as the client takes it.
+ * The sending side of a connection of HTTP/2: frames go into one buffer, which a socket write
+ * empties at the end of each turn, and data as fast as the client takes it.
  *
  * Data is sent while three agree: the window of its stream, that of the connection, and the socket,
  * which a client may not read from. What has to wait stays in the stream's queue; streams that wait

@@ -1,5 +1,5 @@
 /**
- * Reads texts in the Huffman code of RFC 7541, section 5.2.
+ * The reader of texts in the Huffman code of RFC 7541, section 5.2.
  *
  * @module
  */

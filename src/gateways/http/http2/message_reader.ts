@@ -1,6 +1,6 @@
 /**
- * Cuts the messages of gRPC out of the data of a stream. Each has five bytes in front: whether it
- * is compressed, and its length.
+ * The reader of the messages of gRPC in the data of a stream. Each has five bytes in front: whether
+ * it is compressed, and its length.
  *
  * @module
  */

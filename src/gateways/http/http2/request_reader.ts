@@ -1,5 +1,5 @@
 /**
- * Reads what requests ask for out of their header blocks.
+ * The reader of what requests ask for, in their header blocks.
  *
  * A client says the same with nearly every call, in the same few bytes. So the last blocks are kept
  * with what they mean, as long as the table that they refer to stays as it is.

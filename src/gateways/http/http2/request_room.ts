@@ -1,5 +1,5 @@
 /**
- * How much a client may send: on each stream, and on all of a connection together.
+ * The room for what a client sends: on each stream, and on all of a connection together.
  *
  * A stream begins with a small window, which holds most requests, and gets a large one when half of
  * that is used. Only some have that at a time: if very many large requests went on together, none
