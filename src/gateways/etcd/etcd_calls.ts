@@ -17,12 +17,28 @@ export interface UnaryCall<Request = unknown, Response = unknown> {
   readonly json?: readonly string[];
   /** Whether it waits for other clients, which may take for ever. */
   readonly isEndless?: boolean;
-  /**
-   * Answers; rejects with an {@linkcode EtcdError} or a `RaftError`.
-   *
-   * @param signal Aborted when the client waits no more.
-   */
-  answer(client: EtcdClient, request: Request, signal: AbortSignal): Promise<Sendable<Response>>;
+  /** Answers; throws or rejects with an {@linkcode EtcdError} or a `RaftError`. */
+  answer(client: EtcdClient, request: Request, wait: Wait): Promise<Sendable<Response>>;
+}
+
+/** A client's wait for its answer. */
+export class Wait {
+  /** Whether the client waits no more. */
+  aborted = false;
+  #controller: AbortController | null = null;
+
+  /** The same, for who has to be told. It is made on demand: most calls are too short for it. */
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.aborted) this.#controller.abort();
+    return this.#controller.signal;
+  }
+
+  /** The client waits no more. */
+  abort(): void {
+    this.aborted = true;
+    this.#controller?.abort();
+  }
 }
 
 /** A call in which both sides send any number of messages. */

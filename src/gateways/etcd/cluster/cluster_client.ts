@@ -36,7 +36,14 @@ import {
 import type { KvCommand, KvQuery, KvResult, KvWatch } from "../../../wire/messages/kv_messages.ts";
 import { ForwardedError } from "../../../node/clients/forwarder.ts";
 import { type EtcdError, etcdError } from "../etcd_error.ts";
-import type { Carried, EtcdClient, OpenWatch, ResultTaker, WatchListener } from "./etcd_client.ts";
+import type {
+  Abortable,
+  Carried,
+  EtcdClient,
+  OpenWatch,
+  ResultTaker,
+  WatchListener,
+} from "./etcd_client.ts";
 import type { EtcdNode } from "./etcd_node.ts";
 import type { NodeAdministration } from "./node_administration.ts";
 import { invalidError, type Refusal, refusalOf } from "./refusal.ts";
@@ -139,10 +146,10 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   }
 
   /** See {@linkcode EtcdClient}, as for the next five. */
-  command(command: KvCommand, signal?: AbortSignal): Promise<Carried> {
+  command(command: KvCommand, wait?: Abortable): Promise<Carried> {
     const bytes = encodeKvCommand(command);
     return new Promise((resolve, reject) => {
-      this.propose(bytes, new PromisedResult(resolve, reject, signal));
+      this.propose(bytes, new PromisedResult(resolve, reject, wait));
     });
   }
 
@@ -338,20 +345,20 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
 class PromisedResult implements ResultTaker {
   readonly #resolve: (result: Carried) => void;
   readonly #reject: (error: EtcdError) => void;
-  readonly #signal: AbortSignal | undefined;
+  readonly #wait: Abortable | undefined;
 
   constructor(
     resolve: (result: Carried) => void,
     reject: (error: EtcdError) => void,
-    signal?: AbortSignal,
+    wait?: Abortable,
   ) {
     this.#resolve = resolve;
     this.#reject = reject;
-    this.#signal = signal;
+    this.#wait = wait;
   }
 
   get isGone(): boolean {
-    return this.#signal?.aborted === true;
+    return this.#wait?.aborted === true;
   }
 
   answered(bytes: Uint8Array): void {

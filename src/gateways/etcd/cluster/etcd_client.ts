@@ -13,6 +13,9 @@ import type { NodeAdministration } from "./node_administration.ts";
 /** The results of a command or a query that could be carried out. */
 export type Carried = Exclude<KvResult, { readonly type: "invalid" }>;
 
+/** What says whether somebody waits no more: the wait in a call, or a signal. */
+export type Abortable = Pick<AbortSignal, "aborted">;
+
 /** Hears what a watch is told. No method throws. */
 export interface WatchListener {
   /** Whether it takes more now: what it does not take it is told later. */
@@ -54,7 +57,7 @@ export interface EtcdClient {
   /** The last command that the client knows to be applied; this node may have yet to apply it. */
   readonly knownIndex: Index;
   /** Has the leader carry out a command, exactly once, over changes of leader. */
-  command(command: KvCommand, signal?: AbortSignal): Promise<Carried>;
+  command(command: KvCommand, wait?: Abortable): Promise<Carried>;
   /** Reads: what was acknowledged before, unless `isSerializable`. */
   query(query: KvQuery, options?: { readonly isSerializable?: boolean }): Promise<Carried>;
   /** Does as `command` with one in bytes, for whoever wants no promise. */

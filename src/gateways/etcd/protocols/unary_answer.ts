@@ -9,15 +9,14 @@ import type { MessageType } from "../../../wire/protobuf/message_type.ts";
 import type { GrpcCall, GrpcListener } from "../../http/calls.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { etcdErrorOf } from "../cluster/refusal.ts";
-import type { UnaryCall } from "../etcd_calls.ts";
+import { type UnaryCall, Wait } from "../etcd_calls.ts";
 import { GRPC_STATUS } from "../etcd_error.ts";
 
 export class UnaryAnswer implements GrpcListener {
   protected readonly call: GrpcCall;
   protected readonly client: EtcdClient;
   readonly #unary: UnaryCall;
-  /** Null before there is anything to abort. */
-  #wanted: AbortController | null = null;
+  readonly #wait = new Wait();
   #isAsked = false;
 
   /** Creates it for a call that has begun. */
@@ -44,24 +43,24 @@ export class UnaryAnswer implements GrpcListener {
   /** Nobody waits for the answer any more. */
   cancelled(): void {
     this.#isAsked = true;
-    this.#wanted?.abort();
+    this.#wait.abort();
   }
 
   /** There is nothing more to send. */
   drained(): void {}
 
   async #answer(request: unknown): Promise<void> {
-    const { signal } = this.#wanted = new AbortController();
+    const wait = this.#wait;
     let failure: Error | null = null;
     try {
-      const response = await this.#unary.answer(this.client, request, signal);
-      if (signal.aborted) return;
+      const response = await this.#unary.answer(this.client, request, wait);
+      if (wait.aborted) return;
       const [first, ...rest] = encodePieces(this.#unary.response, response);
       this.call.send(first!, rest);
     } catch (error) {
       failure = error as Error;
     }
-    if (!signal.aborted) finishCall(this.call, failure);
+    if (!wait.aborted) finishCall(this.call, failure);
   }
 }
 

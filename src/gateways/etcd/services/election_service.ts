@@ -48,7 +48,7 @@ export const ELECTION_CALLS: EtcdCalls = {
       response: CampaignResponse,
       json: ["election/campaign"],
       isEndless: true,
-      answer: async (client, request, signal) => {
+      answer: async (client, request, { signal }) => {
         const { key, lease, token: rev, revision } = await awaitTurn(client, request, signal);
         const leader = { name: request.name, key, rev, lease };
         return { header: client.header(revision), leader };
@@ -58,10 +58,10 @@ export const ELECTION_CALLS: EtcdCalls = {
       request: ProclaimRequest,
       response: HeaderResponse,
       json: ["election/proclaim"],
-      answer: async (client, { leader, value }, signal) => {
+      answer: async (client, { leader, value }, wait) => {
         const { key, rev, lease } = given(leader);
         const put = putPlace(key, value, await ownLeaseIdInStep(client, lease));
-        const said = await client.command(whereCreated(key, rev, put), signal);
+        const said = await client.command(whereCreated(key, rev, put), wait);
         const { succeeded, revision } = expectResult(said, "transaction");
         if (!succeeded) throw electionError("not leader");
         return { header: client.header(revision) };

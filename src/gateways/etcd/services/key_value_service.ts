@@ -33,7 +33,7 @@ import { catchUp } from "../cluster/catch_up.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { ownLeaseId, ownLeaseIdInStep } from "../cluster/own_lease.ts";
 import { expectResult } from "../cluster/refusal.ts";
-import { type EtcdCalls, unary } from "../etcd_calls.ts";
+import { type EtcdCalls, unary, type Wait } from "../etcd_calls.ts";
 import { EtcdError, etcdError } from "../etcd_error.ts";
 import {
   deleteOf,
@@ -108,12 +108,12 @@ async function range(
 async function put(
   client: EtcdClient,
   request: PutRequest,
-  signal: AbortSignal,
+  wait: Wait,
 ): Promise<Sendable<PutResponse>> {
   checkPut(request);
   const { lease } = request;
   const leases = new Map(lease === 0n ? [] : [[lease, await ownLeaseId(client, lease)]]);
-  const { revision, previous } = await putStep(client, putOf(request, leases), signal);
+  const { revision, previous } = await putStep(client, putOf(request, leases), wait);
   return putResponse({ previous }, client.header(revision), client.node.leaseIds);
 }
 
@@ -121,39 +121,39 @@ async function put(
 async function putStep(
   client: EtcdClient,
   step: KvPutOperation,
-  signal: AbortSignal,
+  wait: Wait,
 ): Promise<Pick<Extract<KvOperationResult, { type: "put" }>, "revision" | "previous">> {
   const { keepValue, keepLease, returnPrevious, ...plain } = step;
   if (keepValue || keepLease || returnPrevious) {
-    return await carryOut(client, step, "put", signal);
+    return await carryOut(client, step, "put", wait);
   }
   const command = { ...plain, condition: NO_CONDITION, returnPrevious };
-  const { revision } = expectResult(await client.command(command, signal), "put");
+  const { revision } = expectResult(await client.command(command, wait), "put");
   return { revision, previous: null };
 }
 
 async function deleteRange(
   client: EtcdClient,
   request: DeleteRangeRequest,
-  signal: AbortSignal,
+  wait: Wait,
 ): Promise<Sendable<DeleteRangeResponse>> {
   checkKey(request);
   // A transaction says what the revision is where nothing was deleted.
-  const result = await carryOut(client, deleteOf(request), "delete", signal);
+  const result = await carryOut(client, deleteOf(request), "delete", wait);
   return deleteResponse(result, client.header(result.revision), client.node.leaseIds);
 }
 
 async function transact(
   client: EtcdClient,
   request: TxnRequest,
-  signal: AbortSignal,
+  wait: Wait,
 ): Promise<Sendable<TxnResponse>> {
   checkTransaction(request);
   const transaction = transactionOf(request, await namedLeases(client, leasesIn(request)));
   if (findRepeatedKey(transaction) !== null) throw etcdError("duplicateKey");
   const result = isWriting(transaction)
     ? expectResult(
-      await client.command(withoutForgotten(transaction, client.node.keptFrom), signal),
+      await client.command(withoutForgotten(transaction, client.node.keptFrom), wait),
       "transaction",
     )
     : await readTransaction(client, transaction, isSerializable(client, request));
@@ -163,10 +163,10 @@ async function transact(
 async function compact(
   client: EtcdClient,
   { revision }: CompactionRequest,
-  signal: AbortSignal,
+  wait: Wait,
 ): Promise<Sendable<HeaderResponse>> {
   const command = { type: "compact", revision: Math.max(0, revision) } as const;
-  const result = expectResult(await client.command(command, signal), "history");
+  const result = expectResult(await client.command(command, wait), "history");
   return { header: client.header(result.revision) };
 }
 
@@ -175,10 +175,10 @@ async function carryOut<Type extends "put" | "delete">(
   client: EtcdClient,
   step: KvOperation & { readonly type: Type },
   type: Type,
-  signal: AbortSignal,
+  wait: Wait,
 ): Promise<Extract<KvOperationResult, { readonly type: Type }>> {
   const transaction: KvTransaction = { type: "transaction", compares: [], then: [step], else: [] };
-  const { results } = expectResult(await client.command(transaction, signal), "transaction");
+  const { results } = expectResult(await client.command(transaction, wait), "transaction");
   return results[0] as Extract<KvOperationResult, { readonly type: typeof type }>;
 }
 

@@ -33,6 +33,7 @@ import {
   type ResponseStream,
   stream,
   unary,
+  type Wait,
 } from "../etcd_calls.ts";
 import { etcdError } from "../etcd_error.ts";
 
@@ -82,14 +83,14 @@ export const LEASE_CALLS: EtcdCalls = {
 async function grant(
   client: EtcdClient,
   { ttl, id }: LeaseGrantRequest,
-  signal: AbortSignal,
+  wait: Wait,
 ): Promise<Sendable<LeaseGrantResponse>> {
   if (ttl > TTL_MAX) throw etcdError("ttlTooLarge");
   const ttlMs = Math.min(1000 * Math.max(ttl, TTL_MIN), TTL_MS_MAX);
   const lease = await grantLease(
     client,
     id === 0n ? { type: "leaseGrant", ttlMs } : { type: "leaseGrantAs", ttlMs, etcdId: id },
-    signal,
+    wait,
   );
   return { header: client.header(), id: etcdIdOf(lease), ttl: secondsOf(lease.ttlMs) };
 }
@@ -97,12 +98,12 @@ async function grant(
 async function revoke(
   client: EtcdClient,
   { id }: LeaseRevokeRequest,
-  signal: AbortSignal,
+  wait: Wait,
 ): Promise<Sendable<HeaderResponse>> {
   const result = await withLease(
     client,
     id,
-    (leaseId) => client.command({ type: "leaseRevoke", leaseId }, signal),
+    (leaseId) => client.command({ type: "leaseRevoke", leaseId }, wait),
   );
   if (result === null) throw etcdError("leaseNotFound");
   const { revision, count } = expectResult(result, "delete");

@@ -19,7 +19,7 @@ export const LOCK_CALLS: EtcdCalls = {
       response: LockResponse,
       json: ["lock/lock"],
       isEndless: true,
-      answer: async (client, { name, lease }, signal) => {
+      answer: async (client, { name, lease }, { signal }) => {
         const { key, revision } = await awaitTurn(client, { name, lease, value: null }, signal);
         return { header: client.header(revision), key };
       },
@@ -28,12 +28,12 @@ export const LOCK_CALLS: EtcdCalls = {
       request: UnlockRequest,
       response: HeaderResponse,
       json: ["lock/unlock"],
-      answer: async (client, request, signal) => {
+      answer: async (client, request, wait) => {
         checkKey(request);
         const { key } = request;
         const remove = { type: "delete", keys: keyRange(key), returnPrevious: false } as const;
         const command = { type: "transaction", compares: [], then: [remove], else: [] } as const;
-        const { revision } = expectResult(await client.command(command, signal), "transaction");
+        const { revision } = expectResult(await client.command(command, wait), "transaction");
         return { header: client.header(revision) };
       },
     }),

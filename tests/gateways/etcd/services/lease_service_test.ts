@@ -1,6 +1,7 @@
 /** The service Lease of etcd's API, on the leases of a store. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { Wait } from "../../../../src/gateways/etcd/etcd_calls.ts";
 import { LEASE_CALLS } from "../../../../src/gateways/etcd/services/lease_service.ts";
 import type { EtcdError } from "../../../../src/gateways/etcd/etcd_error.ts";
 import type { LeaseKeepAliveResponse } from "../../../../src/wire/etcd/lease_messages.ts";
@@ -15,8 +16,8 @@ class LeaseWorld {
   async call(name: string, request: object): Promise<unknown> {
     const { answer } = LEASE_CALLS.unary![`etcdserverpb.Lease/Lease${name}`]!;
     try {
-      const signal = new AbortController().signal;
-      const { header: _, ...rest } = await answer(this.client, request, signal) as object & {
+      const wait = new Wait();
+      const { header: _, ...rest } = await answer(this.client, request, wait) as object & {
         header: unknown;
       };
       return rest;

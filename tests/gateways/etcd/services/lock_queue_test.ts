@@ -1,7 +1,7 @@
 /** The services Lock and Election of etcd's API, beside clients that keep the queue themselves. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { ResponseStream } from "../../../../src/gateways/etcd/etcd_calls.ts";
+import { type ResponseStream, Wait } from "../../../../src/gateways/etcd/etcd_calls.ts";
 import { ELECTION_CALLS } from "../../../../src/gateways/etcd/services/election_service.ts";
 import { LOCK_CALLS } from "../../../../src/gateways/etcd/services/lock_service.ts";
 import type { Index } from "../../../../src/types.ts";
@@ -26,19 +26,21 @@ class TurnsWorld {
   }
 
   /** Calls, and notes the answer. */
-  call(name: string, path: string, request: object): AbortController {
-    const stop = new AbortController();
-    const answer = UNARY[path]!.answer(this.client, request, stop.signal);
+  call(name: string, path: string, request: object): Wait {
+    const stop = new Wait();
+    const answer = UNARY[path]!.answer(this.client, request, stop);
     answer.then((response) => {
       const { key, leader, kv } = response as Record<string, Partial<KeyValue> | undefined>;
       const place = (leader ?? kv)?.key ?? (key as Uint8Array | undefined) ?? bytes("");
       const value = kv?.value ?? bytes("");
       this.#events.push(`${name} ${textOf(place)} ${textOf(value)}`.trim());
-    }, (error: Error) => this.#events.push(`${name}: ${error.message}`));
+    }, (error: Error) => {
+      this.#events.push(`${name}: ${error === stop.signal.reason ? "I go" : error.message}`);
+    });
     return stop;
   }
 
-  lock(name: string, lease: number): AbortController {
+  lock(name: string, lease: number): Wait {
     return this.call(name, "v3lockpb.Lock/Lock", { name: bytes("l"), lease: BigInt(lease) });
   }
 
@@ -76,13 +78,13 @@ describe("Lock", () => {
   it("gives up the place of who waits no more, and says that a place was lost", async () => {
     const world = new TurnsWorld();
     const leases = new Map<string, Index>();
-    const stops = new Map<string, AbortController>();
+    const stops = new Map<string, Wait>();
     for (const name of ["holder", "gone", "lost", "next"]) {
       leases.set(name, await world.grant());
       stops.set(name, world.lock(name, leases.get(name)!));
       await world.happened();
     }
-    stops.get("gone")!.abort(new Error("I go"));
+    stops.get("gone")!.abort();
     assert.deepEqual(await world.happened(), ["gone: I go"]);
     await world.client.command({ type: "leaseRevoke", leaseId: leases.get("lost")! });
     await world.client.command({ type: "leaseRevoke", leaseId: leases.get("holder")! });
@@ -100,7 +102,7 @@ describe("Lock", () => {
       "other: etcdserver: requested lease not found",
       "one l/b",
     ]);
-    world.lock("gone", 0).abort(new Error("I go"));
+    world.lock("gone", 0).abort();
     assert.deepEqual(await world.happened(), ["gone: I go"]);
     const left = await world.client.query({ type: "leases", afterId: 0, limit: 0 });
     assert.equal(left.type === "leases" && left.leases.length, 1, "nobody keeps one in vain");
