@@ -10,16 +10,11 @@ import {
   type RequestPart,
   RequestReader,
 } from "../../src/gateways/http/http1/request_reader.ts";
-import {
-  hotRequest,
-  readHotPut,
-  readHotRange,
-  readHotTransaction,
-} from "../../src/wire/etcd/hot_codec.ts";
+import { readHotPut, readHotRange, readHotTransaction } from "../../src/wire/etcd/hot_codec.ts";
 import { PutRequest, RangeRequest, TxnRequest } from "../../src/wire/etcd/key_value_messages.ts";
 import { decodeMessage, encodeMessage } from "../../src/wire/protobuf/binary.ts";
 import { fromJson, parseJson, toJson } from "../../src/wire/protobuf/json.ts";
-import type { MessageType, Sendable } from "../../src/wire/protobuf/message_type.ts";
+import type { MessageType } from "../../src/wire/protobuf/message_type.ts";
 import { bytesOf } from "../wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
 
@@ -76,21 +71,12 @@ const hotTransaction = {
 
 /** Reads requests by hand, and finds in them what the tables find. */
 function readHotRequests(input: Uint8Array): void {
-  const found = hotRequest();
-  const isSame = <Value>(type: MessageType<Value>, read: Sendable<Value>): void =>
-    assert.deepEqual(decodeMessage(type, input), decodeMessage(type, encodeMessage(type, read)));
-  if (readHotPut(input, found)) isSame(PutRequest, { key: found.key, value: found.value });
-  if (readHotRange(input, found)) {
-    isSame(RangeRequest, { key: found.key, serializable: found.isSerializable });
-  }
-  if (!readHotTransaction(input, found)) return;
-  const { key, value, revision } = found;
-  const { failure } = decodeMessage(TxnRequest, input);
-  isSame(TxnRequest, {
-    compare: [{ target: "MOD", key, modRevision: revision }],
-    success: [{ requestPut: { key, value } }],
-    failure: failure.length === 0 ? [] : [{ requestRange: { key } }],
-  });
+  const isSame = <Value>(type: MessageType<Value>, read: Value | null): void => {
+    if (read !== null) assert.deepEqual(read, decodeMessage(type, input));
+  };
+  isSame(PutRequest, readHotPut(input));
+  isSame(RangeRequest, readHotRange(input));
+  isSame(TxnRequest, readHotTransaction(input));
 }
 
 export const gatewayTargets: readonly Target[] = [

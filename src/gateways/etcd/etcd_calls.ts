@@ -17,8 +17,32 @@ export interface UnaryCall<Request = unknown, Response = unknown> {
   readonly json?: readonly string[];
   /** Whether it waits for other clients, which may take for ever. */
   readonly isEndless?: boolean;
-  /** Answers; throws or rejects with an {@linkcode EtcdError} or a `RaftError`. */
-  answer(client: EtcdClient, request: Request, wait: Wait): Promise<Sendable<Response>>;
+  /** Reads the usual request faster than its table does, to the same value; null for any other. */
+  readonly readUsual?: (bytes: Uint8Array) => Request | null;
+  /**
+   * Answers every request, however it has come; throws or rejects with an {@linkcode EtcdError} or
+   * a `RaftError`. Returns null where it tells `reply` itself: a promise adds a tenth to a get.
+   */
+  answer(
+    client: EtcdClient,
+    request: Request,
+    reply: Reply<Response>,
+  ): Promise<Sendable<Response>> | null;
+}
+
+/** Where the one answer to a call goes. No method throws. */
+export interface Reply<Response> extends Wait {
+  /** Takes the response, or its binary form. */
+  send(response: Sendable<Response> | Uint8Array): void;
+  fail(error: Error): void;
+}
+
+/** Tells a reply what comes of a promise. */
+export function sendWhenThere<Response>(
+  answer: Promise<Sendable<Response>>,
+  reply: Reply<Response>,
+): void {
+  answer.then((response) => reply.send(response), (error: Error) => reply.fail(error));
 }
 
 /** A client's wait for its answer. */

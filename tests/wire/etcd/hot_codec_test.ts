@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Prng } from "../../../src/simulator/prng.ts";
 import {
-  hotRequest,
   HotResponses,
   readHotPut,
   readHotRange,
@@ -17,7 +16,7 @@ import {
   TxnRequest,
   TxnResponse,
 } from "../../../src/wire/etcd/key_value_messages.ts";
-import { encodeMessage } from "../../../src/wire/protobuf/binary.ts";
+import { decodeMessage, encodeMessage } from "../../../src/wire/protobuf/binary.ts";
 
 const prng = new Prng("hot codec");
 const bytesOf = (length: number) => prng.fill(new Uint8Array(length)) as Uint8Array<ArrayBuffer>;
@@ -26,25 +25,18 @@ const NUMBERS = [1, 127, 128, 2 ** 31 - 1, 2 ** 31, 2 ** 40 + 5, 2 ** 53 - 1];
 
 describe("hot messages of etcd", () => {
   it("are read where they have nothing else", () => {
-    const found = hotRequest();
     for (const length of LENGTHS) {
       const [key, value] = [bytesOf(length), bytesOf(length - 1)];
-      assert.ok(readHotPut(encodeMessage(PutRequest, { key, value }), found));
-      assert.deepEqual([found.key, found.value], [key, value]);
+      const plain = encodeMessage(PutRequest, { key, value });
+      assert.deepEqual(readHotPut(plain), decodeMessage(PutRequest, plain));
       const range = encodeMessage(RangeRequest, { key, serializable: length === 16 });
-      assert.ok(readHotRange(range, found));
-      assert.deepEqual([found.key, found.isSerializable], [key, length === 16]);
+      assert.deepEqual(readHotRange(range), decodeMessage(RangeRequest, range));
 
       const put = { requestPut: { key, value } };
       const compare = { target: "MOD", key, modRevision: length ** 3 } as const;
       for (const failure of [[], [{ requestRange: { key } }]]) {
-        const request = { compare: [compare], success: [put], failure };
-        assert.ok(readHotTransaction(encodeMessage(TxnRequest, request), found));
-        assert.deepEqual([found.key, found.value, found.revision], [
-          key,
-          value,
-          compare.modRevision,
-        ]);
+        const bytes = encodeMessage(TxnRequest, { compare: [compare], success: [put], failure });
+        assert.deepEqual(readHotTransaction(bytes), decodeMessage(TxnRequest, bytes));
       }
     }
   });
@@ -53,11 +45,11 @@ describe("hot messages of etcd", () => {
     const [key, other] = [bytesOf(5), bytesOf(6)];
     const puts = [{}, { value: key }, { key, lease: 5n }, { key, prevKv: true }];
     for (const put of puts) {
-      assert.equal(readHotPut(encodeMessage(PutRequest, put), hotRequest()), false);
+      assert.equal(readHotPut(encodeMessage(PutRequest, put)), null);
     }
     const ranges = [{}, { key, rangeEnd: other }, { key, limit: 1 }, { key, revision: 7 }];
     for (const range of ranges) {
-      assert.equal(readHotRange(encodeMessage(RangeRequest, range), hotRequest()), false);
+      assert.equal(readHotRange(encodeMessage(RangeRequest, range)), null);
     }
     const compare = { target: "MOD", key, modRevision: 5 } as const;
     const success = [{ requestPut: { key, value: other } }];
@@ -67,22 +59,20 @@ describe("hot messages of etcd", () => {
       { compare: [compare], failure },
       { compare: [compare, compare], success, failure },
       { compare: [{ ...compare, result: "GREATER" as const }], success },
-      { compare: [{ ...compare, key: other }], success },
       { compare: [{ ...compare, rangeEnd: other }], success },
       { compare: [compare], success: [...success, ...failure] },
       { compare: [compare], success: [{ requestPut: { key, lease: 1n } }] },
-      { compare: [compare], success, failure: [{ requestRange: { key: other } }] },
       { compare: [compare], success, failure: [{ requestRange: { key, limit: 1 } }] },
       { compare: [compare], success, failure: [...failure, ...failure] },
     ];
     for (const [at, transaction] of transactions.entries()) {
       const bytes = encodeMessage(TxnRequest, transaction);
-      assert.equal(readHotTransaction(bytes, hotRequest()), false, `transaction ${at}`);
+      assert.equal(readHotTransaction(bytes), null, `transaction ${at}`);
     }
     const whole = encodeMessage(TxnRequest, { compare: [compare], success, failure });
     for (let end = 0; end < whole.length; end += 1) {
       const isAll = end === whole.length - 2 - 2 - 2 - key.length;
-      assert.equal(readHotTransaction(whole.subarray(0, end), hotRequest()), isAll, `${end} bytes`);
+      assert.equal(readHotTransaction(whole.subarray(0, end)) !== null, isAll, `${end} bytes`);
     }
   });
 

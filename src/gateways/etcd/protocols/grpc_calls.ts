@@ -19,7 +19,6 @@ import type {
 } from "../etcd_calls.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import type { Stopping } from "../stopping.ts";
-import { HOT_CALLS, HotAnswer, type HotCall } from "./hot_calls.ts";
 import { finishCall, readRequest, UnaryAnswer } from "./unary_answer.ts";
 
 /** How often a stream that wants a leader checks that there is one, in milliseconds. */
@@ -29,7 +28,7 @@ const LEADERLESS_CHECKS = 3;
 
 /** Answers a call that has begun. */
 export function answerGrpc(call: GrpcCall, { client, calls, counts, stopping }: Answering): void {
-  const { unary, hot, stream } = entriesOf(calls).get(call.path) ?? NO_ENTRY;
+  const { unary, stream } = entriesOf(calls).get(call.path) ?? NO_ENTRY;
   const counted = unary ?? stream;
   if (counted !== undefined) call.tally = counts.begin(counted);
   call.isEndless = stream !== undefined || unary?.isEndless === true;
@@ -40,7 +39,6 @@ export function answerGrpc(call: GrpcCall, { client, calls, counts, stopping }: 
     return answer.begin(stopping, wantsLeader);
   }
   if (wantsLeader && client.node.leader === null) return finishCall(call, etcdError("noLeader"));
-  if (hot !== undefined) return call.listen(new HotAnswer(call, client, { unary: unary!, hot }));
   if (unary !== undefined) return call.listen(new UnaryAnswer(call, client, unary));
   finishCall(call, unknownError(call.path, calls));
 }
@@ -48,7 +46,6 @@ export function answerGrpc(call: GrpcCall, { client, calls, counts, stopping }: 
 /** What a call is, in one of these ways. */
 interface Entry {
   readonly unary?: UnaryCall;
-  readonly hot?: HotCall | undefined;
   readonly stream?: StreamCall;
 }
 
@@ -62,7 +59,7 @@ function entriesOf(calls: Answering["calls"]): ReadonlyMap<string, Entry> {
   if (known !== undefined) return known;
   const entries = new Map<string, Entry>();
   for (const [path, unary] of Object.entries(calls.unary ?? {})) {
-    entries.set(`/${path}`, { unary, hot: HOT_CALLS.get(path) });
+    entries.set(`/${path}`, { unary });
   }
   for (const [path, stream] of Object.entries(calls.streams ?? {})) {
     entries.set(`/${path}`, { stream });

@@ -13,19 +13,19 @@ import { fromJson, jsonPieces, parseJson, toJson } from "../../../wire/protobuf/
 import type { MessageType, Sendable } from "../../../wire/protobuf/message_type.ts";
 import type { HttpAnswer, HttpExchange } from "../../http/calls.ts";
 import type { CallTally } from "../call_counts.ts";
-import {
-  type Answering,
-  type EtcdCalls,
-  type RequestStream,
-  type ResponseStream,
-  type SharedFields,
-  type StreamCall,
-  type UnaryCall,
-  Wait,
+import type {
+  Answering,
+  EtcdCalls,
+  RequestStream,
+  ResponseStream,
+  SharedFields,
+  StreamCall,
+  UnaryCall,
 } from "../etcd_calls.ts";
 import { EtcdError, etcdError, GRPC_STATUS, type GrpcStatus } from "../etcd_error.ts";
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from "../cluster/etcd_version.ts";
 import { healthPage, livenessPage, readinessPage } from "./health_pages.ts";
+import { PromisedReply } from "./promised_reply.ts";
 import { etcdErrorOf } from "../cluster/refusal.ts";
 
 const PREFIX = "/v3/";
@@ -175,16 +175,16 @@ async function answerUnary(
   call: UnaryCall,
 ): Promise<void> {
   const tally = counts.begin(call);
-  const wait = new Wait();
-  exchange.listen({ cancelled: () => wait.abort(), drained: () => {} });
+  const reply = new PromisedReply(call);
+  exchange.listen({ cancelled: () => reply.abort(), drained: () => {} });
   try {
     const request = await readRequest(exchange, call.request);
-    const response = await call.answer(client, request, wait);
+    const response = await reply.ask(client, request);
     const text = await writeInTurns(jsonPieces(call.response, response), client.node.clock);
     exchange.answer(200, JSON_TYPE, text);
     tally.end(GRPC_STATUS.ok);
   } catch (error) {
-    if (wait.aborted) return tally.end(GRPC_STATUS.cancelled);
+    if (reply.aborted) return tally.end(GRPC_STATUS.cancelled);
     const known = etcdErrorOf(error as Error);
     tally.end(known.status);
     answerError(exchange, known);

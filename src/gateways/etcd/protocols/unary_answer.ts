@@ -5,24 +5,24 @@
  */
 import { ProtocolError } from "../../../errors.ts";
 import { decodeMessage, encodePieces } from "../../../wire/protobuf/binary.ts";
-import type { MessageType } from "../../../wire/protobuf/message_type.ts";
+import type { MessageType, Sendable } from "../../../wire/protobuf/message_type.ts";
 import type { GrpcCall, GrpcListener } from "../../http/calls.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { etcdErrorOf } from "../cluster/refusal.ts";
-import { type UnaryCall, Wait } from "../etcd_calls.ts";
+import { type Reply, sendWhenThere, type UnaryCall, Wait } from "../etcd_calls.ts";
 import { GRPC_STATUS } from "../etcd_error.ts";
 
-export class UnaryAnswer implements GrpcListener {
-  protected readonly call: GrpcCall;
-  protected readonly client: EtcdClient;
+export class UnaryAnswer extends Wait implements GrpcListener, Reply<unknown> {
+  readonly #call: GrpcCall;
+  readonly #client: EtcdClient;
   readonly #unary: UnaryCall;
-  readonly #wait = new Wait();
   #isAsked = false;
 
   /** Creates it for a call that has begun. */
   constructor(call: GrpcCall, client: EtcdClient, unary: UnaryCall) {
-    this.call = call;
-    this.client = client;
+    super();
+    this.#call = call;
+    this.#client = client;
     this.#unary = unary;
   }
 
@@ -31,36 +31,47 @@ export class UnaryAnswer implements GrpcListener {
     // Whatever follows the request is none.
     if (this.#isAsked) return;
     this.#isAsked = true;
-    const request = readRequest(this.call, this.#unary.request, bytes);
-    if (request !== null) void this.#answer(request);
+    const { readUsual, request: type } = this.#unary;
+    const request = readUsual?.(bytes) ?? readRequest(this.#call, type, bytes);
+    if (request === null) return;
+    try {
+      const answer = this.#unary.answer(this.#client, request, this);
+      if (answer !== null) sendWhenThere(answer, this);
+    } catch (error) {
+      this.fail(error as Error);
+    }
   }
 
   /** Nothing follows. */
   ended(): void {
-    if (!this.#isAsked) this.call.finish(GRPC_STATUS.internal, "The call has no request");
+    if (!this.#isAsked) this.#call.finish(GRPC_STATUS.internal, "The call has no request");
   }
 
   /** Nobody waits for the answer any more. */
   cancelled(): void {
     this.#isAsked = true;
-    this.#wait.abort();
+    this.abort();
   }
 
   /** There is nothing more to send. */
   drained(): void {}
 
-  async #answer(request: unknown): Promise<void> {
-    const wait = this.#wait;
-    let failure: Error | null = null;
+  send(response: Sendable<unknown> | Uint8Array): void {
+    if (this.aborted) return;
     try {
-      const response = await this.#unary.answer(this.client, request, wait);
-      if (wait.aborted) return;
-      const [first, ...rest] = encodePieces(this.#unary.response, response);
-      this.call.send(first!, rest);
+      if (response instanceof Uint8Array) this.#call.send(response);
+      else {
+        const [first, ...rest] = encodePieces(this.#unary.response, response);
+        this.#call.send(first!, rest);
+      }
     } catch (error) {
-      failure = error as Error;
+      return this.fail(error as Error);
     }
-    if (!wait.aborted) finishCall(this.call, failure);
+    finishCall(this.#call, null);
+  }
+
+  fail(error: Error): void {
+    if (!this.aborted) finishCall(this.#call, error);
   }
 }
 

@@ -28,7 +28,7 @@ import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 import { etcdKeyValue } from "../key_value/etcd_key_value.ts";
 import { ownLeaseIdInStep } from "../cluster/own_lease.ts";
 import { expectResult } from "../cluster/refusal.ts";
-import { checkKey } from "../key_value/request_rules.ts";
+import { checkKey } from "./key_value_service.ts";
 import {
   awaitTurn,
   firstOf,

@@ -1,10 +1,23 @@
 /**
  * The service KV of etcd's API: reads and writes keys, alone and in transactions.
  *
+ * Every request comes here, by gRPC or as JSON. It is checked first: `checkPut`, `checkRange` and
+ * `checkTransaction` have what is wrong with one whatever the store holds, in etcd's order, so that
+ * a request with several faults is told the same one. Only then do the three most frequent take a
+ * fast path: a plain put, the range of one key, and the transaction that Kubernetes writes by.
+ *
  * @module
  */
+import { isSameBytes } from "../../../bytes.ts";
+import { KEY_BYTES_MAX, TRANSACTION_STEPS_MAX, VALUE_BYTES_MAX } from "../../../limits.ts";
 import { findRepeatedKey } from "../../../state_machine/key_value/transaction_fault.ts";
-import type { Index } from "../../../types.ts";
+import type { Bytes, Index } from "../../../types.ts";
+import {
+  HotResponses,
+  readHotPut,
+  readHotRange,
+  readHotTransaction,
+} from "../../../wire/etcd/hot_codec.ts";
 import {
   CompactionRequest,
   DeleteRangeRequest,
@@ -18,9 +31,17 @@ import {
   TxnRequest,
   TxnResponse,
 } from "../../../wire/etcd/key_value_messages.ts";
+import { encodeKvCommand } from "../../../wire/messages/kv_codec.ts";
+import {
+  encodeGet,
+  encodePlainPut,
+  readGetResult,
+  readPutResult,
+} from "../../../wire/messages/kv_hot_codec.ts";
 import {
   type KvOperation,
   type KvOperationResult,
+  type KvPut,
   type KvPutOperation,
   type KvRange,
   type KvTransaction,
@@ -30,11 +51,13 @@ import {
 import { isWriting } from "../../../wire/messages/kv_transaction_codec.ts";
 import type { Sendable } from "../../../wire/protobuf/message_type.ts";
 import { catchUp } from "../cluster/catch_up.ts";
-import type { EtcdClient } from "../cluster/etcd_client.ts";
+import type { EtcdClient, ResultTaker } from "../cluster/etcd_client.ts";
+import type { EtcdNode } from "../cluster/etcd_node.ts";
 import { ownLeaseId, ownLeaseIdInStep } from "../cluster/own_lease.ts";
 import { expectResult } from "../cluster/refusal.ts";
-import { type EtcdCalls, unary, type Wait } from "../etcd_calls.ts";
+import { type EtcdCalls, type Reply, sendWhenThere, unary, type Wait } from "../etcd_calls.ts";
 import { EtcdError, etcdError } from "../etcd_error.ts";
+import { etcdKeyValue } from "../key_value/etcd_key_value.ts";
 import {
   deleteOf,
   deleteResponse,
@@ -48,7 +71,6 @@ import {
   transactionResponse,
 } from "../key_value/key_value_requests.ts";
 import { RangeTurns } from "../key_value/range_turns.ts";
-import { checkKey, checkPut, checkTransaction } from "../key_value/request_rules.ts";
 import { wholeRange } from "../key_value/whole_range.ts";
 
 /** How often a long answer is begun anew, as the revision that it is of was forgotten meanwhile. */
@@ -61,12 +83,14 @@ export const KEY_VALUE_CALLS: EtcdCalls = {
       request: RangeRequest,
       response: RangeResponse,
       json: ["kv/range"],
+      readUsual: readHotRange,
       answer: range,
     }),
     "etcdserverpb.KV/Put": unary({
       request: PutRequest,
       response: PutResponse,
       json: ["kv/put"],
+      readUsual: readHotPut,
       answer: put,
     }),
     "etcdserverpb.KV/DeleteRange": unary({
@@ -79,6 +103,7 @@ export const KEY_VALUE_CALLS: EtcdCalls = {
       request: TxnRequest,
       response: TxnResponse,
       json: ["kv/txn"],
+      readUsual: readHotTransaction,
       answer: transact,
     }),
     "etcdserverpb.KV/Compact": unary({
@@ -90,11 +115,65 @@ export const KEY_VALUE_CALLS: EtcdCalls = {
   },
 };
 
-async function range(
+/** @throws {EtcdError} If a request names no key. */
+export function checkKey({ key }: { readonly key: Uint8Array }): void {
+  if (key.length === 0) throw etcdError("emptyKey");
+}
+
+/** The rules for every Range, alone or as a step of a transaction. */
+function checkRange(range: RangeRequest): void {
+  checkKey(range);
+}
+
+/** The rules for every Put, alone or as a step of a transaction, whether that is taken or not. */
+function checkPut(put: PutRequest): void {
+  checkKey(put);
+  if (put.ignoreValue && put.value.length > 0) throw etcdError("valueProvided");
+  if (put.ignoreLease && put.lease !== 0n) throw etcdError("leaseProvided");
+  if (put.value.length > VALUE_BYTES_MAX) throw etcdError("requestTooLarge");
+}
+
+/**
+ * Looks at all but whether a key is written twice.
+ *
+ * @param stepsMax What the transactions around this one leave to it.
+ */
+function checkTransaction(
+  { compare, success, failure }: TxnRequest,
+  stepsMax: number = TRANSACTION_STEPS_MAX,
+): void {
+  const steps = Math.max(compare.length, success.length, failure.length);
+  if (steps > stepsMax) throw etcdError("tooManyOperations");
+  for (const one of compare) checkKey(one);
+  for (const step of success) checkStep(step, stepsMax - steps);
+  for (const step of failure) checkStep(step, stepsMax - steps);
+}
+
+function checkStep(step: RequestOp, stepsMax: number): void {
+  const { requestRange, requestPut, requestDeleteRange, requestTxn } = step;
+  if (requestPut !== undefined) checkPut(requestPut);
+  else if (requestRange !== undefined) checkRange(requestRange);
+  else if (requestDeleteRange !== undefined) checkKey(requestDeleteRange);
+  else if (requestTxn !== undefined) checkTransaction(requestTxn, stepsMax);
+  else throw etcdError("keyNotFound");
+}
+
+function range(
+  client: EtcdClient,
+  request: RangeRequest,
+  reply: Reply<RangeResponse>,
+): Promise<Sendable<RangeResponse>> | null {
+  checkRange(request);
+  if (!isPlainRange(request)) return anyRange(client, request);
+  const taker = new FastAnswer(PLAIN_RANGE, client, request, reply);
+  client.ask(encodeGet(request.key), request.serializable, taker);
+  return null;
+}
+
+async function anyRange(
   client: EtcdClient,
   request: RangeRequest,
 ): Promise<Sendable<RangeResponse>> {
-  checkKey(request);
   const wanted = rangeOf(request);
   const result = await readWhole(client, wanted.revision === 0, async (isAtOnce) => {
     const isSerializable = isAtOnce || isForThisNode(client, request);
@@ -105,19 +184,30 @@ async function range(
   return rangeResponse(result, client.header(result.revision), client.node.leaseIds);
 }
 
-async function put(
+function put(
+  client: EtcdClient,
+  request: PutRequest,
+  reply: Reply<PutResponse>,
+): Promise<Sendable<PutResponse>> | null {
+  checkPut(request);
+  if (!isPlainPut(request)) return anyPut(client, request, reply);
+  const taker = new FastAnswer(PLAIN_PUT, client, request, reply);
+  client.propose(encodePlainPut(request.key, request.value), taker);
+  return null;
+}
+
+async function anyPut(
   client: EtcdClient,
   request: PutRequest,
   wait: Wait,
 ): Promise<Sendable<PutResponse>> {
-  checkPut(request);
   const { lease } = request;
   const leases = new Map(lease === 0n ? [] : [[lease, await ownLeaseId(client, lease)]]);
   const { revision, previous } = await putStep(client, putOf(request, leases), wait);
   return putResponse({ previous }, client.header(revision), client.node.leaseIds);
 }
 
-/** A plain put costs less than a transaction of one. */
+/** The command put costs less than a transaction of one step, and can do less. */
 async function putStep(
   client: EtcdClient,
   step: KvPutOperation,
@@ -143,12 +233,23 @@ async function deleteRange(
   return deleteResponse(result, client.header(result.revision), client.node.leaseIds);
 }
 
-async function transact(
+function transact(
+  client: EtcdClient,
+  request: TxnRequest,
+  reply: Reply<TxnResponse>,
+): Promise<Sendable<TxnResponse>> | null {
+  checkTransaction(request);
+  const command = conditionalPutOf(request);
+  if (command === null) return anyTransaction(client, request, reply);
+  client.propose(encodeKvCommand(command), new FastAnswer(CONDITIONAL_PUT, client, request, reply));
+  return null;
+}
+
+async function anyTransaction(
   client: EtcdClient,
   request: TxnRequest,
   wait: Wait,
 ): Promise<Sendable<TxnResponse>> {
-  checkTransaction(request);
   const transaction = transactionOf(request, await namedLeases(client, leasesIn(request)));
   if (findRepeatedKey(transaction) !== null) throw etcdError("duplicateKey");
   const result = isWriting(transaction)
@@ -293,4 +394,128 @@ async function namedLeases(client: EtcdClient, ids: readonly bigint[]): Promise<
   const leases = new Map<bigint, number>();
   for (const id of ids) leases.set(id, await ownLeaseIdInStep(client, id));
   return leases;
+}
+
+/** Whether a put has nothing but a key, which the store takes, and a value. */
+function isPlainPut({ key, lease, prevKv, ignoreValue, ignoreLease }: PutRequest): boolean {
+  return key.length <= KEY_BYTES_MAX && lease === 0n && !prevKv && !ignoreValue && !ignoreLease;
+}
+
+/** Whether a range asks for one key as it is now, with its value. */
+function isPlainRange(request: RangeRequest): boolean {
+  return request.rangeEnd === undefined && request.limit === 0 && request.revision === 0 &&
+    !request.keysOnly && !request.countOnly &&
+    request.minModRevision === 0 && request.maxModRevision === 0 &&
+    request.minCreateRevision === 0 && request.maxCreateRevision === 0;
+}
+
+/**
+ * The transaction that Kubernetes writes everything by, as a conditional put: that costs the
+ * cluster no more than a plain one. It puts a key where its revision is still the same, and else
+ * does nothing but read it. Null for any other.
+ */
+export function conditionalPutOf({ compare, success, failure }: TxnRequest): KvPut | null {
+  if (compare.length !== 1 || success.length !== 1 || failure.length > 1) return null;
+  const { key, rangeEnd, target, result, modRevision: revision = 0 } = compare[0]!;
+  if (target !== "MOD" || result !== "EQUAL" || rangeEnd.length > 0 || revision < 0) return null;
+  const put = success[0]!.requestPut;
+  if (put === undefined || !isPlainPut(put) || !isSameBytes(put.key, key)) return null;
+  if (failure.length === 1) {
+    const range = failure[0]!.requestRange;
+    if (range === undefined || !isPlainRange(range) || !isSameBytes(range.key, key)) return null;
+  }
+  const condition = { type: "revision", revision } as const;
+  return { type: "put", key, value: put.value, condition, returnPrevious: false };
+}
+
+/** How the result of a simple command or query becomes the response to a request. */
+interface FastPath<Request, Response> {
+  /** Is called as the store answers, and keeps no bytes. Null where the result is not simple. */
+  respond(
+    result: Uint8Array,
+    client: EtcdClient,
+    request: Request,
+  ): Sendable<Response> | Uint8Array | null;
+  /** Answers then: nothing has happened. */
+  otherwise(client: EtcdClient, request: Request, wait: Wait): Promise<Sendable<Response>>;
+}
+
+const PLAIN_PUT: FastPath<PutRequest, PutResponse> = {
+  respond(result, { node }) {
+    const done = readPutResult(result);
+    return done && responsesOf(node).put(done.revision, node.term);
+  },
+  otherwise: anyPut,
+};
+
+const PLAIN_RANGE: FastPath<RangeRequest, RangeResponse> = {
+  respond(result, client, { key }) {
+    const item = readGetResult(result);
+    if (item === null) return null;
+    // A get tells neither the lease nor the last change: they are the node's at this moment.
+    const { node } = client;
+    const leaseId = node.leaseOf(key);
+    if (leaseId === 0 || !item.found) {
+      const header = { revision: Math.max(1, node.lastChange), raftTerm: node.term };
+      return responsesOf(node).range(key, item, header);
+    }
+    const entry = { ...item, key: key as Bytes, value: item.value.slice(), leaseId };
+    return { header: client.header(), kvs: [etcdKeyValue(entry, node.leaseIds)], count: 1 };
+  },
+  otherwise: anyRange,
+};
+
+/** Where the compare has failed, the whole transaction says what is there. */
+const CONDITIONAL_PUT: FastPath<TxnRequest, TxnResponse> = {
+  respond(result, { node }) {
+    const done = readPutResult(result);
+    return done && responsesOf(node).transaction(done.revision, node.term);
+  },
+  otherwise: anyTransaction,
+};
+
+/** A request on a fast path: one object, and neither a promise nor a closure. */
+class FastAnswer<Request, Response> implements ResultTaker {
+  readonly #path: FastPath<Request, Response>;
+  readonly #client: EtcdClient;
+  readonly #request: Request;
+  readonly #reply: Reply<Response>;
+
+  constructor(
+    path: FastPath<Request, Response>,
+    client: EtcdClient,
+    request: Request,
+    reply: Reply<Response>,
+  ) {
+    this.#path = path;
+    this.#client = client;
+    this.#request = request;
+    this.#reply = reply;
+  }
+
+  get isGone(): boolean {
+    return this.#reply.aborted;
+  }
+
+  answered(result: Uint8Array): void {
+    const reply = this.#reply;
+    const response = this.#path.respond(result, this.#client, this.#request);
+    if (response !== null) reply.send(response);
+    else sendWhenThere(this.#path.otherwise(this.#client, this.#request, reply), reply);
+  }
+
+  failed(error: EtcdError): void {
+    this.#reply.fail(error);
+  }
+}
+
+/** Those of each node; a cluster that has not formed has no id yet. */
+const hotResponses = new WeakMap<EtcdNode, HotResponses>();
+
+function responsesOf(node: EtcdNode): HotResponses {
+  const known = hotResponses.get(node);
+  if (known !== undefined) return known;
+  const made = new HotResponses({ clusterId: node.clusterId, memberId: BigInt(node.nodeId) });
+  hotResponses.set(node, made);
+  return made;
 }

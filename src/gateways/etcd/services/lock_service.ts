@@ -8,7 +8,7 @@ import { HeaderResponse } from "../../../wire/etcd/key_value_messages.ts";
 import { LockRequest, LockResponse, UnlockRequest } from "../../../wire/etcd/recipe_messages.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
-import { checkKey } from "../key_value/request_rules.ts";
+import { checkKey } from "./key_value_service.ts";
 import { awaitTurn } from "./lock_queue.ts";
 
 /** The calls of the service. */

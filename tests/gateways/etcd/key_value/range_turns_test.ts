@@ -1,7 +1,7 @@
 /** Large ranges that many clients of etcd's API read at once. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Wait } from "../../../../src/gateways/etcd/etcd_calls.ts";
+import { PromisedReply } from "../../../../src/gateways/etcd/protocols/promised_reply.ts";
 import { RANGES_HELD_BYTES_MAX, RANGES_TOGETHER_MAX } from "../../../../src/limits.ts";
 import { KEY_VALUE_CALLS } from "../../../../src/gateways/etcd/services/key_value_service.ts";
 import type { EtcdClient } from "../../../../src/gateways/etcd/cluster/etcd_client.ts";
@@ -43,8 +43,8 @@ class Readers {
     });
     const wanted = { key: bytes(`a${first}`), rangeEnd: bytes("b"), ...more };
     const request = { ...decodeMessage(RangeRequest, new Uint8Array(0)), ...wanted };
-    const { answer } = KEY_VALUE_CALLS.unary!["etcdserverpb.KV/Range"]!;
-    const response: Sendable<RangeResponse> = await answer(client, request, new Wait());
+    const call = KEY_VALUE_CALLS.unary!["etcdserverpb.KV/Range"]!;
+    const response: Sendable<RangeResponse> = await new PromisedReply(call).ask(client, request);
     const sent = decodeMessage(RangeResponse, encodeMessage(RangeResponse, response));
     assert.equal(sent.kvs.length, KEYS);
     this.#held.delete(client);

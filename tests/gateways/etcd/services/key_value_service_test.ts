@@ -2,12 +2,22 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
+import type { UnaryCall } from "../../../../src/gateways/etcd/etcd_calls.ts";
 import { etcdError } from "../../../../src/gateways/etcd/etcd_error.ts";
 import { rangeOf } from "../../../../src/gateways/etcd/key_value/key_value_requests.ts";
-import { KEY_VALUE_CALLS } from "../../../../src/gateways/etcd/services/key_value_service.ts";
-import { RangeRequest } from "../../../../src/wire/etcd/key_value_messages.ts";
+import {
+  conditionalPutOf,
+  KEY_VALUE_CALLS,
+} from "../../../../src/gateways/etcd/services/key_value_service.ts";
+import { KEY_BYTES_MAX } from "../../../../src/limits.ts";
+import {
+  type PutRequest,
+  RangeRequest,
+  TxnRequest,
+} from "../../../../src/wire/etcd/key_value_messages.ts";
 import { NO_CONDITION } from "../../../../src/wire/messages/kv_messages.ts";
-import { decodeMessage } from "../../../../src/wire/protobuf/binary.ts";
+import { decodeMessage, encodeMessage } from "../../../../src/wire/protobuf/binary.ts";
+import type { Sendable } from "../../../../src/wire/protobuf/message_type.ts";
 import { readableAnswer, readStory, toGateway } from "../etcd_story.ts";
 import { JsonClient } from "../json_client.ts";
 
@@ -29,6 +39,72 @@ describe("KV", () => {
       const found = await client.call(KEY_VALUE_CALLS, `kv/${call}`, toGateway(request));
       assert.deepEqual(readableAnswer(found), answer, `${call} ${JSON.stringify(request)}`);
     }
+  });
+
+  it("holds a plain Put and a Range of one key to a rule that is added to it", async () => {
+    const refuseSecret = ({ key }: { readonly key: Uint8Array }): void => {
+      if (new TextDecoder().decode(key) === "secret") throw etcdError("permissionDenied");
+    };
+    const unary = { ...KEY_VALUE_CALLS.unary };
+    for (const path of ["etcdserverpb.KV/Put", "etcdserverpb.KV/Range"]) {
+      const call = unary[path]!;
+      const answer: UnaryCall["answer"] = (client, request, reply) => {
+        refuseSecret(request as PutRequest | RangeRequest);
+        return call.answer(client, request, reply);
+      };
+      unary[path] = { ...call, answer };
+    }
+    const client = new JsonClient();
+    const denied = { code: 7, message: "etcdserver: permission denied" };
+    for (const path of ["kv/put", "kv/range"]) {
+      assert.deepEqual(await client.call({ unary }, path, { key: btoa("secret") }), denied);
+    }
+    assert.equal(client.replica.store.keyCount, 0);
+    await client.call({ unary }, "kv/put", { key: btoa("open") });
+    assert.equal(client.replica.store.keyCount, 1);
+  });
+
+  it("answers a Range of one key on its fast path as on the other", async () => {
+    const client = new JsonClient();
+    const call = (name: string, request: object) =>
+      client.call(KEY_VALUE_CALLS, `kv/${name}`, request);
+    const granted = await client.command({ type: "leaseGrant", ttlMs: 60_000 });
+    assert.equal(granted.type, "lease");
+    await call("put", { key: btoa("leased"), value: btoa("1"), lease: granted.lease.id });
+    await call("put", { key: btoa("plain"), value: btoa("2") });
+    for (const name of ["leased", "plain", "missing", "long".repeat(KEY_BYTES_MAX)]) {
+      const key = btoa(name);
+      assert.deepEqual(await call("range", { key }), await call("range", { key, limit: 1 }));
+    }
+  });
+
+  it("makes a conditional put of the usual transaction, and of no other", () => {
+    const [key, other] = [Uint8Array.of(1), Uint8Array.of(2)];
+    const putOf = (request: Sendable<TxnRequest>) =>
+      conditionalPutOf(decodeMessage(TxnRequest, encodeMessage(TxnRequest, request)));
+    const compare = { target: "MOD", key, modRevision: 5 } as const;
+    const success = [{ requestPut: { key, value: other } }];
+    const failure = [{ requestRange: { key } }];
+    const put = { ...PUT, key, value: other, condition: { type: "revision", revision: 5 } };
+    assert.deepEqual(putOf({ compare: [compare], success, failure }), put);
+    assert.deepEqual(putOf({ compare: [compare], success }), put);
+    const others: readonly Sendable<TxnRequest>[] = [
+      { success, failure },
+      { compare: [compare], failure },
+      { compare: [compare, compare], success, failure },
+      { compare: [{ ...compare, result: "GREATER" }], success },
+      { compare: [{ ...compare, target: "CREATE" }], success },
+      { compare: [{ ...compare, modRevision: -1 }], success },
+      { compare: [{ ...compare, key: other }], success },
+      { compare: [{ ...compare, rangeEnd: other }], success },
+      { compare: [compare], success: [...success, ...failure] },
+      { compare: [compare], success: [{ requestPut: { key, lease: 1n } }] },
+      { compare: [compare], success, failure: success },
+      { compare: [compare], success, failure: [{ requestRange: { key: other } }] },
+      { compare: [compare], success, failure: [{ requestRange: { key, limit: 1 } }] },
+      { compare: [compare], success, failure: [...failure, ...failure] },
+    ];
+    for (const [at, request] of others.entries()) assert.equal(putOf(request), null, `${at}`);
   });
 
   it("reads all from a key on where an end without a byte was sent", () => {

@@ -1,7 +1,7 @@
 /** The service Lease of etcd's API, on the leases of a store. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Wait } from "../../../../src/gateways/etcd/etcd_calls.ts";
+import { PromisedReply } from "../../../../src/gateways/etcd/protocols/promised_reply.ts";
 import { LEASE_CALLS } from "../../../../src/gateways/etcd/services/lease_service.ts";
 import type { EtcdError } from "../../../../src/gateways/etcd/etcd_error.ts";
 import type { LeaseKeepAliveResponse } from "../../../../src/wire/etcd/lease_messages.ts";
@@ -14,10 +14,10 @@ class LeaseWorld {
 
   /** What a call is answered, without the header: or its error. */
   async call(name: string, request: object): Promise<unknown> {
-    const { answer } = LEASE_CALLS.unary![`etcdserverpb.Lease/Lease${name}`]!;
+    const call = LEASE_CALLS.unary![`etcdserverpb.Lease/Lease${name}`]!;
     try {
-      const wait = new Wait();
-      const { header: _, ...rest } = await answer(this.client, request, wait) as object & {
+      const reply = new PromisedReply(call);
+      const { header: _, ...rest } = await reply.ask(this.client, request) as object & {
         header: unknown;
       };
       return rest;

@@ -1,7 +1,8 @@
 /** The services Lock and Election of etcd's API, beside clients that keep the queue themselves. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { type ResponseStream, Wait } from "../../../../src/gateways/etcd/etcd_calls.ts";
+import type { ResponseStream, Wait } from "../../../../src/gateways/etcd/etcd_calls.ts";
+import { PromisedReply } from "../../../../src/gateways/etcd/protocols/promised_reply.ts";
 import { ELECTION_CALLS } from "../../../../src/gateways/etcd/services/election_service.ts";
 import { LOCK_CALLS } from "../../../../src/gateways/etcd/services/lock_service.ts";
 import type { Index } from "../../../../src/types.ts";
@@ -27,8 +28,8 @@ class TurnsWorld {
 
   /** Calls, and notes the answer. */
   call(name: string, path: string, request: object): Wait {
-    const stop = new Wait();
-    const answer = UNARY[path]!.answer(this.client, request, stop);
+    const stop = new PromisedReply(UNARY[path]!);
+    const answer = stop.ask(this.client, request);
     answer.then((response) => {
       const { key, leader, kv } = response as Record<string, Partial<KeyValue> | undefined>;
       const place = (leader ?? kv)?.key ?? (key as Uint8Array | undefined) ?? bytes("");
