@@ -1,11 +1,11 @@
 /**
- * What a call of etcd's API is made of here. Each service declares its calls in a table; who reads
- * gRPC and who reads JSON both find them there.
+ * The calls of etcd's API: what one is made of here. Each service declares its own in a table; who
+ * reads gRPC and who reads JSON both find them among those that a node serves, and count them.
  *
  * @module
  */
+import type { CallReadings } from "../../observability/node_readings.ts";
 import type { MessageType, Sendable } from "../../wire/protobuf/message_type.ts";
-import type { CallCounts } from "./call_counts.ts";
 import type { EtcdClient } from "./cluster/etcd_client.ts";
 import type { Stopping } from "./stopping.ts";
 
@@ -109,11 +109,71 @@ export interface EtcdCalls {
   readonly streams?: Readonly<Record<string, StreamCall<any, any>>>;
 }
 
+/** How many statuses gRPC has. */
+const STATUSES = 17;
+
+/** The calls of one method at a node, by how they end: two additions for each. */
+export class CallTally {
+  /** How many have begun. */
+  begun = 0;
+  /** How many have ended, by the number of their status. */
+  readonly ended: number[] = Array.from({ length: STATUSES }, () => 0);
+
+  /** Counts one that begins; its end is to be told to what this returns. */
+  begin(): CallTally {
+    this.begun += 1;
+    return this;
+  }
+
+  /** One has ended. */
+  end(status: number): void {
+    this.ended[status]! += 1;
+  }
+}
+
+/** A call as one node serves it. */
+export type ServedCall =
+  | { readonly unary: UnaryCall; readonly stream: null; readonly tally: CallTally }
+  | { readonly unary: null; readonly stream: StreamCall; readonly tally: CallTally };
+
+/** The calls that a node serves. */
+export class ServedCalls {
+  /** By their paths in gRPC: `/etcdserverpb.KV/Range`. */
+  readonly grpc: ReadonlyMap<string, ServedCall>;
+  /** By those in JSON, behind `/v3/`. */
+  readonly json: ReadonlyMap<string, ServedCall>;
+
+  /** Serves these, none of which was counted yet. */
+  constructor({ unary: unaries = {}, streams = {} }: EtcdCalls) {
+    const grpc = new Map<string, ServedCall>();
+    for (const [path, unary] of Object.entries(unaries)) {
+      grpc.set(`/${path}`, { unary, stream: null, tally: new CallTally() });
+    }
+    for (const [path, stream] of Object.entries(streams)) {
+      grpc.set(`/${path}`, { unary: null, stream, tally: new CallTally() });
+    }
+    const json = new Map<string, ServedCall>();
+    for (const served of grpc.values()) {
+      for (const path of (served.unary ?? served.stream).json ?? []) json.set(path, served);
+    }
+    this.grpc = grpc;
+    this.json = json;
+  }
+
+  /** What was counted so far, for each method that was called. */
+  read(): readonly CallReadings[] {
+    return [...this.grpc].flatMap(([path, { stream, tally: { begun, ended } }]) => {
+      if (begun === 0) return [];
+      const [, service = "", method = ""] = path.split("/");
+      return [{ service, method, isStream: stream !== null, begun, ended: [...ended] }];
+    });
+  }
+}
+
 /** What the calls of one connection are answered with. */
 export interface Answering {
   readonly client: EtcdClient;
-  readonly calls: EtcdCalls;
-  readonly counts: CallCounts;
+  readonly calls: ServedCalls;
   /**
    * Begins when the node stops: streams are cancelled then, and end with an error that has clients
    * go on elsewhere. Calls with one answer still get it.

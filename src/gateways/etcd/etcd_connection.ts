@@ -19,7 +19,6 @@ import type {
 } from "../http/calls.ts";
 import { acceptHttp, type HttpConnection } from "../http/connection.ts";
 import type { Holder } from "../../node/port/memory_limit.ts";
-import { etcdCalls } from "./services/catalogue.ts";
 import type { Answering } from "./etcd_calls.ts";
 import { GRPC_STATUS } from "./etcd_error.ts";
 import type { EtcdGateway } from "./etcd_gateway.ts";
@@ -122,7 +121,7 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
     if (this.#answering !== null) return this.#answering;
     const { client, release } = this.#gateway.admit(who, this);
     this.#release = release;
-    const { stopping, counts } = this.#gateway;
-    return this.#answering = { client, calls: etcdCalls, counts, stopping };
+    const { calls, stopping } = this.#gateway;
+    return this.#answering = { client, calls, stopping };
   }
 }

@@ -16,11 +16,11 @@ import { MetricsPage } from "../metrics_page.ts";
 import type { AnsweringNode } from "../../node/gateway.ts";
 import type { ThisNode } from "../../node/this_node.ts";
 import type { HttpAnswer, HttpClient, HttpOptions } from "../http/calls.ts";
-import { CallCounts } from "./call_counts.ts";
 import { ClusterClient } from "./cluster/cluster_client.ts";
 import type { EtcdClient } from "./cluster/etcd_client.ts";
 import type { EtcdNode } from "./cluster/etcd_node.ts";
 import { NodeAdministration } from "./cluster/node_administration.ts";
+import { ServedCalls } from "./etcd_calls.ts";
 import { etcdCalls } from "./services/catalogue.ts";
 import { Stopping } from "./stopping.ts";
 
@@ -33,7 +33,7 @@ export class EtcdGateway {
   readonly #metrics: MetricsPage;
   /** Begins when the node stops. */
   readonly stopping: Stopping = new Stopping();
-  readonly counts: CallCounts = new CallCounts(etcdCalls);
+  readonly calls: ServedCalls = new ServedCalls(etcdCalls);
 
   /** Answers by this node. */
   constructor(answering: AnsweringNode) {

@@ -77,7 +77,7 @@ export class EtcdPort implements Gateway {
 
   /** The calls of all clients so far. */
   get calls(): readonly CallReadings[] {
-    return this.#gateway?.counts.read() ?? [];
+    return this.#gateway?.calls.read() ?? [];
   }
 
   /** Has this node answer from now on. */

@@ -1,7 +1,6 @@
 /** A client that asks for calls in JSON, at a store that counts revisions as an etcd does. */
-import { CallCounts } from "../../../src/gateways/etcd/call_counts.ts";
 import type { ResultTaker } from "../../../src/gateways/etcd/cluster/etcd_client.ts";
-import type { EtcdCalls } from "../../../src/gateways/etcd/etcd_calls.ts";
+import { type EtcdCalls, ServedCalls } from "../../../src/gateways/etcd/etcd_calls.ts";
 import { answerGrpc } from "../../../src/gateways/etcd/protocols/grpc_calls.ts";
 import { Stopping } from "../../../src/gateways/etcd/stopping.ts";
 import type { ResponseHeader } from "../../../src/wire/etcd/key_value_messages.ts";
@@ -35,8 +34,7 @@ export class JsonClient extends StoreClient {
       ([, other]) => other.json?.includes(path),
     )!;
     const call = new ManualCall(`/${name}`);
-    const counts = new CallCounts(calls);
-    answerGrpc(call, { client: this, calls, counts, stopping: new Stopping() });
+    answerGrpc(call, { client: this, calls: new ServedCalls(calls), stopping: new Stopping() });
     call.listener!.message(encodeMessage(request, fromJson(request, json)));
     // A long answer is written in turns.
     while (call.end === null) await this.clock.settle();

@@ -13,9 +13,9 @@ import type {
   Answering,
   RequestStream,
   ResponseStream,
+  ServedCalls,
   SharedFields,
   StreamCall,
-  UnaryCall,
 } from "../etcd_calls.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import type { Stopping } from "../stopping.ts";
@@ -27,53 +27,26 @@ const LEADER_CHECK_MS = 1_000;
 const LEADERLESS_CHECKS = 3;
 
 /** Answers a call that has begun. */
-export function answerGrpc(call: GrpcCall, { client, calls, counts, stopping }: Answering): void {
-  const { unary, stream } = entriesOf(calls).get(call.path) ?? NO_ENTRY;
-  const counted = unary ?? stream;
-  if (counted !== undefined) call.tally = counts.begin(counted);
-  call.isEndless = stream !== undefined || unary?.isEndless === true;
+export function answerGrpc(call: GrpcCall, { client, calls, stopping }: Answering): void {
+  const served = calls.grpc.get(call.path);
+  if (served !== undefined) call.tally = served.tally.begin();
   const wantsLeader = call.header("hasleader") === "true";
-  if (stream !== undefined) {
-    const answer = new StreamAnswer(call, client, stream);
+  if (served?.unary === null) {
+    call.isEndless = true;
+    const answer = new StreamAnswer(call, client, served.stream);
     call.listen(answer);
     return answer.begin(stopping, wantsLeader);
   }
   if (wantsLeader && client.node.leader === null) return finishCall(call, etcdError("noLeader"));
-  if (unary !== undefined) return call.listen(new UnaryAnswer(call, client, unary));
-  finishCall(call, unknownError(call.path, calls));
-}
-
-/** What a call is, in one of these ways. */
-interface Entry {
-  readonly unary?: UnaryCall;
-  readonly stream?: StreamCall;
-}
-
-const NO_ENTRY: Entry = {};
-
-/** The calls of a catalogue, by the paths in requests. */
-const catalogues = new WeakMap<Answering["calls"], ReadonlyMap<string, Entry>>();
-
-function entriesOf(calls: Answering["calls"]): ReadonlyMap<string, Entry> {
-  const known = catalogues.get(calls);
-  if (known !== undefined) return known;
-  const entries = new Map<string, Entry>();
-  for (const [path, unary] of Object.entries(calls.unary ?? {})) {
-    entries.set(`/${path}`, { unary });
-  }
-  for (const [path, stream] of Object.entries(calls.streams ?? {})) {
-    entries.set(`/${path}`, { stream });
-  }
-  catalogues.set(calls, entries);
-  return entries;
+  if (served === undefined) return finishCall(call, unknownError(call.path, calls));
+  call.isEndless = served.unary.isEndless === true;
+  call.listen(new UnaryAnswer(call, client, served.unary));
 }
 
 /** Says what there is not, as gRPC does elsewhere: clients find out by it what a server can do. */
-function unknownError(path: string, { unary = {}, streams = {} }: Answering["calls"]): EtcdError {
+function unknownError(path: string, calls: ServedCalls): EtcdError {
   const [, service = "", method = ""] = path.split("/");
-  const isKnown = [unary, streams].some((entries) =>
-    Object.keys(entries).some((name) => name.startsWith(`${service}/`))
-  );
+  const isKnown = [...calls.grpc.keys()].some((known) => known.startsWith(`/${service}/`));
   return new EtcdError(
     GRPC_STATUS.unimplemented,
     isKnown ? `unknown method ${method} for service ${service}` : `unknown service ${service}`,

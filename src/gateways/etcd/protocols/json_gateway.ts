@@ -12,10 +12,10 @@ import type { Clock } from "../../../runtime/runtime.ts";
 import { fromJson, jsonPieces, parseJson, toJson } from "../../../wire/protobuf/json.ts";
 import type { MessageType, Sendable } from "../../../wire/protobuf/message_type.ts";
 import type { HttpAnswer, HttpExchange } from "../../http/calls.ts";
-import type { CallTally } from "../call_counts.ts";
+import type { EtcdClient } from "../cluster/etcd_client.ts";
 import type {
   Answering,
-  EtcdCalls,
+  CallTally,
   RequestStream,
   ResponseStream,
   SharedFields,
@@ -68,14 +68,6 @@ const pages: ReadonlyMap<string, Page> = new Map<string, Page>([
   ["/metrics", (answering) => answering.metrics()],
 ]);
 
-/** The calls of a catalogue by their paths. */
-interface Routes {
-  readonly unary: ReadonlyMap<string, UnaryCall>;
-  readonly streams: ReadonlyMap<string, StreamCall>;
-}
-
-const routesOfCalls = new WeakMap<EtcdCalls, Routes>();
-
 /** Answers a request. */
 export function answerHttp(exchange: HttpExchange, answering: JsonAnswering): void {
   const { method, path } = exchange;
@@ -93,15 +85,14 @@ export function answerHttp(exchange: HttpExchange, answering: JsonAnswering): vo
     return refuse(405, "Method Not Allowed");
   }
   if (!path.startsWith(PREFIX)) return refuse(404, "404 page not found");
-  const { unary, streams } = routesOf(answering.calls);
-  const name = path.slice(PREFIX.length);
-  const call = unary.get(name);
-  const stream = streams.get(name);
-  exchange.isEndless = stream !== undefined || call?.isEndless === true;
-  if (call === undefined && stream === undefined) refuse(404, "Not Found");
-  else if (method !== "POST") refuse(405, "Method Not Allowed");
-  else if (call !== undefined) void answerUnary(exchange, answering, call);
-  else void new StreamAnswer(exchange, stream!).answer(answering);
+  const served = answering.calls.json.get(path.slice(PREFIX.length));
+  if (served === undefined) return refuse(404, "Not Found");
+  exchange.isEndless = served.unary === null || served.unary.isEndless === true;
+  if (method !== "POST") return refuse(405, "Method Not Allowed");
+  const tally = served.tally.begin();
+  if (served.unary === null) {
+    void new StreamAnswer(exchange, served.stream, tally).answer(answering);
+  } else void answerUnary(exchange, answering.client, served);
 }
 
 async function answerPage(exchange: HttpExchange, page: Promise<HttpAnswer>): Promise<void> {
@@ -112,22 +103,6 @@ async function answerPage(exchange: HttpExchange, page: Promise<HttpAnswer>): Pr
 function versionPage(): Promise<HttpAnswer> {
   const body = JSON.stringify({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_CLUSTER_VERSION });
   return Promise.resolve({ status: 200, contentType: JSON_TYPE, body });
-}
-
-function routesOf(calls: EtcdCalls): Routes {
-  const known = routesOfCalls.get(calls);
-  if (known !== undefined) return known;
-  const byPath = <Call extends UnaryCall | StreamCall>(
-    entries: Readonly<Record<string, Call>> = {},
-  ): ReadonlyMap<string, Call> =>
-    new Map(
-      Object.values(entries).flatMap((call) =>
-        (call.json ?? []).map((path) => [path, call] as const)
-      ),
-    );
-  const routes = { unary: byPath(calls.unary), streams: byPath(calls.streams) };
-  routesOfCalls.set(calls, routes);
-  return routes;
 }
 
 async function readRequest<Request>(
@@ -171,10 +146,9 @@ async function writeInTurns(
 
 async function answerUnary(
   exchange: HttpExchange,
-  { client, counts }: Answering,
-  call: UnaryCall,
+  client: EtcdClient,
+  { unary: call, tally }: { readonly unary: UnaryCall; readonly tally: CallTally },
 ): Promise<void> {
-  const tally = counts.begin(call);
   const reply = new PromisedReply(call);
   exchange.listen({ cancelled: () => reply.abort(), drained: () => {} });
   try {
@@ -196,15 +170,16 @@ class StreamAnswer implements ResponseStream<unknown> {
   readonly messageBytesMax = Infinity;
   readonly #exchange: HttpExchange;
   readonly #stream: StreamCall;
+  readonly #tally: CallTally;
   #requests: RequestStream<unknown> | null = null;
   #hasBegun = false;
   #isOver = false;
   #forget: () => void = () => {};
-  #tally: CallTally | null = null;
 
-  constructor(exchange: HttpExchange, stream: StreamCall) {
+  constructor(exchange: HttpExchange, stream: StreamCall, tally: CallTally) {
     this.#exchange = exchange;
     this.#stream = stream;
+    this.#tally = tally;
   }
 
   get takesMore(): boolean {
@@ -212,8 +187,7 @@ class StreamAnswer implements ResponseStream<unknown> {
   }
 
   /** Reads what is asked for, and has it answered. */
-  async answer({ client, counts, stopping }: Answering): Promise<void> {
-    this.#tally = counts.begin(this.#stream);
+  async answer({ client, stopping }: Answering): Promise<void> {
     this.#exchange.listen({
       cancelled: () => this.#abandon(),
       drained: () => this.#requests?.drained(),
@@ -271,7 +245,7 @@ class StreamAnswer implements ResponseStream<unknown> {
   }
 
   #end(status: GrpcStatus): void {
-    this.#tally?.end(status);
+    this.#tally.end(status);
     this.#isOver = true;
     this.#forget();
   }

@@ -1,8 +1,7 @@
 /** How calls of gRPC are answered, and how they end. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CallCounts } from "../../../../src/gateways/etcd/call_counts.ts";
-import { type EtcdCalls, stream } from "../../../../src/gateways/etcd/etcd_calls.ts";
+import { type EtcdCalls, ServedCalls, stream } from "../../../../src/gateways/etcd/etcd_calls.ts";
 import { EtcdError, GRPC_STATUS } from "../../../../src/gateways/etcd/etcd_error.ts";
 import { answerGrpc } from "../../../../src/gateways/etcd/protocols/grpc_calls.ts";
 import { KEY_VALUE_CALLS } from "../../../../src/gateways/etcd/services/key_value_service.ts";
@@ -38,17 +37,17 @@ const ECHO: EtcdCalls = {
 
 const PUT = encodeMessage(PutRequest, { key: Uint8Array.of(1), value: Uint8Array.of(2) });
 
-const calls: EtcdCalls = { ...KEY_VALUE_CALLS, ...ECHO };
+const CALLS: EtcdCalls = { ...KEY_VALUE_CALLS, ...ECHO };
 
 function begin(
   path: string,
   headers: Readonly<Record<string, string>> = {},
-  counts: CallCounts = new CallCounts(calls),
+  calls: ServedCalls = new ServedCalls(CALLS),
 ) {
   const stopping = new Stopping();
   const client = new StoreClient();
   const call = new ManualCall(path, headers);
-  const answer = () => answerGrpc(call, { client, calls, counts, stopping });
+  const answer = () => answerGrpc(call, { client, calls, stopping });
   return { call, stopping, answer, client };
 }
 
@@ -84,15 +83,15 @@ describe("answerGrpc", () => {
   });
 
   it("counts calls by method, and by how they end", async () => {
-    const counts = new CallCounts(calls);
+    const calls = new ServedCalls(CALLS);
     const paths = ["/etcdserverpb.KV/Put", "/etcdserverpb.KV/Put", "/test.Echo/Echo", "/no/thing"];
-    const begun = paths.map((path) => begin(path, {}, counts));
+    const begun = paths.map((path) => begin(path, {}, calls));
     for (const { answer } of begun) answer();
     begun[0]!.call.listener!.message(PUT);
     begun[1]!.call.listener!.message(Uint8Array.of(255));
     await new Promise((resolve) => setTimeout(resolve));
     assert.deepEqual(
-      counts.read().map(({ service, method, isStream, begun, ended }) => {
+      calls.read().map(({ service, method, isStream, begun, ended }) => {
         const ends = ended.flatMap((count, status) => count === 0 ? [] : [`${status}: ${count}`]);
         return [`${service} ${method}`, isStream, begun, ...ends];
       }),

@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { InvalidRequestError } from "../../../../src/errors.ts";
-import { CallCounts } from "../../../../src/gateways/etcd/call_counts.ts";
 import type { EtcdClient } from "../../../../src/gateways/etcd/cluster/etcd_client.ts";
 import {
   type RequestStream,
   type ResponseStream,
+  ServedCalls,
   stream,
   unary,
 } from "../../../../src/gateways/etcd/etcd_calls.ts";
@@ -61,11 +61,10 @@ class Gateway {
       };
     },
   });
-  readonly #calls = {
+  readonly #calls = new ServedCalls({
     unary: { "etcdserverpb.KV/Put": this.#put, "etcdserverpb.KV/Range": this.#range },
     streams: { "etcdserverpb.Watch/Watch": this.#watch },
-  };
-  readonly counts = new CallCounts(this.#calls);
+  });
   readonly #answering = {
     client: {
       node: this.node,
@@ -78,7 +77,6 @@ class Gateway {
           : Promise.reject(etcdError("noLeader")),
     } as unknown as EtcdClient,
     calls: this.#calls,
-    counts: this.counts,
     stopping: this.stopping,
     metrics: () => Promise.resolve({ status: 200, contentType: "text/plain", body: "up 1\n" }),
   };
@@ -94,7 +92,7 @@ class Gateway {
 
   /** How many calls of each method have ended with each status. */
   ends(): string[] {
-    return this.counts.read().flatMap(({ method, ended }) =>
+    return this.#calls.read().flatMap(({ method, ended }) =>
       ended.flatMap((count, status) => count === 0 ? [] : [`${method} ${status}: ${count}`])
     );
   }
