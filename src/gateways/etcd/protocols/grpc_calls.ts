@@ -1,25 +1,30 @@
 /**
- * Answers calls of gRPC by the catalogue of etcd's API.
+ * Calls of gRPC: each request is read and handed to its service, and what that answers is sent.
  *
  * @module
  */
+import { ProtocolError } from "../../../errors.ts";
 import { GRPC_MESSAGE_BYTES_MAX } from "../../../limits.ts";
 import type { TimerHandle } from "../../../runtime/runtime.ts";
-import { encodeMessage } from "../../../wire/protobuf/binary.ts";
-import type { Sendable } from "../../../wire/protobuf/message_type.ts";
+import { decodeMessage, encodeMessage, encodePieces } from "../../../wire/protobuf/binary.ts";
+import type { MessageType, Sendable } from "../../../wire/protobuf/message_type.ts";
 import type { GrpcCall, GrpcListener } from "../../http/calls.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
-import type {
-  Answering,
-  RequestStream,
-  ResponseStream,
-  ServedCalls,
-  SharedFields,
-  StreamCall,
+import { etcdErrorOf } from "../cluster/refusal.ts";
+import {
+  type Answering,
+  type Reply,
+  type RequestStream,
+  type ResponseStream,
+  sendWhenThere,
+  type ServedCalls,
+  type SharedFields,
+  type StreamCall,
+  type UnaryCall,
+  Wait,
 } from "../etcd_calls.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import type { Stopping } from "../stopping.ts";
-import { finishCall, readRequest, UnaryAnswer } from "./unary_answer.ts";
 
 /** How often a stream that wants a leader checks that there is one, in milliseconds. */
 const LEADER_CHECK_MS = 1_000;
@@ -51,6 +56,65 @@ function unknownError(path: string, calls: ServedCalls): EtcdError {
     GRPC_STATUS.unimplemented,
     isKnown ? `unknown method ${method} for service ${service}` : `unknown service ${service}`,
   );
+}
+
+/** A call with one request and one answer. */
+class UnaryAnswer extends Wait implements GrpcListener, Reply<unknown> {
+  readonly #call: GrpcCall;
+  readonly #client: EtcdClient;
+  readonly #unary: UnaryCall;
+  #isAsked = false;
+
+  constructor(call: GrpcCall, client: EtcdClient, unary: UnaryCall) {
+    super();
+    this.#call = call;
+    this.#client = client;
+    this.#unary = unary;
+  }
+
+  message(bytes: Uint8Array): void {
+    // Whatever follows the request is none.
+    if (this.#isAsked) return;
+    this.#isAsked = true;
+    const { readUsual, request: type } = this.#unary;
+    const request = readUsual?.(bytes) ?? readRequest(this.#call, type, bytes);
+    if (request === null) return;
+    try {
+      const answer = this.#unary.answer(this.#client, request, this);
+      if (answer !== null) sendWhenThere(answer, this);
+    } catch (error) {
+      this.fail(error as Error);
+    }
+  }
+
+  ended(): void {
+    if (!this.#isAsked) this.#call.finish(GRPC_STATUS.internal, "The call has no request");
+  }
+
+  cancelled(): void {
+    this.#isAsked = true;
+    this.abort();
+  }
+
+  drained(): void {}
+
+  send(response: Sendable<unknown> | Uint8Array): void {
+    if (this.aborted) return;
+    try {
+      if (response instanceof Uint8Array) this.#call.send(response);
+      else {
+        const [first, ...rest] = encodePieces(this.#unary.response, response);
+        this.#call.send(first!, rest);
+      }
+    } catch (error) {
+      return this.fail(error as Error);
+    }
+    finishCall(this.#call, null);
+  }
+
+  fail(error: Error): void {
+    if (!this.aborted) finishCall(this.#call, error);
+  }
 }
 
 /** A call in which both sides send any number of messages. */
@@ -151,5 +215,27 @@ class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
     this.#isOver = true;
     this.#requests = null;
     this.#forget();
+  }
+}
+
+/** Ends a call; `error` is null where all went well. */
+function finishCall(call: GrpcCall, error: Error | null): void {
+  if (error === null) return call.finish(GRPC_STATUS.ok);
+  const { status, message } = etcdErrorOf(error);
+  call.finish(status, message);
+}
+
+/** Reads a request; ends the call and returns null where it is none. */
+function readRequest<Request>(
+  call: GrpcCall,
+  type: MessageType<Request>,
+  bytes: Uint8Array,
+): Request | null {
+  try {
+    return decodeMessage(type, bytes);
+  } catch (error) {
+    if (!(error instanceof ProtocolError)) throw error;
+    call.finish(GRPC_STATUS.internal, error.message);
+    return null;
   }
 }
