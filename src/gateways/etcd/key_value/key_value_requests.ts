@@ -10,6 +10,7 @@ import type {
   Compare,
   DeleteRangeRequest,
   DeleteRangeResponse,
+  KeyValue,
   PutRequest,
   PutResponse,
   RangeRequest,
@@ -25,6 +26,7 @@ import type {
   KvCompareOperand,
   KvDeleteOperation,
   KvDeleteOperationResult,
+  KvEntry,
   KvLifetime,
   KvOperation,
   KvOperationResult,
@@ -32,13 +34,13 @@ import type {
   KvPutOperation,
   KvPutOperationResult,
   KvRange,
+  KvRangeResult,
   KvTransaction,
   KvTransactionResult,
 } from "../../../wire/messages/kv_messages.ts";
+import type { EncodedItems } from "../../../wire/protobuf/encoded_items.ts";
 import type { Sendable } from "../../../wire/protobuf/message_type.ts";
 import { unreachable } from "../../../assert.ts";
-import type { FoundRange } from "./encoded_range.ts";
-import { etcdKeyValue } from "./etcd_key_value.ts";
 
 /** The own ids of the leases that a request names. */
 export type NamedLeases = ReadonlyMap<bigint, Index>;
@@ -164,6 +166,19 @@ export function leasesIn({ compare, success, failure }: TxnRequest): bigint[] {
 }
 
 type Header = Partial<ResponseHeader>;
+
+/** A key with all that is known of it. */
+export function etcdKeyValue(entry: KvEntry, leaseIds: LeaseIds): KeyValue {
+  const { key, value, revision, createRevision, version, leaseId } = entry;
+  const lease = leaseId === 0 ? 0n : leaseIds.theirs(leaseId);
+  return { key, value, modRevision: revision, createRevision, version, lease };
+}
+
+/** What a range found, whose keys are in binary form where they are more than a page. */
+export interface FoundRange extends KvRangeResult {
+  /** All keys; there are no `entries` then. */
+  readonly encoded?: EncodedItems<KeyValue>;
+}
 
 /** What a range found. */
 export function rangeResponse(

@@ -14,7 +14,7 @@ import { nextTurn } from "../../../runtime/next_turn.ts";
 import { toByteString } from "../../../state_machine/byte_string.ts";
 import type { KvRange } from "../../../wire/messages/kv_messages.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
-import type { FoundRange } from "./encoded_range.ts";
+import type { FoundRange } from "./key_value_requests.ts";
 
 /** How often is looked whether clients have read, in milliseconds. */
 const CHECK_MS = 10;

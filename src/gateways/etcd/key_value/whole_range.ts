@@ -1,33 +1,43 @@
 /**
- * All that a range has. The key-value store answers at most a thousand keys, or a MiB of them, at a
+ * A whole range. The key-value store answers at most a thousand keys, or a MiB of them, at a
  * time; an etcd answers everything at once. So the rest is read here, as of the same revision. Each
  * page becomes its part of the answer before the next is read: others have their turn in between,
  * and memory holds the answer alone.
  *
  * @module
  */
-import { CLIENTS_HELD_BYTES_MAX, ETCD_RANGE_BYTES_MAX, LIST_ITEMS_MAX } from "../../../limits.ts";
+import {
+  CLIENTS_HELD_BYTES_MAX,
+  ETCD_RANGE_BYTES_MAX,
+  LIST_BYTES_MAX,
+  LIST_ITEMS_MAX,
+} from "../../../limits.ts";
 import { nextTurn } from "../../../runtime/next_turn.ts";
 import { endOfRange, keyRange } from "../../../state_machine/key_value/key_range.ts";
 import { answerBytesOf, comparatorOf } from "../../../state_machine/key_value/key_value_range.ts";
+import { type KeyValue, RangeResponse } from "../../../wire/etcd/key_value_messages.ts";
 import type {
   KvEntry,
   KvKeys,
   KvRange,
   KvRangeResult,
 } from "../../../wire/messages/kv_messages.ts";
+import { encodeMessage } from "../../../wire/protobuf/binary.ts";
 import { EncodedItems } from "../../../wire/protobuf/encoded_items.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
+import type { EtcdNode } from "../cluster/etcd_node.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
-import { encodeInTurns, encodeKeys, type FoundRange } from "./encoded_range.ts";
+import { etcdKeyValue, type FoundRange } from "./key_value_requests.ts";
 import { RangeTurns } from "./range_turns.ts";
 import { expectResult } from "../cluster/refusal.ts";
 
 /** For a page from the end the store walks all keys before it: for more keys all are read once. */
 const BACKWARDS_MAX = 10 * LIST_ITEMS_MAX;
 
+const NO_BYTES: KvEntry["value"] = new Uint8Array(0);
+
 /** The bytes that are being put together for each client, and at each node. */
-const gathered = new WeakMap<EtcdClient | EtcdClient["node"], number>();
+const gathered = new WeakMap<EtcdClient | EtcdNode, number>();
 
 /**
  * Reads what is missing of a range; `first` is what the store has answered. Clients that read the
@@ -125,7 +135,36 @@ async function readOn(
   }
 }
 
-function count(whose: EtcdClient | EtcdClient["node"], bytes: number): number {
+/** Writes a page of keys. */
+function encodeKeys({ leaseIds }: EtcdNode, entries: readonly KvEntry[]): Uint8Array {
+  const kvs = entries.map((entry) => etcdKeyValue(entry, leaseIds));
+  return encodeMessage(RangeResponse, { kvs });
+}
+
+/** Writes what is there as a whole already, page by page; `isAtOnce` without a turn for others. */
+async function encodeInTurns(
+  node: EtcdNode,
+  entries: readonly KvEntry[],
+  { withValues, isAtOnce }: { readonly withValues: boolean; readonly isAtOnce: boolean },
+): Promise<EncodedItems<KeyValue>> {
+  const pieces: Uint8Array[] = [];
+  let page: KvEntry[] = [];
+  let bytes = 0;
+  for (const entry of entries) {
+    const sent = withValues ? entry : { ...entry, value: NO_BYTES };
+    page.push(sent);
+    bytes += answerBytesOf(sent);
+    if (page.length < LIST_ITEMS_MAX && bytes < LIST_BYTES_MAX) continue;
+    pieces.push(encodeKeys(node, page));
+    page = [];
+    bytes = 0;
+    if (!isAtOnce) await nextTurn(node.clock);
+  }
+  if (page.length > 0) pieces.push(encodeKeys(node, page));
+  return new EncodedItems(pieces);
+}
+
+function count(whose: EtcdClient | EtcdNode, bytes: number): number {
   const all = (gathered.get(whose) ?? 0) + bytes;
   gathered.set(whose, all);
   return all;

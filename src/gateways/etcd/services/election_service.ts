@@ -25,7 +25,7 @@ import {
 } from "../etcd_calls.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
-import { etcdKeyValue } from "../key_value/etcd_key_value.ts";
+import { etcdKeyValue } from "../key_value/key_value_requests.ts";
 import { ownLeaseIdInStep } from "../cluster/own_lease.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { checkKey } from "./key_value_service.ts";

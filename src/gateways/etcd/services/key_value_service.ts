@@ -57,10 +57,10 @@ import { ownLeaseId, ownLeaseIdInStep } from "../cluster/own_lease.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { type EtcdCalls, type Reply, sendWhenThere, unary, type Wait } from "../etcd_calls.ts";
 import { EtcdError, etcdError } from "../etcd_error.ts";
-import { etcdKeyValue } from "../key_value/etcd_key_value.ts";
 import {
   deleteOf,
   deleteResponse,
+  etcdKeyValue,
   leasesIn,
   type NamedLeases,
   putOf,

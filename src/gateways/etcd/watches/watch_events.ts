@@ -14,7 +14,7 @@ import type { KvChange } from "../../../wire/messages/kv_messages.ts";
 import { encodeMessage } from "../../../wire/protobuf/binary.ts";
 import type { Sendable } from "../../../wire/protobuf/message_type.ts";
 import type { SharedFields } from "../etcd_calls.ts";
-import { etcdKeyValue } from "../key_value/etcd_key_value.ts";
+import { etcdKeyValue } from "../key_value/key_value_requests.ts";
 
 /** About how many bytes are made at a time: a further change is the beginning of the next. */
 const BLOCK_BYTES = 64 * 1024;
