@@ -1,10 +1,16 @@
 /**
- * What the calls of etcd's API are given: the cluster, as one client may use it.
+ * The cluster as one client may use it: what the calls of etcd's API are given.
  *
  * @module
  */
 import type { Index } from "../../../types.ts";
-import type { KvCommand, KvQuery, KvResult, KvWatch } from "../../../wire/messages/kv_messages.ts";
+import type {
+  KvCommand,
+  KvQuery,
+  KvResult,
+  KvTransaction,
+  KvWatch,
+} from "../../../wire/messages/kv_messages.ts";
 import type { ResponseHeader } from "../../../wire/etcd/key_value_messages.ts";
 import type { EtcdError } from "../etcd_error.ts";
 import type { EtcdNode } from "./etcd_node.ts";
@@ -68,4 +74,17 @@ export interface EtcdClient {
   watch(watch: KvWatch, listener: WatchListener): OpenWatch;
   /** What stands in every answer; `revision` is that of the last change unless given. */
   header(revision?: number): ResponseHeader;
+}
+
+/** Reads nothing, so nobody is denied it, whatever the access rules say. */
+const NOTHING: KvTransaction = { type: "transaction", compares: [], then: [], else: [] };
+
+/**
+ * Waits until the node that a client has reached knows what the cluster had agreed on when it was
+ * asked.
+ *
+ * @throws {EtcdError} If the node cannot know, for want of a leader.
+ */
+export async function catchUp(client: EtcdClient): Promise<void> {
+  await client.query(NOTHING);
 }

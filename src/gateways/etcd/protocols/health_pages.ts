@@ -9,8 +9,7 @@
  * @module
  */
 import type { HttpAnswer } from "../../http/calls.ts";
-import { catchUp } from "../cluster/catch_up.ts";
-import type { EtcdClient } from "../cluster/etcd_client.ts";
+import { catchUp, type EtcdClient } from "../cluster/etcd_client.ts";
 import { administrationOf } from "../cluster/node_administration.ts";
 import { etcdError } from "../etcd_error.ts";
 import { alarmsOf } from "../services/maintenance_service.ts";

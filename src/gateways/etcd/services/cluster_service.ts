@@ -5,8 +5,7 @@
  */
 import { MemberListRequest, MemberListResponse } from "../../../wire/etcd/cluster_messages.ts";
 import type { MessageValue, Sendable } from "../../../wire/protobuf/message_type.ts";
-import { catchUp } from "../cluster/catch_up.ts";
-import type { EtcdClient } from "../cluster/etcd_client.ts";
+import { catchUp, type EtcdClient } from "../cluster/etcd_client.ts";
 import { administrationOf } from "../cluster/node_administration.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
 import { leftOut } from "./left_out.ts";

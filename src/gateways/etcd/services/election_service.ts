@@ -26,7 +26,7 @@ import {
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 import { etcdKeyValue } from "../key_value/key_value_requests.ts";
-import { ownLeaseIdInStep } from "../cluster/own_lease.ts";
+import { ownLeaseIdInStep } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { checkKey } from "./key_value_service.ts";
 import {

@@ -50,10 +50,9 @@ import {
 } from "../../../wire/messages/kv_messages.ts";
 import { isWriting } from "../../../wire/messages/kv_transaction_codec.ts";
 import type { Sendable } from "../../../wire/protobuf/message_type.ts";
-import { catchUp } from "../cluster/catch_up.ts";
-import type { EtcdClient, ResultTaker } from "../cluster/etcd_client.ts";
+import { catchUp, type EtcdClient, type ResultTaker } from "../cluster/etcd_client.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
-import { ownLeaseId, ownLeaseIdInStep } from "../cluster/own_lease.ts";
+import { ownLeaseId, ownLeaseIdInStep } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { type EtcdCalls, type Reply, sendWhenThere, unary, type Wait } from "../etcd_calls.ts";
 import { EtcdError, etcdError } from "../etcd_error.ts";

@@ -23,9 +23,8 @@ import {
 import { parseEtcdId } from "../../../wire/messages/etcd_id.ts";
 import type { KvLease } from "../../../wire/messages/kv_messages.ts";
 import type { Sendable } from "../../../wire/protobuf/message_type.ts";
-import { catchUp } from "../cluster/catch_up.ts";
-import type { Carried, EtcdClient } from "../cluster/etcd_client.ts";
-import { grantLease } from "../cluster/grant_lease.ts";
+import { type Carried, catchUp, type EtcdClient } from "../cluster/etcd_client.ts";
+import { grantLease } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import {
   type EtcdCalls,

@@ -23,8 +23,7 @@ import {
   PLAIN_RANGE,
 } from "../../../wire/messages/kv_messages.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
-import { grantLease } from "../cluster/grant_lease.ts";
-import { ownLeaseId } from "../cluster/own_lease.ts";
+import { grantLease, ownLeaseId } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { etcdError } from "../etcd_error.ts";
 import { LastingWatch } from "../watches/lasting_watch.ts";

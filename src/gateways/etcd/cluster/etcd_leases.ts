@@ -1,15 +1,33 @@
 /**
- * The own id of a lease that a client of etcd's API names.
+ * The leases of clients of etcd's API: how one is granted, and its own id where a client names it.
  *
  * @module
  */
+import { LEASE_GRANT_TRIES } from "../../../limits.ts";
 import { type Index, INTEGER_MAX } from "../../../types.ts";
+import type { KvLease, KvLeaseGrant, KvLeaseGrantAs } from "../../../wire/messages/kv_messages.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
-import { catchUp } from "./catch_up.ts";
-import type { EtcdClient } from "./etcd_client.ts";
+import { type Abortable, catchUp, type EtcdClient } from "./etcd_client.ts";
+import { expectResult } from "./refusal.ts";
 
 /** No lease has it, so the store answers that there is none. */
 const NO_SUCH_LEASE: Index = INTEGER_MAX;
+
+/** @throws {EtcdError} If the id that it is to have names another lease. */
+export async function grantLease(
+  client: EtcdClient,
+  command: KvLeaseGrant | KvLeaseGrantAs,
+  wait?: Abortable,
+): Promise<KvLease> {
+  const wantedId = command.type === "leaseGrantAs" ? command.etcdId : 0n;
+  for (let tries = 1; tries <= LEASE_GRANT_TRIES; tries += 1) {
+    const result = await client.command(command, wait);
+    if (result.type !== "leaseIdTaken") return expectResult(result, "lease").lease;
+    if (result.etcdId === wantedId) break;
+    // The index of the command names another one: that of the next will hardly.
+  }
+  throw etcdError("leaseExists");
+}
 
 /** @throws {EtcdError} If there is no such lease. */
 export async function ownLeaseId(client: EtcdClient, etcdId: bigint): Promise<Index> {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { EtcdClient } from "../../../../src/gateways/etcd/cluster/etcd_client.ts";
-import { ownLeaseId } from "../../../../src/gateways/etcd/cluster/own_lease.ts";
+import { ownLeaseId } from "../../../../src/gateways/etcd/cluster/etcd_leases.ts";
 
 it("knows the lease that a chosen number names now, not the one before", async () => {
   let named = 5;
