@@ -18,12 +18,19 @@ import type {
   HttpOptions,
 } from "../http/calls.ts";
 import { acceptHttp, type HttpConnection } from "../http/connection.ts";
-import type { Holder } from "../../node/port/memory_limit.ts";
+import type { Holder, MemoryLimit } from "../../node/port/memory_limit.ts";
 import type { Answering } from "./etcd_calls.ts";
 import { GRPC_STATUS } from "./etcd_error.ts";
 import type { EtcdGateway } from "./etcd_gateway.ts";
 import { answerGrpc } from "./protocols/grpc_calls.ts";
 import { answerHttp } from "./protocols/json_gateway.ts";
+
+/** What a connection has of its port. */
+export interface EtcdConnectionOptions
+  extends Required<Pick<HttpOptions, "closed" | "gone" | "takesCalls">> {
+  /** What all connections together may hold. */
+  readonly memory: Pick<MemoryLimit, "begin" | "isReached">;
+}
 
 export class EtcdConnection implements HttpHandler, Holder, WatchLine {
   readonly #stream: ByteStream;
@@ -36,13 +43,11 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
   /** Ends a connection of somebody who may not come in, and asks for nothing. */
   #refusedTimer: TimerHandle | null = null;
 
-  /** Takes it over; both functions are called once, as {@linkcode HttpOptions} says. */
+  /** Takes it over. */
   constructor(
     stream: ByteStream,
     gateway: EtcdGateway,
-    { closed, received, ...others }: Required<
-      Pick<HttpOptions, "closed" | "gone" | "received" | "isCrowded" | "takesCalls">
-    >,
+    { closed, memory, ...others }: EtcdConnectionOptions,
   ) {
     this.#gateway = gateway;
     this.#stream = stream;
@@ -51,8 +56,9 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
       ...gateway.world,
       ...others,
       handler: this,
+      isCrowded: () => memory.isReached,
       received: () => {
-        received();
+        memory.begin();
         if (this.#refusal !== null) this.#hurry();
       },
       closed: (complaint) => {

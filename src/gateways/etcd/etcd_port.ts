@@ -131,8 +131,7 @@ export class EtcdPort implements Gateway {
       closed: (complaint) => {
         if (complaint !== null) this.#port.tellOnce(stream, complaint);
       },
-      received: () => memory.begin(),
-      isCrowded: () => memory.isReached,
+      memory,
       takesCalls: () => !this.#isStuck,
       // It counts as long as it takes a file, and may have memory.
       gone: () => {

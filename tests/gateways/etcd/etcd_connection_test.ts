@@ -23,8 +23,7 @@ function refusedWorld() {
   new EtcdConnection(stream, { world } as unknown as EtcdGateway, {
     closed: (complaint) => void complaints.push(complaint),
     gone: () => {},
-    received: () => {},
-    isCrowded: () => false,
+    memory: { begin: () => {}, isReached: false },
     takesCalls: () => true,
   });
   const say = async (...pieces: readonly Uint8Array[]): Promise<string> => {
