@@ -1,5 +1,5 @@
 /**
- * How a call of etcd's API fails. Clients match the texts word for word, so they are etcd's own.
+ * The errors of etcd's API. Clients match the texts word for word, so they are etcd's own.
  *
  * @module
  */

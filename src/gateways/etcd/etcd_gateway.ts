@@ -1,5 +1,5 @@
 /**
- * What all connections of etcd's clients to one node share.
+ * The part of etcd's port that all its connections share: the node, its calls, ways to the leader.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Tells what goes on for long that the node stops. An `AbortSignal` would do, but looks at all of
- * its listeners for each that comes or goes, and clients have ten thousands of streams.
+ * The stop of the node, as what goes on for long hears of it. An `AbortSignal` would do, but looks
+ * at all of its listeners for each that comes or goes, and clients have ten thousands of streams.
  *
  * @module
  */

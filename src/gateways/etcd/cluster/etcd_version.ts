@@ -1,5 +1,5 @@
 /**
- * Which etcd clients take a node for.
+ * The version of etcd that clients take a node for.
  *
  * From 3.5.13 on clients believe what a watch says of how far it is: the API server of Kubernetes
  * answers lists by it. It is right here.

@@ -1,5 +1,5 @@
 /**
- * What clients of etcd may ask about the cluster and the node that they have reached, beside keys.
+ * The cluster and the node that a client of etcd's has reached, as it may ask for them beside keys.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What becomes of a request of etcd's API that the cluster has refused, or did not answer: the
- * error that its client knows, and whether to try again before it is told.
+ * The fate of a request of etcd's API that the cluster has refused, or did not answer: the error
+ * that its client knows, and whether to try again before it is told.
  *
  * @module
  */
