@@ -37,7 +37,7 @@ import {
   encodePlainPut,
   readGetResult,
   readPutResult,
-} from "../../../wire/messages/kv_hot_codec.ts";
+} from "../../../wire/messages/kv_codec.ts";
 import {
   type KvOperation,
   type KvOperationResult,
