@@ -1,5 +1,5 @@
 /**
- * What a configuration becomes by some changes, and whether that may be.
+ * The configuration that results from some changes, and the check that they are allowed.
  *
  * A change of voters, or of their addresses, is checked against losing the quorum: those who vote
  * afterwards and are up must be a majority, or the cluster could not even take the change back. Who

@@ -1,5 +1,5 @@
 /**
- * What the core wants done, as data with a written order.
+ * The effects of the core: the work that it asks for, as data with a written order.
  *
  * The driver performs one record of effects before it takes the next, in this order:
  *

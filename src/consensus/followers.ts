@@ -1,6 +1,6 @@
 /**
- * Whom a leader sends to: the members of the configuration in effect, and those who leave, until
- * they know that they do.
+ * The followers of a leader, the peers that it replicates to: the members of the configuration in
+ * effect, and those who leave, until they know that they do.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * When a cluster gets its next format (types.ts).
+ * The switch of a cluster to its next format (types.ts).
  *
  * The leader raises it by one configuration entry, once it has a connection to every member, and
  * each has said in its hello that it reads the new format and does not hold the old one. Learners

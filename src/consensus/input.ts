@@ -1,5 +1,6 @@
 /**
- * Everything that can happen to the core. Whatever is not one of these does not concern it.
+ * The inputs of the core: everything that can happen to it. Whatever is not one of these does not
+ * concern it.
  *
  * @module
  */

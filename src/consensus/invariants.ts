@@ -1,6 +1,6 @@
 /**
- * What must be true of a core after every step, each beside its sentence. Checked in production
- * too: a node that finds one broken stops before it can do harm.
+ * The invariants of a core, which must hold after every step, each beside its sentence. Checked in
+ * production too: a node that finds one broken stops before it can do harm.
  *
  * @module
  */

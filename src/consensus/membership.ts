@@ -1,6 +1,6 @@
 /**
- * Which configuration is in effect. A configuration counts from the moment it is appended (§6 of
- * the paper), so one that is truncated must give way to the one before it. So no two configurations
+ * The configuration in effect. A configuration counts from the moment it is appended (§6 of the
+ * paper), so one that is truncated must give way to the one before it. So no two configurations
  * without a common majority are ever in effect side by side; did one count when it is applied, as
  * in etcd, two changes could overlap in ways that have to be forbidden one by one.
  *

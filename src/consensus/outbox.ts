@@ -1,6 +1,6 @@
 /**
- * Gathers what the steps since the last record want done; the driver takes it as one record of
- * effects.
+ * The outbox of the core: it gathers what the steps since the last record want done; the driver
+ * takes it as one record of effects.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What a leader appends to its own log: proposals (§5.3), and what is its own. It never overwrites
- * or deletes there ("Leader Append-Only", Figure 3 of the paper).
+ * The entries that a leader appends to its own log: proposals (§5.3), and those that it makes
+ * itself. A leader never overwrites or deletes there ("Leader Append-Only", Figure 3 of the paper).
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What a leader knows of one follower (Figure 2 of the paper: nextIndex and matchIndex), and how
- * fast it sends to it.
+ * The progress of one follower as its leader knows it (Figure 2 of the paper: nextIndex and
+ * matchIndex), and the flow control of what is sent to it.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What becomes of a node that is unfit to lead, and of its cluster.
+ * The handling of a node that is unfit to lead, and its consequences for the cluster.
  *
  * Storage does not answer: the node's heartbeats would go on for ever and hide that nothing gets
  * done, so a leader gives up its leadership, and nobody stands for election before storage has made

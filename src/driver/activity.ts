@@ -1,7 +1,7 @@
 /**
- * Notes what a node is doing, for people who look at the cluster. A recorder lives while somebody
- * asks; without one a node compares a field with null, a message and a turn. It sets no timer and
- * changes nothing, so a cluster does the same whether anybody looks or not.
+ * The recorder of a node's activity, for people who look at the cluster. A recorder lives while
+ * somebody asks; without one a node compares a field with null, a message and a turn. It sets no
+ * timer and changes nothing, so a cluster does the same whether anybody looks or not.
  *
  * A busy node sends thousands of messages and commits a hundred thousand entries a second. Of those
  * as many are kept as people can see: of the messages of one kind to one peer the first in a while,

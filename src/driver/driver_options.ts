@@ -1,5 +1,5 @@
 /**
- * What a driver is made of, and what may be chosen of it.
+ * The parts that a driver is made of, and its options.
  *
  * @module
  */

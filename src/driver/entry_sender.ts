@@ -1,6 +1,6 @@
 /**
- * Carries out the core's send effects: finds the records of a range, in memory or in storage, and
- * sends them in one message.
+ * The sender of entries, which carries out the core's send effects: it finds the records of a
+ * range, in memory or in storage, and sends them in one message.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What the parts of a driver have in common: the one way back into the driver, and what may be read
- * of it at any time. A part that is told more than that by another one knows it directly.
+ * The inbox that the parts of a driver share: the one way back into the driver, and what may be
+ * read of it at any time. A part that is told more than that by another one knows it directly.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What a node knows of its leader: who it is, when it was heard, and how old the state here is.
+ * A node's contact with its leader: who it is, when it was heard, and how old the state here is.
  *
  * # How old a state is
  *

@@ -1,5 +1,5 @@
 /**
- * What a core starts from: the log and the newest snapshot, which must fit together.
+ * The contents that a core starts from: the log and the newest snapshot, which must fit together.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Makes durable what the core says, and notices when the disk fails a node without an error: it is
- * full, or stands still.
+ * The writer of the log: it makes durable what the core says, and notices when the disk fails a
+ * node without an error: it is full, or stands still.
  *
  * Where syncs are under way and none completes, a leader would go on with its heartbeats for ever,
  * and nothing would ever be committed again. Where there is no room for more of the log, that is

@@ -1,6 +1,6 @@
 /**
- * Turns what a peer sent into an input of the core: verifies the records that it carries before
- * anything is made of them.
+ * The intake of peers' messages, which turns each into an input of the core: the records that it
+ * carries are verified before anything is made of them.
  *
  * @module
  */

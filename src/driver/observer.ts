@@ -1,6 +1,6 @@
 /**
- * Watches a node from inside, for tests and traces. Everything is told right after it happened, and
- * nothing that an observer does may change the node.
+ * An observer that watches a node from inside, for tests and traces. Everything is told right after
+ * it happened, and nothing that an observer does may change the node.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * When the next turn of a driver is due.
+ * The schedule of a driver's turns: it says when the next one is due.
  *
  * What a peer or the disk says is waited for by somebody, and is taken in as soon as the code that
  * runs now ends. Clients' requests gather until all that has arrived on other connections is read:

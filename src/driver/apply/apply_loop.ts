@@ -1,5 +1,6 @@
 /**
- * Applies committed entries in order, each once, and answers whoever proposed them here.
+ * The apply loop: it applies committed entries in order, each once, and answers whoever proposed
+ * them here.
  *
  * Between slices of a few milliseconds other events get their turn: heartbeats, elections, appends.
  * An entry that takes longer, such as one that deletes a million keys, is applied in parts. Until

@@ -1,5 +1,5 @@
 /**
- * Sets a state machine to where it begins when a node starts: to what the newest snapshot carries.
+ * The restoration of a state machine when a node starts, from the newest snapshot.
  *
  * # A cluster that took the place of another one
  *

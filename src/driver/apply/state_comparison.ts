@@ -1,6 +1,7 @@
 /**
- * Finds out when states that should be equal are not: a defect that makes commands do different
- * things on different nodes, a snapshot that was restored wrongly, memory that forgot.
+ * The comparison of the nodes' states, which finds out when they differ: a defect that makes
+ * commands do different things on different nodes, a snapshot that was restored wrongly, memory
+ * that forgot.
  *
  * After each agreed entry (apply_loop.ts), and where nothing was applied for a while, a node
  * takes hashes of its state and tells them to every other one; each compares by itself, so it does

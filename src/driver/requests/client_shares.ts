@@ -1,7 +1,7 @@
 /**
- * What each client has of what all share: the watches of this node, and the sessions and leases
- * that this node has granted as a leader. One client is refused before it has all of them, so that
- * others find some.
+ * Each client's share of the common resources: the watches of this node, and the sessions and
+ * leases that this node has granted as a leader. One client is refused before it has all of them,
+ * so that others find some.
  *
  * Who has a session or a lease is nothing that the log knows: only the leader that took the command
  * does, and only while it runs. So behind a change of leader a client may have as many again. How

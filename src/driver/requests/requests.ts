@@ -1,5 +1,5 @@
 /**
- * What may be asked of a running node, whoever asks: an application in its process, the service
+ * The requests that a running node takes, whoever asks: an application in its process, the service
  * that answers clients, or a gateway. `Raft` implements {@linkcode Requests}.
  *
  * Commands and queries come several hundred thousand times a second. So their answers are paired

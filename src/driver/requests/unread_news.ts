@@ -1,5 +1,5 @@
 /**
- * What waits for the readers of all watches together.
+ * The unread news that waits for the readers of all watches together.
  *
  * Each connection has a bound of its own, and there may be thousands whose readers are slow. So
  * beyond a bound in common a connection is told more only when it has read everything: it still

@@ -1,6 +1,6 @@
 /**
- * Receives a snapshot from the leader: stores its chunks, says how much is stored, and tells the
- * core when all of it is there, verified and durable.
+ * The intake of a snapshot from the leader: it stores its chunks, says how much is stored, and
+ * tells the core when all of it is there, verified and durable.
  *
  * One snapshot is received at a time; a chunk of another one, from the same leader or the next,
  * ends the one before. Bytes are taken only at the end of what is stored, so it does not matter

@@ -1,7 +1,7 @@
 /**
- * Sends the newest snapshot to a follower that needs entries which are compacted: the bytes of the
- * file, in chunks, a few of them ahead of what the follower has stored. So what waits is bounded;
- * heartbeats go on another connection (transport/bulk_lane.ts).
+ * The sender of the newest snapshot to a follower that needs entries which are compacted: the bytes
+ * of the file, in chunks, a few of them ahead of what the follower has stored. So what waits is
+ * bounded; heartbeats go on another connection (transport/bulk_lane.ts).
  *
  * An attempt starts with an empty chunk, which asks how much of this file the follower has stored,
  * and goes on from there. It ends when the follower has installed the snapshot or refuses it, when

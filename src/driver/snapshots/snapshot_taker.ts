@@ -1,6 +1,6 @@
 /**
- * Takes snapshots of the state machine, each node on its own, and lets the log forget what they
- * cover.
+ * The taking of snapshots of the state machine, by each node on its own, and the compaction of the
+ * log that they cover.
  *
  * A snapshot begins between two stretches of entries that are applied, so that it is the state at
  * exactly one index. Taking the view costs next to nothing (copy on write); the store draws it in

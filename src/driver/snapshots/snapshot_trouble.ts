@@ -1,5 +1,5 @@
 /**
- * What becomes of a node whose snapshots fail it. The state is in memory, so none of this is a loss
+ * The handling of a node's snapshot failures. The state is in memory, so none of this is a loss
  * yet, and what can be made anew is:
  *
  * - The newest snapshot cannot be read, or has rotted, and a follower or a backup needs it: another
