@@ -1,5 +1,5 @@
 /**
- * What takes commands and queries to a cluster: a client, or a session of one.
+ * The interface that takes commands and queries to a cluster: a client, or a session of one.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What begins watches: a client, or a session of one.
+ * The interface that opens watches: a client, or a session of one.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What expires, in the order in which it does: a binary heap whose items know their places.
+ * A queue ordered by deadline: a binary heap whose items know their places.
  *
  * Most deadlines are moved back many times before they come (a client keeps its session alive, a
  * key is written again). So the heap orders by the deadline that an item was queued with and looks

@@ -1,5 +1,5 @@
 /**
- * What a program asks of the node in its process, as promises.
+ * The requests of a program to the node in its process, as promises.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * How long a program waits for what it asked of the node in its process.
+ * The timeout of a program's requests to the node in its process.
  *
  * @module
  */

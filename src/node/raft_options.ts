@@ -1,5 +1,5 @@
 /**
- * How a node is started. The options are checked before anything is opened: a typo in
+ * The options that a node is started with. They are checked before anything is opened: a typo in
  * `formation.kind` would found a cluster of its own on each node, and a pause that is no number
  * ends no election.
  *

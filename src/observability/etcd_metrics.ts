@@ -1,5 +1,5 @@
 /**
- * What a node tells under the names that alerts and dashboards made for etcd ask for: an alert
+ * The metrics of a node under the names that alerts and dashboards made for etcd ask for: an alert
  * whose metric is not there stays quiet, whatever happens.
  *
  * Left out is what has nothing behind it here, such as the times of a database on disk.

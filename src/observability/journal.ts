@@ -1,5 +1,5 @@
 /**
- * What a node remembers of what has happened to it and its cluster, for `raft events`.
+ * The journal of a node: the events that it remembers of itself and its cluster, for `raft events`.
  *
  * The parts of a node tell it as they tell their log lines: one that has a field `event`, a word
  * for programs, is remembered as well. So it costs nothing where nothing happens, and needs no way

@@ -1,6 +1,6 @@
 /**
- * What a node says while it runs. This file imports nothing, so that every part may take a logger;
- * the one that writes lines is logtape_logger.ts.
+ * The interface by which a running node logs. This file imports nothing, so that every part may
+ * take a logger; the one that writes lines is logtape_logger.ts.
  *
  * A line never holds the value of a key; the key itself only at the level debug.
  *

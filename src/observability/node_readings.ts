@@ -1,7 +1,7 @@
 /**
- * What can be read off a running node at a moment: its status, and what it has counted since its
- * start. Reading costs something; what is read is kept anyway. What is counted is counted where
- * something happens seldom or once a batch, never once a command.
+ * The readings of a running node at a moment: its status, and what it has counted since its start.
+ * Reading costs something; what is read is kept anyway. What is counted is counted where something
+ * happens seldom or once a batch, never once a command.
  *
  * @module
  */

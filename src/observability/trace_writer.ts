@@ -1,6 +1,6 @@
 /**
- * Writes the transitions of cores to a file, one JSON object a line, as the TLA+ trace reader of
- * etcd-io/raft takes them: see docs/TRACE.md.
+ * The writer of trace files: the transitions of cores, one JSON object a line, as the TLA+ trace
+ * reader of etcd-io/raft takes them: see docs/TRACE.md.
  *
  * @module
  */

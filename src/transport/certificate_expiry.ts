@@ -1,5 +1,5 @@
 /**
- * When certificates end, for people, and when these should see to new ones.
+ * The expiry of certificates, in words for people, and the time at which to renew them.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What a node or a client proves itself with: texts, or files, which are read again, so that a new
+ * The credentials of a node or a client: texts, or files, which are read again, so that a new
  * certificate is taken without a new start.
  *
  * Files are replaced while they are read: by a rename of each, or of the directory that holds them

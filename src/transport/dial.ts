@@ -1,6 +1,6 @@
 /**
- * Dials a node: the connection, the hello, and the answer to it, each within its time. Whoever
- * dials gets the connection with that answer, and takes it over.
+ * The dial of a node: the connection, the hello, and the answer to it, each within its time.
+ * Whoever dials gets the connection with that answer, and takes it over.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Whose certificate it is: the binding between the id of a node and what it proves.
+ * The identity of a node in its certificate: the binding between the id of a node and what it
+ * proves.
  *
  * The common name `node-N` is that of node N, and of no other. A certificate that somebody else has
  * named speaks for the node whose address has one of its hosts. One that is for clients only speaks

@@ -1,5 +1,5 @@
 /**
- * The way to one peer: everything that this node sends to it goes out on the connection that it
+ * The link to one peer: everything that this node sends to it goes out on the connection that it
  * dials, and dials again whenever that ends; what is large has a second one (bulk_lane.ts). The
  * peer's answers come on the connection that the peer dials, so no two nodes have to agree on who
  * connects to whom, and a reset has one meaning: what this node sent and was not answered is in

@@ -1,7 +1,7 @@
 /**
- * How much may be under way on a connection for large messages, so that small ones on another
- * connection are not held up in the queues that both share: those of the kernel and of the routers
- * between. TCP fills them.
+ * The send window: the bytes that may be in flight on a connection for large messages, so that
+ * small ones on another connection are not held up in the queues that both share: those of the
+ * kernel and of the routers between. TCP fills them.
  *
  * What the peer tells to have received says how long bytes are under way. Where that is longer than
  * it may be, so much less is sent ahead (by Little's law bytes under way are rate times delay);

@@ -1,6 +1,7 @@
 /**
- * How one side tells the other why TLS brings no connection about: as the answer to a hello, which
- * programs of every version read, whether or not they can encrypt. Whoever dials says it likewise.
+ * The refusal by which one side tells the other why TLS brings no connection about: the answer to a
+ * hello, which programs of every version read, whether or not they can encrypt. Whoever dials says
+ * it likewise.
  *
  * @module
  */

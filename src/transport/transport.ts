@@ -1,5 +1,6 @@
 /**
- * How a node talks to its peers: messages in order on each connection, or not at all.
+ * The interface by which a node talks to its peers: messages in order on each connection, or not at
+ * all.
  *
  * # Contract
  *

@@ -1,6 +1,6 @@
 /**
- * Asks the members of a cluster for what they remember and for what happens next, and makes one
- * story of it.
+ * The follower of a cluster's events: it asks the members for what they remember and for what
+ * happens next, and makes one story of it.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * One story out of what the members of a cluster remember. Each tells what it saw, with how long
- * ago that was, so that a clock that is wrong puts nothing out of order; several tell the same.
+ * The merger of the events that the members of a cluster remember into one sequence. Each tells
+ * what it saw, with how long ago that was, so that a clock that is wrong puts nothing out of order;
+ * several tell the same.
  *
  * @module
  */

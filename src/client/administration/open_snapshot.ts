@@ -1,6 +1,7 @@
 /**
- * Finds a node to save a snapshot of, and has it open one. Where that fails for a reason that may
- * pass it is tried again, with another node if need be, for as long as there is time.
+ * The first step of a backup: finding a node to save a snapshot of, and having it open one. Where
+ * that fails for a reason that may pass it is tried again, with another node if need be, for as
+ * long as there is time.
  *
  * @module
  */

@@ -1,10 +1,10 @@
 /**
- * Which cluster a client is for. Its endpoints should all lead to the same one. Where they do not,
- * nobody but the user can say which is meant: a member that lost its directory may have founded a
- * cluster anew, and whatever is written there is lost with it. So before the first request goes
- * out every endpoint that the user named has answered, or is out of reach. Those that are silent
- * are waited for only a moment where the cluster that answers names them as its members: then it is
- * the one that is meant, and one of them is merely gone.
+ * The choice of the cluster that a client is for. Its endpoints should all lead to the same one.
+ * Where they do not, nobody but the user can say which is meant: a member that lost its directory
+ * may have founded a cluster anew, and whatever is written there is lost with it. So before the
+ * first request goes out every endpoint that the user named has answered, or is out of reach. Those
+ * that are silent are waited for only a moment where the cluster that answers names them as its
+ * members: then it is the one that is meant, and one of them is merely gone.
  *
  * From then on the client stays with its cluster: a node that answers for another one is passed by.
  * But endpoints that were out of reach and are no members are looked after, for the cluster that

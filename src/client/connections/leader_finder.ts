@@ -1,5 +1,6 @@
 /**
- * Finds the leader for all requests of a client at once: however many wait, one search runs.
+ * The search for the leader, shared by all requests of a client: however many wait, one search
+ * runs.
  *
  * While somebody waits, every endpoint without an open question is asked for its status, again and
  * again with growing, jittered delays. A node is taken for the leader when it says so itself, or

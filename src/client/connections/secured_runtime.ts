@@ -1,5 +1,5 @@
 /**
- * What a client dials with, where it proves who it is.
+ * The runtime that a client dials with where it has a certificate.
  *
  * @module
  */

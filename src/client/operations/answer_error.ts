@@ -1,5 +1,5 @@
 /**
- * How the refusal of a node becomes the error of a caller.
+ * The translation of a node's refusal into the error of a caller.
  *
  * @module
  */

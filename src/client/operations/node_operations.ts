@@ -1,5 +1,5 @@
 /**
- * What a node is asked about itself: how it is, what has happened to it, and to take a snapshot.
+ * Operations that address one node: for its status, for its events, and to have it take a snapshot.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * What waits in the client for its turn: a cluster answers no sooner for being sent more, so beyond
- * {@linkcode CLIENT_REQUESTS_MAX} requests under way the next ones stay here, in their order.
+ * The queue of requests that wait in the client for their turn: a cluster answers no sooner for
+ * being sent more, so beyond {@linkcode CLIENT_REQUESTS_MAX} requests under way the next ones stay
+ * here, in their order.
  *
  * @module
  */

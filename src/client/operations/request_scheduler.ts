@@ -1,6 +1,6 @@
 /**
- * Holds the operations of a client that are without outcome: sends them where they can go, lets
- * them wait where they cannot, and ends them at their deadline.
+ * The scheduler of a client's operations that have no outcome yet: it sends them where they can go,
+ * lets them wait where they cannot, and ends them at their deadline.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Copies of small byte strings that may be kept for long.
+ * A slab for copies of small byte strings that may be kept for long.
  *
  * @module
  */

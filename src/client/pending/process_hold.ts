@@ -1,7 +1,7 @@
 /**
- * Keeps the process from ending while somebody waits for an answer. Nothing else of a client does:
- * its timers and its open connections are unreferenced, so that a program whose work is done ends
- * without closing it.
+ * A hold that keeps the process from ending while somebody waits for an answer. Nothing else of a
+ * client does: its timers and its open connections are unreferenced, so that a program whose work
+ * is done ends without closing it.
  *
  * A dial cannot be unreferenced on every runtime. What is still being dialed when nobody waits any
  * more is given up after a moment.

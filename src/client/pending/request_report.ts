@@ -1,6 +1,6 @@
 /**
- * Why a request of a client failed: what was seen at each endpoint. Every error that RaftClient
- * rejects with carries one as its `cause`.
+ * The report of a client's failed request: what was seen at each endpoint. Every error that
+ * RaftClient rejects with carries one as its `cause`.
  *
  * @module
  */

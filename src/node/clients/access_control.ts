@@ -1,8 +1,8 @@
 /**
- * Says who may do what at a node. Clients are judged where their request is carried out: a query
- * right before it is answered, so by the rules that hold then, and a command by the leader before
- * it gets into the log. Requests that another node hands on are those of whoever asked there, as
- * that node says; it is believed where it has shown the certificate of a node.
+ * Access control at a node. Clients are judged where their request is carried out: a query right
+ * before it is answered, so by the rules that hold then, and a command by the leader before it gets
+ * into the log. Requests that another node hands on are those of whoever asked there, as that node
+ * says; it is believed where it has shown the certificate of a node.
  *
  * Who may do everything has no judge. Everybody else has one that looks whether there are rules,
  * and at nothing more where there are none and the certificate names no role.

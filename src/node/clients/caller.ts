@@ -1,6 +1,6 @@
 /**
- * Who a client is, by the certificate that it has shown. The common name is its name, and a role
- * stands in an organizational unit, or is the name itself: so any authority can make such a
+ * The identity of a client, by the certificate that it has shown. The common name is its name, and
+ * a role stands in an organizational unit, or is the name itself: so any authority can make such a
  * certificate.
  *
  * @module

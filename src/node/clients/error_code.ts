@@ -1,5 +1,5 @@
 /**
- * What clients are told of errors: the words of the wire for those of the library, to which
+ * The error codes that clients are told: the words of the wire for those of the library, to which
  * client/operations/answer_error.ts has the way back, and a word for what else can go wrong.
  *
  * @module

@@ -1,7 +1,7 @@
 /**
- * Hands on what only the leader can answer, for clients that reach this node and not the leader:
- * those behind a load balancer, say, or at the end of a forwarded port. They ask for it in their
- * hello, so nobody else pays for it.
+ * The forwarder of requests that only the leader can answer, for clients that reach this node and
+ * not the leader: those behind a load balancer, say, or at the end of a forwarded port. They ask
+ * for it in their hello, so nobody else pays for it.
  *
  * Each request goes on once, over one connection to the leader that is kept, and its answer comes
  * back as it is. Nothing is sent again from here, where nobody knows how long the client waits:

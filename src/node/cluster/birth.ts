@@ -1,6 +1,6 @@
 /**
- * How a node comes to take part: it is known to its cluster already, forms one with the others of a
- * list, or joins one that runs.
+ * The birth of a node, by which it comes to take part: it is known to its cluster already, forms
+ * one with the others of a list, or joins one that runs.
  *
  * @module
  */

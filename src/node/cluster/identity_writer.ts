@@ -1,6 +1,6 @@
 /**
- * Keeps what a running node must not forget of its cluster: who belongs to it, its format, and what
- * this node has promised.
+ * The writer of the identity file, which keeps what a running node must not forget of its cluster:
+ * who belongs to it, its format, and what this node has promised.
  *
  * @module
  */

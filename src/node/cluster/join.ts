@@ -1,5 +1,5 @@
 /**
- * How a node without identity gets into a cluster that runs: it asks a member as a client would,
+ * The join of a node without identity to a running cluster: it asks a member as a client would,
  * follows the hint to the leader, and repeats itself until it is taken in or refused. The request
  * may be carried out more than once to the same effect, so a crash or a lost answer harms nothing:
  * the node asks again, as the same data directory. A request of one that was taken in before says

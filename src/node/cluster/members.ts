@@ -1,7 +1,7 @@
 /**
- * Who belongs to the cluster, as one node knows it: by the list while the cluster forms, by its
- * leader's word while it joins, and by the configurations of its log from then on. Judges who may
- * connect, says whom to dial, and notices when this node itself is a member no more.
+ * The members of the cluster, as one node knows them: by the list while the cluster forms, by its
+ * leader's word while it joins, and by the configurations of its log from then on. By them it
+ * judges who may connect, says whom to dial, and notices when this node itself is a member no more.
  *
  * A node that lags must not lock out members which its log does not know yet, the leader among
  * them. So a peer of the same cluster is accepted, and dialed back, if it goes by a configuration

@@ -1,7 +1,7 @@
 /**
- * Notices that this node founded a cluster by mistake: its unit still says `--bootstrap`, and its
- * data directory was lost or not mounted, so it began anew in an empty one, at the address where
- * clients look for the cluster that it is a member of. What they write to it would be lost.
+ * The detection of a cluster that this node founded by mistake: its unit still says `--bootstrap`,
+ * and its data directory was lost or not mounted, so it began anew in an empty one, at the address
+ * where clients look for the cluster that it is a member of. What they write to it would be lost.
  *
  * The other members tell it: they dial it under its id, for their cluster. That counts only where
  * nothing has happened to the new cluster but its founding, not long ago; one that was grown,

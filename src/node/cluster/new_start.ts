@@ -1,5 +1,5 @@
 /**
- * The start that a node is advised which cannot get into a cluster as it is: under an id that is
+ * The advice to start anew, for a node that cannot get into a cluster as it is: under an id that is
  * free there, on a path that is free here. The node asks for the facts itself, so the advice is the
  * same whichever version the cluster runs.
  *

@@ -1,6 +1,6 @@
 /**
- * Keeps the address of a node right in the configuration where nobody else could: a node that is
- * its cluster's only member says itself where it is reached. A node that was restored from a
+ * A node's own address in the configuration, kept right where nobody else could do it: a node that
+ * is its cluster's only member says itself where it is reached. A node that was restored from a
  * backup learns its address that way, at its first start, and one that moved may go on.
  *
  * With other members the leader does it, for those that are reached elsewhere than where they are

@@ -1,9 +1,9 @@
 /**
- * Where the members are dialed. The configuration says it; but nodes that moved cannot change that
- * before they have a quorum, and have none before they find each other. So where a member is not
- * reached, other addresses have their turns: the one that it says of itself when it dials this
- * node, and those that this node was started with. Whoever answers there is the member only if it
- * is of its cluster and on its data directory; anybody else counts for nothing.
+ * The addresses at which the members are dialed. The configuration names them; but nodes that moved
+ * cannot change that before they have a quorum, and have none before they find each other. So where
+ * a member is not reached, other addresses have their turns: the one that it says of itself when it
+ * dials this node, and those that this node was started with. Whoever answers there is the member
+ * only if it is of its cluster and on its data directory; anybody else counts for nothing.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Why a node stops that belongs to its cluster no more, and why it is not started again.
+ * The error of a node that was removed from its cluster: it stops, and is not started again.
  *
  * @module
  */

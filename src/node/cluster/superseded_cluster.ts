@@ -1,7 +1,7 @@
 /**
- * Notices that the cluster of this node is over, for what answers at the addresses of its members
- * belongs to another one; or that it goes on without this data directory, for it knows another one
- * under the id of this node.
+ * The detection of a superseded cluster or data directory: the nodes at the addresses of the
+ * members belong to another cluster, or the cluster knows another data directory under the id of
+ * this node.
  *
  * Who may say so:
  *

@@ -1,7 +1,7 @@
 /**
- * The peers with whom there is no connection for the sake of certificates. Where that is every
- * other one, and this node has reached nobody since its start, it has been given the wrong
- * certificate: it says so and ends, rather than run on alone.
+ * The peers with which there is no connection because of certificates. Where that is every other
+ * one, and this node has reached nobody since its start, it has been given the wrong certificate:
+ * it says so and ends, rather than run on alone.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * How many connections a node takes: in all, of clients, and from one address. Those of peers count
- * for the first alone, and find room when clients do not.
+ * The limits on a node's connections: in all, of clients, and from one address. Those of peers
+ * count for the first alone, and find room when clients do not.
  *
  * Where a process may open no further file, the kernel hands out no connection and keeps offering
  * it: a runtime that goes on to ask burns a processor, and the log gets no next segment either. So

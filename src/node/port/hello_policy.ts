@@ -1,5 +1,5 @@
 /**
- * Who may connect to this node: the judgement of a hello.
+ * The policy for hellos, which decides who may connect to this node.
  *
  * Nodes learn late of changes of the members, so a peer tells the index of its latest
  * configuration:

@@ -1,6 +1,7 @@
 /**
- * What the connections of all clients may have a node hold: requests that are not answered, and
- * answers that are not read. Each has bounds of its own, but there may be thousands.
+ * The limit on the memory that the connections of all clients take in a node: requests that are not
+ * answered, and answers that are not read. Each connection has bounds of its own, but there may be
+ * thousands.
  *
  * Beyond the limit the client that holds most loses connections, the largest first, and all others
  * are served on. The sum is taken from time to time, as to count each byte would cost every

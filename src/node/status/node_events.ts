@@ -1,8 +1,8 @@
 /**
- * What a node tells its program as it happens. The parts of the node say only that something may
- * have changed; this looks at the end of the turn of the event loop, and tells what has. So a
- * listener sees the node between its turns, hears of many entries at once, and costs nothing where
- * there is none.
+ * The events that a node tells its program as they happen. The parts of the node say only that
+ * something may have changed; this looks at the end of the turn of the event loop, and tells what
+ * has. So a listener sees the node between its turns, hears of many entries at once, and costs
+ * nothing where there is none.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What a node says of itself and of the cluster: its status, and what is read off it for metrics.
+ * The status of a node and of its cluster, and the readings taken off it for metrics.
  *
  * @module
  */

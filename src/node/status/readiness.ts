@@ -1,5 +1,5 @@
 /**
- * How far a node has come, and those who wait for it.
+ * The readiness of a node: the stage that it has reached, and those who wait for it.
  *
  * @module
  */

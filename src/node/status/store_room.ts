@@ -1,6 +1,7 @@
 /**
- * Says of the key-value store how near it is to its quota: in the log and `raft events` when that
- * changes, and in the status as long as it is so. All nodes know; who leads says it, once for all.
+ * The room that the key-value store has left below its quota. It is told in the log and
+ * `raft events` when that changes, and in the status as long as it is so. All nodes know; who leads
+ * says it, once for all.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
- * Looks now and then whether the data directory of a running node is still where it was. What is
- * open is written on wherever it is, and succeeds: all that is acknowledged would be gone with the
- * process, or with the next start. So the node takes no more writes until the directory is back. It
- * does not end: what it holds in memory may be all that is left.
+ * A periodic check that the data directory of a running node is still where it was. What is open is
+ * written on wherever it is, and succeeds: all that is acknowledged would be gone with the process,
+ * or with the next start. So the node takes no more writes until the directory is back. It does not
+ * end: what it holds in memory may be all that is left.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Opens what a node keeps on disk, and checks that its parts belong together.
+ * The opening of a node's storage on disk, with the check that its parts belong together.
  *
  * @module
  */

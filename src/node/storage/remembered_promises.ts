@@ -1,5 +1,5 @@
 /**
- * What a node remembers of its promises to leaders (see consensus/confirmation.ts) for its next
+ * A node's promises to leaders (see consensus/confirmation.ts), as it remembers them for its next
  * start: the longest one that may last. A node that starts elects nobody for as long; one that runs
  * without lease reads promises nothing, so it notes that it need not wait. Neither need one that
  * never ran, as its new directory says.
