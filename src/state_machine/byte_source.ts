@@ -1,5 +1,5 @@
 /**
- * Reads exact numbers of bytes from a sequence of chunks that is cut at any place.
+ * A reader of exact numbers of bytes from a sequence of chunks that is cut at any place.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * What the gate offers a state machine beyond the interface that applications write: to save
- * objects and waits for each command, and to change with the format of the cluster. The key-value
- * store has all of it; a machine that has some gets that.
+ * The hooks that the gate offers a state machine beyond the interface that applications write: to
+ * save objects and waits for each command, and to change with the format of the cluster. The
+ * key-value store has all of it; a machine that has some gets that.
  *
  * @module
  */

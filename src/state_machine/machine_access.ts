@@ -1,5 +1,5 @@
 /**
- * What a node asks of a state machine that says who may do what. The rules are part of the
+ * The interface between a node and a state machine that has access rules. The rules are part of the
  * replicated state; what is asked is judged by them before it is answered, or gets into the log.
  *
  * @module

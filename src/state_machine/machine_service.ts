@@ -1,7 +1,8 @@
 /**
- * Which machines of this process serve a node. A program may start its node again with the machine
- * that it has; the log is applied from its beginning then, and on top of itself it would count
- * everything twice. So the machine is set back to the state that it came with.
+ * The record of the state machines in this process that serve a node. A program may start its node
+ * again with the machine that it has; the log is applied from its beginning then, and on top of
+ * itself it would count everything twice. So the machine is set back to the state that it came
+ * with.
  *
  * @module
  */

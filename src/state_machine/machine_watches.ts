@@ -1,5 +1,6 @@
 /**
- * What a node asks of a state machine that has watches, and who is told what they find.
+ * The interface between a node and a state machine that has watches, and that of those who are told
+ * what they find.
  *
  * Watches are of one node and no part of the replicated state. They may be driven at any time
  * between two entries; the machine has no clock, so its node says when.

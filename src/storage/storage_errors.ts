@@ -1,6 +1,6 @@
 /**
- * The errors of what a node keeps that are no damage: what it lacks and may get back (room on the
- * disk, open files, the data directory itself), and what a newer program wrote.
+ * The errors of storage that are no damage: what a node lacks and may get back (room on the disk,
+ * open files, the data directory itself), and what a newer program wrote.
  *
  * @module
  */

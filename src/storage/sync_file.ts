@@ -1,5 +1,5 @@
 /**
- * Steps with a file: opening one that may be gone, waiting for its sync, writing zeros.
+ * Small operations on a file: opening one that may be gone, waiting for its sync, writing zeros.
  *
  * @module
  */

@@ -1,7 +1,8 @@
 /**
- * Stands between the log and a state machine, so that every command takes effect exactly once:
- * takes the id off the payload of an entry, asks the table that the id belongs to what to do with
- * it, applies what is new, and remembers the answer. The tables and the machine make one snapshot.
+ * The gate between the log and a state machine, by which every command takes effect exactly once:
+ * it takes the id off the payload of an entry, asks the table that the id belongs to what to do
+ * with it, applies what is new, and remembers the answer. The tables and the machine make one
+ * snapshot.
  *
  * ```
  * payload of an EntryKind.command entry  | 16 bytes command id | command |

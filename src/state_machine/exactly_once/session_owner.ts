@@ -1,8 +1,8 @@
 /**
- * Whose session it is. The numbers of sessions and of their commands are easy to guess, and whoever
- * repeats a command gets its answer. So where a client has shown a certificate, half of the nonce
- * that its session was opened with is a digest of the name there: the leader puts it there before
- * the command gets into the log, and takes the commands of the session from nobody else.
+ * The owner of a session. The numbers of sessions and of their commands are easy to guess, and
+ * whoever repeats a command gets its answer. So where a client has shown a certificate, half of the
+ * nonce that its session was opened with is a digest of the name there: the leader puts it there
+ * before the command gets into the log, and takes the commands of the session from nobody else.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Reads the keys out of the state that a snapshot carries, without a store: in the memory of one
- * frame, however many there are.
+ * The export of the keys from the state that a snapshot carries, without a store: in the memory of
+ * one frame, however many there are.
  *
  * All keys of an export are as of one index, which pages of a list cannot be; and it costs a whole
  * snapshot, also where few keys are wanted.

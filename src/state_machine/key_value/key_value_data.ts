@@ -1,6 +1,6 @@
 /**
- * What commands of the key-value store change, and what queries read: the table of the keys, and
- * what expires them. The two always change together, here.
+ * The data of the key-value store, which commands change and queries read: the table of the keys,
+ * and what expires them. The two always change together, here.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What lets keys of the key-value store go away by themselves: leases, which many keys can belong
- * to, and times to live of single keys. The rules:
+ * The expiry of keys in the key-value store: leases, which many keys can belong to, and times to
+ * live of single keys. The rules:
  *
  * 1. All times are log time; the clock of this file is that of the last entry that was applied.
  * 2. A lease or a key whose deadline is not later than that has *expired*. Each entry, a tick or a

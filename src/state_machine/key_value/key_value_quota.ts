@@ -1,5 +1,5 @@
 /**
- * How large the store is, and what it takes beyond its quota: nothing that writes. Keys go as
+ * The size of the store and its quota, beyond which it takes nothing that writes. Keys go as
  * before, and so do leases that end.
  *
  * The size is that of all keys and values as they are now, with what surrounds them: the same on

@@ -1,5 +1,5 @@
 /**
- * Who may do what with the keys. Without rules the role of a certificate decides alone: a reader
+ * The access rules for the keys. Without rules the role of a certificate decides alone: a reader
  * reads, everybody else does everything. With rules one of them must allow what is asked, and the
  * role still bounds it. One rule has to cover all keys of a range, so that what is found is whole:
  * an answer that left out some keys would say nothing of it.

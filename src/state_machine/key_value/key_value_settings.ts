@@ -1,5 +1,5 @@
 /**
- * What operators tell the key-value store about itself: who may do what, and how large it may get.
+ * The settings that operators give the key-value store: who may do what, and how large it may get.
  * All replicas know the same, from format 3 of the cluster on; commands are not judged by it when
  * they are applied, but before they get into the log.
  *

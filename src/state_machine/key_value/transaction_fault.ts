@@ -1,6 +1,6 @@
 /**
- * What is wrong with transactions, whatever the store holds. A leader refuses those before they
- * reach the log.
+ * The faults that make transactions invalid, whatever the store holds. A leader refuses those
+ * before they reach the log.
  *
  * No key may be written twice, nor written and deleted: a revision changes a key once. Deletes may
  * overlap. The two ways of a transaction are judged apart, as one alone is taken.

@@ -1,7 +1,8 @@
 /**
- * Finds who wants to hear of a key. Single keys and prefixes, which is what nearly everybody wants,
- * are found by maps, whatever their number: one for keys, and one for each length that a prefix
- * has. Other ranges are compared one by one, and there may be RANGES_WATCHED_MAX of them.
+ * The index of watched keys, which finds who wants to hear of a key. Single keys and prefixes,
+ * which is what nearly everybody wants, are found by maps, whatever their number: one for keys, and
+ * one for each length that a prefix has. Other ranges are compared one by one, and there may be
+ * RANGES_WATCHED_MAX of them.
  *
  * @module
  */

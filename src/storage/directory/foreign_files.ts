@@ -1,5 +1,5 @@
 /**
- * What is another user's in a data directory: files that its node cannot use, as a start by root
+ * Files of another user in a data directory: those that its node cannot use, as a start by root
  * used to leave them, and links by which root would be led to what is none of the node's.
  *
  * @module

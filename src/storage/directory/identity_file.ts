@@ -1,5 +1,5 @@
 /**
- * Who a node is, in the file `identity` of its data directory: one checked message
+ * The identity of a node, in the file `identity` of its data directory: one checked message
  * (checked_message.ts, magic "identity") with the Identity of schema/storage.capnp.
  *
  * It is written beside as `identity.new`, synced, renamed, and the directory synced: a crash leaves

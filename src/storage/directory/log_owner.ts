@@ -1,7 +1,7 @@
 /**
- * Whether a log is that of the directory it lies in. Nothing in a segment names its cluster or its
- * node, but the configurations do: they bind the node's id to the instance of its directory, and no
- * two directories are the same instance. So files that were mixed up are found by them.
+ * The check that a log belongs to the directory it lies in. Nothing in a segment names its cluster
+ * or its node, but the configurations do: they bind the node's id to the instance of its directory,
+ * and no two directories are the same instance. So files that were mixed up are found by them.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Whether the path of an open data directory still leads to it, and files that refuse where not.
+ * The check that the path of an open data directory still leads to it, and files that refuse where
+ * not.
  *
  * Open files outlive their names: where somebody renames or removes the directory of a running
  * node, or puts another one in its place, what is open is written on as before. But whatever is

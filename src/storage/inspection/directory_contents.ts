@@ -1,5 +1,5 @@
 /**
- * What lies in a data directory besides the log, for a reader that takes no lock and changes
+ * The contents of a data directory besides the log, for a reader that takes no lock and changes
  * nothing: identity, hard state, snapshots, and who uses it.
  *
  * @module

@@ -1,5 +1,6 @@
 /**
- * Everything that a log says about itself but for its entries, from one reading of all of it.
+ * The summary of a log: everything that it says about itself but for its entries, from one reading
+ * of all of it.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Reads a log from one end to the other beside a running node, in the memory of one unit, and tells
- * what it meets: segments, good units, problems, and last what the tail is.
+ * A walk through a log from one end to the other beside a running node, in the memory of one unit.
+ * It tells what it meets: segments, good units, problems, and last what the tail is.
  *
  * It reads with the same eyes as recovery does (unit_cursor.ts, segment_verdict.ts), but
  * where recovery refuses, it notes the problem and goes

@@ -1,5 +1,5 @@
 /**
- * What is wrong with a data directory, one finding at a time: the lines of `raft log verify`.
+ * The problems of a data directory, one finding at a time: the lines of `raft log verify`.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Reads everything in a data directory and lists everything that is wrong with it. Takes no lock
- * and changes nothing; a node may run on the directory meanwhile.
+ * The verification of a data directory: it reads everything there and lists every problem. It takes
+ * no lock and changes nothing; a node may run on the directory meanwhile.
  *
  * The order of reading makes what is compared belong together although the node goes on: a term is
  * durable before an entry of it, and a snapshot before the entries that it covers are dropped. So

@@ -1,6 +1,7 @@
 /**
- * Opens the files of a segmented log after a clean stop or a crash: decides which segments count,
- * tells what a crash may have left from damage, repairs the one and refuses the other.
+ * The recovery of a segmented log, which opens its files after a clean stop or a crash: it decides
+ * which segments count, tells what a crash may have left from damage, repairs the one and refuses
+ * the other.
  *
  * # Which segments count
  *

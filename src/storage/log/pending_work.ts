@@ -1,5 +1,5 @@
 /**
- * What a log has still to do: records that are to be written, and who waits for a sync or for a
+ * The pending work of a log: records that are to be written, and who waits for a sync or for a
  * change of the files.
  *
  * @module

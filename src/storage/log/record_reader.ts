@@ -1,5 +1,5 @@
 /**
- * Reads records of a range of indexes back from segments.
+ * The reader of the records of a range of indexes from segments.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * What is wrong with a segment, as values: its header, its place among the others, what follows its
- * last good unit. Recovery makes a refusal of what is said here, a reader beside a running node a
- * line in a list. The rules for headers and places are written in log_recovery.ts.
+ * The verdict on a segment, with its faults as values: its header, its place among the others, what
+ * follows its last good unit. Recovery makes a refusal of what is said here, a reader beside a
+ * running node a line in a list. The rules for headers and places are written in log_recovery.ts.
  *
  * # The tail
  *

@@ -1,7 +1,7 @@
 /**
- * Walks through the units of one segment in order, for as long as they are good and chained. What
- * becomes of what it finds, its callers say: recovery (log_recovery.ts) refuses damage, a
- * reader beside a running node (log_walk.ts) lists it.
+ * A cursor that walks through the units of one segment in order, for as long as they are good and
+ * chained. What becomes of what it finds, its callers say: recovery (log_recovery.ts) refuses
+ * damage, a reader beside a running node (log_walk.ts) lists it.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Cuts a bad tail off a log: the one thing in this folder that writes, and that takes the lock.
+ * The repair that cuts a bad tail off a log, under the lock of its directory.
  *
  * What is cut is first kept in `DATA/cut/`, durably, and then overwritten with zeros, as recovery
  * does with a torn tail. A crash in between leaves the tail as it was, and perhaps a copy of it.

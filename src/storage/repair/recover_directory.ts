@@ -1,6 +1,6 @@
 /**
- * Makes the data directory of a node whose cluster has lost its quorum for good the start of a new
- * cluster, with this node as the only member.
+ * The recovery of a cluster that has lost its quorum for good: the data directory of one node
+ * becomes the start of a new cluster, with this node as the only member.
  *
  * The new cluster has an id of its own: that is what locks the old members out, whatever they hold
  * and whenever they come back. The directory becomes another instance, and a configuration of this

@@ -1,5 +1,5 @@
 /**
- * Makes a damaged data directory one on which its node rejoins its cluster: as a new instance,
+ * The repair of a damaged data directory, so that its node rejoins its cluster: as a new instance,
  * without a vote, that fetches from the others what it has lost.
  *
  * Nothing of it is deleted: what there was of log, hard state and snapshots is put aside, in

@@ -1,6 +1,6 @@
 /**
- * Makes a data directory from a snapshot file: the first node of a new cluster that begins with the
- * state of another one.
+ * The restoration of a data directory from a snapshot file, for the first node of a new cluster
+ * that begins with the state of another one.
  *
  * The new cluster has an id of its own, so that no member of the old one takes part in it. Keys,
  * revisions, leases, sessions and answers are those of the snapshot. The log starts behind it, with

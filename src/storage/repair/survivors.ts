@@ -1,6 +1,6 @@
 /**
- * What is left of a cluster that has lost its quorum: reads the data directories of its survivors,
- * and says which of them to go on with. Takes no lock and changes nothing.
+ * The survivors of a cluster that has lost its quorum: their data directories are read, to say
+ * which of them to go on with. This takes no lock and changes nothing.
  *
  * # Which one
  *

@@ -1,7 +1,7 @@
 /**
- * What a program supplies so that its node keeps snapshots elsewhere than in files: a store of
- * named objects, such as a table of a database or a bucket. What the objects hold, how it is
- * verified, and how a snapshot that was half received goes on is none of its business.
+ * A store of named objects, such as a table of a database or a bucket, which a program supplies so
+ * that its node keeps snapshots elsewhere than in files. What the objects hold, how it is verified,
+ * and how a snapshot that was half received goes on is none of its business.
  *
  * # Contract
  *

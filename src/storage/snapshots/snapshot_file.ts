@@ -1,6 +1,6 @@
 /**
- * Reads a snapshot file: by its two ends, or all of it. Changes nothing, so it serves a node, a
- * reader beside a running node, and a backup: a file that was copied elsewhere.
+ * The reader of a snapshot file: of its two ends, or of all of it. It changes nothing, so it serves
+ * a node, a reader beside a running node, and a backup: a file that was copied elsewhere.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Receives a snapshot into a file beside the others, `….receiving` (snapshot_format.ts), and
- * verifies it on the way.
+ * The receiver of a snapshot: it writes a file beside the others, `….receiving`
+ * (snapshot_format.ts), and verifies it on the way.
  *
  * # What a crash leaves
  *

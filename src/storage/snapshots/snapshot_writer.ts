@@ -1,7 +1,7 @@
 /**
- * Writes a snapshot file in slices of a few milliseconds, between which other events get their
- * turn: a large state takes seconds, and a node must answer meanwhile. Between two slices it rests,
- * for other threads and nodes on the machine have work that somebody waits for.
+ * The writer of a snapshot file. It works in slices of a few milliseconds, between which other
+ * events get their turn: a large state takes seconds, and a node must answer meanwhile. Between two
+ * slices it rests, for other threads and nodes on the machine have work that somebody waits for.
  *
  * The file is synced every few MiB. The kernel lets a process that has written much more than the
  * disk takes wait in its next write, and a write blocks the loop.

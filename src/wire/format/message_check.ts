@@ -1,5 +1,5 @@
 /**
- * Checks a message from a stranger in a single pass over its pointers, before it is read.
+ * The check of a message from a stranger in a single pass over its pointers, before it is read.
  *
  * A Cap'n Proto library handed raw bytes is a denial of service: lists of nothing with 2^29
  * elements, pointers that meet in one place and multiply the work, nesting without end. Here every

@@ -1,5 +1,5 @@
 /**
- * Says where the fields of a struct are, once for both ways: struct_writer.ts writes them, and
+ * The layout of a struct's fields, declared once for both ways: struct_writer.ts writes them, and
  * struct_view.ts reads them in place. Offsets and slots are those of the schema.
  *
  * Pointers are written in the order in which a table names their fields: it is the order in which

@@ -1,7 +1,7 @@
 /**
- * Reads the structs of a message in place, by the offsets that the schema gives their fields: those
- * that the getters of generated/*.ts name. All messages are read so, but for the hand-placed ones
- * and the commands and queries of the key-value store (kv_codec.ts).
+ * A view that reads the structs of a message in place, by the offsets that the schema gives their
+ * fields: those that the getters of generated/*.ts name. All messages are read so, but for the
+ * hand-placed ones and the commands and queries of the key-value store (kv_codec.ts).
  *
  * capnp-ts, which writes them, would make an object for each pointer that it follows and a bigint
  * of each integer: five times the work.

@@ -1,6 +1,6 @@
 /**
- * Writes the messages that are not placed by hand, by the offsets that the schema gives their
- * fields. struct_view.ts reads them.
+ * The writer of the messages that are not placed by hand, by the offsets that the schema gives
+ * their fields. struct_view.ts reads them.
  *
  * What a pointer leads to lies behind all that was written before it: the order of the calls is the
  * order in the message. The bytes are those that capnp-ts 0.9.3 makes of the same calls. They must
