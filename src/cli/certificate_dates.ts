@@ -1,8 +1,9 @@
 /**
- * The certificate of this side while it is not valid by the clock of this machine. A board without
- * a clock of its own boots in the past, and one that was off for long wakes with a certificate that
- * has expired. Time or a renewal mends both, and no supervisor starts a node again that has ended
- * with 8: so a node waits, and a client that reaches nobody says what the clock shows.
+ * The diagnosis of this side's certificate while it is not valid by the clock of this machine. A
+ * board without a clock of its own boots in the past, and one that was off for long wakes with a
+ * certificate that has expired. Time or a renewal mends both, and no supervisor starts a node again
+ * that has ended with 8: so a node waits, and a client that reaches nobody says what the clock
+ * shows.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What a command is: data, a schema, and a function that returns an object. No command prints its
- * result by itself; output.ts does.
+ * The definition of a command: data, a schema, and a function that returns an object. No command
+ * prints its result by itself; output.ts does.
  *
  * @module
  */

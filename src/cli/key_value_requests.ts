@@ -1,5 +1,5 @@
 /**
- * How commands ask the key-value state machine, and what they say where it refuses.
+ * The requests of commands to the key-value state machine, and their failures where it refuses.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Runs command lines: parse, resolve settings, run, render, exit code. One session serves one
- * command line, or all lines of a shell, which then share a connection.
+ * A session that runs command lines: parse, resolve settings, run, render, exit code. One session
+ * serves one command line, or all lines of a shell, which then share a connection.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The person or supervisor at the other end of the process: signals, questions and input.
+ * The contact with the person or supervisor that runs the process: signals, questions and input.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Finds the word that was meant, for "did you mean …?".
+ * The nearest match of a mistyped word: the one that was meant, for "did you mean …?".
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What a guard and its partner say to each other: a line of JSON each. See guarded_child.ts.
+ * The messages between a guard and its partner: a line of JSON each. See guarded_child.ts.
  *
  * @module
  */

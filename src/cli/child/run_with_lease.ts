@@ -1,6 +1,6 @@
 /**
- * Does something as long as a lease lives: runs the program behind `--`, or only holds what hangs
- * on the lease until somebody ends that.
+ * The work that lasts as long as a lease lives: running the program behind `--`, or only holding
+ * what hangs on the lease until somebody ends that.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * What commands need of a cluster. The client library provides it; tests have another.
+ * The interface of a cluster, as commands need it. The client library provides it; tests have
+ * another.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * How well a cluster is, by the picture that its members give of it, and by a read that proves it.
+ * The health of a cluster, by the picture that its members give of it, and by a read that proves
+ * it.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * How long every member is asked for its status.
+ * The timeouts for asking every member for its status.
  *
  * @module
  */

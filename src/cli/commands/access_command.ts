@@ -1,5 +1,5 @@
 /**
- * Who may do what with the keys: `raft access …`.
+ * Access rules for the keys: `raft access …`.
  *
  * @module
  */

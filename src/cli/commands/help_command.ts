@@ -1,5 +1,5 @@
 /**
- * What the program says of itself: `help`, `error`, `completion` and `version`.
+ * The commands about the program itself: `help`, `error`, `completion` and `version`.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The past of the keys: `raft history …`.
+ * The history of the keys: `raft history …`.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What any state machine understands: `propose` has a command applied, `query` has a question
+ * The commands for any state machine: `propose` has a command applied, `query` has a question
  * answered. Both are bytes, and so are the answers.
  *
  * @module

@@ -1,5 +1,5 @@
 /**
- * Who belongs to the cluster, who votes and who leads: `raft member …`, `transfer`, `drain` and
+ * The commands for members, voters and leadership: `raft member …`, `transfer`, `drain` and
  * `undrain`.
  *
  * @module

@@ -1,5 +1,5 @@
 /**
- * How large the store may get: `raft quota`.
+ * The size limit of the store: `raft quota`.
  *
  * @module
  */

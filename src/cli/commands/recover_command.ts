@@ -1,5 +1,5 @@
 /**
- * What is left of a cluster or of a node, and how it goes on: `raft recover …`, offline.
+ * The recovery of a cluster or a node from what is left of it: `raft recover …`, offline.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * How the cluster is, by one picture of it: `status`, `health` and `leader`.
+ * The commands that show the state of the cluster, from one picture of it: `status`, `health` and
+ * `leader`.
  *
  * @module
  */

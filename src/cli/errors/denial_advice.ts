@@ -1,6 +1,6 @@
 /**
- * What to do where a node refuses a client, or is refused by it: by what was said of the reason,
- * which may come from a node of another version.
+ * Advice for where a node refuses a client, or is refused by it. It goes by what was said of the
+ * reason, which may come from a node of another version.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Turns whatever was thrown into what people and scripts are told: what happened, why, how to mend
- * it, and the exit code.
+ * The report of whatever was thrown, for people and scripts: what happened, why, how to mend it,
+ * and the exit code.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * How a command ends: the exit codes, which are a contract with every script, and the failure that
- * carries one.
+ * The exit codes of commands, which are a contract with every script, and the failure that carries
+ * one.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What a failed call to a file means to whoever ran the command: the exit code, and the way out.
+ * A failed file operation as the failure of a command: the exit code, and the way out.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Finds where a text that people have written ends to be JSON, and says what is wrong there. The
+ * The first syntax error in JSON that people have written: its place, and what is wrong there. The
  * runtimes refuse such a text in words of their own, and not all of them say where.
  *
  * @module

@@ -1,6 +1,6 @@
 /**
- * What people are told where no node serves them: none answers, or those that do are not ready, or
- * have other clusters than the one that is wanted.
+ * The error reports for where no node serves a client: none answers, or those that do are not
+ * ready, or have other clusters than the one that is wanted.
  *
  * @module
  */

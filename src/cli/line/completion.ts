@@ -1,6 +1,6 @@
 /**
- * What TAB offers, by the declarations of the commands: scripts for shells, and the same within
- * `raft shell`.
+ * TAB completion, made from the declarations of the commands: scripts for shells, and the same
+ * within `raft shell`.
  *
  * @module
  */

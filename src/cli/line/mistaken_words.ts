@@ -1,7 +1,7 @@
 /**
- * Words of a command line that mean something to whoever typed them, and nothing to the program:
- * commands that there are for a reason not, and signs that a page or a chat has put in place of
- * those that were typed.
+ * Mistaken words of a command line, which mean something to whoever typed them and nothing to the
+ * program: commands that are left out on purpose, and characters that a page or a chat has put in
+ * place of those that were typed.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * From the words of a command line to a command and the raw values of its flags. The only file that
- * knows `commander`, which is used for one thing: telling flags, their values and operands apart.
+ * The parser of a command line: from its words to a command and the raw values of its flags. The
+ * only file that knows `commander`, which is used for one thing: telling flags, their values and
+ * operands apart.
  *
  * @module
  */

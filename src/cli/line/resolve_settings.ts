@@ -1,6 +1,6 @@
 /**
- * Where the value of a setting comes from: flag, environment, configuration file, default, in this
- * order, always.
+ * The resolution of settings: a value comes from flag, environment, configuration file, default, in
+ * this order, always.
  *
  * @module
  */

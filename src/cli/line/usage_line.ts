@@ -1,5 +1,5 @@
 /**
- * How a command is written, in one line: for its help page, the manual and messages.
+ * The usage line of a command, for its help page, the manual and messages.
  *
  * @module
  */

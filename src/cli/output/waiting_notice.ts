@@ -1,6 +1,6 @@
 /**
- * Tells the person at a terminal what a command waits for and until when, once that takes longer
- * than a moment: who sees nothing takes it for hanging. Scripts are not told.
+ * A notice that tells the person at a terminal what a command waits for and until when, once that
+ * takes longer than a moment: who sees nothing takes it for hanging. Scripts are not told.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Drives operations against a target and measures them.
+ * The load generator: it drives operations against a target and measures them.
  *
  * Closed loop: a fixed number of operations is under way; each that ends starts the next. What is
  * answered in the measured time counts.

@@ -1,5 +1,6 @@
 /**
- * Puts keys back that were deleted, each only where it is absent and its time is not over.
+ * The restoration of deleted keys: each is put back only where it is absent and its time is not
+ * over.
  *
  * A place in the queue of a lock stays away: who had it has heard that it is gone, and would stand
  * in the way of all others for as long as the lease lives. It is known by its name, which ends with

@@ -1,5 +1,5 @@
 /**
- * What the history says of keys that went: which they are, what they held, and which of them
+ * Deleted keys as the history tells them: which they are, what they held, and which of them
  * somebody has written anew since.
  *
  * @module

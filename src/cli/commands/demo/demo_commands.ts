@@ -1,6 +1,6 @@
 /**
- * What can happen to the nodes of a demo: the same words at its prompt and in its script, beside
- * all that a shell has.
+ * The commands that act on the nodes of a demo: the same words at its prompt and in its script,
+ * beside all that a shell has.
  *
  * @module
  */

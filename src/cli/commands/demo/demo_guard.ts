@@ -1,7 +1,7 @@
 /**
- * What clears up behind a demo that is killed. Its nodes end by themselves as their input ends, but
- * one that is paused cannot, and nobody would remove the folder. So a shell waits for the end of
- * the demo beside it: nothing smaller is on every machine.
+ * The guard that cleans up after a demo that is killed. Its nodes end by themselves as their input
+ * ends, but one that is paused cannot, and nobody would remove the folder. So a shell waits for the
+ * end of the demo beside it: nothing smaller is on every machine.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What a demo tells, step by step: start, elect, write, read through every node, kill the leader,
+ * The story of a demo, step by step: start, elect, write, read through every node, kill the leader,
  * nothing lost, come back, hand leadership over, take a node in and let it go. Every line says what
  * was seen, not what should have been.
  *

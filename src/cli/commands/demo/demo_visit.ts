@@ -1,6 +1,6 @@
 /**
- * What people do with the cluster of a demo once its story is told: lines of a script, or a prompt
- * on a terminal, both with all that a shell has and what can happen to nodes; or commands in
+ * The use of a demo's cluster once its story is told: by lines of a script or a prompt on a
+ * terminal, both with the commands of a shell and those that act on nodes; or by commands in
  * another terminal.
  *
  * @module

@@ -1,7 +1,7 @@
 /**
- * Nodes of this same program as processes on this machine, and what can happen to them. Whatever
- * happens to this process, they end: by signal, by their pid when it exits, and by the pipe that it
- * holds when it is killed; demo_guard.ts sees to those that are paused then.
+ * A local cluster: nodes of this same program as processes on this machine, and the actions on
+ * them. Whatever happens to this process, they end: by signal, by their pid when it exits, and by
+ * the pipe that it holds when it is killed; demo_guard.ts sees to those that are paused then.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What a demo tells its nodes, and how a node hears it: by its standard input, whose end tells that
- * the demo is over. Nobody else can say it, and the network has no such words.
+ * The control line from a demo to its nodes: a node's standard input, whose end tells that the demo
+ * is over. Nobody else can say it, and the network has no such words.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What a check of `raft doctor` has found.
+ * The finding of one check of `raft doctor`.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Checks as the result of a command: a line each, and the exit code of the gravest problem.
+ * The report of checks, as a command returns it: a line each, and the exit code of the gravest
+ * problem.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * The nodes at the endpoints, and those that they name: reached or not, of one cluster and version,
- * with clocks that agree, and a quorum among them.
+ * The checks of the nodes at the endpoints, and of those that they name: reached or not, of one
+ * cluster and version, with clocks that agree, and a quorum among them.
  *
  * @module
  */

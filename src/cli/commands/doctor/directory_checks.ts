@@ -1,6 +1,6 @@
 /**
- * A data directory, without changing it: whose it is, whether a node could use it, whether it is
- * sound.
+ * The checks of a data directory, which do not change it: whose it is, whether a node could use it,
+ * whether it is sound.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * What this machine gives to a node: room, open files, a disk that syncs, a clock that runs evenly.
+ * The checks of this machine for a node: room, open files, a disk that syncs, a clock that runs
+ * evenly.
  *
  * @module
  */

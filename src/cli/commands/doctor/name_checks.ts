@@ -1,6 +1,6 @@
 /**
- * Names that lead elsewhere on this machine than on others: its own name where that is loopback
- * alone, and `localhost`, which is two addresses.
+ * The checks for host names that resolve otherwise on this machine than on others: its own name
+ * where that is loopback alone, and `localhost`, which is two addresses.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What `consul kv export` and `etcdctl get -w json` print: one JSON document with all keys in a
+ * The output of `consul kv export` and `etcdctl get -w json`: one JSON document with all keys in a
  * list, often on one line. It is taken apart as it comes, so that it may be larger than memory.
  *
  * @module

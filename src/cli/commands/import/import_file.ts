@@ -1,6 +1,6 @@
 /**
- * What `raft import` reads: the lines of `raft export`, the document that consul or etcd prints, or
- * a map of keys, told apart by how they begin; in UTF-8, or in the UTF-16 that Windows writes.
+ * The input of `raft import`: the lines of `raft export`, the document that consul or etcd prints,
+ * or a map of keys, told apart by how they begin; in UTF-8, or in the UTF-16 that Windows writes.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Files that people take for an export or a snapshot, known by how they begin, and how to get one
- * of them.
+ * Files that people mistake for an export or a snapshot, known by how they begin, and how to get
+ * one of them.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Reads bytes line by line, in bounded memory.
+ * A reader of bytes as numbered lines, in bounded memory.
  *
  * @module
  */

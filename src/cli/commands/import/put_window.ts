@@ -1,5 +1,5 @@
 /**
- * Puts under way, so many at a time: what is imported does not wait for each answer.
+ * A window of puts in flight, so many at a time: an import does not wait for each answer.
  *
  * Two puts of one key are never under way together, for an attempt that is repeated may overtake
  * another one.

@@ -1,5 +1,5 @@
 /**
- * What commands do with a lock: get it, and then run a program or hold it.
+ * A lock as commands use it: they get it, and then run a program or hold it.
  *
  * @module
  */

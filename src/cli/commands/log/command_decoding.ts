@@ -1,5 +1,5 @@
 /**
- * What an entry of the log says, for people and for scripts: the command of the key-value state
+ * The decoding of a log entry, for people and for scripts: the command of the key-value state
  * machine, its id, a configuration. Values may be any bytes; long ones are cut.
  *
  * @module

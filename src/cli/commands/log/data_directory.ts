@@ -1,5 +1,5 @@
 /**
- * What the offline commands have in common: the data directory that they are given.
+ * The data directory that the offline commands are given.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What is to be done about a data directory in which something is wrong.
+ * Advice for a data directory in which something is wrong.
  *
  * @module
  */

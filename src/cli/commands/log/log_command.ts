@@ -1,6 +1,5 @@
 /**
- * A data directory looked at from the outside: `raft log …`. Its node may be running, but for
- * `repair`.
+ * The inspection of a data directory: `raft log …`. Its node may be running, but for `repair`.
  *
  * @module
  */

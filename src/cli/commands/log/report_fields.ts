@@ -1,5 +1,6 @@
 /**
- * What a data directory holds, as the fields and the lines of `raft log info` and `log verify`.
+ * The contents of a data directory, as the fields and the lines of `raft log info` and
+ * `log verify`.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * A file that is there as a whole or not at all: written beside, synced, and renamed at the end.
+ * A file that is saved atomically, as a whole or not at all: written beside, synced, and renamed at
+ * the end.
  *
  * @module
  */

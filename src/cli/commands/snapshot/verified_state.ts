@@ -1,5 +1,5 @@
 /**
- * The state that the bytes of a snapshot carry while they come along, verified.
+ * The state in a snapshot, verified while its bytes stream by.
  *
  * @module
  */

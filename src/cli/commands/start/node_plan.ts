@@ -1,6 +1,7 @@
 /**
- * From the flags of `raft start` to what a node is started with: addresses that agree, and how the
- * cluster comes about. What does not fit together is refused, also before anybody types it.
+ * The plan that a node is started with, made of the flags of `raft start`: addresses that agree,
+ * and how the cluster comes about. What does not fit together is refused, also before anybody types
+ * it.
  *
  * @module
  */

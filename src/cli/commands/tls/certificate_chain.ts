@@ -1,5 +1,5 @@
 /**
- * The way from a certificate to an authority that is trusted, as both sides of a connection look
+ * The chain from a certificate to an authority that is trusted, as both sides of a connection look
  * for it.
  *
  * @module

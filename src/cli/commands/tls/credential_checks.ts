@@ -1,6 +1,6 @@
 /**
- * What `raft tls check` and `raft doctor` look at: the files of a node, a client or an authority,
- * one file, or a node that runs.
+ * The checks of credentials in `raft tls check` and `raft doctor`: of the files of a node, a client
+ * or an authority, one file, or a node that runs.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Makes authorities, and the certificates that they sign.
+ * The issuing of authorities, and of the certificates that they sign.
  *
  * Keys are those of P-256, which every runtime signs with fastest. The fields are what
  * `openssl verify -x509_strict` wants to see.

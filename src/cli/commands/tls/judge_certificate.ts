@@ -1,6 +1,6 @@
 /**
- * Judges certificates and keys as nodes and clients will: whom they name, whether the other side
- * would trust them, and for how long.
+ * The judgement of certificates and keys, as nodes and clients will make it: whom they name,
+ * whether the other side would trust them, and for how long.
  *
  * @module
  */

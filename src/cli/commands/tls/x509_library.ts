@@ -1,5 +1,5 @@
 /**
- * The library for certificates, behind what it needs to be there first.
+ * The library for certificates, imported after the polyfill that it needs.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What `raft watch` does with changes: here they are printed.
+ * The printer of the changes that `raft watch` gets.
  *
  * @module
  */

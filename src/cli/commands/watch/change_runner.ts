@@ -1,5 +1,5 @@
 /**
- * Runs a program for the changes of a watch, one at a time.
+ * The runner of a program for the changes of a watch, one at a time.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Wakes who waits for a key: by a watch, and where the cluster knows none, every now and then.
+ * An alarm that wakes whoever waits for a key: by a watch, and where the cluster knows none, every
+ * now and then.
  *
  * @module
  */
