@@ -1,5 +1,5 @@
 /**
- * Which errors a request may end with in a simulated cluster.
+ * The errors that a request may end with in a simulated cluster.
  *
  * @module
  */

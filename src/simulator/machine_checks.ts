@@ -1,6 +1,6 @@
 /**
- * What people get wrong about a state machine and its trials, said before it does harm elsewhere:
- * an answer that is a text or a promise, a command that is no bytes.
+ * The checks for common mistakes in a state machine and its trials, made before these do harm
+ * elsewhere: an answer that is a text or a promise, a command that is no bytes.
  *
  * @module
  */

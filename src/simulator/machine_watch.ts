@@ -1,8 +1,8 @@
 /**
- * Compares the state machines of all nodes with one that applies the whole log without a crash: at
- * the same entry each must give the same answer and have the same state, as far as queries show it,
- * and what a snapshot restores must be a state that there was. With what the simulator checks of
- * the log and of reads, that is linearizability, without a search.
+ * The comparison of the state machines of all nodes with one that applies the whole log without a
+ * crash: at the same entry each must give the same answer and have the same state, as far as
+ * queries show it, and what a snapshot restores must be a state that there was. With what the
+ * simulator checks of the log and of reads, that is linearizability, without a search.
  *
  * @module
  */

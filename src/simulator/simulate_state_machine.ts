@@ -1,6 +1,6 @@
 /**
- * Tries a state machine of your own in whole clusters on virtual time, with crashes, partitions and
- * failing disks, each cluster from one seed.
+ * The trial of a state machine of your own in whole clusters on virtual time, with crashes,
+ * partitions and failing disks, each cluster from one seed.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What one seed is like: how large the cluster, how quick its timers, how much goes wrong and of
+ * The plan of one seed: how large the cluster, how quick its timers, how much goes wrong and of
  * which kinds, and what the clients do. Each seed enables some kinds only (swarm testing, Groce et
  * al. 2012): where everything may happen, what one kind finds is often undone by another.
  *

@@ -1,5 +1,5 @@
 /**
- * What a run of the simulator is made of, and what it did.
+ * The options of a run of the simulator, and the report of what it did.
  *
  * @module
  */

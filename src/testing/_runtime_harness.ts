@@ -1,5 +1,5 @@
 /**
- * What a test of the runtime contract is given, and what such tests share.
+ * The harness that a test of the runtime contract is given, and the helpers that such tests share.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What the contract suites of the stores have in common: a place for one store, fresh for each
+ * The world that the contract suites of the stores share: a place for one store, fresh for each
  * test.
  *
  * @module

@@ -1,5 +1,5 @@
 /**
- * What every {@linkcode HardStateStore} has to do, as tests. A test that fails says why a node
+ * The contract of every {@linkcode HardStateStore}, as tests. A test that fails says why a node
  * needs what it asks for.
  *
  * @module

@@ -1,5 +1,5 @@
 /**
- * What every {@linkcode Log} has to do, as tests: each sentence of the contract in log.ts has one.
+ * The contract of every {@linkcode Log}, as tests: each sentence of the contract in log.ts has one.
  * A test that fails says why a node needs what it asks for. The suite is used as that of the hard
  * state, `raft/testing/hard_state_contract`.
  *

@@ -1,6 +1,6 @@
 /**
- * What tests of this system, and of what is built upon it, are made of: worlds that are simulated
- * from one seed, and checkers of what happens in them.
+ * The tools for tests of this system, and of what is built upon it: worlds that are simulated from
+ * one seed, and checkers of what happens in them.
  *
  * @module
  */

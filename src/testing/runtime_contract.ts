@@ -1,6 +1,6 @@
 /**
- * What every {@linkcode Runtime} has to do, as tests: the real ones on Node, Deno and Bun, and the
- * simulated one. The parts are in the files beside this one.
+ * The contract of every {@linkcode Runtime}, as tests: for the real ones on Node, Deno and Bun, and
+ * the simulated one. The parts are in the files beside this one.
  *
  * @module
  */

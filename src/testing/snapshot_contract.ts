@@ -1,7 +1,7 @@
 /**
- * What every {@linkcode ObjectStore} has to do so that a node can keep its snapshots there, as
- * tests. A test that fails says why a node needs what it asks for. The suite is used as that of the
- * hard state, `raft/testing/hard_state_contract`.
+ * The contract of every {@linkcode ObjectStore} in which a node keeps its snapshots, as tests. A
+ * test that fails says why a node needs what it asks for. The suite is used as that of the hard
+ * state, `raft/testing/hard_state_contract`.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What every {@linkcode StateMachine} has to do, as tests: run it on your own machine, with a
+ * The contract of every {@linkcode StateMachine}, as tests: run it on your own machine, with a
  * function that makes commands from a seed and queries that together show the state. A test that
  * fails says what is wrong, why a cluster needs it, and what to do about it.
  *

@@ -1,5 +1,5 @@
 /**
- * What is written under locks.
+ * The fencing rule for writes under locks.
  *
  * @module
  */

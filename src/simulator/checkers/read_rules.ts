@@ -1,5 +1,5 @@
 /**
- * What reads may show.
+ * The rules for what reads may show.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * All state-based checkers behind one door.
+ * The safety checkers that look at states, behind one interface.
  *
  * @module
  */

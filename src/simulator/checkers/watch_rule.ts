@@ -1,5 +1,5 @@
 /**
- * What a watch may tell.
+ * The rule for what a watch may tell.
  *
  * @module
  */

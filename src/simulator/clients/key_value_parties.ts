@@ -1,6 +1,6 @@
 /**
- * A run in which clients also watch keys, change several at once and read what was: nodes have the
- * same store as otherwise, and a model hears what is applied to it.
+ * The parties of a run in which clients also watch keys, change several at once and read what was:
+ * nodes have the same store as otherwise, and a model hears what is applied to it.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * What clients of a simulated cluster have in common, whatever they ask it: each is on a machine of
- * its own, sees the three outcomes of a command and nothing else, and may ask again with the same
- * id where it was told nothing.
+ * The common part of the clients of a simulated cluster, whatever they ask it: each is on a machine
+ * of its own, sees the three outcomes of a command and nothing else, and may ask again with the
+ * same id where it was told nothing.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Holds one node to the rules that its words and its log must keep at every moment, and not only
- * where breaking them has done harm: see the checkers that it asks.
+ * The rules that one node's messages and log must keep, checked at every moment and not only where
+ * breaking them has done harm: see the checkers that it asks.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Tells the checkers what one node does.
+ * The watch on one node, which tells the checkers what it does.
  *
  * Model: the watch keeps its own copy of the node's log, entry by entry, from what the node
  * reports; at each start it reads the log that the disk gave back, so that what a crash took is

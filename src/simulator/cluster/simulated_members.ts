@@ -1,7 +1,7 @@
 /**
- * Who is to be a member of a simulated cluster: takes nodes out, and has them all back as voters
- * when the time of faults is over. A node that was removed comes back with an empty directory,
- * sometimes to a place that was reserved for it, while the directory it had before may still be up.
+ * The membership of a simulated cluster: it takes nodes out, and has them all back as voters when
+ * the time of faults is over. A node that was removed comes back with an empty directory, sometimes
+ * to a place that was reserved for it, while the directory it had before may still be up.
  *
  * @module
  */

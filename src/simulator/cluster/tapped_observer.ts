@@ -1,6 +1,6 @@
 /**
- * Stands between a node and its watch: what the watch throws is a finding of this run and not an
- * error of the node, a dead process is not listened to, and others may listen as well.
+ * An observer between a node and its watch: what the watch throws is a finding of this run and not
+ * an error of the node, a dead process is not listened to, and others may listen as well.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What happened in a run, for people: faults, role changes, crashes, and what was violated.
+ * The timeline of a run, for people: faults, role changes, crashes, and what was violated.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What a core's node of a test keeps on its disk, and what a crash makes of it.
+ * The disk of a core's node in a test, and what a crash makes of it.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What one fault has to work with.
+ * The scene of one fault: the things that it has to work with.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What goes wrong in a simulated cluster, and when: a row of faults, numbered from 1, each with
+ * The schedule of faults in a simulated cluster: a row of faults, numbered from 1, each with
  * randomness of its own. A fault that is left out therefore changes no other: neither when it
  * comes, nor what it draws. That is what makes a failing run shrink.
  *

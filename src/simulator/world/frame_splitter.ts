@@ -1,5 +1,5 @@
 /**
- * Cuts a stream of bytes into Cap'n Proto frames, for faults that hit whole messages.
+ * A splitter of a stream of bytes into Cap'n Proto frames, for faults that hit whole messages.
  *
  * Model: a frame of the standard stream encoding starts with the count of its segments less one and
  * the size of each segment in 8-byte words, all little-endian 32-bit numbers, padded to a whole

@@ -1,5 +1,5 @@
 /**
- * How long things take in a simulated world.
+ * The latencies of a simulated world.
  *
  * @module
  */

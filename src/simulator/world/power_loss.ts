@@ -1,5 +1,5 @@
 /**
- * What a loss of power leaves of names and contents that were not synced.
+ * The effect of a power loss on names and contents that were not synced.
  *
  * @module
  */
