@@ -1,6 +1,6 @@
 /**
- * What people are told to do where it takes a command, a flag or an option: the way out of an
- * error, and of a state that a node warns of.
+ * Advice for people that names a command, a flag or an option: the way out of an error, and of a
+ * state that a node warns of.
  *
  * Whoever finds a fault knows the facts, and hands them over; the sentences stand here, so that one
  * file follows when commands or options change. They are made where the error is, not where it is

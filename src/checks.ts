@@ -1,6 +1,7 @@
 /**
- * Checks what a program hands in. Its types are gone when it runs, and a value that is none of them
- * does its harm much later and far away: a time-out that is no number never ends.
+ * Run-time validation of the values that a program hands in. The program's types are gone when it
+ * runs, and a value that is none of them does its harm much later and far away: a time-out that is
+ * no number never ends.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** How many of something there are: `1 key`, `2 keys`, `2 entries`. */
+/** A count with its noun: `1 key`, `2 keys`, `2 entries`. */
 export function counted(count: number, what: string): string {
   return `${count} ${wordFor(count, what)}`;
 }

@@ -1,5 +1,5 @@
 /**
- * The words of the field as types. Indexes, terms and ids are JavaScript numbers: every one stays
+ * The vocabulary of Raft as types. Indexes, terms and ids are JavaScript numbers: every one stays
  * below 2^53, and a larger one is refused where bytes become messages, never rounded.
  *
  * @module

@@ -1,5 +1,5 @@
 /**
- * Finds the runtime that this program runs on. Only its adapter is loaded.
+ * The detection of the runtime that this program runs on. Only its adapter is loaded.
  *
  * @module
  */

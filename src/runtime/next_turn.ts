@@ -1,5 +1,5 @@
 /**
- * How work that takes long leaves time for everything else.
+ * The yield to the event loop, by which long work leaves time for everything else.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * The only door to the world: network, files, clock and randomness as interfaces. Node, Deno and
- * Bun implement them in small files, and so does the simulator.
+ * The runtime, the only access to the outside world: network, files, clock and randomness as
+ * interfaces. Node, Deno and Bun implement them in small files, and so does the simulator.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * How it shows which language somebody speaks on a port that may hear two.
+ * The first bytes of a connection, which tell TLS from plain text on a port that may hear both.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What the adapters say of a failed handshake, and others look for in it: the reason of the other
- * side comes as a text alone.
+ * The phrases in which the adapters report a failed handshake, and which others look for: the
+ * reason of the other side comes as a text alone.
  *
  * @module
  */

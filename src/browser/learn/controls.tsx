@@ -1,5 +1,5 @@
 /**
- * What can be done to the chosen node and to the network.
+ * The controls for the chosen node and for the network.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What can be done to the chosen node or to the network, each by a button and by a key.
+ * The user's actions on the chosen node or the network, each with a button and a key.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What somebody does on the page to learn from: a lesson, its world, and the moment that is looked
+ * A user's session on the page to learn from: a lesson, its world, and the moment that is looked
  * at. It knows no browser, so lessons can be played without one.
  *
  * @module

@@ -1,6 +1,6 @@
 /**
- * What a lesson is: a world, a question, and a goal that is reached when the world is as it asks,
- * however somebody got there.
+ * A lesson: a world, a question, and a goal that is reached when the world is as it asks, however
+ * somebody got there.
  *
  * @module
  */

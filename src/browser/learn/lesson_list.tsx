@@ -1,5 +1,5 @@
 /**
- * The way from lesson to lesson. Each has an address of its own, so the browser's way back works.
+ * The navigation between lessons. Each has an address of its own, so the browser's way back works.
  *
  * @module
  */

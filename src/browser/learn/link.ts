@@ -1,5 +1,5 @@
 /**
- * The end of the page's address: a lesson, and behind it the world that somebody shares.
+ * The fragment of the page's address: a lesson, and behind it the world that somebody shares.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Which lessons were solved, kept by the browser where it keeps anything: not in a private window,
- * nor in every browser for a file that was opened without a server.
+ * The solved lessons, kept by the browser where it keeps anything: not in a private window, nor in
+ * every browser for a file that was opened without a server.
  *
  * @module
  */

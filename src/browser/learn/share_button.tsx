@@ -1,5 +1,5 @@
 /**
- * Copies the address of this very moment, and says for whom it opens.
+ * The button that copies the address of this very moment, and says for whom it opens.
  *
  * @module
  */

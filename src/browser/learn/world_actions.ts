@@ -1,5 +1,5 @@
 /**
- * What somebody can do to the world, and what it says to that.
+ * The actions that a user can take on the world, and its replies to them.
  *
  * @module
  */

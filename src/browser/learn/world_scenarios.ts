@@ -1,7 +1,7 @@
 /**
- * Scenarios are played before anybody looks: a director does something, waits until that shows, and
- * does the next thing. So the logs that a lesson begins with are those that real elections and
- * crashes leave, whatever the core does in which millisecond.
+ * The scenarios, which are played before anybody looks: a director does something, waits until that
+ * shows, and does the next thing. So the logs that a lesson begins with are those that real
+ * elections and crashes leave, whatever the core does in which millisecond.
  *
  * @module
  */

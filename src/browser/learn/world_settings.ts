@@ -1,5 +1,5 @@
 /**
- * How fast the world of the page to learn from goes. Real clusters are a hundred times as fast:
+ * The timing of the world of the page to learn from. Real clusters are a hundred times as fast:
  * here a person can follow each message, and is not bored by the wait for an election.
  *
  * @module

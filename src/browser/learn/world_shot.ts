@@ -1,5 +1,5 @@
 /**
- * What there is to see of a node at a moment: what its core holds, and nothing that was thought up.
+ * The visible state of a node at a moment: what its core holds, and nothing that was thought up.
  *
  * @module
  */

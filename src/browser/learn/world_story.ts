@@ -1,5 +1,5 @@
 /**
- * What happens, in the words of the paper: told by what has changed at a node.
+ * The story of the world in the words of the paper, derived from what has changed at a node.
  *
  * @module
  */

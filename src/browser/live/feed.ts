@@ -1,5 +1,5 @@
 /**
- * What the server of the page tells of the cluster, for as long as somebody looks.
+ * The feed of the cluster's state from the server of the page, for as long as somebody looks.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Asks a server for the cluster, again and again, as the live page does. It answers as soon as it
+ * The long poll for the cluster's state, as the live page does it. The server answers as soon as it
  * knows something new.
  *
  * @module

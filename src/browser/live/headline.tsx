@@ -1,5 +1,6 @@
 /**
- * How the cluster is, before anything else, and what to do where it is not well.
+ * The headline: the state of the cluster, before anything else, and what to do where it is not
+ * well.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * Makes what the drawings show of what nodes tell a few times a second. Messages take far less than
- * a millisecond; they are drawn slowed down, and a little later, so that they flow from one answer
- * to the next. Where there are many, some are left out.
+ * The picture for the drawings, made of what nodes tell a few times a second. Messages take far
+ * less than a millisecond; they are drawn slowed down, and a little later, so that they flow from
+ * one answer to the next. Where there are many, some are left out.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What the cluster did in the last two minutes, a sample a second. The page gathers it itself, from
- * the moment that it is opened.
+ * The measures of the cluster's activity in the last two minutes, a sample a second. The page
+ * gathers it itself, from the moment that it is opened.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Why the log of a member is not shown.
+ * The reasons why the log of a member is not shown.
  *
  * @module
  */

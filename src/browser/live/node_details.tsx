@@ -1,5 +1,5 @@
 /**
- * What else there is to know of the node that was chosen, and to do with it.
+ * The details of the chosen node, and the actions on it.
  *
  * @module
  */

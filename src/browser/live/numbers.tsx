@@ -1,5 +1,5 @@
 /**
- * How much the cluster does, how fast, and who falls behind.
+ * The numbers of the cluster: throughput, latency, and the members that fall behind.
  *
  * @module
  */

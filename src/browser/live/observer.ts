@@ -1,5 +1,6 @@
 /**
- * Makes of the answers, one after the other, what the page shows.
+ * The observer of a cluster: it turns the server's answers, one after the other, into the state
+ * that the page shows.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * How the cluster is, in the words that a person needs first: who leads, whether all is well, and
- * what mends it where it is not.
+ * The situation of the cluster, in the words that a person needs first: who leads, whether all is
+ * well, and what mends it where it is not.
  *
  * @module
  */

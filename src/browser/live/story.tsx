@@ -1,5 +1,5 @@
 /**
- * What has happened, and which keys change: for those who may know.
+ * The events of the cluster and the keys that change, for viewers who may see them.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Tells a screen reader what changes on its own: politely, and the newest only where much changes.
+ * An announcement that tells a screen reader what changes on its own: politely, and the newest only
+ * where much changes.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Whom each follower voted for, as long as nobody leads in its term.
+ * The ballots: the candidate that each follower voted for, as long as nobody leads in its term.
  *
  * @module
  */

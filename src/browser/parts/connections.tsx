@@ -1,6 +1,6 @@
 /**
- * What lies beneath the nodes of a ring: the lines between those that reach each other, and the
- * sides of a split, each with the votes that it has.
+ * The connections, drawn beneath the nodes of a ring: the lines between those that reach each
+ * other, and the sides of a split, each with the votes that it has.
  *
  * @module
  */

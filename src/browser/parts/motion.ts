@@ -1,5 +1,5 @@
 /**
- * What a drawing does with time: whether it may move, and when it draws its next frame.
+ * The motion of a drawing: whether it may move, and when it draws its next frame.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What moves above a ring: messages on their way, and the election timers that run down. Each is a
- * drawing of its own, so that a browser moves it without painting anything anew.
+ * The layer that moves above a ring: messages on their way, and the election timers that run down.
+ * Each is a drawing of its own, so that a browser moves it without painting anything anew.
  *
  * @module
  */

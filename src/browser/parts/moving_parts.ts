@@ -1,6 +1,6 @@
 /**
- * What moves with each frame. It is moved without being rendered anew, so that a frame costs next
- * to nothing.
+ * The parts of a drawing that move with each frame. They are moved without being rendered anew, so
+ * that a frame costs next to nothing.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Something that a person should know, set apart from the rest.
+ * A notice that a person should know, set apart from the rest.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What the drawings show, whichever page they are on: a cluster at one moment. The live page makes
- * it of what nodes tell, the page to learn from of its simulated world.
+ * The picture that the drawings show, whichever page they are on: a cluster at one moment. The live
+ * page makes it of what nodes tell, the page to learn from of its simulated world.
  *
  * @module
  */

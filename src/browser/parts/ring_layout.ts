@@ -1,6 +1,6 @@
 /**
- * Where the nodes of a ring stand. Nodes that reach each other stand together: the sides of a split
- * are moved apart, and each node goes no further than it must, so that eyes can follow it.
+ * The positions of the nodes on a ring. Nodes that reach each other stand together: the sides of a
+ * split are moved apart, and each node goes no further than it must, so that eyes can follow it.
  *
  * @module
  */

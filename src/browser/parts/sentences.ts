@@ -1,5 +1,5 @@
 /**
- * What the drawings say in words, to those who do not see them and to those who do.
+ * The drawings as sentences, for those who do not see them and for those who do.
  *
  * @module
  */

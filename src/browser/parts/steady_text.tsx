@@ -1,5 +1,5 @@
 /**
- * Words that change above a drawing, in a room that does not: what is below stays where it is.
+ * Changing text above a drawing, in a box of fixed size: what is below stays where it is.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Lets a drawing know how much room it has.
+ * A hook that tells a drawing how much room it has.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Names on Bun, whose pool of threads syncs the log as well and has as many threads as there are
- * processors: two look-ups that hang would stop the disk of a small machine.
+ * The look-up of host names on Bun, whose pool of threads syncs the log as well and has as many
+ * threads as there are processors: two look-ups that hang would stop the disk of a small machine.
  *
  * So Bun's resolver of its own is asked, which reads /etc/hosts, asks name servers, and takes no
  * thread. What it does not find, or not soon, the system is asked for, by one look-up at a time in

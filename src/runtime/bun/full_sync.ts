@@ -1,7 +1,7 @@
 /**
- * The sync of Bun on macOS. There fsync and fdatasync hand the bytes to the drive, which may keep
- * them in its cache through a loss of power. Node and Deno ask for F_FULLFSYNC in their place, and
- * Bun does not.
+ * The full sync of files, for Bun on macOS. There fsync and fdatasync hand the bytes to the drive,
+ * which may keep them in its cache through a loss of power. Node and Deno ask for F_FULLFSYNC in
+ * their place, and Bun does not.
  *
  * Where a file system has no such command, the next best is tried, as by Node: F_BARRIERFSYNC, then
  * fsync. Unlike there, any other failure is that of the sync: the system may have dropped what it

@@ -1,7 +1,8 @@
 /**
- * From when to when the other side of a connection is vouched for: while its certificate is valid,
- * and each one between that and an authority that this side trusts, and the authority's own. No
- * runtime tells the way that it has found, and Deno does not look at the dates of an authority.
+ * The validity period of the other side's certificate chain: it is vouched for while its
+ * certificate is valid, and each one between that and an authority that this side trusts, and the
+ * authority's own. No runtime tells the way that it has found, and Deno does not look at the dates
+ * of an authority.
  *
  * There may be several ways, as where an authority was renewed: the one that lasts longest counts.
  *

@@ -1,5 +1,5 @@
 /**
- * Whose the things in a directory are, and who can use them.
+ * The owners of the things in a directory, and the users who can use them.
  *
  * Modes do not tell what this process may do, for there are groups, access lists and capabilities:
  * so it tries. Root may do everything; for it the question is what the directory's owner may, and

@@ -1,5 +1,6 @@
 /**
- * How a shell reads lines: from a terminal by node:readline, or from a pipe inside this process.
+ * The line editor of a shell, which reads from a terminal by node:readline, or from a pipe inside
+ * this process.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Who holds a lock file, and whether that process still lives.
+ * The record of a lock file's holder, and the check that this process still lives.
  *
  * The file is one line of JSON, readable by people. It names its process beyond a pid, which the
  * system gives to another one later: on Linux /proc tells the boot id of the machine, the pid

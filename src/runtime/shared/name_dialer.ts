@@ -1,7 +1,7 @@
 /**
- * Dials a host by its name: looks the name up, and tries its addresses a little after each other
- * until one answers (RFC 8305), each for as long as the whole dial has. So an address that takes no
- * packets costs a moment, and a slow one is not given up for it.
+ * The dialer of a host by its name: it looks the name up, and tries its addresses a little after
+ * each other until one answers (RFC 8305), each for as long as the whole dial has. So an address
+ * that takes no packets costs a moment, and a slow one is not given up for it.
  *
  * Names may fail while the hosts are well. Then the address that answered last is dialed: what a
  * node or a client hears there says who it is.

@@ -1,7 +1,7 @@
 /**
- * Reads who a certificate names. The names of the subject come from the runtime; the extensions are
- * read from the bytes (DER), as Deno does not tell all of them, and as a list of names in one text
- * can be read in more than one way.
+ * The names in a peer's certificate. The names of the subject come from the runtime; the extensions
+ * are read from the bytes (DER), as Deno does not tell all of them, and as a list of names in one
+ * text can be read in more than one way.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What a server shows of itself to whoever dials it, trusted or not.
+ * The certificates that a server shows to whoever dials it, trusted or not.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What a service manager is told: systemd waits for the `READY=1` of a unit with `Type=notify`, on
- * a datagram socket that `NOTIFY_SOCKET` names. No runtime has a call for those; Bun reaches the
+ * Notifications to a service manager: systemd waits for the `READY=1` of a unit with `Type=notify`,
+ * on a datagram socket that `NOTIFY_SOCKET` names. No runtime has a call for those; Bun reaches the
  * system's own.
  *
  * @module

@@ -1,5 +1,5 @@
 /**
- * Ends accepted connections whose other side takes nothing any more.
+ * The watchdog that ends accepted connections whose other side takes nothing any more.
  *
  * The kernel probes a connection at rest, but not one with bytes under way: where the other machine
  * has vanished it sends those again for a quarter of an hour, and where a reader has stopped it

@@ -1,6 +1,6 @@
 /**
- * Turns what the system's calls throw into the typed errors of the runtime seam: what failed, with
- * which path or address, and why.
+ * The translation of errors of system calls into the typed errors of the runtime seam: what failed,
+ * with which path or address, and why.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What this machine gives to programs, by node:fs, which Node, Deno and Bun share.
+ * The resources that this machine gives to programs, by node:fs, which Node, Deno and Bun share.
  *
  * @module
  */

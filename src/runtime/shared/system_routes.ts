@@ -1,5 +1,6 @@
 /**
- * Where names lead on this machine, and from which of its addresses it reaches another one.
+ * The routes of this machine: the addresses that names resolve to, and the one from which it
+ * reaches another one.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Looks at the certificates that this side has, before anybody else does: whether the key is
+ * The facts of this side's certificates, read before anybody else sees them: whether the key is
  * theirs, whom they name, and when they end.
  *
  * @module

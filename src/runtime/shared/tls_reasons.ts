@@ -1,7 +1,8 @@
 /**
- * Why TLS brings no connection about, in words. Runtimes say it by codes of their own, several of
- * them for one cause, and not all tell an expired certificate from a foreign one. So what can be
- * seen in the certificate is read there. The words name its holder, for both sides read them.
+ * The reasons for a failed TLS handshake, in words. Runtimes tell them by codes of their own,
+ * several of them for one cause, and not all tell an expired certificate from a foreign one. So
+ * what can be seen in the certificate is read there. The words name its holder, for both sides read
+ * them.
  *
  * That a runtime trusts the other side is not enough: it looks at nothing where a session is
  * resumed. So dates and issuer are judged here, whenever a connection begins.

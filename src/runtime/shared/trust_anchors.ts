@@ -1,7 +1,7 @@
 /**
- * What a runtime is told to trust. An intermediate authority may be listed without its root: then
- * chains end at it, and nothing else that the root has signed is trusted. The runtime does the
- * whole check, and each has its own means for that:
+ * The trust anchors that a runtime is given. An intermediate authority may be listed without its
+ * root: then chains end at it, and nothing else that the root has signed is trusted. The runtime
+ * does the whole check, and each has its own means for that:
  *
  * - Deno ends a chain at whatever is listed.
  * - Bun has the option `allowPartialTrustChain`.

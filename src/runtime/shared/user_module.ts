@@ -1,6 +1,6 @@
 /**
- * Imports a module of the user's own into this process: TypeScript too where the runtime reads it,
- * as the compiled binary does.
+ * The import of a module of the user's own into this process: TypeScript too where the runtime
+ * reads it, as the compiled binary does.
  *
  * @module
  */
