@@ -1,4 +1,4 @@
-/** What a build of the command line knows of itself. */
+/** The constants that are compiled into a build of the command line. */
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,6 +1,6 @@
 /**
- * Writes the tables of docs/METRICS.md anew from the alarms and metrics that a node has; the prose
- * around them is written there. A test holds page and node equal.
+ * The generator of the tables of docs/METRICS.md, from the alarms and metrics that a node has; the
+ * prose around them is written there. A test holds page and node equal.
  *
  * Usage: npm run metrics
  */

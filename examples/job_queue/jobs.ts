@@ -1,5 +1,6 @@
 /**
- * Adds jobs to the queue that the workers keep; without a URL, says how all jobs stand.
+ * The client of the queue: it adds jobs to the queue that the workers keep; without a URL, says how
+ * all jobs stand.
  *
  * Usage: npx tsx job_queue/jobs.ts https://example.com/
  */

@@ -1,5 +1,5 @@
 /**
- * Holds the queue to what every state machine must do, by the suite that comes with `raft`.
+ * The tests of the queue: the contract of every state machine, by the suite that comes with `raft`.
  *
  * Usage: npx tsx --test job_queue/queue_test.ts (or deno test -A, or bun test)
  */

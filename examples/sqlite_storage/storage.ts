@@ -1,5 +1,5 @@
 /**
- * All that a node must remember, in one SQLite file: its log, its term and vote, and its snapshots.
+ * The durable state of a node, in one SQLite file: its log, its term and vote, and its snapshots.
  * Who the node is stays in its data directory, as does the file.
  *
  * Each store is a table. What the log and the hard state change waits in one transaction for the

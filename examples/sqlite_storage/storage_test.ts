@@ -1,5 +1,5 @@
 /**
- * Holds the stores of storage.ts to their contracts, by the suites that come with `raft`.
+ * The tests of the stores of storage.ts: their contracts, by the suites that come with `raft`.
  *
  * Usage: npx tsx --test sqlite_storage/storage_test.ts (or deno test -A --no-check, or bun test)
  */

@@ -1,5 +1,5 @@
 /**
- * Which plots are drawn of what was measured.
+ * The plots that are drawn of the measurements of growth.
  *
  * @module
  */

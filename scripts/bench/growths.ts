@@ -1,5 +1,5 @@
 /**
- * What grows, and what is measured at each of its sizes.
+ * The quantities that grow, and the measurements taken at each of their sizes.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * How long a load runs before it is measured unless told: a server in JavaScript, and the load
- * generator, are compiled by their use, which takes seconds of load.
+ * The plan of a load, with its default warm-up before it is measured: a server in JavaScript, and
+ * the load generator, are compiled by their use, which takes seconds of load.
  */
 export const WARM_UP_MS_DEFAULT = 3_000;
 

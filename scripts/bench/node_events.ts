@@ -1,5 +1,5 @@
 /**
- * Which node is which in a cluster, and when one has applied so much.
+ * The nodes of a cluster by their role, and the wait until one has applied a given index.
  *
  * @module
  */

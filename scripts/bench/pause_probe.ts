@@ -1,6 +1,6 @@
 /**
- * Asks nodes again and again, in short intervals, for something that needs no disk and no other
- * node: how long an answer takes is how long the node did nothing else but something else.
+ * A probe for pauses, which asks nodes in short intervals for something that needs no disk and no
+ * other node: the time that an answer takes is the time that the node was busy with other work.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Probes the nodes of a cluster of this project with stale gets; prints a PauseReport.
+ * The pause probe as a program: it sends stale gets to the nodes of a cluster of this project, and
+ * prints a PauseReport.
  *
  * Usage: bun scripts/bench/pause_probe_main.ts PLAN
  *

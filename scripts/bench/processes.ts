@@ -1,5 +1,5 @@
 /**
- * What processes use, as /proc tells it; so the benchmark measures on Linux only.
+ * The resource usage of processes, as /proc tells it; so the benchmark measures on Linux only.
  *
  * @module
  */

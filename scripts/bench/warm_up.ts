@@ -1,6 +1,6 @@
 /**
- * Fails where a load generator began to measure before its warm-up was over, for then what it
- * measured includes the time in which programs are compiled by their use.
+ * The check of the warm-up: it fails where a load generator began to measure before its warm-up was
+ * over, for then what it measured includes the time in which programs are compiled by their use.
  *
  * @param warmUpMs How long the load was to run before.
  * @param startedMs When the load generator was started.

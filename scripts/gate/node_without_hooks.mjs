@@ -1,7 +1,8 @@
 /**
- * Spares Node's test runner the hooks that it sets on every promise, which made a third of the
- * processor time of the unit tests. It has them to know which test an error that nobody caught
- * belongs to; without them the error is printed without the test's name, and fails the run.
+ * A preload that spares Node's test runner the hooks that it sets on every promise, which made a
+ * third of the processor time of the unit tests. It has them to know which test an error that
+ * nobody caught belongs to; without them the error is printed without the test's name, and fails
+ * the run.
  *
  * The runner also learns from them which suite is being described. That needs no hook on promises:
  * suites and tests are resources of a class, whose constructor tells of them here.

@@ -1,6 +1,7 @@
 /**
- * Runs test files in one process of Node or Deno, as Bun does: a process or a worker each, which is
- * their way, would spend a third of its time on starting and on compiling the same modules.
+ * A runner of test files in one process of Node or Deno, as Bun does: a process or a worker each,
+ * which is their way, would spend a third of its time on starting and on compiling the same
+ * modules.
  *
  * Usage: node --import tsx scripts/gate/run_together.ts FILE…
  *        deno test -A scripts/gate/run_together.ts -- FILE…

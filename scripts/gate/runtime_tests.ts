@@ -1,6 +1,6 @@
 /**
- * Which unit tests touch the runtime that runs them: its files, sockets, processes and libraries.
- * The others are one computation, whoever does it, so the gate has one runtime do it.
+ * The unit tests that touch the runtime that runs them: its files, sockets, processes and
+ * libraries. The others are one computation, whoever does it, so the gate has one runtime do it.
  *
  * What a test imports tells, so a new one has nothing to declare.
  *

@@ -1,5 +1,6 @@
 /**
- * Which slice of the exhaustive tests this gate tries; tests/slice.ts says what that means to them.
+ * The slice of the exhaustive tests that this gate tries; tests/slice.ts says what that means to
+ * them.
  *
  * @module
  */

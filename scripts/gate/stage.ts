@@ -1,4 +1,4 @@
-/** The words the gate is written in: stages, what they did, and what they ran. */
+/** The types of the gate: stages, what they did, and what they ran. */
 
 import type { Slice } from "./slice.ts";
 

@@ -1,5 +1,5 @@
 /**
- * What test files import, by their helpers too.
+ * The imports of test files, those of their helpers included.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Runs seeds of a simulator that lies beside this file's copy, and prints a JSON object a seed:
- * what a mutant is tried with.
+ * The program that a mutant is tried with: it runs seeds of the simulator that lies beside this
+ * file's copy, and prints a JSON object a seed.
  *
  *     bun run_seeds.ts clusters FIRST COUNT SECONDS [KIND…]
  *     bun run_seeds.ts cores FIRST COUNT [JSON]

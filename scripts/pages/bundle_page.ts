@@ -1,6 +1,7 @@
 /**
- * Makes one file of a page of src/browser: markup, style and program. It asks nobody for anything
- * but what its own server tells, which its content security policy has the browser enforce.
+ * The bundler that makes one file of a page of src/browser: markup, style and program. The page
+ * asks nobody for anything but what its own server tells, which its content security policy has the
+ * browser enforce.
  *
  * @module
  */

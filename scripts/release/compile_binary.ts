@@ -1,4 +1,4 @@
-/** Compiles the command line to an executable that needs nothing else. */
+/** The compilation of the command line to an executable that needs nothing else. */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";

@@ -1,6 +1,6 @@
 /**
- * Gets Bun's own executables for other machines, which the compiler puts the program into. They are
- * packages of npm, which keeps them in its cache.
+ * The download of Bun's own executables for other machines, which the compiler puts the program
+ * into. They are packages of npm, which keeps them in its cache.
  */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";

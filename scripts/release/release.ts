@@ -1,4 +1,4 @@
-/** What the makers of a release's files are given. */
+/** The description of a release, as the makers of its files are given it. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { compileBinary } from "./compile_binary.ts";

@@ -1,8 +1,8 @@
 /**
- * Signs an executable for macOS with no certificate ("ad hoc"), as linkers do: a hash of each page,
- * which the system compares with what it loads. Bun signs what it compiles for arm64 alone. For x64
- * it leaves the signature of its own executable, which no longer fits, and macOS may end such a
- * program at its start.
+ * The signature of an executable for macOS with no certificate ("ad hoc"), as linkers do: a hash of
+ * each page, which the system compares with what it loads. Bun signs what it compiles for arm64
+ * alone. For x64 it leaves the signature of its own executable, which no longer fits, and macOS may
+ * end such a program at its start.
  */
 import { createHash } from "node:crypto";
 

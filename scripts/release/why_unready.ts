@@ -1,4 +1,4 @@
-/** What keeps the files of a repository from being released. */
+/** The reasons that keep the files of a repository from being released. */
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,7 +1,7 @@
 /**
- * What the oldest Node lacks of the language. The gate runs the simulated worlds on one runtime, a
- * newer one, so a call of something new would be found by a user. The compiler knows one library of
- * the language for all files, the newest.
+ * The rule against built-ins of the language that the oldest Node lacks. The gate runs the
+ * simulated worlds on one runtime, a newer one, so a call of something new would be found by a
+ * user. The compiler knows one library of the language for all files, the newest.
  */
 import ts from "typescript";
 import { lineOf, type Problem, type SourceFile, walk } from "./source_file.ts";

@@ -1,5 +1,5 @@
 /**
- * Puts and linearizable gets of etcd's version 3 API.
+ * A client for puts and linearizable gets of etcd's version 3 API.
  *
  * @module
  */

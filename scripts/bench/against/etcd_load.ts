@@ -1,6 +1,6 @@
 /**
- * Loads on servers that speak etcd's API: by a client that costs little, so that the servers are
- * what is measured, and by etcd's own.
+ * The load generators for servers that speak etcd's API: by a client that costs little, so that the
+ * servers are what is measured, and by etcd's own.
  *
  * @module
  */

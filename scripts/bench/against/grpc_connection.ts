@@ -1,7 +1,7 @@
 /**
- * As much of gRPC over HTTP/2 as calls and watches need: a call is a stream with one message each
- * way, and a status in the trailers. A load generator must cost less than what it measures, and the
- * HTTP/2 of the platform costs several times as much as this.
+ * A minimal gRPC connection over HTTP/2, enough for calls and watches: a call is a stream with one
+ * message each way, and a status in the trailers. A load generator must cost less than what it
+ * measures, and the HTTP/2 of the platform costs several times as much as this.
  *
  * @module
  */
