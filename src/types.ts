@@ -105,7 +105,7 @@ export function configurationOf(voters: readonly Member[], format: Format): Conf
  */
 export type Format = number;
 
-/** The format that every build reads: that of 961584f. */
+/** The format that every build reads: that of 0.1.0. */
 export const FORMAT_MIN: Format = 1;
 
 /**

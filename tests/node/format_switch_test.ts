@@ -13,7 +13,7 @@ import {
 
 const PEERS = [1, 2, 3].map((id) => ({ id, address: addressOf(id) }));
 const FOUNDING: MemberStart = { formation: { kind: "peers", peers: PEERS } };
-/** As 961584f. */
+/** As 0.1.0. */
 const OLDER: MemberStart = { formatMax: 1 };
 const NEWEST_TWICE = `${FORMAT_MAX},${FORMAT_MAX}`;
 

@@ -3,7 +3,7 @@
  * a command written to the log: a cluster with nodes of several builds, and a log that is replayed
  * by another build, come to the same state only if every build takes it for the same.
  *
- * What is expected here is what 961584f makes of the bytes. It never changes. Where a test is red
+ * What is expected here is what 0.1.0 makes of the bytes. It never changes. Where a test is red
  * after a new release of capnp-ts, or after a field in schema/kv.capnp that makes a struct larger,
  * read the commands that there are as before, and only the new ones otherwise.
  */

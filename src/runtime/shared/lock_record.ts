@@ -53,7 +53,7 @@ export function parseLockRecord(text: string): LockRecord | null {
   if (typeof pid !== "number" || !Number.isInteger(pid) || pid <= 0) return null;
   if (typeof startTime !== "string") return null;
   if (!isStringOrNull(bootId) || !isStringOrNull(pidNamespace)) return null;
-  // Records of 961584f have none.
+  // Records of 0.1.0 have none.
   if (!isStringOrNull(socket) || socket?.includes("/") === true) return null;
   if (typeof kernelLock !== "boolean" || typeof released !== "boolean") return null;
   return { pid, startTime, bootId, pidNamespace, kernelLock, socket, released };

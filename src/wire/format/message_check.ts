@@ -10,7 +10,7 @@
  * What passes holds only texts in UTF-8, integers within ±(2^53 − 1), and union members and enum
  * values that this build knows. Data sections and pointer sections may be shorter than the schema's
  * (fields left out are zero) or longer (fields that this build does not know are skipped), but for
- * elements of lists, which must not be shorter: capnp-ts 0.9.3, by which 961584f reads some, widens
+ * elements of lists, which must not be shorter: capnp-ts 0.9.3, by which 0.1.0 reads some, widens
  * those wrongly.
  *
  * The tables of what to check (generated/layouts.ts) are generated from schema/*.capnp. A body is a

@@ -34,7 +34,7 @@ export interface MemberStart {
   readonly appendBytesMax?: number;
   readonly electionTimeoutMs?: number;
   readonly leaseReads?: boolean;
-  /** 1 for a node that speaks and reads as 961584f does. */
+  /** 1 for a node that speaks and reads as 0.1.0 does. */
   readonly formatMax?: number;
   readonly holdFormat?: boolean;
   /** Where members may be as well. */
