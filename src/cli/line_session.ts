@@ -52,7 +52,7 @@ import { WaitingNotice } from "./output/waiting_notice.ts";
 import { tlsFilesOf } from "./tls_flags.ts";
 
 /** What a session is made of. */
-export interface SessionOptions {
+export interface LineSessionOptions {
   readonly host: HostProcess;
   readonly catalogue: Catalogue;
   readonly program: ProgramVersion;
@@ -116,14 +116,14 @@ const NEVER_STOPPED = new AbortController().signal;
 const STOPPED_COMMAND_MS = 300;
 
 /** Runs command lines and keeps what they share. */
-export class Session {
-  readonly #options: SessionOptions;
+export class LineSession {
+  readonly #options: LineSessionOptions;
   readonly #clusters = new Map<string, Promise<Cluster>>();
   #runtime: Promise<Runtime> | null = null;
   #hasWarned = false;
 
   /** Creates a session that has connected to nothing. */
-  constructor(options: SessionOptions) {
+  constructor(options: LineSessionOptions) {
     this.#options = options;
   }
 

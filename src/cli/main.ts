@@ -7,7 +7,7 @@ import type { HostProcess } from "../runtime/process.ts";
 import { catalogue } from "./catalogue.ts";
 import { PARTNER_WORD } from "./child/partner_messages.ts";
 import type { ProgramVersion } from "./command.ts";
-import { Session } from "./line_session.ts";
+import { LineSession } from "./line_session.ts";
 
 /**
  * Runs the command line of this process. The process ends by itself when nothing is left to do, so
@@ -21,7 +21,7 @@ export async function main(host: HostProcess, program: ProgramVersion): Promise<
     const { runGuardPartner } = await import("./child/guard_partner.ts");
     return await runGuardPartner(host);
   }
-  const session = new Session({
+  const session = new LineSession({
     host,
     catalogue,
     program,

@@ -34,7 +34,7 @@ import type { DriverOptions } from "./driver_options.ts";
 import { EntrySender } from "./entry_sender.ts";
 import type { AppliedPosition, Facts, Inbox } from "./inbox.ts";
 import { LeaderContact } from "./leader_contact.ts";
-import { Lease } from "./leader_lease.ts";
+import { LeaderLease } from "./leader_lease.ts";
 import { LogTime, TickTimer } from "./log_time.ts";
 import { LogWriter } from "./log_writer.ts";
 import { Admission, tooEarlyError } from "./requests/admission.ts";
@@ -75,7 +75,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   readonly applyLoop: ApplyLoop;
   readonly reads: Reads;
   readonly states: StateComparison;
-  readonly lease: Lease;
+  readonly lease: LeaderLease;
   readonly contact: LeaderContact;
   readonly leaderRequests: LeaderRequests;
   readonly watches: Watches;
@@ -124,7 +124,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     const hold = (isHeld: boolean): void => this.applyLoop.hold(isHeld);
     this.reads = new Reads(options, this, { tooEarly, hold });
     this.states = new StateComparison(options, this, this.reads);
-    this.lease = new Lease(clock);
+    this.lease = new LeaderLease(clock);
     this.contact = new LeaderContact(options, this);
     this.leaderRequests = new LeaderRequests(this, this.contact);
     const { gate } = options;

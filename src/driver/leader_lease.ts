@@ -29,7 +29,7 @@ export function leaseDurationMs(promiseMs: number): number {
 }
 
 /** The lease of one node, while it leads. */
-export class Lease {
+export class LeaderLease {
   readonly #clock: Clock;
   #term: Term = 0;
   /** The rounds that no quorum has answered, oldest first. */

@@ -17,7 +17,7 @@ import { doubtClock } from "../../src/cli/certificate_dates.ts";
 import { runGuardPartner } from "../../src/cli/child/guard_partner.ts";
 import { connectCluster } from "../../src/cli/cluster/cluster.ts";
 import type { Catalogue } from "../../src/cli/command.ts";
-import { Session } from "../../src/cli/line_session.ts";
+import { LineSession } from "../../src/cli/line_session.ts";
 import type {
   GroupOptions,
   NamedProcess,
@@ -198,7 +198,7 @@ export class LineWorld extends ClusterWorld {
     const runtime = machine.boot();
     const host = new VirtualHost(this, machine);
     host.environment = { ...this.environment, RAFT_ENDPOINTS: this.endpoints.join(",") };
-    const session = new Session({
+    const session = new LineSession({
       host,
       catalogue,
       program: { version: "1.2.3", commit: "abc", library: () => Promise.resolve({}) },

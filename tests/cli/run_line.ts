@@ -5,7 +5,7 @@
  * @module
  */
 import { catalogue } from "../../src/cli/catalogue.ts";
-import { Session } from "../../src/cli/line_session.ts";
+import { LineSession } from "../../src/cli/line_session.ts";
 import { detectRuntime } from "../../src/runtime/detect.ts";
 import type { Runtime } from "../../src/runtime/runtime.ts";
 import { FakeCluster } from "./fake_cluster.ts";
@@ -35,7 +35,7 @@ export interface World {
 export async function runLine(words: readonly string[], world: World = {}): Promise<Ran> {
   const host = world.host ?? new FakeHost();
   const cluster = world.cluster ?? new FakeCluster();
-  const session = new Session({
+  const session = new LineSession({
     host,
     catalogue,
     program: { version: "1.2.3", commit: "abc", library: () => import("../../mod.ts") },

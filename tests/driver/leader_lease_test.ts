@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Lease, leaseDurationMs } from "../../src/driver/leader_lease.ts";
+import { LeaderLease, leaseDurationMs } from "../../src/driver/leader_lease.ts";
 import { LEASE_DRIFT_MS, LEASE_DRIFT_SHARE, LEASE_ROUNDS_MAX } from "../../src/limits.ts";
 import type { Clock } from "../../src/runtime/runtime.ts";
 
@@ -30,17 +30,17 @@ class TestClock implements Clock {
 }
 
 /** A lease of term 3 whose first round was sent at time 0 and promised. */
-function heldLease(clock: TestClock, promiseMs = PROMISE_MS): Lease {
-  const lease = new Lease(clock);
+function heldLease(clock: TestClock, promiseMs = PROMISE_MS): LeaderLease {
+  const lease = new LeaderLease(clock);
   lease.roundStarted({ term: 3, readSequence: 1 });
   lease.roundPromised({ term: 3, readSequence: 1, promiseMs });
   return lease;
 }
 
-describe("Lease", () => {
+describe("LeaderLease", () => {
   it("is held from the answers on, counted from when the round was sent", () => {
     const clock = new TestClock();
-    const lease = new Lease(clock);
+    const lease = new LeaderLease(clock);
     lease.roundStarted({ term: 3, readSequence: 1 });
     clock.trueMs = 300;
     assert.equal(lease.isHeldIn(3), false);
@@ -118,7 +118,7 @@ describe("Lease", () => {
 
   it("keeps the times of so many rounds: without the oldest it never counts from too late", () => {
     const clock = new TestClock();
-    const lease = new Lease(clock);
+    const lease = new LeaderLease(clock);
     for (let readSequence = 1; readSequence <= LEASE_ROUNDS_MAX + 1; readSequence += 1) {
       clock.trueMs = readSequence;
       lease.roundStarted({ term: 3, readSequence });

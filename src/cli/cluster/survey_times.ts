@@ -26,6 +26,6 @@ export function lookTimes(context: CommandContext): StatusOfAllOptions {
 }
 
 /** The same where there is no end: each look has the time of a command. */
-export function liveTimes({ globals }: CommandContext): StatusOfAllOptions {
+export function repeatTimes({ globals }: CommandContext): StatusOfAllOptions {
   return { timeoutMs: globals.timeoutMs, patienceMs: PATIENCE_MS };
 }

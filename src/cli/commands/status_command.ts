@@ -15,9 +15,9 @@ import {
   viewCluster,
   voteOf,
 } from "../cluster/cluster_view.ts";
-import { liveTimes, surveyTimes } from "../cluster/survey_times.ts";
+import { repeatTimes, surveyTimes } from "../cluster/survey_times.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
-import { liveSettings, showLive } from "../output/repeated_view.ts";
+import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
 import { alignColumns, type Style } from "../output/style.ts";
 import { tlsFilesOf } from "../tls_flags.ts";
 
@@ -91,16 +91,16 @@ export const status = declareCommand({
   },
   options: settings({
     watch: toggle({ short: "w", summary: "Look again and again; the next two imply it" }),
-    ...liveSettings,
+    ...repeatSettings,
   }),
   run(context, { options: { watch, intervalMs, count } }) {
-    const isLive = watch || intervalMs !== undefined || count !== undefined;
-    if (!isLive) return lookAtStatus(context, surveyTimes(context));
-    return showLive(context, {
+    const isRepeated = watch || intervalMs !== undefined || count !== undefined;
+    if (!isRepeated) return lookAtStatus(context, surveyTimes(context));
+    return showRepeatedly(context, {
       intervalMs,
       count,
       look: async () => {
-        const { document, text, ...rest } = await lookAtStatus(context, liveTimes(context));
+        const { document, text, ...rest } = await lookAtStatus(context, repeatTimes(context));
         const time = new Date().toISOString();
         return { document: { time, ...document }, text: [time, ...text], ...rest };
       },

@@ -8,9 +8,9 @@ import { settings } from "../../config/settings.ts";
 import { formatDuration } from "../../config/units.ts";
 import type { NodeId } from "../../types.ts";
 import { type MemberView, viewCluster } from "../cluster/cluster_view.ts";
-import { liveTimes } from "../cluster/survey_times.ts";
+import { repeatTimes } from "../cluster/survey_times.ts";
 import { type CommandResult, declareCommand } from "../command.ts";
-import { liveSettings, showLive } from "../output/repeated_view.ts";
+import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
 import { alignColumns, type Style } from "../output/style.ts";
 
 const COLUMNS = ["id", "address", "role", "applied/s", "lag", "round trip", "leader heard", "up"];
@@ -115,16 +115,16 @@ export const top = declareCommand({
     "raft top --interval 5s -o json >> load.jsonl": "a document each five seconds",
     "raft top --count 2 -o json | tail -1": "the load of one second",
   },
-  options: settings(liveSettings),
+  options: settings(repeatSettings),
   async run(context, { options: { intervalMs, count } }) {
     const cluster = await context.cluster();
     const { clock } = await context.runtime();
     const observer = new Observer();
-    return showLive(context, {
+    return showRepeatedly(context, {
       intervalMs,
       count,
       look: async () => {
-        const statuses = await cluster.statusOfAll(liveTimes(context));
+        const statuses = await cluster.statusOfAll(repeatTimes(context));
         return observer.see(statuses, clock.nowMs(), context.style);
       },
     });

@@ -16,8 +16,8 @@ const CLEAR = "\x1b[2J\x1b[H";
 const INTERVAL_MS = 1_000;
 const INTERVAL_MS_MAX = 86_400_000;
 
-/** The flags of a command that shows a live view. */
-export const liveSettings = {
+/** The flags of a command that shows a repeated view. */
+export const repeatSettings = {
   intervalMs: optional(duration({
     flag: "interval",
     summary: "How often it looks",
@@ -66,7 +66,7 @@ export function onTimeOver(context: CommandContext, clock: Clock, stop: () => vo
 }
 
 /** How a view is shown. */
-export interface LiveViewOptions {
+export interface RepeatedViewOptions {
   readonly intervalMs: number | undefined;
   /** After how many pictures it ends; never unless given. */
   readonly count: number | undefined;
@@ -77,9 +77,9 @@ export interface LiveViewOptions {
  * Shows a view until the person has enough. What fails at first is thrown; later it is shown, for
  * the cluster may come back.
  */
-export async function showLive(
+export async function showRepeatedly(
   context: CommandContext,
-  { intervalMs = INTERVAL_MS, count = Infinity, look }: LiveViewOptions,
+  { intervalMs = INTERVAL_MS, count = Infinity, look }: RepeatedViewOptions,
 ): Promise<CommandResult> {
   const { host, style, isJson } = context;
   const { standardOutput } = host;
