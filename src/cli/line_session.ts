@@ -5,7 +5,6 @@
  * @module
  */
 import { globalSettings } from "../config/global_settings.ts";
-import type { Settings } from "../config/settings.ts";
 import { startSettings } from "../config/start_settings.ts";
 import { UsageError } from "../config/usage_error.ts";
 import { RaftError } from "../errors.ts";
@@ -238,8 +237,8 @@ export class LineSession {
     // That one shows what a node would take.
     const own = command?.name === "config show" ? startSettings : command?.options;
     const fields = [
-      ...resolveFields(globalSettings as unknown as Settings, sources),
-      ...(own === undefined ? [] : resolveFields(own as Settings, { ...sources, flags })),
+      ...resolveFields(globalSettings, sources),
+      ...(own === undefined ? [] : resolveFields(own, { ...sources, flags })),
     ].filter(beginsAtHome);
     if (fields.length === 0) return new Map();
     const { files } = await this.#detect();
@@ -458,11 +457,11 @@ async function print(
 /** Every setting with its source: the global ones, and those of a node. */
 function resolvedFields(line: Line, command: Command): CommandContext["resolved"] {
   const { sources, parsed } = line;
-  const globals = resolveFields(globalSettings as unknown as Settings, sources);
+  const globals = resolveFields(globalSettings, sources);
   const isStart = command.options as unknown === startSettings;
   const flags = isStart ? parsed.optionFlags : {};
   return [
     ...globals,
-    ...resolveFields(startSettings as unknown as Settings, { ...sources, flags }),
+    ...resolveFields(startSettings, { ...sources, flags }),
   ];
 }

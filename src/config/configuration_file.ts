@@ -16,7 +16,7 @@ import { startSettings } from "./start_settings.ts";
 
 /** Every setting that the environment and the configuration file may hold. */
 export function configurableFields(): SettingField[] {
-  const groups = [globalSettings, startSettings] as unknown as Settings[];
+  const groups = [globalSettings, startSettings];
   return groups.flatMap(fieldsOf).filter(({ isConfigurable }) => isConfigurable);
 }
 

@@ -370,6 +370,16 @@ export function fieldsOf(group: Settings): readonly SettingField[] {
   return fields;
 }
 
+/** The settings that help and completion show. */
+export function shownFields(group: Settings): SettingField[] {
+  return fieldsOf(group).filter(({ isHidden }) => !isHidden);
+}
+
+/** The word that stands for an argument in help and messages: `KEY`. */
+export function placeholderOf({ placeholder, key }: SettingField): string {
+  return placeholder ?? key.toUpperCase();
+}
+
 /** What the user set, before it is checked: property name to raw value. */
 export type RawValues = Readonly<Record<string, unknown>>;
 

@@ -26,3 +26,8 @@ export class UsageError extends Error {
     this.fix = options.fix ?? [];
   }
 }
+
+/** Where `raft help` says more of a command, for the last line of a message. */
+export function seeHelp(name = ""): string {
+  return `see: raft help${name === "" ? "" : ` ${name}`}`;
+}

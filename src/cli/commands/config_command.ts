@@ -4,7 +4,7 @@
  * @module
  */
 import { configurationJsonSchema } from "../../config/configuration_file.ts";
-import { type Settings, settings, text, toggle } from "../../config/settings.ts";
+import { settings, text, toggle } from "../../config/settings.ts";
 import { startSettings } from "../../config/start_settings.ts";
 import { declareCommand } from "../command.ts";
 import { counted } from "../../counted.ts";
@@ -120,7 +120,7 @@ export const configCheck = declareCommand({
     const keys = checkConfigurationFile(content);
     const { startRefusals } = await import("./start/node_plan.ts");
     const sources = { flags: {}, environment: {}, file: content };
-    const resolved = resolveFields(startSettings as unknown as Settings, sources);
+    const resolved = resolveFields(startSettings, sources);
     const refusals = await startRefusals(context, resolved);
     const count = counted(keys.length, "setting");
     const verdict = refusals.length === 0 ? "all good" : "each good by itself";

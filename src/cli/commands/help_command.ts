@@ -13,7 +13,7 @@ import {
   BROKEN_PIPE_EXIT,
   type ExitCodeMeaning,
   exitCodeMeanings,
-  programExitCodes,
+  namedExitCodes,
 } from "../errors/exit_codes.ts";
 import { completionScript, completionShells } from "../line/completion.ts";
 import { helpPage, loadCommands } from "../line/help.ts";
@@ -42,26 +42,26 @@ export const help = declareCommand({
 const FIRST_SIGNAL_CODE = 128;
 const CODE_MAX = 255;
 
-const NAMED = [...exitCodeMeanings, ...programExitCodes];
-
 /** The code that is meant: a number, or a name such as `no_quorum`. */
 function codeOf(word: string): number {
-  const named = NAMED.find(({ name }) => name === word.toLowerCase());
+  const named = namedExitCodes.find(({ name }) => name === word.toLowerCase());
   if (named !== undefined) return named.code;
   const code = /^\d{1,3}$/.test(word) ? Number(word) : CODE_MAX + 1;
   if (code <= CODE_MAX) return code;
-  const near = nearestMatch(word, NAMED.map(({ name }) => name));
+  const near = nearestMatch(word, namedExitCodes.map(({ name }) => name));
   throw new UsageError(`Cannot use "${word}" as an exit code`, {
     fix: [
       ...(near === undefined ? [] : [`did you mean ${near}?`]),
-      `want a number from 0 to ${CODE_MAX}, or ${NAMED.map(({ name }) => name).join(", ")}`,
+      `want a number from 0 to ${CODE_MAX}, or ${
+        namedExitCodes.map(({ name }) => name).join(", ")
+      }`,
     ],
   });
 }
 
 /** What a code means, also the ones of programs that were started. */
 function meaningOf(code: number): ExitCodeMeaning {
-  const named = NAMED.find((one) => one.code === code);
+  const named = namedExitCodes.find((one) => one.code === code);
   if (named !== undefined) return named;
   if (code > FIRST_SIGNAL_CODE) {
     const meaning = code === BROKEN_PIPE_EXIT

@@ -13,7 +13,7 @@ import {
   requestReportOf,
   unreachedLeader,
 } from "../../client/pending/request_report.ts";
-import { UsageError } from "../../config/usage_error.ts";
+import { seeHelp, UsageError } from "../../config/usage_error.ts";
 import {
   AnswerForgottenError,
   type Applied,
@@ -208,11 +208,6 @@ function answerForgotten(error: Error): Told {
     why: [error.message, ...lines(requestReportOf(error))],
     fix: ["read the key; do not send the write again under another request id"],
   };
-}
-
-/** Where more is said of a command. */
-function seeHelp(name: string | undefined): string {
-  return `see: raft help${name === undefined ? "" : ` ${name}`}`;
 }
 
 /** Errors that any command may meet, by class. The first that fits decides. */

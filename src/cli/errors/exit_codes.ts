@@ -158,7 +158,7 @@ export const exitCodeMeanings: readonly ExitCodeMeaning[] = [
 ];
 
 /** Codes that only appear behind `-- CMD`; the others are then those of CMD. */
-export const programExitCodes: readonly ExitCodeMeaning[] = [
+const programExitCodes: readonly ExitCodeMeaning[] = [
   { code: ExitCode.lost, name: "lost", meaning: "With -- CMD: the lock or lease was lost" },
   {
     code: ExitCode.notAcquired,
@@ -170,10 +170,15 @@ export const programExitCodes: readonly ExitCodeMeaning[] = [
   { code: 127, name: "command_not_found", meaning: "With -- CMD: the command does not exist" },
 ].map((code) => ({ ...code, retry: "it depends on the command", advice: [] }));
 
+/** Every code that has a name. */
+export const namedExitCodes: readonly ExitCodeMeaning[] = [
+  ...exitCodeMeanings,
+  ...programExitCodes,
+];
+
 /** The name of a code, such as `no_quorum`. */
 export function exitCodeName(code: ExitCode): string {
-  const meanings = [...exitCodeMeanings, ...programExitCodes];
-  return meanings.find((meaning) => meaning.code === code)?.name ?? "failed";
+  return namedExitCodes.find((meaning) => meaning.code === code)?.name ?? "failed";
 }
 
 /** What is known of a failed command. */

@@ -5,7 +5,7 @@
  * @module
  */
 import { globalSettings } from "../../config/global_settings.ts";
-import { fieldsOf, type SettingField, type Settings } from "../../config/settings.ts";
+import { fieldsOf, type SettingField, shownFields } from "../../config/settings.ts";
 import type { LineCompletion } from "../../runtime/process.ts";
 import type { Catalogue, Command } from "../command.ts";
 import { helpTopics } from "./help.ts";
@@ -34,10 +34,6 @@ interface Node {
   readonly flags: readonly SettingField[];
 }
 
-function visible(group: unknown): SettingField[] {
-  return fieldsOf(group as Settings).filter(({ isHidden }) => !isHidden);
-}
-
 /** The choices of the first argument that has some. */
 function argumentWords(command: Command): (readonly [string, string])[] {
   const choices = fieldsOf(command.arguments).find((field) => field.choices)?.choices ?? [];
@@ -58,7 +54,7 @@ function filesOf(command: Command): Node["files"] {
 
 /** Every place where TAB may be pressed. */
 function nodesOf(commands: readonly Command[]): Node[] {
-  const globals = visible(globalSettings);
+  const globals = shownFields(globalSettings);
   const groups = new Map<string, [string, string][]>();
   const leaves: Node[] = commands.map((command) => {
     const [first = "", second] = command.name.split(" ");
@@ -69,7 +65,7 @@ function nodesOf(commands: readonly Command[]): Node[] {
       path: command.name,
       words: argumentWords(command),
       files: filesOf(command),
-      flags: [...visible(command.options), ...globals],
+      flags: [...shownFields(command.options), ...globals],
     };
   });
   // Some groups are commands themselves, such as `lock` beside `lock ls`.
@@ -200,7 +196,7 @@ function zshFlags(fields: readonly SettingField[]): string {
 
 /** The flags that all commands have are said once; one may mean something else by such a flag. */
 function zshCases(nodes: readonly Node[]): string {
-  const globals = new Set(visible(globalSettings).map(({ flag, summary }) => flag + summary));
+  const globals = new Set(shownFields(globalSettings).map(({ flag, summary }) => flag + summary));
   return nodes.map(({ path, words, flags, files }) => {
     const own = zshFlags(flags.filter(({ flag, summary }) => !globals.has(flag + summary)));
     return `    "${path}") names=${zshList(words)}; flags=${own}; files="${files}" ;;`;
@@ -226,7 +222,7 @@ ${pathLoop(nodes)}
   case "$named" in
 ${zshCases(nodes)}
   esac
-  for one in ${zshFlags(visible(globalSettings)).slice(1, -1)}; do
+  for one in ${zshFlags(shownFields(globalSettings)).slice(1, -1)}; do
     (( \${flags[(I)\${one%%:*}:*]} )) || flags+=("$one")
   done
   if [[ "$files \${words_before[*]} " == "program "*" -- "* ]]; then
@@ -275,8 +271,8 @@ function fishScript(nodes: readonly Node[]): string {
       .map(([group]) => group!),
   );
   const lines = ["# TAB completion of raft for fish", "complete -c raft -f"];
-  const globals = new Set(visible(globalSettings).map(({ flag }) => flag));
-  for (const field of visible(globalSettings)) lines.push(fishFlag(field, ""));
+  const globals = new Set(shownFields(globalSettings).map(({ flag }) => flag));
+  for (const field of shownFields(globalSettings)) lines.push(fishFlag(field, ""));
   for (const { path, words, flags, files } of nodes) {
     const command = path.split(" ").map((word) => `__fish_seen_subcommand_from ${word}`);
     const seen = [
@@ -329,7 +325,7 @@ async function completeArgument(
   command: Command,
   { words, partial, findKeys }: { words: readonly string[]; partial: string; findKeys: FindKeys },
 ): Promise<readonly string[]> {
-  const fields = [...visible(command.options), ...visible(globalSettings)];
+  const fields = [...shownFields(command.options), ...shownFields(globalSettings)];
   if (partial.startsWith("-")) return fields.map(({ flag }) => `--${flag}`);
   const previous = words.at(-1) ?? "";
   const flag = fields.find(({ flag, short }) =>

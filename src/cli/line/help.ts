@@ -5,10 +5,16 @@
  */
 import { globalSettings } from "../../config/global_settings.ts";
 import { nearestMatch } from "../../config/nearest_match.ts";
-import { fieldsOf, type SettingField, type Settings } from "../../config/settings.ts";
+import {
+  fieldsOf,
+  placeholderOf,
+  type SettingField,
+  type Settings,
+  shownFields,
+} from "../../config/settings.ts";
 import { UsageError } from "../../config/usage_error.ts";
 import type { Catalogue, Command, Examples } from "../command.ts";
-import { exitCodeMeanings, programExitCodes } from "../errors/exit_codes.ts";
+import { namedExitCodes } from "../errors/exit_codes.ts";
 import { type Style, wrapCommand, wrapMessage, wrapText } from "../output/style.ts";
 import { adviceFor } from "./mistaken_words.ts";
 import { usageLine } from "./usage_line.ts";
@@ -88,10 +94,8 @@ export function flagText(field: SettingField): string {
   return notes.length === 0 ? summary : `${summary} (${notes.join("; ")})`;
 }
 
-function flagRows(group: unknown): Rows {
-  return fieldsOf(group as Settings)
-    .filter(({ isHidden }) => !isHidden)
-    .map((field) => [flagLabel(field), flagText(field)] as const);
+function flagRows(group: Settings): Rows {
+  return shownFields(group).map((field) => [flagLabel(field), flagText(field)] as const);
 }
 
 /** The page of one command. */
@@ -106,7 +110,7 @@ function commandHelp(command: Command, style: Style): string {
     parts.push(`\n${wrapAll(paragraph, style)}\n`);
   }
   const positional = fieldsOf(command.arguments).map((field) =>
-    [field.placeholder ?? field.key.toUpperCase(), flagText(field)] as const
+    [placeholderOf(field), flagText(field)] as const
   );
   if (positional.length > 0) parts.push(heading("Arguments", style), columns(positional, style));
   const flags = flagRows(command.options);
@@ -166,7 +170,7 @@ function flagsPage(style: Style): string {
 }
 
 function exitCodesPage(style: Style): string {
-  const rows = [...exitCodeMeanings, ...programExitCodes].map(({ code, name, meaning, retry }) =>
+  const rows = namedExitCodes.map(({ code, name, meaning, retry }) =>
     [`${String(code).padStart(3)} ${name}`, `${meaning} (try again: ${retry})`] as const
   );
   return `${style.bold("Exit codes")}\n\n${columns(rows, style)}` +

@@ -4,9 +4,15 @@
  * @module
  */
 import { globalSettings } from "../../config/global_settings.ts";
-import { fieldsOf, type SettingField, type Settings } from "../../config/settings.ts";
+import {
+  fieldsOf,
+  placeholderOf,
+  type SettingField,
+  type Settings,
+  shownFields,
+} from "../../config/settings.ts";
 import type { Catalogue, Command } from "../command.ts";
-import { exitCodeMeanings, programExitCodes } from "../errors/exit_codes.ts";
+import { namedExitCodes } from "../errors/exit_codes.ts";
 import { flagLabel, flagText, loadCommands } from "./help.ts";
 import { usageLine } from "./usage_line.ts";
 
@@ -35,15 +41,13 @@ function item(term: string, text: string): string {
   return `.TP\n.B ${plain(term)}\n${plain(text)}\n`;
 }
 
-function flagItems(group: unknown): string {
-  return fieldsOf(group as Settings)
-    .filter(({ isHidden }) => !isHidden)
-    .map((field) => item(flagLabel(field), flagText(field)))
+function flagItems(group: Settings): string {
+  return shownFields(group).map((field) => item(flagLabel(field), flagText(field)))
     .join("");
 }
 
 function argumentItem(field: SettingField): string {
-  return item(field.placeholder ?? field.key.toUpperCase(), flagText(field));
+  return item(placeholderOf(field), flagText(field));
 }
 
 function commandPart(command: Command): string {
@@ -65,7 +69,6 @@ export async function manPage(catalogue: Catalogue, version: string): Promise<st
     const commands = await loadCommands(catalogue.filter((entry) => entry.heading === heading));
     return `.SH "${heading}"\n${commands.map(commandPart).join("")}`;
   }));
-  const codes = [...exitCodeMeanings, ...programExitCodes];
   return [
     `.TH RAFT 1 "" "raft ${plain(version)}" "User Commands"\n`,
     ".SH NAME\nraft \\- a replicated, strongly consistent log and key\\-value store\n",
@@ -77,7 +80,9 @@ export async function manPage(catalogue: Catalogue, version: string): Promise<st
     ".PP\nA value comes from the flag, else the variable, else the configuration file, else the " +
     "default.\n",
     `.SH "EXIT STATUS"\n${
-      codes.map(({ code, name, meaning }) => item(`${code} ${name}`, `${meaning}.`)).join("")
+      namedExitCodes.map(({ code, name, meaning }) => item(`${code} ${name}`, `${meaning}.`)).join(
+        "",
+      )
     }`,
   ].join("");
 }

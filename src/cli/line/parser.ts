@@ -18,7 +18,7 @@ import {
   type SettingValues,
   toggle,
 } from "../../config/settings.ts";
-import { UsageError } from "../../config/usage_error.ts";
+import { seeHelp, UsageError } from "../../config/usage_error.ts";
 import type { Catalogue, Command } from "../command.ts";
 import { adviceFor, plainSigns } from "./mistaken_words.ts";
 import { usageLine } from "./usage_line.ts";
@@ -38,10 +38,6 @@ export interface ParsedLine {
 }
 
 const versionSettings = settings({ version: toggle({ short: "V", summary: "Show the version" }) });
-
-function fields(group: unknown): readonly SettingField[] {
-  return fieldsOf(group as Settings);
-}
 
 /** A parser of words that knows these flags and stops at nothing else. */
 function wordParser(known: readonly SettingField[]): WordParser {
@@ -105,16 +101,11 @@ export function readFlags<S extends SettingShape>(
   words: readonly string[],
   group: Settings<S>,
 ): { readonly operands: readonly string[]; readonly options: SettingValues<S> } {
-  const known = fields(group);
+  const known = fieldsOf(group);
   const { flags, operands, unknown } = splitWords(words, known);
   if (unknown[0] !== undefined) throw unknownFlag(unknown[0], "", known);
   const options = checkSettings({ group, raw: flags, nameOf: ({ flag }) => `--${flag}` });
   return { operands, options };
-}
-
-/** Where `raft help` says more, for the last line of a message. */
-function seeHelp(name: string): string {
-  return `see: raft help${name === "" ? "" : ` ${name}`}`;
 }
 
 /** What other programs call these flags: the first that the command has is meant. */
@@ -143,7 +134,7 @@ function meantFlag(flag: string, known: readonly SettingField[]): string | undef
 /** How a command is written that takes as an argument what the flag names. */
 function lineWithoutFlag(flag: string, command: Command): string | undefined {
   const names = (word: string) => [word, ...(OTHER_FLAGS.get(word) ?? [])];
-  const isArgument = fields(command.arguments).some(({ placeholder, isProgram }) => {
+  const isArgument = fieldsOf(command.arguments).some(({ placeholder, isProgram }) => {
     if (placeholder === undefined || isProgram) return false;
     return names(`--${placeholder.toLowerCase()}`).some((name) => names(flag).includes(name));
   });
@@ -256,14 +247,14 @@ function hasSecondWord(name: string, words: readonly string[], catalogue: Catalo
   if (seconds.length === 0) return false;
   const end = words.indexOf("--");
   const own = end < 0 ? words : words.slice(0, end);
-  const { operands, unknown } = splitWords(own, fields(globalSettings), true);
+  const { operands, unknown } = splitWords(own, fieldsOf(globalSettings), true);
   return unknown.length === 0 && seconds.includes(operands[0] ?? "");
 }
 
 /** Reads global flags and the one or two words of a command's name. */
 async function findCommand(words: readonly string[], catalogue: Catalogue): Promise<FoundCommand> {
-  const globals = fields(globalSettings);
-  const known = [...globals, ...fields(versionSettings)];
+  const globals = fieldsOf(globalSettings);
+  const known = [...globals, ...fieldsOf(versionSettings)];
   let flags: RawFlags = {};
   let rest: readonly string[] = words;
   let prefix = "";
@@ -315,7 +306,7 @@ function splitProgram(command: Command, words: readonly string[]): {
   readonly own: readonly string[];
   readonly program: RawFlags;
 } {
-  const field = fields(command.arguments).find(({ isProgram }) => isProgram);
+  const field = fieldsOf(command.arguments).find(({ isProgram }) => isProgram);
   const end = field === undefined ? -1 : words.indexOf("--");
   if (field === undefined || end < 0) return { own: words, program: {} };
   const program = words.slice(end + 1);
@@ -332,7 +323,7 @@ const ADDRESS = /^(?:\d+=)?[\w.-]+:\d+,?$/;
 
 /** Gives the operands to the arguments in order. */
 function assignOperands(command: Command, operands: readonly string[]): RawFlags {
-  const declared = fields(command.arguments).filter(({ isProgram }) => !isProgram);
+  const declared = fieldsOf(command.arguments).filter(({ isProgram }) => !isProgram);
   const values: RawFlags = {};
   declared.forEach(({ key, isRest, isList }, position) => {
     if (isRest) {
@@ -343,7 +334,7 @@ function assignOperands(command: Command, operands: readonly string[]): RawFlags
   const takesAll = declared.some(({ isRest }) => isRest);
   const excess = operands[declared.length];
   if (excess !== undefined && !takesAll) {
-    const runsProgram = declared.length < fields(command.arguments).length;
+    const runsProgram = declared.length < fieldsOf(command.arguments).length;
     const signs = operands.flatMap(plainSigns);
     const fix = signs.length > 0
       ? [...new Set(signs)]
@@ -381,9 +372,9 @@ export async function parseCommandLine(
   if (command === null) {
     return { command, helpTopic: found.helpTopic, globalFlags: found.flags, ...noValues };
   }
-  const options = fields(command.options);
+  const options = fieldsOf(command.options);
   // A command may mean something else by a flag, such as the cluster that is to be founded.
-  const globals = fields(globalSettings).filter(({ key }) =>
+  const globals = fieldsOf(globalSettings).filter(({ key }) =>
     !options.some((own) => own.key === key)
   );
   const known = [...options, ...globals];

@@ -9,6 +9,7 @@ import { nearestMatch } from "../../config/nearest_match.ts";
 import {
   checkSettings,
   fieldsOf,
+  placeholderOf,
   type SettingField,
   type Settings,
   type SettingShape,
@@ -96,7 +97,7 @@ export function resolveSettings<S extends SettingShape>(
   group: Settings<S>,
   sources: SettingSources,
 ): SettingValues<S> {
-  const resolved = resolveFields(group as unknown as Settings, sources);
+  const resolved = resolveFields(group, sources);
   const raw: Record<string, unknown> = {};
   const names = new Map<string, string>();
   for (const one of resolved) {
@@ -123,15 +124,13 @@ export function checkArguments(
   owner: { readonly name: string; readonly arguments: Settings; readonly options: Settings },
   raw: Readonly<Record<string, unknown>>,
 ): SettingValues<SettingShape> {
-  const placeholder = ({ placeholder, key }: SettingField): string =>
-    placeholder ?? key.toUpperCase();
   const usage = [`usage: ${usageLine(owner)}`, `see: raft help ${owner.name}`];
   for (const field of fieldsOf(owner.arguments)) {
     if (!field.isRequired || raw[field.key] !== undefined) continue;
-    throw new UsageError(`${placeholder(field)} is missing`, { fix: usage });
+    throw new UsageError(`${placeholderOf(field)} is missing`, { fix: usage });
   }
   try {
-    return checkSettings({ group: owner.arguments, raw, nameOf: placeholder });
+    return checkSettings({ group: owner.arguments, raw, nameOf: placeholderOf });
   } catch (error) {
     if (!(error instanceof UsageError) || error.fix.length > 0) throw error;
     // It may stand in the place of another one.

@@ -3,10 +3,17 @@
  *
  * @module
  */
-import { fieldsOf, type SettingField, type Settings } from "../../config/settings.ts";
+import {
+  fieldsOf,
+  placeholderOf,
+  type SettingField,
+  type Settings,
+  shownFields,
+} from "../../config/settings.ts";
 
-function argumentLabel({ key, placeholder, isRequired, isRest, isProgram }: SettingField): string {
-  const word = `${isProgram ? "-- " : ""}${placeholder ?? key.toUpperCase()}${isRest ? "…" : ""}`;
+function argumentLabel(field: SettingField): string {
+  const { isRequired, isRest, isProgram } = field;
+  const word = `${isProgram ? "-- " : ""}${placeholderOf(field)}${isRest ? "…" : ""}`;
   return isRequired ? word : `[${word}]`;
 }
 
@@ -15,7 +22,7 @@ export function usageLine(
   command: { readonly name: string; readonly arguments: Settings; readonly options: Settings },
 ): string {
   const fields = fieldsOf(command.arguments);
-  const hasOptions = fieldsOf(command.options).some(({ isHidden }) => !isHidden);
+  const hasOptions = shownFields(command.options).length > 0;
   return [
     "raft",
     command.name,

@@ -13,7 +13,6 @@ import {
 import { configurationJsonSchema } from "../../../src/config/configuration_file.ts";
 import { configurableFields } from "../../../src/config/configuration_file.ts";
 import { globalSettings } from "../../../src/config/global_settings.ts";
-import type { Settings } from "../../../src/config/settings.ts";
 import { startSettings } from "../../../src/config/start_settings.ts";
 import type { UsageError } from "../../../src/config/usage_error.ts";
 import {
@@ -140,7 +139,7 @@ describe("the settings of snapshots", () => {
 describe("resolveFields", () => {
   it("says where each value comes from", () => {
     const all = resolveFields(
-      globalSettings as unknown as Settings,
+      globalSettings,
       sources({ flags: { output: "json" }, environment: { RAFT_CONSISTENCY: "lease" }, file }),
     );
     const bySource = Object.fromEntries(all.map(({ field, source }) => [field.key, source]));

@@ -7,12 +7,7 @@
  */
 import { hostOf, isLoopbackHost, joinAddress } from "../../../address.ts";
 import { isLoopback, isWildcard, parseAddress, type Peer } from "../../../config/address.ts";
-import {
-  checkSettings,
-  type Settings,
-  settings,
-  type SettingValues,
-} from "../../../config/settings.ts";
+import { checkSettings, settings, type SettingValues } from "../../../config/settings.ts";
 import { CLUSTER_DEFAULT, startSettings } from "../../../config/start_settings.ts";
 import { UsageError } from "../../../config/usage_error.ts";
 import { deriveClusterId } from "../../../node/cluster/cluster_id.ts";
@@ -295,7 +290,7 @@ export async function startRefusals(
     if (value === undefined) continue;
     raw[field.key] = value;
     const shape = { [field.key]: startSettings.shape[field.key as keyof StartValues] };
-    const group = settings(shape) as unknown as Settings;
+    const group = settings(shape);
     const check = (): unknown => checkSettings({ group, raw, nameOf: () => nameOf(one) });
     const refusal = await refusalOf(check);
     if (refusal !== null) refusals.push(refusal);
