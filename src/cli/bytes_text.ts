@@ -42,6 +42,12 @@ export function keyFields(
   return text === null ? { key: toBase64(bytes), keyEncoding: "base64" } : { key: text };
 }
 
+/** The same under another name than `key`, such as `prefix`. */
+export function keyFieldsAs(name: string, bytes: Uint8Array): Readonly<Record<string, string>> {
+  const { key, ...encoding } = keyFields(bytes);
+  return { [name]: key, ...encoding };
+}
+
 /** A key in a line for people: control characters cannot play with the terminal. */
 export function printable(bytes: Uint8Array): string {
   const text = toText(bytes);

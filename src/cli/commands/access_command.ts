@@ -7,11 +7,10 @@ import { isSameBytes } from "../../bytes.ts";
 import { choice, data, optional, settings, text, toggle } from "../../config/settings.ts";
 import { RefusedError } from "../../errors.ts";
 import type { KvAccessResult, KvAccessRule } from "../../wire/messages/kv_messages.ts";
-import { keyFields, printable, toBytes } from "../bytes_text.ts";
+import { keyFieldsAs, printable, toBytes } from "../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { readOptions } from "../key_value_requests.ts";
-import type { JsonObject } from "../output/json.ts";
 
 const NAME = { placeholder: "NAME", summary: "The common name of a certificate; * for anybody" };
 
@@ -20,17 +19,19 @@ const CLOSED = "from now on nobody but operators may do what no rule allows";
 const OPEN =
   "there are no access rules: everybody may do what the role in their certificate allows";
 
-function ruleDocument({ name, may, prefix }: KvAccessRule): JsonObject {
-  const { key, keyEncoding } = keyFields(prefix);
-  return { name, may, prefix: key, ...(keyEncoding === undefined ? {} : { keyEncoding }) };
-}
-
 function resultOf({ rules, revision }: KvAccessResult): CommandResult {
   const rows = rules.map(({ name, may, prefix }) => [name, may, printable(prefix) || '""']);
   const widest = Math.max(0, ...rows.map(([name]) => name!.length));
   const lines = rows.map(([name, may, prefix]) => `${name!.padEnd(widest)}  ${may}  ${prefix}\n`);
   return {
-    document: { rules: rules.map(ruleDocument), revision },
+    document: {
+      rules: rules.map(({ name, may, prefix }) => ({
+        name,
+        may,
+        ...keyFieldsAs("prefix", prefix),
+      })),
+      revision,
+    },
     text: lines.join("") || `${OPEN}\n`,
     table: { columns: ["name", "may", "prefix"], rows },
   };

@@ -86,7 +86,7 @@ function lines(report: RequestReport | null): readonly string[] {
 }
 
 /** `2`, `2 or 3`, `2, 3 or 4`. */
-function listIds(ids: readonly number[], word: "and" | "or"): string {
+export function listIds(ids: readonly number[], word: "and" | "or"): string {
   const last = ids.at(-1);
   const others = ids.slice(0, -1).join(", ");
   return others === "" ? `${last}` : `${others} ${word} ${last}`;

@@ -28,6 +28,7 @@ import {
 import { typedAgain } from "../../line/typed_again.ts";
 import type { JsonObject } from "../../output/json.ts";
 import { askPerson } from "../../terminal.ts";
+import { undoOfFile } from "./deleted_file.ts";
 import { roomInHistory, SavedDeletion } from "./saved_deletion.ts";
 
 type Deleted = KvDeleteResult & AppliedCommand;
@@ -100,11 +101,6 @@ async function save(context: CommandContext, prefix: Uint8Array): Promise<SavedD
   }
 }
 
-/** The command that puts back the keys of a file. */
-function undoOfFile(context: CommandContext, { path }: SavedDeletion): string {
-  return typedAgain(context, ["undelete", "--file", toBytes(path)]);
-}
-
 /** Deletes what was saved; the file stays unless it is known that nothing went. */
 async function deleteSaved(
   context: CommandContext,
@@ -119,7 +115,7 @@ async function deleteSaved(
     if (error instanceof RaftError && error.applied === "no") await saved.discard();
     else {
       await finish(null);
-      context.warn(`if the keys are gone, put them back: ${undoOfFile(context, saved)}`);
+      context.warn(`if the keys are gone, put them back: ${undoOfFile(context, saved.path)}`);
     }
     throw error;
   });
@@ -152,7 +148,7 @@ function wayBack(
     return { lines: [`put ${them} back while the history lasts: ${undo}`], fields: { undo } };
   }
   const { path: file, hasLifetimes } = saved;
-  const undo = undoOfFile(context, saved);
+  const undo = undoOfFile(context, saved.path);
   const lack = hasLifetimes ? "" : " (older nodes did not tell when keys end)";
   const kept = `the history cannot hold ${them}: saved to ${file} for ${DELETED_FILE_DAYS} days`;
   return { lines: [kept + lack, `put ${them} back: ${undo}`], fields: { undo, file } };

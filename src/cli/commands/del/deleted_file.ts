@@ -24,8 +24,9 @@ import type { File, FileSystem } from "../../../runtime/runtime.ts";
 import { toByteString } from "../../../state_machine/byte_string.ts";
 import type { Index } from "../../../types.ts";
 import type { KvCopiedEntry } from "../../../wire/messages/kv_messages.ts";
-import { keyFields, valueFields } from "../../bytes_text.ts";
+import { keyFields, toBytes, valueFields } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
+import { typedAgain } from "../../line/typed_again.ts";
 import { bytesOf, parseObject } from "../import/key_line.ts";
 import { numberLines } from "../import/number_lines.ts";
 import type { JsonObject } from "../../output/json.ts";
@@ -294,4 +295,9 @@ export async function openDeletedFile(context: CommandContext, path: string): Pr
   const revision = Math.max(origin.revision, deletedAt);
   const isExact = deletedAt > 0;
   return { ...origin, revision, count: count + later.size, isExact, hasLifetimes, entries };
+}
+
+/** The command that puts back the keys of a file. */
+export function undoOfFile(context: CommandContext, path: string): string {
+  return typedAgain(context, ["undelete", "--file", toBytes(path)]);
 }

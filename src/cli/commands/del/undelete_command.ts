@@ -24,6 +24,7 @@ import {
   findDeletedFiles,
   openDeletedFile,
   readOrigin,
+  undoOfFile,
 } from "./deleted_file.ts";
 import { type CopiedPage, HistoryShare } from "./key_copies.ts";
 import { type Entries, PutBack, type PutBackOptions } from "./put_back.ts";
@@ -97,10 +98,6 @@ async function clusterIdOf(context: CommandContext): Promise<string> {
   return (await (await context.cluster()).status({ timeoutMs })).clusterId;
 }
 
-function fileCommand(context: CommandContext, path: string): string {
-  return typedAgain(context, ["undelete", "--file", toBytes(path)]);
-}
-
 /** The commands that put back the latest deletions of these keys. */
 async function offers(context: CommandContext, keys: MeantKeys): Promise<string[]> {
   const deletions = await findDeletions(context, keys).catch((error) => {
@@ -127,7 +124,7 @@ async function offers(context: CommandContext, keys: MeantKeys): Promise<string[
     if (isPartial) continue;
     const origin = await readOrigin(context, path).catch(() => null);
     if (origin?.clusterId !== clusterId) continue;
-    files.push(`what was saved ${new Date(madeAtMs).toISOString()}: ${fileCommand(context, path)}`);
+    files.push(`what was saved ${new Date(madeAtMs).toISOString()}: ${undoOfFile(context, path)}`);
   }
   return [...lines, ...files.slice(0, OFFERS_MAX)];
 }
@@ -152,7 +149,7 @@ async function saveFirst(
     await file.complete({ hasLifetimes: logTimeMs !== null });
     file.deletedAt(revision);
     await file.sync();
-    context.talk(`should this be cut short, go on with: ${fileCommand(context, file.path)}`);
+    context.talk(`should this be cut short, go on with: ${undoOfFile(context, file.path)}`);
     return file;
   } catch (error) {
     if (!(error instanceof FileError)) throw error;
@@ -192,7 +189,7 @@ async function fromHistory(
     : [];
   const again = file === null
     ? "then run the same command again"
-    : `then go on: ${fileCommand(context, file.path)}`;
+    : `then go on: ${undoOfFile(context, file.path)}`;
   const source = {
     entries,
     count: entries.length,

@@ -18,6 +18,7 @@ import {
   declareCommand,
   type Examples,
 } from "../../command.ts";
+import { listIds } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { pageLines } from "./demo_page.ts";
 import { STEP_TIMEOUT_MS, tellStory } from "./demo_story.ts";
@@ -43,15 +44,11 @@ export interface DemoStage {
   readonly page: ClusterPages | null;
 }
 
-/** `2`, `2 and 3`, `2, 3 and 4` */
-function listed(ids: readonly NodeId[]): string {
-  const [last, ...others] = [...ids].reverse();
-  return others.length === 0 ? `${last}` : `${others.reverse().join(", ")} and ${last}`;
-}
-
 /** `node 2 is`, `nodes 2 and 3 are` */
 function subject(ids: readonly NodeId[], [one, many]: readonly [string, string]): string {
-  return ids.length === 1 ? `node ${listed(ids)} ${one}` : `nodes ${listed(ids)} ${many}`;
+  return ids.length === 1
+    ? `node ${listIds(ids, "and")} ${one}`
+    : `nodes ${listIds(ids, "and")} ${many}`;
 }
 
 /** The nodes that words name, each once. */
@@ -80,10 +77,13 @@ function consequences({ nodes }: DemoStage): string[] {
 function requireLiving(ids: readonly NodeId[], { nodes }: DemoStage, verb: string): void {
   const dead = ids.filter((id) => nodes.stateOf(id) === "dead");
   if (dead.length === 0) return;
-  throw new CommandFailure(`cannot ${verb} ${listed(ids)}: ${subject(dead, ["is", "are"])} dead`, {
-    exit: ExitCode.condition,
-    fix: [`bring it back first: restart ${dead.join(" ")}`],
-  });
+  throw new CommandFailure(
+    `cannot ${verb} ${listIds(ids, "and")}: ${subject(dead, ["is", "are"])} dead`,
+    {
+      exit: ExitCode.condition,
+      fix: [`bring it back first: restart ${dead.join(" ")}`],
+    },
+  );
 }
 
 /** Waits until nodes that were just started answer, or fails with what one said before it ended. */

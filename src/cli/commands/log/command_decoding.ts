@@ -36,7 +36,7 @@ import type {
   KvTransaction,
 } from "../../../wire/messages/kv_messages.ts";
 import { decodeConfiguration } from "../../../wire/messages/storage_codec.ts";
-import { keyFields, printable, valueFields } from "../../bytes_text.ts";
+import { keyFields, keyFieldsAs, printable, valueFields } from "../../bytes_text.ts";
 import type { JsonObject } from "../../output/json.ts";
 import { transactionFields } from "../txn/transaction_json.ts";
 
@@ -154,7 +154,7 @@ function keyValueCommand(bytes: Uint8Array, { isWhole }: DecodeOptions): Decoded
     case "deletePrefix": {
       const { prefix, dryRun } = command;
       const text = `del --prefix ${shown(prefix)}${dryRun ? " (dry run)" : ""}`;
-      return { document: { type, ...prefixFields(prefix), dryRun }, text };
+      return { document: { type, ...keyFieldsAs("prefix", prefix), dryRun }, text };
     }
     case "increment": {
       const { key, amount } = command;
@@ -172,7 +172,7 @@ function keyValueCommand(bytes: Uint8Array, { isWhole }: DecodeOptions): Decoded
       const rules = command.rules.map(({ name, may, prefix }) => ({
         name,
         may,
-        ...prefixFields(prefix),
+        ...keyFieldsAs("prefix", prefix),
       }));
       const document = { type, rules, revision: command.revision };
       return { document, text: `set ${counted(rules.length, "access rule")}` };
@@ -207,11 +207,6 @@ function numbersText(
         command.quotaBytes === 0 ? "none" : formatSize(command.quotaBytes)
       }`;
   }
-}
-
-function prefixFields(bytes: Uint8Array): JsonObject {
-  const { key: prefix, keyEncoding } = keyFields(bytes);
-  return { prefix, ...(keyEncoding === undefined ? {} : { keyEncoding }) };
 }
 
 function putFields(command: KvPut, isWhole: boolean): JsonObject {

@@ -23,7 +23,7 @@ import type {
   KvTransaction,
 } from "../../../wire/messages/kv_messages.ts";
 import { toBase64 } from "../../../runtime/base64.ts";
-import { fromBase64, toBytes } from "../../bytes_text.ts";
+import { fromBase64, keyFieldsAs, toBytes } from "../../bytes_text.ts";
 import { describeJsonFault } from "../../errors/json_fault.ts";
 import { isJsonObject, type Json, type JsonObject } from "../../output/json.ts";
 
@@ -158,7 +158,7 @@ function stepFields(step: KvOperation, showValue: ShowValue): JsonObject {
 function putFields(put: KvPutOperation, showValue: ShowValue): JsonObject {
   const { key, value, lifetime, keepValue, keepLease, returnPrevious } = put;
   return {
-    ...keyField("put", key),
+    ...keyFieldsAs("put", key),
     ...(keepValue ? { keepValue } : showValue(value)),
     ...(lifetime?.type === "ttl" ? { ttlMs: lifetime.ttlMs } : {}),
     ...(lifetime?.type === "lease" ? { leaseId: lifetime.leaseId } : {}),
@@ -181,13 +181,8 @@ function keysFields(
   { key, end }: KvKeys,
   { one, prefix }: { readonly one: string; readonly prefix: string },
 ): JsonObject {
-  if (end.length === 0) return keyField(one, key);
+  if (end.length === 0) return keyFieldsAs(one, key);
   const isPrefix = toBase64(prefixRange(key).end) === toBase64(end);
-  if (isPrefix) return keyField(prefix, key);
-  return { ...keyField(one, key), end: toText(end) ?? toBase64(end) };
-}
-
-function keyField(name: string, key: Uint8Array): JsonObject {
-  const text = toText(key);
-  return text === null ? { [name]: toBase64(key), keyEncoding: "base64" } : { [name]: text };
+  if (isPrefix) return keyFieldsAs(prefix, key);
+  return { ...keyFieldsAs(one, key), end: toText(end) ?? toBase64(end) };
 }
