@@ -10,20 +10,20 @@ import type { ItemPrinter } from "../../output/item_printer.ts";
 import { type JsonObject, NoSuchFieldError, readField } from "../../output/json.ts";
 import { changeDocument, changeLine } from "./change_fields.ts";
 
-/** What is done with the changes of a watch. */
+/** What is done with the changes of a watch; only one that runs programs has any to stop. */
 export interface ChangeReaction {
   /** Whether no more changes are wanted. */
   readonly isOver: boolean;
   /** Takes a change; resolves when the next one may come. */
   take(change: KvChange): Promise<void>;
   /** The watch was cut short: nothing goes on that only the next change would have ended. */
-  breakOff(): void;
+  breakOff?(): void;
   /** There will be no more; resolves when all is done that was begun. */
   end(): Promise<CommandResult>;
   /** Begins nothing more: somebody wants it to end. */
-  stop(): void;
+  stop?(): void;
   /** Leaves nothing behind: this process ends at once. */
-  kill(): void;
+  kill?(): void;
 }
 
 /** Every field that a change may have. */
@@ -83,15 +83,6 @@ export class ChangePrinter implements ChangeReaction {
     return { document: {}, isPrinted: true };
   }
 
-  /** Nothing is under way. */
-  breakOff(): void {}
-
-  /** Nothing is under way. */
-  stop(): void {}
-
-  /** Nothing is left behind. */
-  kill(): void {}
-
   async #flush(): Promise<void> {
     this.#isFlushDue = false;
     try {
@@ -125,13 +116,4 @@ export class ChangeCollector implements ChangeReaction {
   end(): Promise<CommandResult> {
     return Promise.resolve({ document: { changes: this.#changes } });
   }
-
-  /** Nothing is under way. */
-  breakOff(): void {}
-
-  /** Nothing is under way. */
-  stop(): void {}
-
-  /** Nothing is left behind. */
-  kill(): void {}
 }

@@ -305,11 +305,11 @@ export const watch = declareCommand({
     let stopExit = 0;
     const stop = (signal: SignalName): void => {
       stopExit = signalExitCode(signal);
-      reaction.stop();
+      reaction.stop?.();
       watch.close();
     };
     const releases = [
-      onStopSignals(context, stop, () => reaction.kill()),
+      onStopSignals(context, stop, () => reaction.kill?.()),
       tellCutOff(context, clock, watch),
       limitTime(context, clock, watch),
       // A program that is run for each change needs no reader.
@@ -320,7 +320,7 @@ export const watch = declareCommand({
       const ending = mayHold && await isReached(context, { keyValue, watch, goal })
         ? "met"
         : await follow(watch, { count: flags.count, goal, reaction });
-      if (ending === "ended") reaction.breakOff();
+      if (ending === "ended") reaction.breakOff?.();
       const result = await reaction.end();
       if (stopExit !== 0) return { ...result, exit: stopExit };
       if (ending === "ended") checkDone(context, flags);
@@ -328,7 +328,7 @@ export const watch = declareCommand({
       return isCut ? { ...result, exit: BROKEN_PIPE_EXIT } : result;
     } catch (error) {
       // A program that is left behind would run on beside that of the next watch.
-      reaction.breakOff();
+      reaction.breakOff?.();
       await reaction.end();
       explainCompacted(error);
     } finally {
