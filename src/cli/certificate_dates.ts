@@ -17,6 +17,7 @@ import { Credentials, type TlsFiles } from "../transport/credentials.ts";
 import { nameObjection } from "../transport/node_identity.ts";
 import type { NodeId } from "../types.ts";
 import type { CommandContext } from "./command.ts";
+import { pause } from "./output/repeated_view.ts";
 import { onStopSignals } from "./terminal.ts";
 import { tlsFilesOf } from "./tls_flags.ts";
 
@@ -56,32 +57,22 @@ export async function awaitValidCertificate(
     http.waits(why);
     void context.host.notifyServiceManager(`STATUS=${why ?? "the node is starting"}`);
   };
-  let isStopped = false;
-  let wake = (): void => {};
-  const stop = (): void => {
-    isStopped = true;
-    wake();
-  };
+  const stopping = new AbortController();
+  const stop = (): void => stopping.abort();
   const release = onStopSignals(context, (signal) => {
     logger.info("Stopping", { signal });
     stop();
   });
   released?.then(stop);
   let said = { reason: "", atMs: 0 };
-  while (obstacle !== null && !isStopped) {
+  while (obstacle !== null && !stopping.signal.aborted) {
     const { reason, fix } = obstacle;
     if (reason !== said.reason || clock.nowMs() - said.atMs >= CERTIFICATE_WAIT_REMIND_MS) {
       said = { reason, atMs: clock.nowMs() };
       logger.warn("Waits until its certificate is valid", { reason, fix: fix.join("; or ") });
       waits(`the node waits until its certificate is valid: ${reason}`);
     }
-    await new Promise<void>((resolve) => {
-      const timer = clock.setTimer(resolve, CERTIFICATE_WAIT_LOOK_MS);
-      wake = () => {
-        clock.clearTimer(timer);
-        resolve();
-      };
-    });
+    await pause(CERTIFICATE_WAIT_LOOK_MS, { clock, signal: stopping.signal });
     // Who renews may bring the certificate now, and its key a minute later.
     obstacle = await look().catch(({ message }: Error) => ({
       reason: message,
@@ -89,7 +80,7 @@ export async function awaitValidCertificate(
     }));
   }
   release();
-  if (isStopped) return false;
+  if (stopping.signal.aborted) return false;
   logger.info("Waits for its certificate no longer");
   waits(null);
   return true;

@@ -10,6 +10,7 @@
 import { MAKE_CERTIFICATES_FIX } from "../advice.ts";
 import { checkObject, checkText, invalid } from "../checks.ts";
 import { InvalidRequestError } from "../errors.ts";
+import { sleep } from "../runtime/next_turn.ts";
 import {
   type Clock,
   FileError,
@@ -128,7 +129,7 @@ export class Credentials {
         // One file may be the new one already, and the other not yet.
         if (isTexts(this.#source) || time === READ_AGAIN_TIMES) throw error;
       }
-      await new Promise<void>((resolve) => clock.setTimer(resolve, READ_AGAIN_MS));
+      await sleep(clock, READ_AGAIN_MS);
     }
   }
 

@@ -15,6 +15,7 @@ import { isLoopback, isWildcard, parseAddress } from "../../config/address.ts";
 import { UsageError } from "../../config/usage_error.ts";
 import { counted, isOrAre } from "../../counted.ts";
 import { RefusedError, UnknownOutcomeError } from "../../errors.ts";
+import { sleep } from "../../runtime/next_turn.ts";
 import type { Address, Index, NodeId } from "../../types.ts";
 import type { MemberAction, MemberChange } from "../../wire/messages/client_messages.ts";
 import type { CommandContext } from "../command.ts";
@@ -221,7 +222,7 @@ export async function requireQuorumWithout(
     const refusal = quorumWithout(now, id);
     if (refusal === null) return;
     if (clock.nowMs() >= endMs) throw refusal;
-    await new Promise<void>((resolve) => clock.setTimer(resolve, LOOK_PAUSE_MS));
+    await sleep(clock, LOOK_PAUSE_MS);
   }
 }
 

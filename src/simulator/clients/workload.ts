@@ -7,6 +7,7 @@
  */
 import { requestReportOf } from "../../client/pending/request_report.ts";
 import { RaftClient } from "../../client/raft_client.ts";
+import { sleep } from "../../runtime/next_turn.ts";
 import { encodeCommandPayload } from "../../state_machine/exactly_once/command_gate.ts";
 import type { StateMachine } from "../../state_machine/state_machine.ts";
 import { type Address, EntryKind, type Index, type NodeId } from "../../types.ts";
@@ -82,9 +83,7 @@ export function hire(name: string, { world, endpoints, timeoutMs }: WorkloadOpti
 
 /** Waits for some time. */
 export function pause({ runtime, prng }: Worker, msMax: number): Promise<void> {
-  return new Promise((resolve) => {
-    runtime.clock.setTimer(resolve, prng.range(0, msMax));
-  });
+  return sleep(runtime.clock, prng.range(0, msMax));
 }
 
 const RETRY_PAUSE_MS_MAX = 400;

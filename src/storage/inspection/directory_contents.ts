@@ -6,6 +6,7 @@
  */
 import { NO_DIRECTORY_FIX } from "../../advice.ts";
 import { BadDataError } from "../../errors.ts";
+import { sleep } from "../../runtime/next_turn.ts";
 import { type File, FileError, type LockHolder, type Runtime } from "../../runtime/runtime.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
 import { type HardStateReading, readHardState } from "../directory/hard_state_file.ts";
@@ -74,7 +75,7 @@ export async function readHardStateCopies(
       const reading = await readHardState(file);
       const isWhole = reading.copies.every(({ found }) => typeof found !== "string");
       if (isWhole || count === READS_MAX) return reading;
-      await new Promise<void>((resolve) => void runtime.clock.setTimer(resolve, READ_PAUSE_MS));
+      await sleep(runtime.clock, READ_PAUSE_MS);
     }
   } finally {
     await file.close();

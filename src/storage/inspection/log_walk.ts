@@ -19,6 +19,7 @@
 import { DAMAGED_DIRECTORY_FIX } from "../../advice.ts";
 import { assert } from "../../assert.ts";
 import { BadDataError } from "../../errors.ts";
+import { sleep } from "../../runtime/next_turn.ts";
 import { type File, FileError } from "../../runtime/runtime.ts";
 import type { Index, Term } from "../../types.ts";
 import type { EntryHeader } from "../log/log.ts";
@@ -246,7 +247,7 @@ class SegmentWalk {
     let verdict: EndVerdict = await judgeEnd(this.#segment, end, this.#scanner);
     const looks = this.#options.isAtRest ? 0 : LOOKS;
     for (let look = 1; look <= looks && verdict.state !== "clean"; look += 1) {
-      if (look > 1) await this.#pause();
+      if (look > 1) await sleep(this.#view.runtime.clock, LOOK_PAUSE_MS);
       const again = await this.#lookAgain();
       if (again === null) return true;
       end = again;
@@ -335,11 +336,6 @@ class SegmentWalk {
       if (step.type === "end") return step.end;
       await this.#cursor.load();
     }
-  }
-
-  async #pause(): Promise<void> {
-    const { clock } = this.#view.runtime;
-    await new Promise<void>((resolve) => void clock.setTimer(resolve, LOOK_PAUSE_MS));
   }
 
   get #nextIndex(): Index {

@@ -10,6 +10,7 @@
  */
 import { isZero } from "../../bytes.ts";
 import { BadDataError } from "../../errors.ts";
+import { sleep } from "../../runtime/next_turn.ts";
 import { type File, FileError, type LockHolder, type Runtime } from "../../runtime/runtime.ts";
 import type { Configuration } from "../../types.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
@@ -371,7 +372,7 @@ async function faultBehind(closed: ClosedSegment): Promise<Fault | null> {
     if (fault === null) break;
     const message = `the seal of the segment is bad: ${fault}; the next segment proves all entries`;
     if (look === LOOKS) return { offset: usedBytes, kind: "bad_seal", message };
-    await new Promise<void>((resolve) => void view.runtime.clock.setTimer(resolve, LOOK_PAUSE_MS));
+    await sleep(view.runtime.clock, LOOK_PAUSE_MS);
   }
   const stray = await firstNonZero(file, usedBytes + SEAL_BYTES);
   if (stray !== null) {

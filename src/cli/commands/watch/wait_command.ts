@@ -11,6 +11,7 @@ import { choice, data, integer, optional, settings } from "../../../config/setti
 import { formatDuration } from "../../../config/units.ts";
 import { counted } from "../../../counted.ts";
 import { DeniedError, RaftError } from "../../../errors.ts";
+import { sleep } from "../../../runtime/next_turn.ts";
 import type { NodeId } from "../../../types.ts";
 import { keyBytes, keyFields, printable, toBytes, valueFields } from "../../bytes_text.ts";
 import { checkHealth } from "../../cluster/cluster_health.ts";
@@ -281,7 +282,7 @@ async function waitUntil(
       if (leftMs <= 0) throw notInTime(context, what, missing);
       isLast = leftMs <= pauseMs;
       if (watch === undefined) {
-        await new Promise<void>((resolve) => clock.setTimer(resolve, Math.min(pauseMs, leftMs)));
+        await sleep(clock, Math.min(pauseMs, leftMs));
       } else {
         alarm ??= new KeyAlarm(clock, watch());
         await alarm.wait({ pauseMs: Math.min(pauseMs, leftMs), leftMs });
