@@ -83,3 +83,8 @@ export function newerFormatError(
     ["start the newer program that wrote it"],
   );
 }
+
+/** Whether a call to a file failed because its path leads nowhere. */
+export function isMissing(error: unknown): error is FileError {
+  return error instanceof FileError && (error.code === "ENOENT" || error.code === "ENOTDIR");
+}

@@ -13,7 +13,7 @@
 import { DAMAGED_IDENTITY_FIX } from "../../advice.ts";
 import { assert } from "../../assert.ts";
 import { BadDataError, ProtocolError } from "../../errors.ts";
-import { FileError, type Runtime } from "../../runtime/runtime.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
 import { type Address, FORMAT_MAX } from "../../types.ts";
 import {
   decodeIdentity,
@@ -21,7 +21,7 @@ import {
   type Identity,
 } from "../../wire/messages/storage_codec.ts";
 import { decodeChecked, encodeChecked } from "../checked_message.ts";
-import { checkFormatVersion, isShortage, NoRoomError } from "../storage_errors.ts";
+import { checkFormatVersion, isMissing, isShortage, NoRoomError } from "../storage_errors.ts";
 import { syncFile } from "../sync_file.ts";
 
 const MAGIC = "identity";
@@ -127,7 +127,7 @@ export async function readKnownAs(runtime: Runtime, path: string): Promise<Known
       : null;
   } catch (error) {
     // What else the path may be, whoever opens the directory says.
-    if (error instanceof FileError && ["ENOENT", "ENOTDIR"].includes(error.code)) return null;
+    if (isMissing(error)) return null;
     throw error;
   }
 }

@@ -18,12 +18,9 @@
  *
  * @module
  */
-import { FileError, type FileSystem, type Runtime } from "../../runtime/runtime.ts";
-import { LostDirectoryError } from "../storage_errors.ts";
+import type { FileSystem, Runtime } from "../../runtime/runtime.ts";
+import { isMissing, LostDirectoryError } from "../storage_errors.ts";
 import { readIdentity } from "./identity_file.ts";
-
-/** What the system says where a path leads to nothing. */
-const NOWHERE: readonly string[] = ["ENOENT", "ENOTDIR"];
 
 /** An open file that knows whether its path leads to it; null where nobody can say. */
 interface Mark {
@@ -81,8 +78,7 @@ export class OwnDirectory {
       const found = await readIdentity(this.#system, this.#path);
       return isInPlace === false || found.instanceId !== this.#instanceId ? replaced : null;
     } catch (error) {
-      const isGone = error instanceof FileError && NOWHERE.includes(error.code);
-      if (isGone) return "was removed or renamed while the node ran";
+      if (isMissing(error)) return "was removed or renamed while the node ran";
       return isInPlace === false ? replaced : null;
     }
   }
@@ -102,7 +98,7 @@ export class OwnDirectory {
     try {
       return await call();
     } catch (error) {
-      if (error instanceof FileError && NOWHERE.includes(error.code)) await this.#check(path);
+      if (isMissing(error)) await this.#check(path);
       throw error;
     }
   }

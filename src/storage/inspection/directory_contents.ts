@@ -14,6 +14,7 @@ import { readIdentity } from "../directory/identity_file.ts";
 import { readSnapshotEnds } from "../snapshots/snapshot_file.ts";
 import { parseSnapshotName, type SnapshotName } from "../snapshots/snapshot_format.ts";
 import type { StoredSnapshot } from "../snapshots/snapshot_store.ts";
+import { isMissing } from "../storage_errors.ts";
 import { openIfThere } from "../sync_file.ts";
 import type { LogSummary, StoredConfiguration } from "./log_summary.ts";
 
@@ -49,7 +50,7 @@ export async function readOwner(runtime: Runtime, path: string): Promise<Identit
   try {
     return await readIdentity(runtime, path);
   } catch (error) {
-    if (!(error instanceof FileError) || !["ENOENT", "ENOTDIR"].includes(error.code)) throw error;
+    if (!isMissing(error)) throw error;
     throw new BadDataError(
       `Cannot find a data directory in "${path}": there is no file "identity" in it`,
       [NO_DIRECTORY_FIX],

@@ -4,7 +4,7 @@
  * @module
  */
 import { settings, text } from "../../../config/settings.ts";
-import { FileError, type Runtime } from "../../../runtime/runtime.ts";
+import type { Runtime } from "../../../runtime/runtime.ts";
 import { checkUsable } from "../../../storage/directory/foreign_files.ts";
 import { readOwner } from "../../../storage/inspection/directory_contents.ts";
 import { LogView } from "../../../storage/inspection/log_view.ts";
@@ -14,6 +14,7 @@ import {
   verifyDirectory,
   type VerifyOptions,
 } from "../../../storage/inspection/verify_directory.ts";
+import { isMissing } from "../../../storage/storage_errors.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import type { JsonObject } from "../../output/json.ts";
@@ -34,7 +35,7 @@ export async function requireDirectory(runtime: Runtime, path: string): Promise<
   try {
     names = await runtime.files.readDirectory(path);
   } catch (error) {
-    if (!(error instanceof FileError) || !["ENOENT", "ENOTDIR"].includes(error.code)) throw error;
+    if (!isMissing(error)) throw error;
     throw new CommandFailure(`Cannot find the data directory "${path}"`, {
       exit: ExitCode.notFound,
       why: [error.message],
@@ -67,7 +68,7 @@ async function openLogOf(runtime: Runtime, path: string): Promise<LogView> {
   try {
     return await LogView.open(runtime, path);
   } catch (error) {
-    if (!(error instanceof FileError) || !["ENOENT", "ENOTDIR"].includes(error.code)) throw error;
+    if (!isMissing(error)) throw error;
     throw new CommandFailure(`Cannot find the log: there is no directory "${path}/log"`, {
       exit: ExitCode.badData,
       fix: [`see what is there: raft log verify ${path}`],
