@@ -30,6 +30,7 @@ export interface Passage {
 /** Cuts one direction of one connection. */
 export class FrameSplitter {
   #pending: Uint8Array = NOTHING;
+  /** The stream turned out not to consist of frames. */
   #broken = false;
   /** What is still to come of a frame whose beginning was passed on. */
   #passingBytes = 0;
@@ -37,11 +38,6 @@ export class FrameSplitter {
   /** Bytes that wait for the rest of their frame. */
   get pendingBytes(): number {
     return this.#pending.length;
-  }
-
-  /** Whether the stream turned out not to consist of frames. */
-  get broken(): boolean {
-    return this.#broken;
   }
 
   /** Takes the next bytes and returns the frames that are whole now, and what passes as it is. */

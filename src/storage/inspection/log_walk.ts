@@ -429,23 +429,18 @@ export interface StoredEntry extends EntryHeader {
   readonly segment: string;
   /** Where its record starts in the segment. */
   readonly offset: number;
-  /** The bytes of its record, padding included. */
-  readonly recordBytes: number;
 }
 
 /** The entries of one good unit, in their order. */
 export function* entriesOf(segment: string, { header, bytes }: GoodUnit): Generator<StoredEntry> {
   const end = UNIT_HEADER_BYTES + header.recordBytes;
-  for (let offset = UNIT_HEADER_BYTES; offset < end;) {
-    const next = recordEnd(bytes, offset);
+  for (let offset = UNIT_HEADER_BYTES; offset < end; offset = recordEnd(bytes, offset)) {
     yield {
       ...recordHeader(bytes, offset),
       payload: recordPayload(bytes, offset),
       segment,
       offset: header.position + offset,
-      recordBytes: next - offset,
     };
-    offset = next;
   }
 }
 

@@ -26,7 +26,6 @@ import {
   configurationOf,
   FORMAT_MAX,
   type Index,
-  type InstanceId,
   type NodeId,
 } from "../../types.ts";
 import {
@@ -74,7 +73,6 @@ export interface RestoredDirectory {
   /** The length of its file. */
   readonly totalBytes: number;
   readonly clusterId: ClusterId;
-  readonly instanceId: InstanceId;
 }
 
 /**
@@ -153,7 +151,7 @@ async function make(
     formerClusterIds: [from.clusterId],
   });
   await removeMark(files, path, RESTORING_MARK);
-  return { from, revision, totalBytes, clusterId, instanceId };
+  return { from, revision, totalBytes, clusterId };
 }
 
 /** Refuses a directory that holds anything but the remains of a restoring that was cut short. */
