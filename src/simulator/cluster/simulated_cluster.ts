@@ -400,15 +400,10 @@ export class SimulatedCluster {
   }
 
   #observer(node: SimulatedNode, runtime: SimulatedRuntime): TappedObserver {
-    return new TappedObserver(node.watch, {
+    return new TappedObserver(node, {
       alive: () => runtime.process.alive,
       found: (error) => this.defects.push(error),
-      opened: (hardState, instanceId) => {
-        node.rules.opened(hardState, instanceId, node.rot?.mayHide !== true);
-      },
-      said: (message, to) => node.rules.said(message, to),
-      sentEntries: (message) => node.rules.sentEntries(message),
-      truncated: (lastIndexKept) => node.rules.truncated(lastIndexKept),
+      isWhole: () => node.rot?.mayHide !== true,
       installed: (lastIncludedIndex) => {
         this.#note(`node ${node.id} installs a snapshot of index ${lastIncludedIndex}`);
         node.rules.installed(lastIncludedIndex);
@@ -417,9 +412,6 @@ export class SimulatedCluster {
         node.rules.appended();
         for (const tap of [...this.taps]) tap.appended?.(node);
       },
-      syncBegins: () => node.rules.syncBegins(),
-      syncCompletes: () => node.rules.syncCompletes(),
-      committed: (index) => node.rules.committed(index),
       alarmed: (alarm) => this.#alarmed(node, alarm),
       roleChanged: (state) => {
         this.#note(`node ${node.id} is ${describeRole(state)}`);

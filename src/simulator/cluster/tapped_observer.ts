@@ -1,42 +1,30 @@
 /**
- * An observer between a node and its watch: what the watch throws is a finding of this run and not
- * an error of the node, a dead process is not listened to, and others may listen as well.
+ * An observer between a node and its watch and rules: what these throw is a finding of this run and
+ * not an error of the node, a dead process is not listened to, and others may listen as well.
  *
  * @module
  */
 import type { SoftState } from "../../consensus/effects.ts";
 import type { AppendEntriesRequest, Message } from "../../consensus/messages.ts";
 import type { NodeStart, RaftObserver } from "../../driver/observer.ts";
-import type { HardState } from "../../storage/directory/hard_state_store.ts";
 import type { EntryHeader, RecordBatch } from "../../storage/log/log.ts";
 import type { SnapshotMeta } from "../../storage/snapshots/snapshot_format.ts";
-import type { Index, InstanceId, NodeId, Term } from "../../types.ts";
+import type { Index, NodeId, Term } from "../../types.ts";
 import type { ToldAlarm } from "../../wire/messages/node_status.ts";
+import type { NodeRules } from "./node_rules.ts";
 
 /** What {@linkcode TappedObserver} tells, and whom it asks. */
 export interface ObserverTaps {
   /** Whether the process still lives: code of a dead one runs to its end without any effect. */
   readonly alive: () => boolean;
-  /** Takes what the watch found wrong. */
+  /** Takes what the watch or the rules found wrong. */
   readonly found: (error: unknown) => void;
-  /** The node has started on this hard state, and its log was read. */
-  readonly opened: (hardState: HardState, instanceId: InstanceId) => void;
-  /** The node sends a message. */
-  readonly said: (message: Message, to: NodeId) => void;
-  /** The entries of a message go out. */
-  readonly sentEntries: (message: AppendEntriesRequest) => void;
-  /** The node removed the end of its log. */
-  readonly truncated: (lastIndexKept: Index) => void;
+  /** Whether its disk holds all that the node has stored: rot may hide some. */
+  readonly isWhole: () => boolean;
   /** A snapshot that covers everything up to `lastIncludedIndex` replaced the log. */
   readonly installed: (lastIncludedIndex: Index) => void;
   /** The node appended records. */
   readonly appended: () => void;
-  /** The node begins to make its log durable. */
-  readonly syncBegins: () => void;
-  /** The first sync of those under way is done. */
-  readonly syncCompletes: () => void;
-  /** The node takes everything up to `index` for committed. */
-  readonly committed: (index: Index) => void;
   /** The node found that states differ. */
   readonly alarmed: (alarm: ToldAlarm) => void;
   /** The node changed role, term or leader. */
@@ -46,11 +34,13 @@ export interface ObserverTaps {
 /** Passes on what one life of a node reports. */
 export class TappedObserver implements RaftObserver {
   readonly #watch: RaftObserver;
+  readonly #rules: NodeRules;
   readonly #taps: ObserverTaps;
 
   /** Creates the observer of one life. */
-  constructor(watch: RaftObserver, taps: ObserverTaps) {
+  constructor({ watch, rules }: { watch: RaftObserver; rules: NodeRules }, taps: ObserverTaps) {
     this.#watch = watch;
+    this.#rules = rules;
     this.#taps = taps;
   }
 
@@ -58,7 +48,7 @@ export class TappedObserver implements RaftObserver {
   async opened(start: NodeStart): Promise<void> {
     if (!this.#taps.alive()) return;
     await this.#watch.opened(start);
-    this.#tell(() => this.#taps.opened(start.hardState, start.instanceId));
+    this.#tell(() => this.#rules.opened(start.hardState, start.instanceId, this.#taps.isWhole()));
   }
 
   /** Records were appended. */
@@ -70,7 +60,7 @@ export class TappedObserver implements RaftObserver {
   /** The end of the log was removed. */
   truncated(lastIndexKept: Index): void {
     this.#tell(() => this.#watch.truncated(lastIndexKept));
-    this.#tell(() => this.#taps.truncated(lastIndexKept));
+    this.#tell(() => this.#rules.truncated(lastIndexKept));
   }
 
   /** A snapshot from the leader replaced the log. */
@@ -81,14 +71,14 @@ export class TappedObserver implements RaftObserver {
 
   /** A sync of the log begins. */
   syncing(): () => void {
-    this.#tell(() => this.#taps.syncBegins());
-    return () => this.#tell(() => this.#taps.syncCompletes());
+    this.#tell(() => this.#rules.syncBegins());
+    return () => this.#tell(() => this.#rules.syncCompletes());
   }
 
   /** Everything up to `index` is committed. */
   committed(index: Index, term: Term): void {
     this.#tell(() => this.#watch.committed(index, term));
-    this.#tell(() => this.#taps.committed(index));
+    this.#tell(() => this.#rules.committed(index));
   }
 
   /** An entry is about to be applied. */
@@ -109,12 +99,12 @@ export class TappedObserver implements RaftObserver {
 
   /** A message goes out. */
   said(message: Message, to: NodeId): void {
-    this.#tell(() => this.#taps.said(message, to));
+    this.#tell(() => this.#rules.said(message, to));
   }
 
   /** The entries of a message go out. */
   sentEntries(message: AppendEntriesRequest): void {
-    this.#tell(() => this.#taps.sentEntries(message));
+    this.#tell(() => this.#rules.sentEntries(message));
   }
 
   #tell(report: () => void): void {
