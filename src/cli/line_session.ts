@@ -42,9 +42,8 @@ import {
   unknownVariables,
   unseenEnds,
 } from "./line/resolve_settings.ts";
-import { CollectedOutput } from "./output/collected_output.ts";
 import { ItemPrinter } from "./output/item_printer.ts";
-import { formatJson, type JsonObject } from "./output/json.ts";
+import { formatJson, type Json, type JsonObject } from "./output/json.ts";
 import { type OutputOptions, type Renderer, renderError, renderResult } from "./output/output.ts";
 import { styleFor, wrapMessage } from "./output/style.ts";
 import { WaitingNotice } from "./output/waiting_notice.ts";
@@ -464,4 +463,37 @@ function resolvedFields(line: Line, command: Command): CommandContext["resolved"
     ...globals,
     ...resolveFields(startSettings, { ...sources, flags }),
   ];
+}
+
+/**
+ * The results that a command prints one by one, gathered for a shell that prints one document for
+ * each line.
+ */
+class CollectedOutput implements OutputStream {
+  readonly isTerminal = false;
+  readonly columns = Infinity;
+  readonly readerIsGone = false;
+  readonly #decoder = new TextDecoder();
+  #text = "";
+
+  /** Keeps it all. */
+  write(bytes: Uint8Array | string): Promise<void> {
+    this.#text += typeof bytes === "string" ? bytes : this.#decoder.decode(bytes);
+    return Promise.resolve();
+  }
+
+  /** The document of the command, with what was printed as `results`, if anything. */
+  addTo(document: JsonObject): JsonObject {
+    const lines = this.#text.split("\n").filter((line) => line !== "");
+    return lines.length === 0 ? document : { ...document, results: lines.map(parsePrinted) };
+  }
+}
+
+/** A document of the command, or a line of text where that was asked for. */
+function parsePrinted(line: string): Json {
+  try {
+    return JSON.parse(line);
+  } catch {
+    return line;
+  }
 }
