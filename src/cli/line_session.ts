@@ -11,6 +11,7 @@ import { RaftError } from "../errors.ts";
 import type { HostProcess, OutputStream } from "../runtime/process.ts";
 import { FileError, type Runtime } from "../runtime/runtime.ts";
 import type { TlsFiles } from "../transport/credentials.ts";
+import type { doubtClock } from "./certificate_dates.ts";
 import type { Cluster, ConnectOptions, Reach } from "./cluster/cluster.ts";
 import type {
   Catalogue,
@@ -58,8 +59,8 @@ export interface LineSessionOptions {
   readonly detect: () => Promise<Runtime>;
   /** Opens a cluster; it connects when it is first asked. */
   readonly connect: (options: ConnectOptions) => Promise<Cluster>;
-  /** Says why this machine's clock may be wrong; loaded when it is needed unless given. */
-  readonly doubtClock?: typeof import("./certificate_dates.ts").doubtClock;
+  /** Says why this machine's clock may be wrong; null where nothing speaks for that. */
+  readonly doubtClock: typeof doubtClock;
 }
 
 /** How one line is run. */
@@ -209,9 +210,7 @@ export class LineSession {
     const isUnanswered = report.code === "unreachable" ||
       (report.code === "condition" && name.startsWith("wait"));
     if (tls === undefined || !isUnanswered) return report;
-    const doubtClock = this.#options.doubtClock ??
-      (await import("./certificate_dates.ts")).doubtClock;
-    const doubt = await doubtClock(await this.#detect(), tls);
+    const doubt = await this.#options.doubtClock(await this.#detect(), tls);
     if (doubt === null) return report;
     return { ...report, why: [...report.why, doubt.reason], fix: [...doubt.fix, ...report.fix] };
   }

@@ -27,6 +27,8 @@ export async function main(host: HostProcess, program: ProgramVersion): Promise<
     program,
     detect: async () => (await import("../runtime/detect.ts")).detectRuntime(),
     connect: async (options) => (await import("./cluster/cluster.ts")).connectCluster(options),
+    doubtClock: async (runtime, files) =>
+      (await import("./certificate_dates.ts")).doubtClock(runtime, files),
   });
   const { exit } = await session.run(host.arguments, { print: true });
   host.setExitCode(exit);

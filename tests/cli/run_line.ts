@@ -5,6 +5,7 @@
  * @module
  */
 import { catalogue } from "../../src/cli/catalogue.ts";
+import { doubtClock } from "../../src/cli/certificate_dates.ts";
 import { LineSession } from "../../src/cli/line_session.ts";
 import { detectRuntime } from "../../src/runtime/detect.ts";
 import type { Runtime } from "../../src/runtime/runtime.ts";
@@ -36,6 +37,7 @@ export async function runLine(words: readonly string[], world: World = {}): Prom
   const host = world.host ?? new FakeHost();
   const cluster = world.cluster ?? new FakeCluster();
   const session = new LineSession({
+    doubtClock,
     host,
     catalogue,
     program: { version: "1.2.3", commit: "abc", library: () => import("../../mod.ts") },
