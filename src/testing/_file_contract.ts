@@ -5,6 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { type File, FileError, type FileSystem, LockedError } from "../runtime/runtime.ts";
+import { syncFile } from "../storage/sync_file.ts";
 import {
   assertPattern,
   type ContractTest,
@@ -49,12 +50,6 @@ async function withFile(
   } finally {
     await file.close();
   }
-}
-
-function sync(file: File): Promise<void> {
-  return new Promise((resolve, reject) => {
-    file.sync((error) => error === null ? resolve() : reject(error));
-  });
 }
 
 async function content(file: File): Promise<Uint8Array> {
@@ -131,7 +126,7 @@ function syncs(harness: RuntimeHarness): Promise<void> {
       });
       assert.equal(results.length, 0, "done was called from within sync");
     });
-    await sync(file);
+    await syncFile(file);
     assert.deepEqual(results, [null]);
   });
 }
@@ -139,9 +134,9 @@ function syncs(harness: RuntimeHarness): Promise<void> {
 function syncsTwice(harness: RuntimeHarness): Promise<void> {
   return withFile(harness, async (file) => {
     file.write([patternBytes(1000)], 0);
-    const first = sync(file);
+    const first = syncFile(file);
     file.write([patternBytes(1000, 1000)], 1000);
-    await Promise.all([first, sync(file)]);
+    await Promise.all([first, syncFile(file)]);
     assertPattern(await content(file));
   });
 }
@@ -206,7 +201,7 @@ function forgets(harness: RuntimeHarness): Promise<void> {
   return withFile(harness, async (file) => {
     const durable = patternBytes(300_000);
     file.write([durable], 0);
-    await sync(file);
+    await syncFile(file);
     file.forget(0, 200_000);
     file.write([patternBytes(5000)], 100_000);
     // Once more, for a call that is loaded at its first use; also beyond the end.
@@ -215,7 +210,7 @@ function forgets(harness: RuntimeHarness): Promise<void> {
     expected.set(patternBytes(5000), 100_000);
     assert.deepEqual(await content(file), expected);
     file.forget(0, 1_000_000);
-    await sync(file);
+    await syncFile(file);
     assert.deepEqual(await content(file), expected);
   });
 }

@@ -7,7 +7,7 @@
  */
 import assert from "node:assert/strict";
 import { StorageError } from "../errors.ts";
-import type { Log, RecordBatch } from "../storage/log/log.ts";
+import { type Log, type RecordBatch, syncLog } from "../storage/log/log.ts";
 import { recordBytes, verifyRecords } from "../storage/log/record.ts";
 import { EntryKind, type Index, type Term } from "../types.ts";
 import { type Reasons, registerTests, type StoreTest } from "./_store_world.ts";
@@ -71,12 +71,7 @@ export interface LogWorld {
 
 type LogTest = StoreTest<Omit<LogWorld, "run" | "dispose">>;
 
-/** Resolves when the log says that all is durable. */
-export function syncLog(log: Log): Promise<void> {
-  return new Promise((resolve, reject) => {
-    log.sync((error) => error === null ? resolve() : reject(error));
-  });
-}
+export { syncLog };
 
 /** Reads a whole range and verifies it. */
 export async function readRange(
