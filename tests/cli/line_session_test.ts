@@ -13,7 +13,7 @@ function hostWith(environment: Record<string, string>): FakeHost {
   return host;
 }
 
-describe("session", () => {
+describe("LineSession", () => {
   it("prints a value byte for byte when it is piped", async () => {
     const cluster = new FakeCluster();
     await runLine(["put", "k", "v"], { cluster });

@@ -25,7 +25,7 @@ function toldTo(node: CoreNode, to: number): number[] {
   });
 }
 
-describe("age_proof", () => {
+describe("confirmation of the age of a state", () => {
   it("proves a token by a quorum's answers to a round that started after it was heard", () => {
     const node = leader();
     answer(node, 2, 0, 71);

@@ -147,7 +147,7 @@ function positionsOf(index: RequestIdIndex, hash: number): number[] {
 
 const HASHES = [1, 2, 3, 7, 8, 9, 15, 16, 17, -1, -17];
 
-describe("request_id_index", () => {
+describe("RequestIdIndex", () => {
   it("finds what was added and neither dropped nor removed, whatever collides", () => {
     const step = fc.record({
       // Few hashes, and some that share their low bits: collisions, full buckets, wrapping around.
