@@ -113,6 +113,21 @@ const rules: Rule[] = [
     brokenBy: { path: "src/a.ts", text: "const a = 1;\n" },
   },
   {
+    name: "files begin with no question word",
+    check: checkOpeningComment,
+    brokenBy: { path: "src/a.ts", text: "/**\n * Whom a leader sends to.\n */\n" },
+  },
+  {
+    name: "files begin with no verb and its object",
+    check: checkOpeningComment,
+    brokenBy: { path: "src/a.ts", text: "/** Checks a frame. */\n" },
+  },
+  {
+    name: "files begin with no word that is always a verb",
+    check: checkOpeningComment,
+    brokenBy: { path: "src/a.ts", text: "/** Applies committed entries. */\n" },
+  },
+  {
     name: "exported symbols have JSDoc",
     check: checkExportDocs,
     brokenBy: {

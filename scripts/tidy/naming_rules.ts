@@ -37,14 +37,35 @@ export function checkExportStar(source: SourceFile): Problem[] {
   });
 }
 
+/** The first words of a comment that begins with a question. */
+const questionWord = /^(?:What|Who|Whom|Whose|Which|When|Where|Whether|Why|How)\b/;
+
+/** A verb is told from a plural by the object behind it: "Checks a frame", "Checks of frames". */
+const verbWithObject = /^[A-Z][a-z]+s (?:an?|the|its|each|every|one|what|whatever|who|whether)\b/;
+
+/** Verbs that begin no noun phrase here, whatever follows them. */
+const plainVerb = new RegExp(
+  "^(?:Applies|Asks|Cuts|Decodes|Encodes|Finds|Hands|Holds|Keeps|Lets|Looks|Makes|Opens|Reads|" +
+    "Receives|Runs|Says|Sends|Takes|Tells|Turns|Waits|Walks|Writes) (?!of |that )",
+);
+
 /**
- * Each file of the source, and each example, begins with a comment that says what it is for.
+ * Each file of the source, and each example, begins with a comment that says what it is for. In the
+ * source that comment begins with a noun, which names the thing.
  *
  * @param source The file to check.
  */
 export function checkOpeningComment({ path, text }: SourceFile): Problem[] {
-  if (!/^(?:src|examples)\//.test(path) || text.startsWith("/**")) return [];
-  return [{ path, line: 1, message: "Begin with a comment that says what this file is for" }];
+  if (!/^(?:src|examples)\//.test(path)) return [];
+  if (!text.startsWith("/**")) {
+    return [{ path, line: 1, message: "Begin with a comment that says what this file is for" }];
+  }
+  const opening = text.replace(/^\/\*\*[\s*]*/, "");
+  const found = questionWord.exec(opening) ?? verbWithObject.exec(opening) ??
+    plainVerb.exec(opening);
+  if (found === null || !path.startsWith("src/")) return [];
+  const message = `Begin with what this file is: "${found[0].trim()}", want a noun`;
+  return [{ path, line: 1, message }];
 }
 
 /** Whether others can import what a statement declares. */
