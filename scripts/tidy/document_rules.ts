@@ -44,7 +44,7 @@ function missing(path: string, line: number, name: string): Problem {
 
 /** How many KiB a page may have, where it is not `PAGE_KIB_MAX`. */
 const pageKibMax: Readonly<Record<string, number>> = {
-  "ARCHITECTURE.md": 27,
+  "ARCHITECTURE.md": 24,
   "CHANGELOG.md": 7,
   "README.md": 9,
   "docs/FORMATS.md": 17,

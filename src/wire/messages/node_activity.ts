@@ -34,7 +34,7 @@ export interface ShownMessage {
 }
 
 // The live page gets this whole. A new field is optional, as older nodes do not tell it; it has a
-// place in `Activity` of schema/client.capnp and in `ACTIVITY` of client_codec.ts, gets its value
+// place in `Activity` of schema/client.capnp and in `ACTIVITY` of client_tables.ts, gets its value
 // in `activity` of node/raft_node.ts, and is shown by browser/live/node_details.tsx.
 
 /** What a node is doing. */
