@@ -3,6 +3,10 @@
  * to date and then asks it, by TimeoutNow, to stand for election at once. The election passes
  * stickiness, so the cluster has its next leader without waiting for anybody's timeout.
  *
+ * Every request comes by `stepTransferLeadership`: of operators, of etcd's clients, and of a node
+ * that stops, which stops all the same where it is refused. A leader whose disk is full or fails
+ * hands over unasked, to the voter that `furthestVoter` prefers (unfit_to_lead.ts).
+ *
  * @module
  */
 import { assert } from "../assert.ts";

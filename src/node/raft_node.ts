@@ -391,7 +391,7 @@ export class RaftNode implements ServedNode {
 
   /**
    * What it is doing; see {@linkcode Requests}. What the driver does not know of that is added
-   * here, such as what `usage` of the options says of the process.
+   * here, such as memory and processor time: `options.usage?.()`, which `raft start` gives.
    */
   activity(): NodeActivity {
     return this.#running?.driver.activity() ?? NO_ACTIVITY;

@@ -320,7 +320,8 @@ interface Replacement {
 
 /**
  * Removes the snapshots that a newer one replaces, durably. Nothing else removes a complete one: it
- * is said here how many are kept, which is the newest alone.
+ * is said here how many are kept, which is the newest alone. Older ones disturb nobody: a start
+ * takes the newest or fails, inspection checks all, and a repair falls back on them.
  *
  * @throws {FileError} If one stays.
  */

@@ -1,6 +1,7 @@
 /**
  * The table of the messages between clients and nodes: where their fields are (struct_codec.ts).
- * client_codec.ts writes and reads by it, but for those that it places by hand.
+ * client_codec.ts writes and reads by it, but for those that it places by hand. The places are
+ * those that `capnp compile -ocapnp` prints for the schema.
  *
  * @module
  */
