@@ -4,8 +4,8 @@
  * stickiness, so the cluster has its next leader without waiting for anybody's timeout.
  *
  * Every request comes by `stepTransferLeadership`: of operators, of etcd's clients, and of a node
- * that stops, which stops all the same where it is refused. A leader whose disk is full or fails
- * hands over unasked, to the voter that `furthestVoter` prefers (unfit_to_lead.ts).
+ * that stops, which stops all the same where it is refused. Unasked, a leader whose disk is full
+ * begins a transfer, and one whose disk fails sends TimeoutNow at once (unfit_to_lead.ts).
  *
  * @module
  */

@@ -390,8 +390,8 @@ export class RaftNode implements ServedNode {
   }
 
   /**
-   * What it is doing; see {@linkcode Requests}. What the driver does not know of that is added
-   * here, such as memory and processor time: `options.usage?.()`, which `raft start` gives.
+   * What it is doing; see {@linkcode Requests}. So far that is what the driver knows. Of the process
+   * `options.usage?.()` has `residentBytes` and `cpuSeconds`, where `raft start` runs the node.
    */
   activity(): NodeActivity {
     return this.#running?.driver.activity() ?? NO_ACTIVITY;
