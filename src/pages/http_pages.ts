@@ -1,7 +1,8 @@
 /**
- * The pages of `raft start --http`. Without the flag nothing is loaded and nobody listens. With it
- * they are there before the node opens its data: one that reads for long says that it starts, and a
- * port that is taken is told before anything is done.
+ * The port of `raft start --http`; its pages are in node_pages.ts and browser_pages.ts. Without the
+ * flag nothing is loaded and nobody listens. With it they are there before the node opens its data:
+ * one that reads for long says that it starts, and a port that is taken is told before anything is
+ * done.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The built-in key-value state machine, with types.
+ * The client of the key-value store: a typed method for each of its commands and queries.
  *
  * @module
  */
