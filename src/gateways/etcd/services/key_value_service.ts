@@ -500,6 +500,8 @@ class FastAnswer<Request, Response> implements ResultTaker {
     const reply = this.#reply;
     const response = this.#path.respond(result, this.#client, this.#request);
     if (response !== null) reply.send(response);
+    // To ask again would take a second entry, and may write what its client has given up.
+    else if (reply.aborted) reply.fail(etcdError("timedOut"));
     else sendWhenThere(this.#path.otherwise(this.#client, this.#request, reply), reply);
   }
 

@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import type { UnaryCall } from "../../../../src/gateways/etcd/etcd_calls.ts";
-import { etcdError } from "../../../../src/gateways/etcd/etcd_error.ts";
+import { EtcdError, etcdError } from "../../../../src/gateways/etcd/etcd_error.ts";
 import { rangeOf } from "../../../../src/gateways/etcd/key_value/key_value_requests.ts";
+import { PromisedReply } from "../../../../src/gateways/etcd/protocols/promised_reply.ts";
 import {
   conditionalPutOf,
   KEY_VALUE_CALLS,
@@ -105,6 +106,28 @@ describe("KV", () => {
       { compare: [compare], success, failure: [...failure, ...failure] },
     ];
     for (const [at, request] of others.entries()) assert.equal(putOf(request), null, `${at}`);
+  });
+
+  it("does not ask again for a client that has gone, where its compare has failed", async () => {
+    const client = new JsonClient();
+    const key = Uint8Array.of(1);
+    await client.command({ ...PUT, key, value: key });
+    const propose = client.propose.bind(client);
+    const held: (() => void)[] = [];
+    client.propose = (command, taker) => void held.push(() => propose(command, taker));
+    const reply = new PromisedReply(KEY_VALUE_CALLS.unary!["etcdserverpb.KV/Txn"]!);
+    const create = encodeMessage(TxnRequest, {
+      compare: [{ target: "MOD", key, modRevision: 0 }],
+      success: [{ requestPut: { key } }],
+    });
+    const answer = reply.ask(client, decodeMessage(TxnRequest, create));
+    // It has to end, or the call would never be counted as over.
+    const ended = assert.rejects(answer, EtcdError);
+    reply.abort();
+    held.shift()!();
+    await client.clock.settle();
+    assert.equal(held.length, 0);
+    await ended;
   });
 
   it("reads all from a key on where an end without a byte was sent", () => {
