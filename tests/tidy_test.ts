@@ -1,5 +1,5 @@
 /**
- * Lints the repository itself: every rule of CONTRIBUTING.md that a program can check.
+ * Lints the repository itself: every rule of docs/FIRST_CHANGE.md that a program can check.
  *
  * Each rule is also shown a file that breaks it, so that a rule which checks nothing is noticed.
  */
