@@ -1,8 +1,11 @@
 /** The service KV of etcd's API: whether it answers what an etcd does. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { describe, it } from "node:test";
-import type { UnaryCall } from "../../../../src/gateways/etcd/etcd_calls.ts";
+import { pathToFileURL } from "node:url";
+import type { EtcdCalls } from "../../../../src/gateways/etcd/etcd_calls.ts";
 import { EtcdError, etcdError } from "../../../../src/gateways/etcd/etcd_error.ts";
 import { rangeOf } from "../../../../src/gateways/etcd/key_value/key_value_requests.ts";
 import { PromisedReply } from "../../../../src/gateways/etcd/protocols/promised_reply.ts";
@@ -11,11 +14,7 @@ import {
   KEY_VALUE_CALLS,
 } from "../../../../src/gateways/etcd/services/key_value_service.ts";
 import { KEY_BYTES_MAX } from "../../../../src/limits.ts";
-import {
-  type PutRequest,
-  RangeRequest,
-  TxnRequest,
-} from "../../../../src/wire/etcd/key_value_messages.ts";
+import { RangeRequest, TxnRequest } from "../../../../src/wire/etcd/key_value_messages.ts";
 import { NO_CONDITION } from "../../../../src/wire/messages/kv_messages.ts";
 import { decodeMessage, encodeMessage } from "../../../../src/wire/protobuf/binary.ts";
 import type { Sendable } from "../../../../src/wire/protobuf/message_type.ts";
@@ -31,7 +30,27 @@ interface RangeJson {
   readonly more?: boolean;
 }
 
+const SERVICE = new URL(
+  "../../../../src/gateways/etcd/services/key_value_service.ts",
+  import.meta.url,
+);
 const STORY = new URL("../../../testdata/etcd/keys.txt", import.meta.url);
+
+/** A copy of the service's source, with one line more in `checkPut` and in `checkRange`. */
+async function serviceWithRule(): Promise<EtcdCalls> {
+  const rule =
+    'if (String.fromCharCode(...$1.key) === "secret") throw etcdError("permissionDenied");';
+  const source = readFileSync(SERVICE, "utf8")
+    .replace(/^function check(?:Put|Range)\((\w+).*\{$/gm, `$& ${rule}`)
+    .replace(/(?<=from ")\.[^"]+/g, (path) => new URL(path, SERVICE).href);
+  const folder = mkdtempSync(join(tmpdir(), "raft-service-"));
+  try {
+    writeFileSync(join(folder, "service.mts"), source);
+    return (await import(pathToFileURL(join(folder, "service.mts")).href)).KEY_VALUE_CALLS;
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}
 
 describe("KV", () => {
   it("answers word for word what an etcd does", async () => {
@@ -43,25 +62,14 @@ describe("KV", () => {
   });
 
   it("holds a plain Put and a Range of one key to a rule that is added to it", async () => {
-    const refuseSecret = ({ key }: { readonly key: Uint8Array }): void => {
-      if (new TextDecoder().decode(key) === "secret") throw etcdError("permissionDenied");
-    };
-    const unary = { ...KEY_VALUE_CALLS.unary };
-    for (const path of ["etcdserverpb.KV/Put", "etcdserverpb.KV/Range"]) {
-      const call = unary[path]!;
-      const answer: UnaryCall["answer"] = (client, request, reply) => {
-        refuseSecret(request as PutRequest | RangeRequest);
-        return call.answer(client, request, reply);
-      };
-      unary[path] = { ...call, answer };
-    }
+    const service = await serviceWithRule();
     const client = new JsonClient();
     const denied = { code: 7, message: "etcdserver: permission denied" };
     for (const path of ["kv/put", "kv/range"]) {
-      assert.deepEqual(await client.call({ unary }, path, { key: btoa("secret") }), denied);
+      assert.deepEqual(await client.call(service, path, { key: btoa("secret") }), denied);
     }
     assert.equal(client.replica.store.keyCount, 0);
-    await client.call({ unary }, "kv/put", { key: btoa("open") });
+    await client.call(service, "kv/put", { key: btoa("open") });
     assert.equal(client.replica.store.keyCount, 1);
   });
 
