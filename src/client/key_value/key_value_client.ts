@@ -172,7 +172,7 @@ export interface ListOptions extends ReadOptions {
  *
  * @example In the process of a node, whether it leads or not; a `RaftClient` does as well
  * ```ts
- * import { KeyValueClient, ConditionFailedError } from "raft";
+ * import { KeyValueClient, Raft } from "raft";
  *
  * await using raft = await Raft.start({
  *   nodeId: 1,
@@ -187,7 +187,8 @@ export interface ListOptions extends ReadOptions {
  *
  * @example Read, change, and write what nobody else has written meanwhile
  * ```ts
- *  *
+ * import { ConditionFailedError } from "raft";
+ *
  * for (;;) {
  *   const item = await store.getItem("tags");
  *   const tags = item === null ? "new" : `${new TextDecoder().decode(item.value)},new`;

@@ -38,7 +38,7 @@ export class Leadership extends HeldLock {
  * @throws {AbortedError} If its signal gave up waiting.
  * @example
  * ```ts
- * import { campaign, observeElection } from "raft";
+ * import { campaign } from "raft";
  *
  * const leadership = await campaign(store, "primary", "10.0.0.1:80");
  * leadership.lost.addEventListener("abort", () => console.log("stop to lead at once"));
@@ -62,7 +62,8 @@ export async function campaign(
  *
  * @example
  * ```ts
- *  *
+ * import { campaign, observeElection } from "raft";
+ *
  * await campaign(store, "primary", "10.0.0.1:80");
  * for await (const leader of observeElection(store, "primary")) {
  *   if (leader === null) continue;

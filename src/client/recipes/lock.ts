@@ -153,7 +153,7 @@ async function* placesBackwards(
  *
  * @example
  * ```ts
- * import { lockPlaces, acquireLock, tryLock } from "raft";
+ * import { lockPlaces } from "raft";
  *
  * const [holder, ...waiting] = await lockPlaces(store, "backup");
  * console.log(holder === undefined ? "free" : `${waiting.length} wait`);
@@ -377,7 +377,8 @@ export async function breakLock(
  * @throws {AbortedError} If its signal gave up waiting.
  * @example
  * ```ts
- *  *
+ * import { acquireLock } from "raft";
+ *
  * await using lock = await acquireLock(store, "backup", { ttlMs: 10_000 });
  * // Fetched only as long as the lock is there, and written only where it still is.
  * const answer = await fetch("data:,state", { signal: lock.lost });
@@ -402,7 +403,8 @@ export async function acquireLock(
  * @returns Null where somebody does.
  * @example
  * ```ts
- *  *
+ * import { tryLock } from "raft";
+ *
  * await using lock = await tryLock(store, "nightly");
  * console.log(lock === null ? "another machine does it" : "it is our turn");
  * ```

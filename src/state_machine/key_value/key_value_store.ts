@@ -92,7 +92,7 @@ const AT_LAST_ENTRY: QueryContext = { logTimeMs: 0 };
  *
  * @example A node whose program looks at the store itself
  * ```ts
- * import { KeyValueStore } from "raft";
+ * import { KeyValueStore, Raft } from "raft";
  *
  * const stateMachine = new KeyValueStore();
  * export const start = (dataPath: string): Promise<Raft> =>
