@@ -390,7 +390,7 @@ export class RaftNode implements ServedNode {
   }
 
   /**
-   * What it is doing; see {@linkcode Requests}. So far that is what the driver knows. Of the process
+   * What it is doing; see {@linkcode Requests}. So far that is what the driver knows. Of a process
    * `options.usage?.()` has `residentBytes` and `cpuSeconds`, where `raft start` runs the node.
    */
   activity(): NodeActivity {
