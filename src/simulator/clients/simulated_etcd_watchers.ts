@@ -151,13 +151,11 @@ export class SimulatedEtcdWatcher {
     this.#byId.set(watchId, watched);
     const { keys, prevKv: withPrevious, next } = watched;
     const from = revision + 1;
-    if (next === 0) {
-      // Without a leader it may begin behind what its node knows. The first entry changes nothing,
-      // and stands for the time before all changes.
-      const last = Math.max(chronicle.lastIndex, 1) + 1;
-      if (from > last) this.#fail(`began at ${from}, and was to begin at ${last} or before`);
-      watched.next = from;
-    } else if (from > next) this.#fail(`began at ${from}, and was to begin at ${next}`);
+    // Without a leader it may begin behind what its node knows. The first entry changes nothing,
+    // and stands for the time before all changes.
+    const last = Math.max(chronicle.lastIndex, 1) + 1;
+    if (from > last) this.#fail(`began at ${from}, and was to begin at ${last} or before`);
+    if (next === 0) watched.next = from;
     const { name } = this.#worker;
     const range = { name, keys, from: watched.next, initial: false, withPrevious };
     watched.rule ??= new WatchRule(chronicle, range);

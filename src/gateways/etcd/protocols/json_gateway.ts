@@ -24,22 +24,23 @@ import type {
 } from "../etcd_calls.ts";
 import { EtcdError, etcdError, GRPC_STATUS, type GrpcStatus } from "../etcd_error.ts";
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from "../cluster/etcd_version.ts";
-import { healthPage, livenessPage, readinessPage } from "./health_pages.ts";
+import { HEALTH_PAGES } from "./health_pages.ts";
 import { PromisedReply } from "./promised_reply.ts";
 import { etcdErrorOf } from "../cluster/refusal.ts";
 
-const PREFIX = "/v3/";
+/** Clients that were written for etcd 3.3 know the second. */
+const PREFIXES = ["/v3/", "/v3beta/"];
 const JSON_TYPE = "application/json";
 const TEXT_TYPE = "text/plain; charset=utf-8";
 
 /** The status of HTTP for each of gRPC; 500 for all others. */
 const HTTP_STATUS: Readonly<Partial<Record<GrpcStatus, number>>> = {
   [GRPC_STATUS.invalidArgument]: 400,
+  [GRPC_STATUS.failedPrecondition]: 400,
   [GRPC_STATUS.outOfRange]: 400,
   [GRPC_STATUS.unauthenticated]: 401,
   [GRPC_STATUS.permissionDenied]: 403,
   [GRPC_STATUS.notFound]: 404,
-  [GRPC_STATUS.failedPrecondition]: 412,
   [GRPC_STATUS.resourceExhausted]: 429,
   [GRPC_STATUS.unimplemented]: 501,
   [GRPC_STATUS.unavailable]: 503,
@@ -62,9 +63,7 @@ type Page = (answering: JsonAnswering, query: string) => Promise<HttpAnswer>;
 /** What an etcd shows to whoever reads it. */
 const pages: ReadonlyMap<string, Page> = new Map<string, Page>([
   ["/version", versionPage],
-  ["/health", healthPage],
-  ["/livez", livenessPage],
-  ["/readyz", readinessPage],
+  ...HEALTH_PAGES,
   ["/metrics", (answering) => answering.metrics()],
 ]);
 
@@ -84,8 +83,9 @@ export function answerHttp(exchange: HttpExchange, answering: JsonAnswering): vo
     }
     return refuse(405, "Method Not Allowed");
   }
-  if (!path.startsWith(PREFIX)) return refuse(404, "404 page not found");
-  const served = answering.calls.json.get(path.slice(PREFIX.length));
+  const prefix = PREFIXES.find((known) => path.startsWith(known));
+  if (prefix === undefined) return refuse(404, "404 page not found");
+  const served = answering.calls.json.get(path.slice(prefix.length));
   if (served === undefined) return refuse(404, "Not Found");
   exchange.isEndless = served.unary === null || served.unary.isEndless === true;
   if (method !== "POST") return refuse(405, "Method Not Allowed");

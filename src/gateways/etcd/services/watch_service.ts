@@ -5,7 +5,7 @@
  * - A client learns the number of a watch from the order of the answers. So whatever it asks for
  *   while a watch begins waits until that has begun.
  * - The revision in a header says up to where a watch was told everything: a client that loses the
- *   stream goes on behind it.
+ *   stream goes on behind it. Only that a watch was created is told with the last change.
  * - Progress is told for all watches of a stream at once: each was told everything up to one
  *   revision, which is never less than one that was sent before.
  * - A watch hears of no progress before its start. Its client may come from a node that is further
@@ -160,6 +160,7 @@ class WatchStream implements RequestStream<WatchRequest> {
   }
 
   #create(request: WatchCreateRequest): void {
+    if (request.startRevision < 0) return this.#refuse(etcdError("compacted").message);
     const keys = keysOf(request);
     const isEmpty = !isOneKey(keys) && !isWithoutEnd(keys) && !comesBefore(keys.key, keys.end);
     if (isEmpty) return this.#refuse("mvcc: watcher range is empty");
@@ -170,7 +171,7 @@ class WatchStream implements RequestStream<WatchRequest> {
     const id = watchId === 0n ? this.#freeId() : watchId;
     const wanted: KvWatch = {
       keys,
-      from: Math.max(0, request.startRevision),
+      from: request.startRevision,
       withPrevious: request.prevKv,
       withoutPuts: filters.includes("NOPUT"),
       withoutDeletes: filters.includes("NODELETE"),
@@ -227,9 +228,9 @@ class WatchStream implements RequestStream<WatchRequest> {
   }
 
   #begun(watch: NumberedWatch, revision: Index): void {
-    // Nothing was told of what is yet to come.
-    const toldTo = Math.min(revision, this.#client.node.lastChange);
-    this.#send({ watchId: watch.id, created: true }, toldTo);
+    // A client that has named no start takes the header for it.
+    const isNamed = watch.request.startRevision > 0;
+    this.#send({ watchId: watch.id, created: true }, isNamed ? undefined : revision);
     this.#goOn();
   }
 
@@ -331,9 +332,9 @@ class WatchStream implements RequestStream<WatchRequest> {
   }
 }
 
-/** Whether a client that goes on behind `revision` is told nothing before the start of a watch. */
+/** Whether a watch starts at `revision` or before. An empty store says that it is at 1. */
 function isReached({ request }: NumberedWatch, revision: Index): boolean {
-  return request.startRevision <= revision + 1;
+  return request.startRevision <= Math.max(1, revision);
 }
 
 /** The keys that a client means, whose first key is a zero byte. */

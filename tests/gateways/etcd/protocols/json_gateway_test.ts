@@ -31,7 +31,8 @@ class Gateway {
   /** The other side of the watch. */
   responses: ResponseStream<WatchResponse> | null = null;
   readonly node: { leader: unknown } = { leader: { id: 1, address: null } };
-  readonly raft = { isFull: false };
+  readonly raft = { isFull: false, deviates: false };
+  readonly status = { nodeId: 1, role: "leader", alarms: [] as { nodeId: number }[] };
   readonly #put = unary({
     request: PutRequest,
     response: PutResponse,
@@ -45,7 +46,8 @@ class Gateway {
     request: RangeRequest,
     response: RangeResponse,
     json: ["kv/range"],
-    answer: () => Promise.reject(new InvalidRequestError("not today")),
+    answer: (_, { limit }) =>
+      Promise.reject(limit > 0 ? etcdError("notLeader") : new InvalidRequestError("not today")),
   });
   readonly #watch = stream({
     request: WatchRequest,
@@ -69,7 +71,7 @@ class Gateway {
     client: {
       node: this.node,
       administration: {
-        readings: () => ({ status: { nodeId: 1, alarms: [] }, quota: null, raft: this.raft }),
+        readings: () => ({ status: this.status, quota: null, raft: this.raft }),
       },
       query: (_: unknown, { isSerializable = false } = {}) =>
         isSerializable || this.node.leader !== null
@@ -122,6 +124,12 @@ describe("answerHttp", () => {
     assert.deepEqual(gateway.ends(), ["Put 0: 1", "Put 3: 3", "Range 3: 1"]);
   });
 
+  it("answers below /v3beta/ too, and a failed precondition with 400", async () => {
+    const gateway = new Gateway();
+    assert.match(await gateway.ask("/v3beta/kv/put", '{"key":"YQ=="}'), /^200 /);
+    assert.match(await gateway.ask("/v3/kv/range", '{"limit":1}'), /^400 .*"code":9}$/);
+  });
+
   it("sends a line for each message of a stream, and hears when its client goes", async () => {
     const gateway = new Gateway();
     assert.equal(await gateway.ask("/v3/watch", '{"create_request":{"key":"YQ=="}}'), "");
@@ -151,16 +159,16 @@ describe("answerHttp", () => {
 
   it("has the pages that clients of etcd look at", async () => {
     const gateway = new Gateway();
-    const version = '200 {"etcdserver":"3.5.13","etcdcluster":"3.5.0"}';
+    const version = '200 {"etcdserver":"3.5.30","etcdcluster":"3.5.0"}';
     assert.equal(await gateway.ask("/version"), version);
     assert.equal(await gateway.ask("/metrics"), "200 up 1\n");
-    assert.equal(await gateway.ask("/health"), '200 {"health":"true"}');
+    assert.equal(await gateway.ask("/health"), '200 {"health":"true","reason":""}');
     gateway.raft.isFull = true;
-    assert.equal(await gateway.ask("/health"), '503 {"health":"false"}');
-    assert.equal(await gateway.ask("/health?exclude=NOSPACE"), '200 {"health":"true"}');
+    assert.equal(await gateway.ask("/health"), '503 {"health":"false","reason":"ALARM NOSPACE"}');
+    assert.equal(await gateway.ask("/health?exclude=NOSPACE"), '200 {"health":"true","reason":""}');
     gateway.raft.isFull = false;
     gateway.node.leader = null;
-    assert.equal(await gateway.ask("/health"), '503 {"health":"false"}');
+    assert.equal(await gateway.ask("/health"), '503 {"health":"false","reason":"RAFT NO LEADER"}');
   });
 
   it("is not to be started anew for want of a leader, nor for a full disk", async () => {
@@ -168,11 +176,37 @@ describe("answerHttp", () => {
     assert.equal(await gateway.ask("/readyz"), "200 ok\n");
     gateway.node.leader = null;
     gateway.raft.isFull = true;
-    assert.equal(await gateway.ask("/readyz"), "503 etcdserver: no leader\n");
+    assert.match(await gateway.ask("/readyz"), /^503 .*etcdserver: no leader\n/s);
     assert.equal(await gateway.ask("/livez"), "200 ok\n");
     // What Kubernetes asks of an etcd, as kubeadm sets it up.
     const probe = "/health?exclude=NOSPACE&serializable=true";
-    assert.equal(await gateway.ask(probe), '200 {"health":"true"}');
+    assert.equal(await gateway.ask(probe), '200 {"health":"true","reason":""}');
+  });
+
+  it("names the checks of a probe, runs one alone, and leaves some out", async () => {
+    const gateway = new Gateway();
+    assert.equal(await gateway.ask("/livez?verbose"), "200 [+]serializable_read ok\nok\n");
+    gateway.node.leader = null;
+    gateway.status.alarms.push({ nodeId: 2 });
+    assert.equal(
+      await gateway.ask("/readyz"),
+      "503 [-]data_corruption failed: alarm activated: CORRUPT\n[+]serializable_read ok\n" +
+        "[-]linearizable_read failed: etcdserver: no leader\n[+]non_learner ok\n",
+    );
+    const without = "exclude=data_corruption&exclude=linearizable_read&exclude=unknown";
+    assert.equal(await gateway.ask(`/readyz?${without}`), "200 ok\n");
+    assert.equal(await gateway.ask("/readyz/serializable_read"), "200 ok\n");
+    assert.match(await gateway.ask(`/readyz/linearizable_read?${without}`), /^503 [^+]*$/);
+    assert.match(await gateway.ask("/livez/linearizable_read"), /^404 /);
+    gateway.raft.deviates = true;
+    assert.match(await gateway.ask("/livez/serializable_read"), /^503 .*corrupt cluster/);
+  });
+
+  it("is ready as a learner, which answers all calls", async () => {
+    const gateway = new Gateway();
+    gateway.status.role = "learner";
+    assert.equal(await gateway.ask("/readyz"), "200 ok\n");
+    assert.match(await gateway.ask("/readyz/non_learner"), /^503 /);
   });
 
   it("refuses other paths, other methods and pages in a browser", async () => {

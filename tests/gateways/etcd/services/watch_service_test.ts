@@ -134,7 +134,7 @@ describe("Watch", () => {
     const world = new WatchStreamWorld();
     await world.write(put("a", "1"), put("a", "2"));
     assert.deepEqual(await world.create({ ...EVERYTHING, startRevision: 11 }), [
-      "0 10 created",
+      "0 12 created",
       "0 12 +a=1@11 +a=2@12",
     ]);
     assert.deepEqual(await world.create({ ...EVERYTHING, startRevision: 14 }), ["1 12 created"]);
@@ -146,7 +146,7 @@ describe("Watch", () => {
     const world = new WatchStreamWorld();
     await world.write(put("a"), put("a"), put("a"), { type: "compact", revision: 13 });
     assert.deepEqual(await world.create({ ...EVERYTHING, startRevision: 12 }), [
-      "0 11 created",
+      "0 13 created",
       "0 13 canceled compacted to 13",
     ]);
     assert.deepEqual(await world.create(EVERYTHING), ["1 13 created"]);
@@ -217,9 +217,9 @@ describe("Watch", () => {
     await world.write(...Array.from({ length: 20 }, (_, i) => put(`a${i}`, "x".repeat(100_000))));
     await world.write(put("x"));
     const past = { ...A_TO_C, startRevision: 11 };
-    assert.deepEqual(countEvents(await world.create(past)), ["0 10:0", "0 30:20"]);
+    assert.deepEqual(countEvents(await world.create(past)), ["0 31:0", "0 30:20"]);
     const parts = await world.create({ ...past, fragment: true });
-    assert.deepEqual(countEvents(parts), ["1 10:0", "1 30:15", "1 30:5"]);
+    assert.deepEqual(countEvents(parts), ["1 31:0", "1 30:15", "1 30:5"]);
     assert.deepEqual(parts.map((text) => text.includes("part")), [false, true, false]);
   });
 
@@ -229,10 +229,10 @@ describe("Watch", () => {
     const sizes = [60_000, 60_000, 60_000, 30_000, 180_000, 60_000, 300_000, 60_000];
     await world.write(...sizes.map((size) => put("a", "x".repeat(size))), put("x"));
     const past = { ...A_TO_C, startRevision: 11 };
-    const inParts = ["0 10:0", "0 13:3", "0 14:1", "0 15:1", "0 16:1", "0 17:1", "0 18:1"];
+    const inParts = ["0 19:0", "0 13:3", "0 14:1", "0 15:1", "0 16:1", "0 17:1", "0 18:1"];
     assert.deepEqual(countEvents(await world.create(past)), inParts);
     assert.deepEqual(countEvents(await world.create({ ...past, fragment: true })), [
-      "1 10:0",
+      "1 19:0",
       "1 18:8",
     ]);
     // So too where it is up to date, and the node applies many changes at once.
@@ -277,17 +277,17 @@ describe("Watch", () => {
     others.take(WATCHES_MISSED_BYTES_MAX);
     assert.deepEqual(
       countEvents(await world.create(past)),
-      ["0 10:0", ...names.map((_, i) => `0 ${11 + i}:1`)],
+      ["0 16:0", ...names.map((_, i) => `0 ${11 + i}:1`)],
     );
     others.free();
-    assert.deepEqual(countEvents(await world.create(past)), ["1 10:0", "1 15:5"]);
+    assert.deepEqual(countEvents(await world.create(past)), ["1 16:0", "1 15:5"]);
     assert.ok(isFree());
     // Its client stops reading with this message.
     world.responses.send = (response, events) => {
       world.responses.sent.push({ ...response, ...events?.value });
       world.responses.takesMore = events === undefined;
     };
-    assert.deepEqual(countEvents(await world.create(past)), ["2 10:0", "2 15:5"]);
+    assert.deepEqual(countEvents(await world.create(past)), ["2 16:0", "2 15:5"]);
     assert.ok(!isFree());
     world.drain();
     assert.ok(isFree());
@@ -381,7 +381,7 @@ describe("Watch", () => {
     assert.deepEqual(await world.askProgress(), ["-1 11"]);
     await world.create(A_TO_C);
     await world.create({ key: bytes("x") });
-    await world.create({ key: bytes("x"), startRevision: 14 });
+    await world.create({ key: bytes("x"), startRevision: 13 });
     await world.write(put("y"), put("y"));
     assert.deepEqual(await world.askProgress(), ["-1 13"]);
     world.responses.takesMore = false;
@@ -414,8 +414,30 @@ describe("Watch", () => {
     assert.deepEqual(await world.pass(2_000), []);
     assert.deepEqual(await world.askProgress(), ["0 11"]);
     await world.write(put("x"));
-    assert.deepEqual(await world.pass(1_000), ["1 12"]);
-    assert.deepEqual(await world.askProgress(), ["-1 12"]);
+    assert.deepEqual(await world.pass(1_000), []);
+    assert.deepEqual(await world.askProgress(), ["0 12"]);
+    await world.write(put("x"));
+    assert.deepEqual(await world.pass(1_000), ["1 13"]);
+    assert.deepEqual(await world.askProgress(), ["-1 13"]);
+  });
+
+  it("tells no event before its start, also where the node's own watch has ended", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("a"));
+    await world.create({ ...A_TO_C, startRevision: 14 });
+    await world.askProgress();
+    world.client.fail(etcdError("noLeader"));
+    await world.pass(100);
+    assert.deepEqual(await world.write(put("a"), put("a"), put("a")), ["0 14 +a=v@14"]);
+  });
+
+  it("refuses a start below 0, and goes on with the stream", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("a"));
+    assert.deepEqual(await world.create({ ...A_TO_C, startRevision: -1 }), [
+      "-1 11 created canceled etcdserver: mvcc: required revision has been compacted",
+    ]);
+    assert.deepEqual(await world.create(A_TO_C), ["0 11 created"]);
   });
 
   it("tells silent watches from time to time how far they are", async () => {
