@@ -144,7 +144,10 @@ async function list(client: EtcdClient): Promise<Sendable<LeaseLeasesResponse>> 
   return { header: client.header(), leases: leases.map((lease) => ({ id: etcdIdOf(lease) })) };
 }
 
-/** Answers each request, in any order: a client may keep thousands of leases by one stream. */
+/**
+ * Answers each request, in order: some clients tell the answers apart by nothing else. Many are
+ * under way at once, as a client may keep thousands of leases by one stream.
+ */
 class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
   readonly #client: EtcdClient;
   readonly #responses: ResponseStream<LeaseKeepAliveResponse>;
@@ -152,6 +155,8 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
   /** The leases that are still to be kept alive. */
   #waiting: bigint[] = [];
   #underWay = 0;
+  /** Settles when the last of those is answered. */
+  #answered: Promise<void> = Promise.resolve();
   #hasEnded = false;
 
   constructor(client: EtcdClient, responses: ResponseStream<LeaseKeepAliveResponse>) {
@@ -193,14 +198,14 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
       this.#responses.takesMore
     ) {
       this.#underWay += 1;
-      void this.#keepAlive(this.#waiting[taken]!);
+      this.#answered = this.#keepAlive(this.#waiting[taken]!, this.#answered);
       taken += 1;
     }
     if (taken > 0) this.#waiting.splice(0, taken);
     if (this.#hasEnded && this.#underWay + this.#waiting.length === 0) this.#finish(null);
   }
 
-  async #keepAlive(id: bigint): Promise<void> {
+  async #keepAlive(id: bigint, before: Promise<void>): Promise<void> {
     const client = this.#client;
     const { signal } = this.#over;
     try {
@@ -209,6 +214,7 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
         id,
         (leaseId) => client.command({ type: "leaseKeepAlive", leaseId }, signal),
       );
+      await before;
       if (signal.aborted) return;
       // One that is gone has no time: that is how clients learn of it.
       const ttl = result === null ? 0 : secondsOf(expectResult(result, "lease").lease.ttlMs);

@@ -76,7 +76,7 @@ describe("etcd's service Lease", () => {
     assert.deepEqual(await world.call("TimeToLive", { id: 99n, keys: true }), { id: 99n, ttl: -1 });
   });
 
-  it("keeps thousands alive by one stream, and says which are gone", async () => {
+  it("keeps thousands alive by one stream, and says in order which are gone", async () => {
     const world = new LeaseWorld();
     const ids = Array.from({ length: 2_000 }, (_, at) => -BigInt(at + 1));
     for (const id of ids) await world.call("Grant", { ttl: 10, id });
@@ -88,6 +88,6 @@ describe("etcd's service Lease", () => {
     world.client.clock.atMs += 9_000;
     assert.deepEqual(await world.keepAlive(-2_000n), ["-2000: 10"]);
     world.client.clock.atMs += 9_000;
-    assert.deepEqual(await world.keepAlive(-1n, -2_000n), ["-2000: 10", "-1: 0"]);
+    assert.deepEqual(await world.keepAlive(-1n, -2_000n), ["-1: 0", "-2000: 10"]);
   });
 });
