@@ -26,8 +26,11 @@ import { EtcdGateway } from "./etcd_gateway.ts";
 
 /** What the versions of HTTP are called where TLS begins. */
 const PROTOCOLS = ["h2", "http/1.1"];
-/** For whoever wants pages alone: programs that read metrics speak HTTP/2 where they may. */
-const PROTOCOLS_OF_PAGES = ["http/1.1"];
+/**
+ * While there are pages alone, and who speaks HTTP/2 is cut off: programs that read metrics speak
+ * it where they may. It is still offered, or TLS would tell clients of gRPC that the port is wrong.
+ */
+const PROTOCOLS_OF_PAGES = ["http/1.1", "h2"];
 
 /** How often is looked whether the node can still follow, in milliseconds. */
 const LOOK_MS = 1_000;

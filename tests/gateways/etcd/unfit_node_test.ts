@@ -126,7 +126,8 @@ describe("a node whose disk is full", () => {
       return listening?.protocols?.();
     };
     assert.deepEqual(await protocols(false), ["h2", "http/1.1"]);
-    assert.deepEqual(await protocols(true), ["http/1.1"]);
+    // Clients of gRPC know HTTP/2 alone, and would take a port without it for the wrong one.
+    assert.deepEqual(await protocols(true), ["http/1.1", "h2"]);
     assert.deepEqual(await protocols(false), ["h2", "http/1.1"]);
     etcd.stop();
   });

@@ -428,7 +428,8 @@ test("tls agrees on a protocol that both sides speak", skip, async () => {
   assert.equal(await agreed(["http/1.1", "h2"]), "h2");
   listener.setTls!(second);
   assert.equal(await agreed(["http/1.1"]), "http/1.1");
-  protocols = ["http/1.1"];
+  protocols = ["http/1.1", "h2"];
   assert.equal(await agreed(["h2", "http/1.1"]), "http/1.1");
+  assert.equal(await agreed(["h2"]), "h2");
   await listener.close();
 });
