@@ -43,6 +43,7 @@ export const StatusResponse = messageType("StatusResponse", {
   errors: list(text(8)),
   dbSizeInUse: named("dbSizeInUse", integer(9)),
   isLearner: named("isLearner", flag(10)),
+  dbSizeQuota: named("dbSizeQuota", integer(12)),
 });
 
 const ALARMS = ["NONE", "NOSPACE", "CORRUPT"] as const;

@@ -92,8 +92,8 @@ describe("etcd port", () => {
       { memberID: "5", alarm: "NOSPACE" },
     ]);
     await catchUp();
-    const { errors, leader } = await answer(second, "maintenance/status");
-    assert.deepEqual([errors, leader], [["memberID:6 alarm:NOSPACE "], "5"]);
+    const { errors, leader, dbSizeQuota } = await answer(second, "maintenance/status");
+    assert.deepEqual([errors, leader, dbSizeQuota], [["memberID:6 alarm:NOSPACE "], "5", "1"]);
 
     const metrics = await (await fetch(`http://${second.etcdAddress}/metrics`)).text();
     assert.match(metrics, /^etcd_server_has_leader 1$/m);

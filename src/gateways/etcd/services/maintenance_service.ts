@@ -92,6 +92,7 @@ function status(client: EtcdClient): Sendable<MessageValue<typeof StatusResponse
     dbSize,
     // What the keys take in memory may be more than what they take on the disk.
     dbSizeInUse: Math.min(dbSize, readings.quota?.usedBytes ?? dbSize),
+    dbSizeQuota: readings.quota?.quotaBytes ?? 0,
     leader: BigInt(leaderId),
     raftIndex: commitIndex,
     raftTerm: term,
