@@ -182,8 +182,8 @@ const CALL_CODES = [
 ];
 
 function labelsOf({ service, method, isStream }: CallReadings): Readonly<Record<string, string>> {
-  // Who observes an election, or asks for a snapshot, sends one message.
-  const sendsOne = method === "Observe" || method === "Snapshot";
+  const sendsOne = ["Observe", "Snapshot", "RangeStream"].includes(method) ||
+    service === "grpc.health.v1.Health";
   const streamType = sendsOne ? "server_stream" : "bidi_stream";
   return {
     ["grpc_type"]: isStream ? streamType : "unary",

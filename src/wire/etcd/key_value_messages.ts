@@ -63,6 +63,11 @@ export const RangeResponse = messageType("RangeResponse", {
 });
 export type RangeResponse = MessageValue<typeof RangeResponse>;
 
+export const RangeStreamResponse = messageType("RangeStreamResponse", {
+  rangeResponse: message(1, () => RangeResponse),
+});
+export type RangeStreamResponse = MessageValue<typeof RangeStreamResponse>;
+
 export const PutRequest = messageType("PutRequest", {
   key: bytes(1),
   value: bytes(2),

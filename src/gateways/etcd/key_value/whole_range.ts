@@ -105,16 +105,9 @@ async function readOn(
   let bytes = 0;
   try {
     while (more && (range.limit === 0 || keyCount < range.limit)) {
-      const page = {
-        ...range,
-        keys: rest(range, last),
-        limit: range.limit === 0 ? 0 : range.limit - keyCount,
-        withCount: false,
-      };
       // Of what it knows a node answers at once, and nobody else would have their turn.
       if (!isAtOnce) await nextTurn(client.node.clock);
-      // This node had the revision when it answered first.
-      const found = expectResult(await client.query(page, { isSerializable: true }), "range");
+      const found = await nextPage(client, { range, last, keyCount });
       take(found.entries);
       last = found.entries.at(-1) ?? last;
       keyCount += found.entries.length;
@@ -133,6 +126,29 @@ async function readOn(
     count(client, -bytes);
     count(client.node, -bytes);
   }
+}
+
+/** How far a range was read, as of a revision that it names. */
+export interface RangeProgress {
+  readonly range: KvRange;
+  /** The last key so far, and how many there were. */
+  readonly last: KvEntry | undefined;
+  readonly keyCount: number;
+}
+
+/**
+ * Reads the page that follows.
+ *
+ * @throws {EtcdError} If the revision is forgotten.
+ */
+export async function nextPage(
+  client: EtcdClient,
+  { range, last, keyCount }: RangeProgress,
+): Promise<KvRangeResult> {
+  const limit = range.limit === 0 ? 0 : range.limit - keyCount;
+  const page = { ...range, keys: rest(range, last), limit, withCount: false };
+  // This node had the revision when it answered first.
+  return expectResult(await client.query(page, { isSerializable: true }), "range");
 }
 
 /** Writes a page of keys. */

@@ -12,6 +12,7 @@ import { KEY_VALUE_CALLS } from "./key_value_service.ts";
 import { LEASE_CALLS } from "./lease_service.ts";
 import { LOCK_CALLS } from "./lock_service.ts";
 import { MAINTENANCE_CALLS } from "./maintenance_service.ts";
+import { RANGE_STREAM_CALLS } from "./range_stream.ts";
 import { WATCH_CALLS } from "./watch_service.ts";
 
 const services: readonly EtcdCalls[] = [
@@ -23,6 +24,7 @@ const services: readonly EtcdCalls[] = [
   LEASE_CALLS,
   LOCK_CALLS,
   MAINTENANCE_CALLS,
+  RANGE_STREAM_CALLS,
   WATCH_CALLS,
 ];
 

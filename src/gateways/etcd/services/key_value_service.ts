@@ -44,6 +44,7 @@ import {
   type KvPut,
   type KvPutOperation,
   type KvRange,
+  type KvRangeResult,
   type KvTransaction,
   type KvTransactionResult,
   NO_CONDITION,
@@ -120,7 +121,7 @@ export function checkKey({ key }: { readonly key: Uint8Array }): void {
 }
 
 /** The rules for every Range, alone or as a step of a transaction. */
-function checkRange(range: RangeRequest): void {
+export function checkRange(range: RangeRequest): void {
   checkKey(range);
 }
 
@@ -176,11 +177,20 @@ async function anyRange(
   const wanted = rangeOf(request);
   const result = await readWhole(client, wanted.revision === 0, async (isAtOnce) => {
     const isSerializable = isAtOnce || isForThisNode(client, request);
-    const first = expectResult(await client.query(wanted, { isSerializable }), "range");
-    checkRevision(client, wanted, first.revision);
+    const first = await firstPage(client, { wanted, isSerializable });
     return await wholeRange(client, wanted, first, isAtOnce);
   });
   return rangeResponse(result, client.header(result.revision), client.node.leaseIds);
+}
+
+/** Reads as much of a range as the store answers at once. */
+export async function firstPage(
+  client: EtcdClient,
+  { wanted, isSerializable }: { readonly wanted: KvRange; readonly isSerializable: boolean },
+): Promise<KvRangeResult> {
+  const first = expectResult(await client.query(wanted, { isSerializable }), "range");
+  checkRevision(client, wanted, first.revision);
+  return first;
 }
 
 function put(
@@ -266,8 +276,14 @@ async function compact(
   wait: Wait,
 ): Promise<Sendable<HeaderResponse>> {
   const command = { type: "compact", revision: Math.max(0, revision) } as const;
-  const result = expectResult(await client.command(command, wait), "history");
-  return { header: client.header(result.revision) };
+  const result = await client.command(command, wait);
+  // The store has nothing before the first revision, and refuses to forget it; an etcd agrees.
+  const keepsAll = result.type === "futureRevision" ||
+    (result.type === "compacted" && result.keptFrom <= REVISION_FIRST);
+  if (keepsAll && revision >= 0 && revision <= REVISION_FIRST) {
+    return { header: client.header(result.revision) };
+  }
+  return { header: client.header(expectResult(result, "history").revision) };
 }
 
 /** Carries out one step as a transaction. */
@@ -378,7 +394,10 @@ async function readWhole<Result>(
  * asked for, its client has heard of that from another node: etcd's transactions in software read
  * so.
  */
-function isForThisNode({ node }: EtcdClient, { serializable, revision }: RangeRequest): boolean {
+export function isForThisNode(
+  { node }: EtcdClient,
+  { serializable, revision }: RangeRequest,
+): boolean {
   return serializable && revision <= node.lastChange;
 }
 

@@ -41,7 +41,7 @@ async function serviceWithRule(): Promise<EtcdCalls> {
   const rule =
     'if (String.fromCharCode(...$1.key) === "secret") throw etcdError("permissionDenied");';
   const source = readFileSync(SERVICE, "utf8")
-    .replace(/^function check(?:Put|Range)\((\w+).*\{$/gm, `$& ${rule}`)
+    .replace(/^(?:export )?function check(?:Put|Range)\((\w+).*\{$/gm, `$& ${rule}`)
     .replace(/(?<=from ")\.[^"]+/g, (path) => new URL(path, SERVICE).href);
   const folder = mkdtempSync(join(tmpdir(), "raft-service-"));
   try {
