@@ -933,6 +933,22 @@ export const ETCD_LEFT_OUT = {
 /** What is left out. */
 export type EtcdLeftOut = keyof typeof ETCD_LEFT_OUT;
 
+const FROM_ETCD_COPY = "copy the directory that holds member/ to COPY, then " +
+  "etcd --data-dir COPY --force-new-cluster, and raft import --from-etcd 127.0.0.1:2379";
+
+/** How keys get here from the data directory of an etcd, whose files only an etcd reads. */
+export const ETCD_DIRECTORY_FIX: readonly Words[] = [
+  byCommand("bring its keys here while that etcd runs", "raft import --from-etcd HOST:PORT"),
+  byCommand("or where it is stopped", FROM_ETCD_COPY),
+];
+
+/** The same from a database: that of a member has no checksum, and may lack the last writes. */
+export const ETCD_DATABASE_FIX: readonly string[] = [
+  "a snapshot: etcdutl snapshot restore FILE --data-dir DIR, then etcd --data-dir DIR, and " +
+  "raft import --from-etcd 127.0.0.1:2379",
+  `member/snap/db of a data directory: ${FROM_ETCD_COPY}`,
+];
+
 /** For clients without a certificate, which have none of the flags of `raft`. */
 export const ETCD_WAY_IN =
   "clients of etcd need https:// and a certificate, see raft help tls client";

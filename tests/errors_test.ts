@@ -63,6 +63,7 @@ type InCommandsOnly =
   | "confirmRecovery"
   | "confirmRecoveryFix"
   | "deviationMessage"
+  | "ETCD_DATABASE_FIX"
   | "ETCD_LEFT_OUT"
   | "ETCD_WAY_IN"
   | "HOLDS_FORMAT"
@@ -115,6 +116,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   deviatingRead: [advice.deviatingRead(3, 9)],
   directoryGoneFix: advice.directoryGoneFix(1),
   diskFullFix: advice.diskFullFix(3),
+  ETCD_DIRECTORY_FIX: advice.ETCD_DIRECTORY_FIX,
   EXPIRED_AUTHORITY_FIX: [advice.EXPIRED_AUTHORITY_FIX],
   findMembersFix: [advice.findMembersFix(3, "its own cluster")],
   foreignFilesFix: advice.foreignFilesFix({

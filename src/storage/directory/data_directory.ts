@@ -64,6 +64,7 @@ import {
   takeLock,
 } from "./directory_steps.ts";
 import { checkUsable } from "./foreign_files.ts";
+import { refuseEtcdDirectory } from "./etcd_directory.ts";
 import { HardStateFile } from "./hard_state_file.ts";
 import { readIdentity, writeIdentity } from "./identity_file.ts";
 import { OwnDirectory } from "./own_directory.ts";
@@ -263,6 +264,7 @@ async function inspect(
       DAMAGED_IDENTITY_FIX,
     );
   }
+  await refuseEtcdDirectory(files, path);
   throw new BadDataError(
     `Cannot use "${path}" as a data directory: it is not empty, and holds "${others[0]}"`,
     ["name a directory that is empty or does not exist yet"],

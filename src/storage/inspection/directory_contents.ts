@@ -9,6 +9,7 @@ import { BadDataError } from "../../errors.ts";
 import { sleep } from "../../runtime/next_turn.ts";
 import { type File, FileError, type LockHolder, type Runtime } from "../../runtime/runtime.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
+import { refuseEtcdDirectory } from "../directory/etcd_directory.ts";
 import { type HardStateReading, readHardState } from "../directory/hard_state_file.ts";
 import { readIdentity } from "../directory/identity_file.ts";
 import { readSnapshotEnds } from "../snapshots/snapshot_file.ts";
@@ -51,6 +52,7 @@ export async function readOwner(runtime: Runtime, path: string): Promise<Identit
     return await readIdentity(runtime, path);
   } catch (error) {
     if (!isMissing(error)) throw error;
+    await refuseEtcdDirectory(runtime.files, path);
     throw new BadDataError(
       `Cannot find a data directory in "${path}": there is no file "identity" in it`,
       [NO_DIRECTORY_FIX],

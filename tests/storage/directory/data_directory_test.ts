@@ -164,6 +164,10 @@ describe("openDataDirectory", () => {
       });
       assert.deepEqual(await place.runtime.files.readDirectory(path), ["letter.txt"]);
       await rm(`${path}/letter.txt`);
+      await mkdir(`${path}/member/snap`, { recursive: true });
+      await writeFile(`${path}/member/snap/db`, "");
+      await assert.rejects(openDataDirectory(place.runtime, optionsOf(place)), /data of an etcd/);
+      await rm(`${path}/member`, { recursive: true });
       await mkdir(`${path}/lost+found`);
       await (await openDataDirectory(place.runtime, optionsOf(place))).close();
     }));

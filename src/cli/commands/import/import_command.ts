@@ -18,6 +18,7 @@ import { EtcdSource } from "./etcd_source.ts";
 import { type ImportFile, openImport } from "./import_file.ts";
 import { LeaseCopies } from "./lease_copies.ts";
 import { PutWindow } from "./put_window.ts";
+import { refuseEtcdDirectory } from "../../../storage/directory/etcd_directory.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { counted } from "../../../counted.ts";
 import { reportError } from "../../errors/error_report.ts";
@@ -46,6 +47,7 @@ async function sendRecords(context: CommandContext, file: string): Promise<Impor
   const { keyValue } = cluster;
   const { files } = await context.runtime();
   const isInput = file === "-";
+  if (!isInput) await refuseEtcdDirectory(files, file);
   const pieces = isInput
     ? standardInputOf(host, ["name a file, or give it one: raft import < FILE"])
     : host.files.chunks(file);

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { ETCD_DATABASE_FIX } from "../../../advice.ts";
 import { UsageError } from "../../../config/usage_error.ts";
 import { BadDataError } from "../../../errors.ts";
 import { printable, toBytes } from "../../bytes_text.ts";
@@ -18,7 +19,7 @@ const BINARY_FILES: readonly {
   /** Where it stands, unless at the beginning. */
   readonly offset?: number;
   readonly what: string;
-  readonly fix: string;
+  readonly fix: string | readonly string[];
   /** A backup of another program, which people take for one of this. */
   readonly isBackup?: boolean;
 }[] = [
@@ -49,8 +50,7 @@ const BINARY_FILES: readonly {
     magic: "\xed\xda\x0c\xed",
     offset: 16,
     what: "a snapshot or database of etcd",
-    fix: "etcdctl snapshot restore FILE --data-dir DIR, then etcd --data-dir DIR, and " +
-      "raft import --from-etcd 127.0.0.1:2379",
+    fix: ETCD_DATABASE_FIX,
     isBackup: true,
   },
 ];
@@ -63,7 +63,9 @@ const BINARY_FILES: readonly {
  */
 export function refuseBinary(head: string): void {
   const file = formOf(head);
-  if (file !== undefined) throw new UsageError(`Cannot import ${file.what}`, { fix: [file.fix] });
+  if (file !== undefined) {
+    throw new UsageError(`Cannot import ${file.what}`, { fix: [file.fix].flat() });
+  }
 }
 
 /**
@@ -75,7 +77,7 @@ export function refuseBinary(head: string): void {
 export function refuseForeignBackup(head: string): void {
   const file = formOf(head);
   if (file?.isBackup !== true) return;
-  throw new BadDataError(`Cannot use ${file.what} as one of raft`, [file.fix]);
+  throw new BadDataError(`Cannot use ${file.what} as one of raft`, [file.fix].flat());
 }
 
 function formOf(head: string): typeof BINARY_FILES[number] | undefined {

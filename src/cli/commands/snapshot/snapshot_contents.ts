@@ -16,6 +16,7 @@ import {
   type KeyValueSummary,
   readKeyValueSummary,
 } from "../../../state_machine/key_value/key_value_snapshot.ts";
+import { refuseEtcdDirectory } from "../../../storage/directory/etcd_directory.ts";
 import { readSnapshotState } from "../../../storage/snapshots/snapshot_file.ts";
 import type { StoredSnapshot } from "../../../storage/snapshots/snapshot_store.ts";
 import type { CommandContext } from "../../command.ts";
@@ -104,6 +105,7 @@ async function copyTo(
 }
 
 async function requireFile(runtime: Runtime, path: string): Promise<void> {
+  await refuseEtcdDirectory(runtime.files, path);
   if (await runtime.files.size(path) !== null) return;
   throw new CommandFailure(`Cannot find the snapshot "${path}"`, {
     exit: ExitCode.notFound,

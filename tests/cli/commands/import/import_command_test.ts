@@ -233,7 +233,7 @@ describe("raft import of others' exports", () => {
     page.set([0xed, 0xda, 0x0c, 0xed], 16);
     const cases: [string | Uint8Array, RegExp][] = [
       [Uint8Array.of(0x1f, 0x8b, 8, 0), /gzip has packed.*zcat FILE \| raft import/s],
-      [page, /database of etcd.*etcdctl snapshot restore.*--from-etcd/s],
+      [page, /database of etcd.*etcdutl snapshot restore.*--from-etcd.*member\/snap\/db/s],
       ["meta.json\0\0", /snapshot of consul.*consul snapshot restore FILE, .*consul kv export/s],
       ["snapshot\x01", /a snapshot of raft.*raft export --snapshot FILE \| raft import/s],
       ["greeting\nhello\n", /begins with greet.*: want JSON.*etcdctl get --prefix "" -w json/s],

@@ -66,7 +66,7 @@ describe("an unkind user", () => {
     const page = new Uint8Array(4096);
     page.set([0xed, 0xda, 0x0c, 0xed], 16);
     await writeFile(backup, page);
-    const way = /database of etcd as one of raft[^]*etcdctl snapshot restore[^]*--from-etcd/;
+    const way = /database of etcd as one of raft[^]*etcdutl snapshot restore[^]*--from-etcd/;
     await assertMistakes([
       [["snapshot", "restore", backup, "--id", "1", "--data", missing], 9, way],
       [["snapshot", "inspect", backup], 9, way],
@@ -77,6 +77,21 @@ describe("an unkind user", () => {
     assert.deepEqual([ok, kind], [false, "bad_snapshot"]);
     assert.match(verified.output + verified.errors, way);
     await rm(backup);
+  });
+
+  it("takes the data directory of etcd for a backup, or for one of raft", async () => {
+    const data = join(world.path, "etcd");
+    const member = join(data, "member");
+    await mkdir(join(member, "snap"), { recursive: true });
+    await writeFile(join(member, "snap", "db"), "");
+    const way = /data of an etcd[^]*--force-new-cluster[^]*--from-etcd/;
+    await assertMistakes([data, member].flatMap((path): Mistake[] => [
+      [["snapshot", "restore", path, "--id", "1", "--data", missing], 9, way],
+      [["snapshot", "inspect", path], 9, way],
+      [["import", path], 9, way],
+      [["log", "verify", path], 9, way],
+    ]));
+    await rm(data, { recursive: true });
   });
 
   it("gives numbers that are none", async () => {
