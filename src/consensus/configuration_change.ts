@@ -86,7 +86,8 @@ export function planChange(
   const target = configurationOf(drafts, current.format);
   const refusal = changes.length === 0
     ? invalid("Cannot change the members: want at least one change")
-    : checkTarget(target) ?? checkVoters(current, target, { changes, facts });
+    : checkAddressKnown(current, changes) ?? checkTarget(target) ??
+      checkVoters(current, target, { changes, facts });
   return refusal === null ? { target, refusal } : { target: null, refusal };
 }
 
@@ -272,6 +273,18 @@ function rejoin(
     drained: false,
   });
   return null;
+}
+
+/** A node that was restored says where it is reached once it leads: others may ask before that. */
+function checkAddressKnown(
+  { voters }: Configuration,
+  changes: readonly MemberChange[],
+): ChangeRefusal | null {
+  const unknown = voters.find(({ address }) => address === "");
+  if (unknown === undefined || changes.some(({ id }) => id === unknown.id)) return null;
+  const message =
+    `Cannot change the members before node ${unknown.id} has said where it is reached`;
+  return refuse("in_progress", message);
 }
 
 /** What any configuration must fulfil. */
