@@ -109,6 +109,12 @@ export interface HookedStateMachine extends StateMachine {
   useFormat?(format: Format): void;
 
   /**
+   * The last entry has this index from now on, for its cluster takes the place of another one. Only
+   * one node is told, before there are others: they get the state as it is afterwards.
+   */
+  renumber?(index: Index): void;
+
+  /**
    * Says why the machine has no room for what a command writes, or null where it has. Asked by a
    * leader before it appends.
    */

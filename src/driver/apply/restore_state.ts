@@ -6,7 +6,8 @@
  * Its only node gives its last entry a new index at its first start; `leapFrom` says why. A log
  * has no gaps, so the entries keep their numbers for as long as they are there: the state as of the
  * last one becomes a snapshot at the new index, and the log begins anew behind it. Only the program
- * that starts the node has the state machine for that.
+ * that starts the node has the state machine for that. The key-value store takes the new index for
+ * its newest revision, in that snapshot: so each node that joins has it, of whatever build.
  *
  * That snapshot is the commit point. A crash before it lets all begin again; after it the log ends
  * before the snapshot, and a start empties it as it does for one that came from a leader. The
@@ -84,10 +85,12 @@ export function positionOf(meta: SnapshotMeta): AppliedPosition {
 }
 
 /**
- * Whether the log still ends with the entry that made this node the only member. An older build
- * that was started in between knows nothing of new numbers: others may have joined since.
+ * Whether the log still ends with the entry that made this node the only member, or with the backup
+ * that was restored. An older build that was started in between knows nothing of new numbers:
+ * others may have joined since.
  */
 function isUntouched({ log, directory: { identity } }: RaftStorage): boolean {
+  if (log.lastIndex === identity.renumberTo - 1) return true;
   const last = log.recovery.configurations.at(-1);
   if (last === undefined || last.index !== log.lastIndex) return false;
   const configuration = decodeConfiguration(last.payload);
@@ -115,6 +118,7 @@ async function renumber(
     configurationIndex: index,
     configuration: configuration.configuration,
   };
+  options.gate.renumber(index);
   await snapshots.write(meta, options.gate.takeSnapshot());
   await restartLog(log, index);
   options.logger.info("Begins a new cluster: its revisions go on higher", { from, index });
@@ -128,6 +132,7 @@ function applyAll(
   { gate, position }: { readonly gate: CommandGate; readonly position: AppliedPosition },
 ): Promise<AppliedPosition> {
   return new Promise((resolve, reject) => {
+    if (position.index === log.lastIndex) return resolve(position);
     const follower = {
       agreed: () => {},
       ticked: () => {},

@@ -217,6 +217,11 @@ export class CommandGate {
     this.#machine.useFormat?.(format);
   }
 
+  /** The last entry gets another index; see {@linkcode HookedStateMachine.renumber}. */
+  renumber(index: Index): void {
+    this.#machine.renumber?.(index);
+  }
+
   /** The format that a command needs; see {@linkcode HookedStateMachine.formatOf}. */
   formatOf(command: Uint8Array): Format {
     return this.#machine.formatOf?.(command) ?? FORMAT_MIN;

@@ -156,7 +156,7 @@ export class KeyValueHistory {
     return this.#isOn;
   }
 
-  /** The revision of the last change. */
+  /** The revision of the last change, or of a leap behind it. */
   get lastRevision(): Index {
     return this.#lastRevision;
   }
@@ -248,6 +248,12 @@ export class KeyValueHistory {
     this.#isOn = true;
     this.#lastRevision = revision;
     this.#keptFrom = revision + 1;
+  }
+
+  /** Makes a later revision the last one, by which nothing changes. */
+  leapTo(revision: Index): void {
+    assert(revision > this.#lastRevision, () => `from ${this.#lastRevision} to ${revision}`);
+    this.#lastRevision = revision;
   }
 
   /** Forgets the changes before a revision. */

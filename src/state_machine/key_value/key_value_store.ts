@@ -489,6 +489,17 @@ export class KeyValueStore implements HookedStateMachine {
     if (format >= HISTORY_FORMAT_MIN && !this.history.isOn) this.history.begin(this.#revision);
   }
 
+  /**
+   * Makes that index the newest revision, although no key changes by it: whoever has heard of later
+   * ones from the old cluster would else wait for them. See {@linkcode HookedStateMachine.renumber}.
+   *
+   * @ignore
+   */
+  renumber(index: Index): void {
+    this.#revision = index;
+    if (this.history.isOn) this.history.leapTo(index);
+  }
+
   /** A hash of all keys and leases; see {@linkcode StateMachine.stateHash}. */
   stateHash(): StateHash {
     const { table, leases } = this.#data;

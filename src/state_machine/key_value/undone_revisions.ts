@@ -30,10 +30,16 @@ export function revisionBehindUndone(
 ): Index | null {
   const number = history.firstOf(from);
   const isLast = number === history.end;
-  const next = isLast ? last.index + 1 : history.revisionOf(number);
+  const { lastRevision } = history;
+  // Else an older build has made the cluster, and has not told the store.
+  const next = !isLast
+    ? history.revisionOf(number)
+    : isLeap(from, lastRevision)
+    ? lastRevision
+    : last.index + 1;
   if (!isLeap(from, next)) return null;
-  const before = isLast
-    ? isLeap(last.command, next) ? last.command : history.lastRevision
+  const before = isLast && isLeap(last.command, next)
+    ? last.command
     : number > history.start
     ? history.revisionOf(number - 1)
     : history.keptFrom - 1;

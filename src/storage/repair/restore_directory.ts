@@ -4,8 +4,10 @@
  *
  * The new cluster has an id of its own, so that no member of the old one takes part in it. Keys,
  * revisions, leases, sessions and answers are those of the snapshot. The log starts behind it, with
- * indexes that the old cluster cannot have given out (`leapFrom`). The only member is this node.
- * Where it is reached is not known yet: its address is empty, and the node sets it when it leads.
+ * indexes that the old cluster cannot have given out (`leapFrom`). The snapshot stands one before
+ * the first of these: the state machine learns of the new revision at the first start, which makes
+ * that step (restore_state.ts). The only member is this node. Where it is reached is not known yet:
+ * its address is empty, and the node sets it when it leads.
  *
  * # What a crash leaves
  *
@@ -121,14 +123,14 @@ async function make(
   const members = [{ id: nodeId, address: "", instanceId }];
   // Nobody has voted in the new cluster; but no term of its is older than what it begins with.
   await makeHardState(runtime, path, { currentTerm: from.lastIncludedTerm, votedFor: 0 });
-  await createLog(runtime, { path, segmentBytes, firstIndex: revision + 1 });
+  await createLog(runtime, { path, segmentBytes, firstIndex: revision });
   const { format } = from.configuration;
   const meta = {
     ...from,
     snapshotId: randomHexId(random),
     clusterId,
-    lastIncludedIndex: revision,
-    configurationIndex: revision,
+    lastIncludedIndex: revision - 1,
+    configurationIndex: revision - 1,
     configuration: configurationOf(members, format),
   };
   await copySnapshot(runtime, {
@@ -146,6 +148,7 @@ async function make(
     nodeId,
     instanceId,
     born: true,
+    renumberTo: revision,
     members,
     // Members of the old cluster that reach this node in the place of one of theirs are told so.
     formerClusterIds: [from.clusterId],

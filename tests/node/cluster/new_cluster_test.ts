@@ -6,6 +6,7 @@ import { KeyValueClient } from "../../../src/client/key_value/key_value_client.t
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { startNode } from "../../../src/library/start_node.ts";
 import { recoverDirectory } from "../../../src/storage/repair/recover_directory.ts";
+import { restoreDirectory } from "../../../src/storage/repair/restore_directory.ts";
 import type { SimulatedMachine } from "../../../src/simulator/world/simulated_runtime.ts";
 import { CountingWorld, PEERS } from "../../client/counting_world.ts";
 
@@ -55,6 +56,38 @@ function clientOf(run: CountingWorld, name: string): { raft: RaftClient; store: 
   return { raft, store: new KeyValueClient(raft) };
 }
 
+/** The revision that nodes 1 and 2 call their last. */
+function newestAtBoth(run: CountingWorld, store: KeyValueClient): Promise<number[]> {
+  const ask = async (endpoint: string) => (await store.history({ endpoint })).revision;
+  return run.settle(Promise.all(["n1:7238", "n2:7238"].map(ask)));
+}
+
+describe("a restored cluster", () => {
+  it("has the restore for its newest revision before anybody writes", async () => {
+    const run = new CountingWorld(22);
+    const [machine, second] = run.machines as [SimulatedMachine, SimulatedMachine];
+    await run.settle(startNode(machine.boot(), {
+      ...{ nodeId: 1, dataPath: "/old", advertise: "n1:7238", formation: { kind: "bootstrap" } },
+      listen: { host: "0.0.0.0", port: 7238 },
+    }));
+    const { raft, store } = clientOf(run, "early");
+    const { revision } = await run.settle(store.put("k", "saved"));
+    await run.settle(raft.triggerSnapshot());
+    machine.crash("kill");
+    const file = `/old/snapshots/${machine.disk.list("/old/snapshots")[0]}`;
+    const options = { file, path: "/data", nodeId: 1, clusterName: "raft" };
+    const { revision: newest } = await run.settle(restoreDirectory(machine.boot(), options));
+    machine.crash("kill");
+    await run.settle(begin(machine, 1));
+    await run.settle(begin(second, 2));
+    const { store: late } = clientOf(run, "late");
+    assert.deepEqual(await newestAtBoth(run, late), [newest, newest]);
+    const read = (at: number) => run.settle(late.get("k", { revision: at }));
+    assert.ok((await read(revision)).found, "the backup's history is there");
+    await assert.rejects(read(revision + 5), { keptFrom: newest });
+  });
+});
+
 describe("a recovered cluster", () => {
   it("goes on 10^12 higher, with leases and sessions, for those who join as well", async () => {
     const { run, machine, revision, newest, lease } = await lose(21);
@@ -63,6 +96,7 @@ describe("a recovered cluster", () => {
     await run.settle(begin(run.machines[1]!, 2));
     const { raft, store } = clientOf(run, "late");
     assert.ok((await run.settle(raft.status())).appliedIndex >= newest);
+    assert.deepEqual(await newestAtBoth(run, store), [newest, newest]);
     const kept = await run.settle(store.get("k"));
     assert.ok(kept.found);
     assert.equal(kept.revision, revision, "what is there keeps its revision");

@@ -33,6 +33,20 @@ describe("revisionBehindUndone", () => {
     assert.deepEqual([12, 13, 14, 15].map(isServed), [true, true, true, false]);
   });
 
+  it("sends watches to the restore, where that is the newest revision", () => {
+    const replica = new Replica();
+    replica.apply(put("a"), put("b"));
+    const restore = replica.index += INDEX_LEAP;
+    replica.store.renumber(restore);
+    const keptFrom = (from: number): number | undefined => {
+      const reader = new TestReader();
+      replica.store.watches.open(encodeKvWatch({ ...EVERYTHING, from }), reader, 1, restore)?.end();
+      return reader.keptFrom.get(1);
+    };
+    assert.deepEqual([12, 13, restore, restore + 1].map(keptFrom), Array(4).fill(undefined));
+    assert.deepEqual([14, 5_000].map(keptFrom), [restore, restore]);
+  });
+
   it("has nobody read what was there at one", () => {
     const replica = new Replica();
     replica.apply(put("a"), put("b"));

@@ -61,14 +61,14 @@ async function verify(runtime: Runtime): Promise<string> {
     replaces: [],
     joinIndex: 0,
     promiseMs: 0,
-    renumberTo: 0,
+    renumberTo: REVISION,
     earlierCluster: null,
     members,
     recovery: null,
     formerClusterIds: ["c".repeat(32)],
   });
   const log = await directory.openLog({ segmentBytes: SEGMENT_BYTES });
-  assert.deepEqual([log.firstIndex, log.lastIndex], [REVISION + 1, REVISION]);
+  assert.deepEqual([log.firstIndex, log.lastIndex], [REVISION, REVISION - 1]);
   await log.close();
   const hardState = await directory.openHardState();
   assert.deepEqual(hardState.state, { currentTerm: 3, votedFor: 0 });
@@ -81,8 +81,8 @@ async function verify(runtime: Runtime): Promise<string> {
     ...metaOf(INDEX),
     snapshotId,
     clusterId,
-    lastIncludedIndex: REVISION,
-    configurationIndex: REVISION,
+    lastIncludedIndex: REVISION - 1,
+    configurationIndex: REVISION - 1,
     configuration: {
       voters: members,
       votersOld: [],
