@@ -7,7 +7,8 @@
 # value without more is the root pointer, two pointers and the bytes.
 #
 # Keys are 1 byte to 64 KiB, values 0 bytes to 8 MiB; both are any bytes, and keys are ordered byte by
-# byte. A revision is the index of the log entry that wrote: at most 2^53 - 1, 0 for "never".
+# byte. A revision is the index of the log entry that wrote, plus what raiseRevision has added: at
+# most 2^53 - 1, 0 for "never". Where an answer tells an index as its revision, that is added too.
 #
 # Time is log time in milliseconds: it runs while there is a leader. What expires is gone from the first
 # entry on that is applied behind its deadline.
@@ -167,6 +168,17 @@ struct Command {
 
       remainingSeconds @30 :UInt32;
       # How long it lives at first, for one that comes from elsewhere; 0 for ttlMs.
+    }
+
+    raiseRevision :group {
+      # Goes on 10^9 above a revision of another store, and forgets all changes before. It does
+      # nothing where the last change is half that far above already. Answered with history.
+
+      above @31 :UInt64;
+      # At most 10^15.
+
+      despiteKeys @32 :Bool;
+      # False to do nothing where there are keys.
     }
   }
 }

@@ -44,6 +44,7 @@ async function work(client: RaftClient, cluster: SimulatedCluster): Promise<void
     decodeKvResult((await operator.propose(encodeKvCommand(command))).result);
   await tell({ type: "setQuota", quotaBytes: 2 ** 30 });
   await tell({ type: "leaseGrantAs", ttlMs: 3_600_000, etcdId: -(2n ** 62n) });
+  await tell({ type: "raiseRevision", above: 77, despiteKeys: true });
   const rule = { name: "reports", may: "read", prefix: Uint8Array.of(107) } as const;
   const { revision } = await tell({
     type: "setAccess",
@@ -53,6 +54,7 @@ async function work(client: RaftClient, cluster: SimulatedCluster): Promise<void
   await cluster.nodes[0]!.running!.raft.triggerSnapshot();
   await tell({ type: "setAccess", rules: [], revision });
   for (let i = 6; i < 12; i += 1) await store.put("large", new Uint8Array(6_000).fill(48 + i));
+  await tell({ type: "raiseRevision", above: 2 ** 32, despiteKeys: true });
   await store.put("zeros", new Uint8Array(3_000));
   await inSession.put("in a session", "twice");
   await store.delete("key 5");

@@ -88,7 +88,10 @@ export const ETCD_ANSWER_BYTES_MAX = 32 * MIB;
 /** The longest line of an import: the largest value with every byte escaped, and its key. */
 export const IMPORT_LINE_BYTES_MAX = 64 * MIB;
 
-/** How much of an import is held back while no key in it has a value. */
+/** The most leases of an etcd that an import copies at once: each takes a connection to it. */
+export const IMPORT_LEASES_UNDER_WAY_MAX = 32;
+
+/** How much of an import is held back: while no key in it has a value, and of keys with leases. */
 export const IMPORT_HELD_BYTES_MAX = 8 * MIB;
 
 /** What an export of another store may have around its keys. */
@@ -382,6 +385,16 @@ export const STATE_HASHES_KEPT = 16;
 
 /** How much higher the indexes of a cluster go on that takes the place of another one. */
 export const INDEX_LEAP = 1_000_000_000_000;
+
+/**
+ * How far above the revision of another store an import goes on: more than that one gives out until
+ * its clients have moved. Far less than {@linkcode INDEX_LEAP}, so that a backup from before the
+ * import is restored above it. What is in logs depends on it: it stays as it is.
+ */
+export const REVISION_LEAP = 1_000_000_000;
+
+/** The highest revision of another store that an import goes on above; it stays, too. */
+export const REVISION_ABOVE_MAX = 1_000_000_000_000_000;
 
 /** The most members of one configuration. */
 export const MEMBERS_MAX = 64;

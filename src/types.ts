@@ -113,7 +113,7 @@ export const FORMAT_MIN: Format = 1;
  * says in docs/FORMATS.md what the new one adds, and in docs/UPGRADES.md what waits for it, and
  * makes a data directory of it for the tests: scripts/write_format_fixture.ts.
  */
-export const FORMAT_MAX: Format = 4;
+export const FORMAT_MAX: Format = 5;
 
 /**
  * What becomes of a member: `add` makes a learner that becomes a voter once it has caught up,

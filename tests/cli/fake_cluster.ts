@@ -14,6 +14,8 @@ import type {
   QueryOutcome,
   ToldEvent,
 } from "../../src/wire/messages/client_messages.ts";
+import { Command_Which } from "../../src/wire/format/generated/tags.ts";
+import { tagOfKvCommand } from "../../src/wire/messages/kv_codec.ts";
 import type { KvCondition, KvItem } from "../../src/wire/messages/kv_messages.ts";
 import type { NodeStatus } from "../../src/wire/messages/node_status.ts";
 import { memberOf, statusOf } from "./fake_status.ts";
@@ -159,6 +161,9 @@ export class FakeCluster implements Cluster {
 
   /** A state machine that answers with what it is given. */
   propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
+    if (tagOfKvCommand(command) === Command_Which.RAISE_REVISION) {
+      return this.leases.propose(command, options) as Promise<ProposeOutcome>;
+    }
     this.#ask("propose", options);
     return Promise.resolve({ ...this.#applied(), result: command.slice() });
   }

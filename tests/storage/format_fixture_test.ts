@@ -81,7 +81,7 @@ function makeNewer(path: string, { folder, match, ...file }: VersionedFile): voi
 }
 
 describe("the formats on disk", () => {
-  for (const version of [1, 2, 3, 4]) {
+  for (const version of [1, 2, 3, 4, 5]) {
     it(`opens a directory of version ${version}, with everything in it, and again`, () =>
       withCopy(async (path) => {
         const runtime = await detectRuntime();

@@ -431,6 +431,8 @@ export const kvCommands: readonly KvCommand[] = [
   { type: "setAccess", rules: accessRules, revision: 9 },
   { type: "setAccess", rules: [], revision: 0 },
   { type: "setQuota", quotaBytes: 2 ** 40 },
+  { type: "raiseRevision", above: 2 ** 40, despiteKeys: true },
+  { type: "raiseRevision", above: 0, despiteKeys: false },
 ];
 
 /** Every query of it. */

@@ -889,7 +889,7 @@ const NOTHING = { revision: 0, createRevision: 0, version: 0, value: new Uint8Ar
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** An older node does not know the command. */
-function explainNewerCommand(error: unknown): never {
+export function explainNewerCommand(error: unknown): never {
   if (!(error instanceof InvalidRequestError) || error.message !== NEWER_COMMAND) throw error;
   throw olderNodeError("the leader runs an older raft");
 }

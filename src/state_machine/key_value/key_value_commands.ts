@@ -7,7 +7,13 @@
 import { unreachable } from "../../assert.ts";
 import { isSameBytes } from "../../bytes.ts";
 import { counted } from "../../counted.ts";
-import { HISTORY_BYTES_MAX, HISTORY_CHANGES_MAX, LEASES_MAX } from "../../limits.ts";
+import {
+  HISTORY_BYTES_MAX,
+  HISTORY_CHANGES_MAX,
+  LEASES_MAX,
+  REVISION_ABOVE_MAX,
+  REVISION_LEAP,
+} from "../../limits.ts";
 import { type Index, INTEGER_MAX } from "../../types.ts";
 import type {
   KvCommand,
@@ -24,6 +30,7 @@ import type {
   KvLeaseGrant,
   KvLeaseGrantAs,
   KvPut,
+  KvRaiseRevision,
   KvResult,
 } from "../../wire/messages/kv_messages.ts";
 import { fromByteString, toByteString } from "../byte_string.ts";
@@ -51,6 +58,7 @@ import {
   NO_ENTRY,
 } from "./key_value_table.ts";
 import { applyTransaction } from "./key_value_transaction.ts";
+import { isFarAbove } from "./undone_revisions.ts";
 
 const NO_BYTES = new Uint8Array(0);
 /** An integer as increment writes it: no sign but a minus, no leading zeros. */
@@ -62,7 +70,7 @@ const DECIMAL_INTEGER_BYTES_MAX = 17;
  * applied or asked before it is done.
  *
  * @param data What the command changes.
- * @param revision The index where it stands, which is the revision that it writes.
+ * @param revision That which it writes.
  */
 export function applyKeyValueCommand(
   data: KeyValueData,
@@ -97,6 +105,8 @@ export function applyKeyValueCommand(
       // What is full is judged anew.
       Object.assign(data.settings, { quotaBytes: command.quotaBytes, fullness: 0 });
       return describeQuota(data, revision);
+    case "raiseRevision":
+      return applyRaiseRevision(data, command, revision);
     default:
       return unreachable(command);
   }
@@ -233,7 +243,7 @@ function* applyLeaseRevoke(
 }
 
 function applyLeaseGrant(
-  { leases }: KeyValueData,
+  { table, leases }: KeyValueData,
   command: KvLeaseGrant | KvLeaseGrantAs,
   revision: Index,
 ): KvResult {
@@ -244,11 +254,13 @@ function applyLeaseGrant(
     return invalidResult(`There are ${leases.count} leases already: want at most ${LEASES_MAX}`);
   }
   const { etcdId, remainingSeconds = 0 } = command.type === "leaseGrant" ? { etcdId: 0n } : command;
-  for (const number of [etcdId, BigInt(revision)]) {
+  // The index of the command: nodes count the leases of a client by it.
+  const id = revision - table.history.revisionOffset;
+  for (const number of [etcdId, BigInt(id)]) {
     if (leases.ours(number) !== null) return { type: "leaseIdTaken", revision, etcdId: number };
   }
   const remainingMs = Math.min(1000 * remainingSeconds || ttlMs, ttlMs);
-  const lease = leases.grant({ id: revision, ttlMs, etcdId, remainingMs });
+  const lease = leases.grant({ id, ttlMs, etcdId, remainingMs });
   return leaseResult(describeLease(lease, leases.nowMs), revision);
 }
 
@@ -274,6 +286,27 @@ function* applyKeepHistory(
   }
   table.history.keep({ changesMax, bytesMax });
   yield* table.history.giveBack();
+  return describeHistory(table);
+}
+
+function applyRaiseRevision(
+  { table }: KeyValueData,
+  { above, despiteKeys }: KvRaiseRevision,
+  revision: Index,
+): KvResult {
+  if (above > REVISION_ABOVE_MAX) {
+    return invalidResult(
+      `Cannot go on above revision ${above}: want at most ${REVISION_ABOVE_MAX}`,
+    );
+  }
+  const { history } = table;
+  if ((despiteKeys || table.count === 0) && !isFarAbove(history.lastRevision, above)) {
+    const raised = Math.max(revision, above + REVISION_LEAP);
+    history.revisionOffset += raised - revision;
+    history.leapTo(raised);
+    // To the clients of the other store, earlier revisions stand for something else.
+    history.compact(raised);
+  }
   return describeHistory(table);
 }
 

@@ -54,6 +54,7 @@ const TAGS = {
   read: 28,
   write: 29,
   leaseGrantAs: 30,
+  raiseRevision: 31,
 } as const;
 
 const UTF_8 = new TextEncoder();
@@ -102,6 +103,10 @@ function hashCommand(command: KvCommand): number {
       );
     case "setQuota":
       return hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.quotaBytes);
+    case "raiseRevision": {
+      const hash = hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.above);
+      return hashInteger(hash, command.despiteKeys ? 1 : 0);
+    }
     default:
       return unreachable(command);
   }

@@ -86,6 +86,7 @@ export interface HistoryView {
   readonly end: number;
   readonly keptFrom: Index;
   readonly lastRevision: Index;
+  readonly revisionOffset: number;
   readonly bounds: HistoryBounds;
   /** Is to be called once. */
   readonly close: () => void;
@@ -109,6 +110,11 @@ export class KeyValueHistory {
    * which is not yet applied to its end. So it is called in the middle, and must change nothing.
    */
   beforeForget: ((end: number) => void) | null = null;
+  /**
+   * By how much the revision of an entry is higher than its index: 0 until an import raises it,
+   * from format 5 of the cluster on.
+   */
+  revisionOffset = 0;
 
   #pages: EntryPages;
   #order: KeyOrder;
@@ -200,6 +206,7 @@ export class KeyValueHistory {
     let hash = hashInteger(this.#hash, this.#end);
     hash = hashInteger(hash, this.#keptFrom);
     hash = hashInteger(hash, this.#lastRevision);
+    if (this.revisionOffset > 0) hash = hashInteger(hash, this.revisionOffset);
     hash = hashInteger(hash, this.#changesMax);
     return hashInteger(hash, this.#bytesMax);
   }
@@ -367,6 +374,7 @@ export class KeyValueHistory {
       end: this.#end,
       keptFrom: this.#keptFrom,
       lastRevision: this.#lastRevision,
+      revisionOffset: this.revisionOffset,
       bounds: this.bounds,
       close: () => pages.letGo(),
     };

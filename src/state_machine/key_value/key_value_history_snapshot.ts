@@ -15,6 +15,9 @@
  * A change has what the key held before it. What it wrote is what the next change of the key has,
  * or the key itself.
  *
+ * Where revisions are higher than indexes, from format 5 of the cluster on, a last record says by
+ * how much. Older clients pass over these frames, and read the settings to their end.
+ *
  * @module
  */
 import { isOrAre } from "../../counted.ts";
@@ -74,6 +77,7 @@ export function* encodeHistory(
     if (!isNew) writer.putPart(bytes, valueStart, valueEnd);
     for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
   }
+  if (view.revisionOffset > 0) writer.putInteger(view.revisionOffset);
   writer.finish();
   for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
 }
@@ -113,6 +117,7 @@ export class HistoryRestorer {
    * @throws {BadDataError} If changes are missing, or are not of these keys.
    */
   finish(): void {
+    if (this.#left === 0) this.#readOffset();
     if (this.#left !== 0 || !this.#reader.isEmpty) {
       throw this.#bad(`${this.#left} ${isOrAre(this.#left)} missing`);
     }
@@ -124,6 +129,16 @@ export class HistoryRestorer {
       }
       table.history.wrote(number, id);
     }
+  }
+
+  #readOffset(): void {
+    const [offset] = this.#reader.peekIntegers(1) ?? [];
+    if (offset === undefined) return;
+    if (offset === 0 || offset >= this.#revision) {
+      throw this.#bad(`revision ${this.#revision} is ${offset} higher than its index`);
+    }
+    this.#reader.takeBytes(0);
+    this.#table.history.revisionOffset = offset;
   }
 
   #readBeginning(): boolean {

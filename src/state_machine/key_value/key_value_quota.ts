@@ -112,6 +112,7 @@ function growthBy(data: KeyValueData, bytes: Uint8Array): number | null {
     case "keepHistory":
     case "setAccess":
     case "setQuota":
+    case "raiseRevision":
       return null;
     default:
       return unreachable(command);

@@ -40,7 +40,9 @@ export function revisionRefusal(
 const ENTRY_BYTES = 64;
 
 /** The bytes that an entry takes in an answer. */
-export function answerBytesOf({ key, value }: Pick<KvEntry, "key" | "value">): number {
+export function answerBytesOf(
+  { key, value }: Readonly<Record<"key" | "value", Uint8Array>>,
+): number {
   return key.length + value.length + ENTRY_BYTES;
 }
 

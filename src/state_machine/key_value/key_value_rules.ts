@@ -130,6 +130,7 @@ class KeyValueJudge implements MachineJudge {
         return this.#transaction(command);
       case "compact":
       case "keepHistory":
+      case "raiseRevision":
         return this.#operate("the history");
       case "setAccess":
         return { may: "operate", what: "the access rules" };

@@ -6,7 +6,7 @@
  * @module
  */
 import { ProtocolError, type RefusedError } from "../../errors.ts";
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../limits.ts";
+import { INDEX_LEAP, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../limits.ts";
 import { type Format, FORMAT_MIN, type Index, type LogTimeMs } from "../../types.ts";
 import { Command_Which } from "../../wire/format/generated/tags.ts";
 import { UnknownMemberError } from "../../wire/format/message_check.ts";
@@ -135,7 +135,7 @@ export class KeyValueStore implements HookedStateMachine {
     leases: new KeyValueLeases(),
     settings: new KeyValueSettings(),
   };
-  /** The index of the last command or tick that was applied, whatever it was answered. */
+  /** The revision of the last command or tick that was applied, whatever it was answered. */
   #revision: Index = 0;
   /** Reused for every put. */
   readonly #place: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
@@ -259,7 +259,7 @@ export class KeyValueStore implements HookedStateMachine {
     context: ApplyContext,
   ): Uint8Array | null {
     if (this.#work !== null) return this.#workOn(this.#work);
-    this.#revision = context.index;
+    this.#revision = context.index + this.#data.table.history.revisionOffset;
     this.#noteFullness();
     const answer = this.#data.leases.advance(context.logTimeMs)
       ? this.#expireAndApply(bytes, start, end)
@@ -305,7 +305,8 @@ export class KeyValueStore implements HookedStateMachine {
       command = decodeKvCommand(bytes.subarray(start, end));
     } catch (error) {
       if (error instanceof UnknownMemberError) {
-        throw newerCommandError(this.#revision, "a command of the key-value store");
+        const index = this.#revision - this.history.revisionOffset;
+        throw newerCommandError(index, "a command of the key-value store");
       }
       if (!(error instanceof ProtocolError)) throw error;
       this.#lastDigest = digestOfBytes(bytes, start, end);
@@ -315,6 +316,9 @@ export class KeyValueStore implements HookedStateMachine {
     const result = applyKeyValueCommand(this.#data, command, this.#revision);
     if (command.type === "setAccess") this.access.rulesChanged();
     if (command.type === "setQuota") this.quotaChanged();
+    if (command.type === "raiseRevision") {
+      this.#revision = Math.max(this.#revision, this.history.lastRevision);
+    }
     return "type" in result ? encodeKvResult(result) : result;
   }
 
@@ -429,7 +433,7 @@ export class KeyValueStore implements HookedStateMachine {
 
   /** Removes what has expired; see {@linkcode StateMachine.tick}. */
   tick(context: ApplyContext): void {
-    this.#revision = context.index;
+    this.#revision = context.index + this.history.revisionOffset;
     this.#noteFullness();
     const { leases } = this.#data;
     if (leases.advance(context.logTimeMs)) finish(leases.expire(this.#removeKey));
@@ -491,13 +495,16 @@ export class KeyValueStore implements HookedStateMachine {
 
   /**
    * Makes that index the newest revision, although no key changes by it: whoever has heard of later
-   * ones from the old cluster would else wait for them. See {@linkcode HookedStateMachine.renumber}.
+   * ones from the old cluster would else wait for them.
    *
    * @ignore
    */
   renumber(index: Index): void {
-    this.#revision = index;
-    if (this.history.isOn) this.history.leapTo(index);
+    const { history } = this;
+    // Revisions are indexes again, unless an import has raised them by most of that step.
+    if (index - this.#revision >= INDEX_LEAP / 2) history.revisionOffset = 0;
+    this.#revision = index + history.revisionOffset;
+    if (history.isOn) history.leapTo(this.#revision);
   }
 
   /** A hash of all keys and leases; see {@linkcode StateMachine.stateHash}. */

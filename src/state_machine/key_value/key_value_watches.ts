@@ -386,7 +386,12 @@ export class KeyValueWatches implements MachineWatches {
       const isNext = revision === next.revision && revision > history.lastRevision;
       if (isNext) this.#join(party);
       if (revision >= next.revision) continue;
-      const isLost = isPassed && revision < history.keptFrom;
+      const isLost = revision < history.keptFrom;
+      if (isLost && !isPassed) {
+        // Revisions were raised beyond it, or compacted.
+        this.#endAsCompacted(party, history);
+        continue;
+      }
       this.#takeFromBehind(party);
       this.#putBehind(party, {
         revision,

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { INDEX_LEAP } from "../../limits.ts";
+import { INDEX_LEAP, REVISION_LEAP } from "../../limits.ts";
 import type { Index } from "../../types.ts";
 import type { KeyValueHistory } from "./key_value_history.ts";
 
@@ -36,7 +36,7 @@ export function revisionBehindUndone(
     ? history.revisionOf(number)
     : isLeap(from, lastRevision)
     ? lastRevision
-    : last.index + 1;
+    : Math.max(last.index, last.command) + 1;
   if (!isLeap(from, next)) return null;
   const before = isLast && isLeap(last.command, next)
     ? last.command
@@ -44,6 +44,11 @@ export function revisionBehindUndone(
     ? history.revisionOf(number - 1)
     : history.keptFrom - 1;
   return from > before + 1 ? next : null;
+}
+
+/** Whether a revision is one of a store that was raised above another one, or above a later one. */
+export function isFarAbove(revision: Index, other: Index): boolean {
+  return revision - other >= REVISION_LEAP / 2;
 }
 
 /** No cluster lives for so many entries. */

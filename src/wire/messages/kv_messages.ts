@@ -257,6 +257,14 @@ export interface KvSetQuota {
   readonly quotaBytes: number;
 }
 
+/** Goes on far above a revision of another store, and forgets the changes before. */
+export interface KvRaiseRevision {
+  readonly type: "raiseRevision";
+  readonly above: Index;
+  /** Else a store that has keys keeps its revisions. */
+  readonly despiteKeys: boolean;
+}
+
 /** What changes the state. */
 export type KvCommand =
   | KvPut
@@ -270,7 +278,8 @@ export type KvCommand =
   | KvCompact
   | KvKeepHistory
   | KvSetAccess
-  | KvSetQuota;
+  | KvSetQuota
+  | KvRaiseRevision;
 
 /** Reads one key. */
 export interface KvGet {

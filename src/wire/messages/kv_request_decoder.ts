@@ -70,6 +70,7 @@ const COMMAND_FORMATS: Readonly<Record<Command_Which, Format>> = {
   [Command_Which.SET_ACCESS]: 3,
   [Command_Which.SET_QUOTA]: 3,
   [Command_Which.LEASE_GRANT_AS]: 4,
+  [Command_Which.RAISE_REVISION]: 5,
 };
 
 /** The format of a cluster that a command needs. */

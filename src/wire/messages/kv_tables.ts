@@ -192,6 +192,7 @@ const LATER_COMMAND_MEMBERS: Members<LaterCommand> = {
     etcdId: etcdIdAt(16),
     remainingSeconds: optional(uint32(4), 0),
   }),
+  raiseRevision: group(Command_Which.RAISE_REVISION, { above: integer(8), despiteKeys: bool(0) }),
 };
 
 /** The fields of the other ones. */

@@ -79,6 +79,8 @@ const COMMANDS: readonly KvCommand[] = [
   { type: "increment", key: bytes("k"), amount: 1 },
   { type: "increment", key: bytes("k"), amount: -1 },
   { type: "leaseGrant", ttlMs: 5 },
+  { type: "raiseRevision", above: 5, despiteKeys: false },
+  { type: "raiseRevision", above: 5, despiteKeys: true },
   { type: "leaseGrantAs", ttlMs: 5, etcdId: 5n },
   { type: "leaseGrantAs", ttlMs: 5, etcdId: -5n },
   { type: "leaseGrantAs", ttlMs: 5, etcdId: -5n, remainingSeconds: 1 },

@@ -92,7 +92,8 @@ export class NaiveKeyValueStore {
     ) return this.#applyLease(command, revision);
     if (
       command.type === "transaction" || command.type === "compact" ||
-      command.type === "keepHistory" || command.type === "setAccess" || command.type === "setQuota"
+      command.type === "keepHistory" || command.type === "setAccess" ||
+      command.type === "setQuota" || command.type === "raiseRevision"
     ) return INVALID;
     if (command.type === "deletePrefix") {
       const found = this.#withPrefix(command.prefix);

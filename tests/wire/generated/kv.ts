@@ -175,6 +175,14 @@ export class Command_LeaseGrantAs extends __S {
     setRemainingSeconds(value: number): void { __S.setUint32(4, value, this); }
     override toString(): string { return "Command_LeaseGrantAs_" + super.toString(); }
 }
+export class Command_RaiseRevision extends __S {
+    static override readonly _capnp = { displayName: "raiseRevision", id: "ad6742f3eae0c262", size: new __O(24, 3) };
+    getAbove(): bigint { return __S.getUint64(8, this); }
+    setAbove(value: bigint): void { __S.setUint64(8, value, this); }
+    getDespiteKeys(): boolean { return __S.getBit(0, this); }
+    setDespiteKeys(value: boolean): void { __S.setBit(0, value, this); }
+    override toString(): string { return "Command_RaiseRevision_" + super.toString(); }
+}
 export enum Command_Which {
     PUT = 0,
     DELETE = 1,
@@ -189,7 +197,8 @@ export enum Command_Which {
     KEEP_HISTORY = 10,
     SET_ACCESS = 11,
     SET_QUOTA = 12,
-    LEASE_GRANT_AS = 13
+    LEASE_GRANT_AS = 13,
+    RAISE_REVISION = 14
 }
 export class Command extends __S {
     static readonly PUT = Command_Which.PUT;
@@ -206,6 +215,7 @@ export class Command extends __S {
     static readonly SET_ACCESS = Command_Which.SET_ACCESS;
     static readonly SET_QUOTA = Command_Which.SET_QUOTA;
     static readonly LEASE_GRANT_AS = Command_Which.LEASE_GRANT_AS;
+    static readonly RAISE_REVISION = Command_Which.RAISE_REVISION;
     static override readonly _capnp = { displayName: "Command", id: "92343f42fbe4a8ab", size: new __O(24, 3) };
     getPut(): Command_Put {
         __S.testWhich("put", __S.getUint16(2, this), 0, this);
@@ -347,6 +357,16 @@ export class Command extends __S {
     }
     isLeaseGrantAs(): boolean { return __S.getUint16(2, this) === 13; }
     setLeaseGrantAs(): void { __S.setUint16(2, 13, this); }
+    getRaiseRevision(): Command_RaiseRevision {
+        __S.testWhich("raiseRevision", __S.getUint16(2, this), 14, this);
+        return __S.getAs(Command_RaiseRevision, this);
+    }
+    initRaiseRevision(): Command_RaiseRevision {
+        __S.setUint16(2, 14, this);
+        return __S.getAs(Command_RaiseRevision, this);
+    }
+    isRaiseRevision(): boolean { return __S.getUint16(2, this) === 14; }
+    setRaiseRevision(): void { __S.setUint16(2, 14, this); }
     override toString(): string { return "Command_" + super.toString(); }
     which(): Command_Which { return __S.getUint16(2, this); }
 }

@@ -9,6 +9,7 @@ import { RaftClient } from "../../../client/raft_client.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import type { Consistency } from "../../../wire/messages/client_messages.ts";
 import {
+  decodeKvResult,
   encodeKvCommand,
   encodeKvQuery,
   type PlainGet,
@@ -31,7 +32,7 @@ export interface BenchTargetOptions extends Reach {
   readonly maxAgeMs: number;
   readonly valueBytes: number;
   /** Called for each write that was acknowledged. */
-  readonly onAcknowledged: ((keyNumber: number, index: number) => void) | null;
+  readonly onAcknowledged: ((keyNumber: number, revision: number) => void) | null;
 }
 
 const LETTER_V = 118;
@@ -106,8 +107,9 @@ export class BenchTarget {
     const proposed = this.#clientOf(slot).propose(this.#puts.forSlot(slot.number, keyNumber));
     if (onAcknowledged === null) proposed.then(slot.succeeded, slot.failed);
     else {
-      proposed.then(({ index }) => {
-        onAcknowledged(keyNumber, index);
+      proposed.then(({ result }) => {
+        const answer = decodeKvResult(result);
+        onAcknowledged(keyNumber, answer.type === "put" ? answer.revision : 0);
         slot.succeeded();
       }, slot.failed);
     }

@@ -2,17 +2,18 @@
  * Copies keys and leases from a running etcd.
  *
  * Leases keep their ids and what is left of their time, so that clients which keep them alive go on
- * here. They run out while the rest is copied: so keys that belong to one come last, of which only
- * the ranges are remembered.
+ * here. They run out while the rest is copied: so keys that belong to one come last. They are held
+ * until then, or read a second time where they are too many.
  *
  * @module
  */
-import { prefixRange } from "../../../state_machine/key_value/key_range.ts";
+import { IMPORT_HELD_BYTES_MAX, IMPORT_LEASES_UNDER_WAY_MAX } from "../../../limits.ts";
+import { endOfRange, keyRange, prefixRange } from "../../../state_machine/key_value/key_range.ts";
+import { answerBytesOf } from "../../../state_machine/key_value/key_value_range.ts";
 import type { Index } from "../../../types.ts";
 import type { KeyValue } from "../../../wire/etcd/key_value_messages.ts";
 import type { KvKeys } from "../../../wire/messages/kv_messages.ts";
 import type { Cluster } from "../../cluster/cluster.ts";
-import type { Progress } from "../../output/progress_bar.ts";
 import type { EtcdSource } from "./etcd_source.ts";
 import { LeaseCopies } from "./lease_copies.ts";
 import { PutWindow } from "./put_window.ts";
@@ -46,47 +47,63 @@ export class EtcdImport {
     return [...this.#leases.values()].filter((id) => id !== null).length;
   }
 
-  /** Copies the keys with a prefix, and all leases where that is empty. */
-  async run(prefix: Uint8Array, progress: Progress): Promise<void> {
-    const keys = prefixRange(prefix);
-    const count = await this.#source.count(keys);
-    const leased: KvKeys[] = [];
+  /** Copies the keys with a prefix, and all leases where that is empty; tells how many so far. */
+  async run(prefix: Uint8Array, told: (count: number) => void): Promise<void> {
     try {
-      await this.#copy(keys, { leased, told: () => progress(this.#number, count) });
-      for (const range of leased) {
-        await this.#copy(range, { leased: null, told: () => progress(this.#number, count) });
+      for await (const entries of this.#leasedLast(prefixRange(prefix))) {
+        await this.#copyLeases(entries.map(({ lease }) => lease));
+        for (const entry of entries) if (!await this.#put(entry)) return;
+        told(this.#number);
       }
     } finally {
       await this.window.settled();
     }
     if (prefix.length > 0 || this.window.failure !== null) return;
-    for (const id of await this.#source.leases()) await this.#leaseOf(id);
+    await this.#copyLeases(await this.#source.leases());
   }
 
-  /** Puts the keys without a lease, and notes the ranges of the others; or puts all. */
-  async #copy(
-    range: KvKeys,
-    { leased, told }: { readonly leased: KvKeys[] | null; readonly told: () => void },
-  ): Promise<void> {
-    let run: Uint8Array | null = null;
-    for await (const page of this.#source.pages(range)) {
-      for (const entry of page) {
-        const isLater = leased !== null && entry.lease !== 0n;
-        if (isLater) run ??= entry.key;
-        else {
-          if (run !== null) leased!.push({ key: run, end: entry.key });
-          run = null;
-          if (!await this.#put(entry)) return;
-        }
-      }
-      told();
+  /** The keys without a lease, then the others, some at a time. */
+  async *#leasedLast(keys: KvKeys): AsyncGenerator<readonly KeyValue[], void> {
+    const held: (readonly KeyValue[])[] = [];
+    let heldBytes = 0;
+    let first: Uint8Array | null = null;
+    let last = keys.key;
+    for await (const page of this.#source.pages(keys)) {
+      yield page.filter(({ lease }) => lease === 0n);
+      const leased = page.filter(({ lease }) => lease !== 0n);
+      if (leased.length === 0) continue;
+      for (const entry of leased) heldBytes += answerBytesOf(entry);
+      if (heldBytes <= IMPORT_HELD_BYTES_MAX) held.push(leased);
+      else first ??= leased[0]!.key;
+      last = leased.at(-1)!.key;
     }
-    if (run !== null) leased!.push({ key: run, end: range.end });
+    yield* held;
+    if (first === null) return;
+    const rest = { key: first, end: endOfRange(keyRange(last))! };
+    for await (const page of this.#source.pages(rest)) {
+      yield page.filter(({ lease }) => lease !== 0n);
+    }
+  }
+
+  /** Copies those that were not, several at a time. */
+  async #copyLeases(etcdIds: readonly bigint[]): Promise<void> {
+    const wanted = [...new Set(etcdIds)].filter((id) => id !== 0n && !this.#leases.has(id));
+    const copyNext = async (): Promise<void> => {
+      try {
+        for (let id = wanted.pop(); id !== undefined; id = wanted.pop()) await this.#copyLease(id);
+      } finally {
+        // Where one fails, no more are begun.
+        wanted.length = 0;
+      }
+    };
+    const copying = Array.from({ length: IMPORT_LEASES_UNDER_WAY_MAX }, copyNext);
+    await Promise.allSettled(copying);
+    await Promise.all(copying);
   }
 
   async #put({ key, value, lease }: KeyValue): Promise<boolean> {
     const number = this.#number += 1;
-    const leaseId = lease === 0n ? 0 : await this.#leaseOf(lease);
+    const leaseId = lease === 0n ? 0 : this.#leases.get(lease) ?? null;
     if (leaseId === null) {
       this.#copies.expired += 1;
       return true;
@@ -96,14 +113,11 @@ export class EtcdImport {
     return await this.window.add({ number, key, bytes: key.length + value.length, send });
   }
 
-  async #leaseOf(etcdId: bigint): Promise<Index | null> {
-    const known = this.#leases.get(etcdId);
-    if (known !== undefined) return known;
+  async #copyLease(etcdId: bigint): Promise<void> {
     const { ttl, grantedTtl } = await this.#source.lease(etcdId);
     // What is left is told in whole seconds.
     const time = { ttlMs: 1000 * grantedTtl, remainingMs: 1000 * (ttl + 1) };
     const id = ttl < 0 ? null : await this.#copies.grant(etcdId, time);
     this.#leases.set(etcdId, id);
-    return id;
   }
 }

@@ -57,7 +57,7 @@ export class EtcdSource {
   readonly #name: string;
   #limit = KEYS_FIRST;
   /** What proves the user; null before it was asked for, empty where the etcd has no users. */
-  #token: string | null = null;
+  #token: Promise<string> | null = null;
 
   /** Asks nothing yet. */
   constructor(options: EtcdSourceOptions) {
@@ -171,12 +171,12 @@ export class EtcdSource {
   async #requestAsUser(path: string, body: string): Promise<HttpReply> {
     const { user } = this.#options;
     if (user === undefined) return await this.#request(path, body);
-    this.#token ??= await this.#signIn(user);
-    const reply = await this.#request(path, body);
+    const token = this.#token ??= this.#signIn(user);
+    const reply = await this.#request(path, body, await token);
     if (reply.status === 200 || !TOKEN_ENDED.test(reply.text)) return reply;
-    this.#token = null;
-    this.#token = await this.#signIn(user);
-    return await this.#request(path, body);
+    // Requests that are under way together get one new token.
+    if (this.#token === token) this.#token = this.#signIn(user);
+    return await this.#request(path, body, await this.#token);
   }
 
   /** Asks for a token. */
@@ -192,10 +192,10 @@ export class EtcdSource {
     });
   }
 
-  async #request(path: string, body?: string): Promise<HttpReply> {
+  async #request(path: string, body?: string, token = ""): Promise<HttpReply> {
     const { request, host, port, tls } = this.#options;
     const limits = { timeoutMs: ANSWER_MS_MAX, bytesMax: ETCD_ANSWER_BYTES_MAX };
-    const headers = this.#token ? { authorization: this.#token } : {};
+    const headers = token === "" ? {} : { authorization: token };
     try {
       return await request({ host, port, tls, path, headers, ...(body && { body }), ...limits });
     } catch (error) {

@@ -7,18 +7,22 @@ import { splitAddress } from "../../../address.ts";
 import {
   address,
   data,
+  integer,
   optional,
   settings,
   type SettingValues,
   text,
 } from "../../../config/settings.ts";
 import { UsageError } from "../../../config/usage_error.ts";
+import { REVISION_ABOVE_MAX } from "../../../limits.ts";
+import { prefixRange } from "../../../state_machine/key_value/key_range.ts";
 import { EtcdImport } from "./etcd_import.ts";
 import { EtcdSource } from "./etcd_source.ts";
 import { type ImportFile, openImport } from "./import_file.ts";
 import { LeaseCopies } from "./lease_copies.ts";
 import { PutWindow } from "./put_window.ts";
 import { refuseEtcdDirectory } from "../../../storage/directory/etcd_directory.ts";
+import { raiseRevision } from "./revision_raise.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { counted } from "../../../counted.ts";
 import { reportError } from "../../errors/error_report.ts";
@@ -36,12 +40,17 @@ interface Import {
   leases: number;
   /** Keys that had flags, which are not kept. */
   flags: number;
+  /** What became of the revisions; null before the first key. */
+  revisionNotes: string[] | null;
   /** What is wrong with a record; nothing was sent of it and of those behind it. */
   badRecord: { readonly number: number; readonly fault: UsageError } | null;
 }
 
 /** Sends what the records say, until one is bad or one is not applied. */
-async function sendRecords(context: CommandContext, file: string): Promise<Import> {
+async function sendRecords(
+  context: CommandContext,
+  { file, above }: { readonly file: string; readonly above: number | undefined },
+): Promise<Import> {
   const { host, globals: { timeoutMs, yes: areEmptyMeant } } = context;
   const cluster = await context.cluster();
   const { keyValue } = cluster;
@@ -52,16 +61,19 @@ async function sendRecords(context: CommandContext, file: string): Promise<Impor
     ? standardInputOf(host, ["name a file, or give it one: raft import < FILE"])
     : host.files.chunks(file);
   const totalBytes = isInput ? 0 : await files.size(file) ?? 0;
-  const { unit, records } = await openImport(pieces, { areEmptyMeant });
+  const { unit, records, revision: source } = await openImport(pieces, { areEmptyMeant });
   const copies = new LeaseCopies(cluster, { timeoutMs });
   const window = new PutWindow();
-  const result: Import = { window, unit, copies, leases: 0, flags: 0, badRecord: null };
+  const counts = { leases: 0, flags: 0 };
+  const result: Import = { window, unit, copies, ...counts, revisionNotes: null, badRecord: null };
   await withProgress(context, "importing", async (progress) => {
     let number = 1;
     try {
       for await (const record of records) {
         number = record.number;
         const { key, value, ttlMs, etcdLease, hadLease, hadFlags } = record.read();
+        // Not for a file that is wrong from its first key on.
+        result.revisionNotes ??= await raiseRevision(context, { source, above });
         const leaseId = etcdLease && await copies.grantIfPossible(etcdLease.etcdId, {
           ttlMs: etcdLease.ttlMs,
           remainingMs: ttlMs!,
@@ -80,6 +92,7 @@ async function sendRecords(context: CommandContext, file: string): Promise<Impor
         if (!isSent) break;
         if (totalBytes > 0) progress(record.endBytes, totalBytes);
       }
+      result.revisionNotes ??= await raiseRevision(context, { source, above });
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
       result.badRecord = { number, fault: error };
@@ -91,7 +104,7 @@ async function sendRecords(context: CommandContext, file: string): Promise<Impor
 }
 
 /** What could not be kept. */
-function notesOf({ unit, copies: { expired }, leases, flags }: Import): string[] {
+function notesOf({ unit, copies: { expired }, leases, flags, revisionNotes }: Import): string[] {
   const time = unit === "line"
     ? "and now have the time that was left"
     : "whose time is not in the file: they now stay until they are deleted";
@@ -99,10 +112,17 @@ function notesOf({ unit, copies: { expired }, leases, flags }: Import): string[]
     ...(leases === 0 ? [] : [`${leases} of them belonged to leases, ${time}`]),
     ...expiredNote(expired),
     ...(flags === 0 ? [] : [`${flags} of them had flags, which are not kept`]),
+    ...revisionNotes ?? [],
   ];
 }
 
-const etcdSettings = settings({
+const importSettings = settings({
+  above: optional(integer({
+    placeholder: "REVISION",
+    summary: "Go on above this revision, also in a store that has keys",
+    min: 0,
+    max: REVISION_ABOVE_MAX,
+  })),
   fromEtcd: optional(address({
     placeholder: "HOST:PORT",
     summary: "Copy from a running etcd, where its clients connect",
@@ -127,7 +147,7 @@ const etcdSettings = settings({
   })),
 });
 
-type EtcdFlags = SettingValues<(typeof etcdSettings)["shape"]>;
+type EtcdFlags = SettingValues<(typeof importSettings)["shape"]>;
 
 /** Says how to ask an etcd; checks that it is one. */
 async function openEtcd({ host }: CommandContext, flags: EtcdFlags): Promise<EtcdSource> {
@@ -158,8 +178,18 @@ async function importFromEtcd(context: CommandContext, flags: EtcdFlags): Promis
   const copy = new EtcdImport(source, await context.cluster(), { timeoutMs });
   const prefix = new TextEncoder().encode(flags.prefix ?? "");
   const show = (count: number): string => counted(count, "key");
+  const count = await source.count(prefixRange(prefix));
+  const revisionNotes = await raiseRevision(context, {
+    source: source.revision,
+    above: flags.above,
+  });
   try {
-    await withProgress(context, "importing", (progress) => copy.run(prefix, progress), show);
+    await withProgress(
+      context,
+      "importing",
+      (progress) => copy.run(prefix, (done) => progress(done, count)),
+      show,
+    );
   } catch (error) {
     if (copy.window.applied === 0) throw error;
     throw endedEarly(error, { what: "the import ended early", keys: copy.window.applied });
@@ -173,7 +203,7 @@ async function importFromEtcd(context: CommandContext, flags: EtcdFlags): Promis
   return {
     document: { keys, leases, expired, etcdRevision: source.revision },
     text: `imported ${copied}, as of revision ${source.revision}`,
-    notes: expiredNote(expired),
+    notes: [...expiredNote(expired), ...revisionNotes],
   };
 }
 
@@ -238,7 +268,7 @@ export const importKeys = declareCommand({
   isWrite: true,
   summary: "Import keys: an export of raft, consul or etcd, or a running etcd",
   description: "Reads FILE or standard input, and puts each key. Other keys stay as they are, " +
-    "and revisions are those of this cluster. The file may be of raft export, of consul kv " +
+    "and revisions are given by this cluster. The file may be of raft export, of consul kv " +
     "export, of etcdctl get --prefix '' -w json, or one JSON object of keys and texts.\n\nIn a " +
     "file of raft export a key with ttlMs lives that long from now on. A lease whose id a client " +
     "of etcd's API has chosen is created again, for that client to keep alive; the keys of other " +
@@ -249,7 +279,11 @@ export const importKeys = declareCommand({
     "it are imported, those after it are not. The same import may be repeated.\n\nWith " +
     "--from-etcd the keys come from a running etcd, 3.4 or later, all as of one revision. Leases " +
     "keep their ids and the time that is left, so that clients can go on keeping them alive once " +
-    "they reach this cluster instead: raft start --etcd.\n\n--timeout is the time for each put.",
+    "they reach this cluster instead: raft start --etcd.\n\nAn empty store that gets the " +
+    "keys of an etcd, running or by a file, goes on 10^9 above its revision and tells earlier " +
+    "ones as compacted: so clients that go on running read anew. A store that has keys does so " +
+    "only with --above, and forgets its history then. One that is far above already stays as it " +
+    "is.\n\n--timeout is the time for each put.",
   examples: {
     "raft import all.jsonl": "from a file",
     "consul kv export | raft import": "all keys of a consul",
@@ -260,17 +294,18 @@ export const importKeys = declareCommand({
   arguments: settings({
     file: optional(text({ placeholder: "FILE", summary: "The export; - is standard input" })),
   }),
-  options: etcdSettings,
+  options: importSettings,
   async run(context, { arguments: { file: named }, options }) {
     if (options.fromEtcd !== undefined) {
       if (named === undefined) return await importFromEtcd(context, options);
       throw new UsageError("Cannot use both FILE and --from-etcd");
     }
-    if (Object.values(options).some((value) => value !== undefined)) {
+    const { above, ...ofEtcd } = options;
+    if (Object.values(ofEtcd).some((value) => value !== undefined)) {
       throw new UsageError("--prefix and --etcd-… go with --from-etcd, which is not there");
     }
     const file = named ?? "-";
-    const result = await sendRecords(context, file);
+    const result = await sendRecords(context, { file, above });
     checkComplete(result);
     const { window: { applied: keys }, leases, flags } = result;
     return {

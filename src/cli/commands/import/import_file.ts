@@ -7,6 +7,7 @@
 import { UsageError } from "../../../config/usage_error.ts";
 import { IMPORT_HELD_BYTES_MAX } from "../../../limits.ts";
 import { toText } from "../../../runtime/escaped_text.ts";
+import { INTEGER_MAX } from "../../../types.ts";
 import { parseConsulKey, parseEtcdKey, splitList } from "./foreign_export.ts";
 import { type ImportedItem, parseKeyLine } from "./key_line.ts";
 import { type KeyMap, readKeyMap } from "./key_map.ts";
@@ -28,6 +29,8 @@ export interface ImportFile {
   /** What its records are called. */
   readonly unit: "line" | "key";
   readonly records: AsyncIterable<ImportRecord>;
+  /** That of the etcd whose keys they are. */
+  readonly revision?: number | undefined;
 }
 
 /** How a text begins that Windows has saved: with a mark, or with the zeros of its first sign. */
@@ -43,6 +46,7 @@ const HEAD_BYTES = 1024;
 /** How the documents of others begin, and what more has to be seen of. */
 const CONSUL = /^\s*\[/;
 const ETCD = /^\s*\{\s*"(header|kvs|count|more)"(?!\s*:\s*")/;
+const ETCD_REVISION = /"header"\s*:\s*\{[^}]*"revision"\s*:\s*"?(\d+)["\s,}]/;
 const UNDECIDED = /^\s*(\{\s*("[^"]*("\s*(:\s*)?)?)?)?$/;
 
 /** How {@linkcode openImport} reads. */
@@ -73,8 +77,11 @@ export async function openImport(
   const { head, all: records } = await peek(text, (head) => !UNDECIDED.test(head));
   if (CONSUL.test(head)) return { unit: "key", records: keysOf(records, parseConsulKey) };
   if (ETCD.test(head)) {
-    const keys = keysOf(records, parseEtcdKey);
-    return { unit: "key", records: areEmptyMeant ? keys : await withValues(keys) };
+    const { head: opening, all: list } = await peek(records, (head) => head.includes('"kvs"'));
+    const digits = ETCD_REVISION.exec(opening)?.[1];
+    const revision = digits === undefined ? undefined : Math.min(Number(digits), INTEGER_MAX);
+    const keys = keysOf(list, parseEtcdKey);
+    return { unit: "key", records: areEmptyMeant ? keys : await withValues(keys), revision };
   }
   refuseText(head);
   const { pieces: again, map } = await readKeyMap(records);

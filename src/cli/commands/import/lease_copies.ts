@@ -38,7 +38,7 @@ export class LeaseCopies {
   readonly #timeoutMs: number;
   readonly #granted = new Map<bigint, Index | null>();
   /** Those of earlier imports. */
-  #known: ReadonlyMap<string, Index> | null = null;
+  #known: Promise<ReadonlyMap<string, Index>> | null = null;
 
   /** Copies to this cluster. */
   constructor(cluster: Cluster, { timeoutMs }: { readonly timeoutMs: number }) {
@@ -94,15 +94,16 @@ export class LeaseCopies {
     return await window.add({ number, key, bytes: key.length + value.length, send });
   }
 
-  async #knownId(etcdId: bigint): Promise<Index> {
-    if (this.#known === null) {
-      const known = new Map<string, Index>();
-      for await (const { id, etcdId } of this.#cluster.keyValue.leases()) {
-        if (etcdId !== undefined) known.set(etcdId, id);
-      }
-      this.#known = known;
+  async #listKnown(): Promise<ReadonlyMap<string, Index>> {
+    const known = new Map<string, Index>();
+    for await (const { id, etcdId } of this.#cluster.keyValue.leases()) {
+      if (etcdId !== undefined) known.set(etcdId, id);
     }
-    const id = this.#known.get(formatEtcdId(etcdId));
+    return known;
+  }
+
+  async #knownId(etcdId: bigint): Promise<Index> {
+    const id = (await (this.#known ??= this.#listKnown())).get(formatEtcdId(etcdId));
     if (id !== undefined) return id;
     throw new CommandFailure(`lease ${etcdId} of an etcd has the number of another one here`, {
       exit: ExitCode.refused,

@@ -182,6 +182,10 @@ function keyValueCommand(bytes: Uint8Array, { isWhole }: DecodeOptions): Decoded
       const text = `grant the lease ${etcdId} of etcd for ${formatDuration(command.ttlMs)}`;
       return { document: { ...command, etcdId }, text };
     }
+    case "raiseRevision": {
+      const when = command.despiteKeys ? "" : " if there is no key";
+      return { document: { ...command }, text: `go on above revision ${command.above}${when}` };
+    }
     default:
       return { document: { ...command }, text: numbersText(command) };
   }

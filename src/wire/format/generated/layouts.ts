@@ -703,7 +703,7 @@ export const kvCommandLayout: StructLayout = {
   pointers: 3,
   body: {
     tagByte: 2,
-    tagCount: 14,
+    tagCount: 15,
     fields: [
       { kind: "group", name: "put", tag: 0, body: {
         tagByte: -1,
@@ -812,6 +812,13 @@ export const kvCommandLayout: StructLayout = {
         tagCount: 0,
         fields: [
           { kind: "integer", name: "ttlMs", tag: -1, byte: 8, signed: false },
+        ],
+      } },
+      { kind: "group", name: "raiseRevision", tag: 14, body: {
+        tagByte: -1,
+        tagCount: 0,
+        fields: [
+          { kind: "integer", name: "above", tag: -1, byte: 8, signed: false },
         ],
       } },
     ],

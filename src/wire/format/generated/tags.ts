@@ -63,7 +63,8 @@ export enum Command_Which {
     KEEP_HISTORY = 10,
     SET_ACCESS = 11,
     SET_QUOTA = 12,
-    LEASE_GRANT_AS = 13
+    LEASE_GRANT_AS = 13,
+    RAISE_REVISION = 14
 }
 export enum Operation_Which {
     RANGE = 0,

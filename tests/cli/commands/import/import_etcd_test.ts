@@ -4,6 +4,8 @@ import { describe, it } from "node:test";
 import type { HttpReply, HttpRequestOptions } from "../../../../src/runtime/process.ts";
 import { NetworkError } from "../../../../src/runtime/runtime.ts";
 import { toBase64 } from "../../../../src/runtime/base64.ts";
+import { DeniedError } from "../../../../src/errors.ts";
+import { IMPORT_HELD_BYTES_MAX } from "../../../../src/limits.ts";
 import { FakeCluster } from "../../fake_cluster.ts";
 import { FakeHost } from "../../fake_host.ts";
 import { runLine } from "../../run_line.ts";
@@ -19,6 +21,10 @@ class FakeEtcd {
   fault: Partial<HttpReply> | null = null;
   /** The longest page, in keys: a longer one has too many bytes. */
   keysMax = 5;
+  /** What the values of keys with a lease end with. */
+  padding = "";
+  /** How many keys it has sent. */
+  sentCount = 0;
   readonly keys = Array.from({ length: 50 }, (_, at) => `k${String(at).padStart(2, "0")}`);
 
   constructor() {
@@ -49,10 +55,11 @@ class FakeEtcd {
     if (limit > this.keysMax) throw new NetworkError("EMSGSIZE", "The answer is too long");
     const kvs = found.slice(0, limit).map((key) => ({
       key: toBase64(encoder.encode(key)),
-      value: toBase64(encoder.encode(`value of ${key}`)),
+      value: btoa(`value of ${key}${/[13]./.test(key) ? this.padding : ""}`),
       ...(/[13]./.test(key) ? { lease: "7587881230712834567" } : {}),
       ...(key === "k49" ? { lease: "-3" } : {}),
     }));
+    this.sentCount += kvs.length;
     return { header, kvs, more: found.length > limit };
   }
 }
@@ -61,15 +68,66 @@ describe("raft import --from-etcd", () => {
   it("copies keys page by page, and leases with their ids and what is left of them", async () => {
     const cluster = new FakeCluster();
     cluster.propose = cluster.leases.propose as FakeCluster["propose"];
-    for (const time of ["first", "again"]) {
+    const raised = "revisions go on from 1000000077, far above 77; earlier ones are compacted\n";
+    for (const [time, note] of [["first", raised], ["again", ""]]) {
       const { host } = new FakeEtcd();
       const { output, errors } = await runLine([...FROM, "-o", "json"], { host, cluster });
-      assert.equal(errors, "left out 1 key, whose lease has ended meanwhile\n", time);
+      assert.equal(errors, `left out 1 key, whose lease has ended meanwhile\n${note}`, time);
       const copied = { keys: 49, leases: 1, expired: 1, etcdRevision: 77 };
       assert.deepEqual(JSON.parse(output), copied, time);
     }
     const { output } = await runLine(["lease", "ls"], { cluster });
     assert.match(output, /^\d+ {2}20s of 1m left {2}20 keys {2}etcd: 694d91c6ea7e0a07\n$/);
+  });
+
+  it("reads keys with leases once, and twice only those that it cannot hold", async () => {
+    for (const padding of [0, IMPORT_HELD_BYTES_MAX / 16]) {
+      const [etcd, cluster] = [new FakeEtcd(), new FakeCluster()];
+      cluster.propose = cluster.leases.propose as FakeCluster["propose"];
+      etcd.padding = " ".repeat(padding);
+      const { output } = await runLine(FROM, { host: etcd.host, cluster });
+      assert.match(output, /^imported 49 keys/);
+      assert.equal(cluster.items.size, 49);
+      assert.equal(etcd.sentCount > 50, padding > 0);
+    }
+  });
+
+  it("leaves the revisions of a store with keys, and names the flag that raises them", async () => {
+    const cluster = new FakeCluster();
+    const { history } = cluster.leases.store;
+    await cluster.keyValue.put("mine", "1", { lifetime: { type: "ttl", ttlMs: 9_000 } });
+    const run = (...flags: string[]) =>
+      runLine([...FROM, "--prefix", "k2", ...flags], { host: new FakeEtcd().host, cluster });
+    assert.match((await run()).errors, /keeps its own revisions.*controllers.*--above 77/s);
+    assert.equal(history.lastRevision, 41);
+    await run("--above", "0");
+    assert.equal(history.lastRevision, 1_000_000_077);
+    const { output } = await runLine(["wait", "index", "1000000077"], {
+      cluster: Object.assign(cluster, { query: cluster.leases.query }),
+    });
+    assert.equal(output, "committed 1000000077\n");
+  });
+
+  it("imports where it may not raise revisions, unless it was told to raise them", async () => {
+    const cluster = new FakeCluster();
+    cluster.propose = () => Promise.reject(new DeniedError("Cannot operate"));
+    const run = (...flags: string[]) =>
+      runLine([...FROM, "--prefix", "k2", ...flags], { host: new FakeEtcd().host, cluster });
+    assert.equal((await run("--above", "77")).exit, 8);
+    assert.equal(cluster.items.size, 0);
+    assert.match((await run()).errors, /keeps its own revisions.*Cannot operate/);
+    assert.equal(cluster.items.size, 10);
+  });
+
+  it("goes on above the revision in a file of etcd's, unless that is wrong", async () => {
+    const lastAfter = async (kvs: string): Promise<number> => {
+      const [host, cluster] = [new FakeHost(), new FakeCluster()];
+      host.files.set("all", `{"header":{"cluster_id":1,"revision":77},"kvs":[${kvs}]}`);
+      await runLine(["import", "all"], { host, cluster });
+      return cluster.leases.store.history.lastRevision;
+    };
+    assert.equal(await lastAfter('{"key":"YQ==","value":"YQ=="}'), 1_000_000_077);
+    assert.equal(await lastAfter('{"key":7}'), 0);
   });
 
   it("copies what begins with a prefix", async () => {
