@@ -31,11 +31,16 @@ export interface ControlPlaneOptions {
   readonly endpoints: readonly string[];
   /** Free ports, one for each of the two. */
   readonly ports: readonly number[];
+  /** More flags of the controller manager. */
+  readonly controllerFlags?: readonly string[];
 }
 
 export class ControlPlane {
   readonly #options: ControlPlaneOptions;
   readonly #started: OwnProcess[] = [];
+  #server: OwnProcess | null = null;
+  /** The flags of the API server, but for where etcd is. */
+  #serverFlags: readonly string[] = [];
 
   constructor(options: ControlPlaneOptions) {
     this.#options = options;
@@ -48,15 +53,14 @@ export class ControlPlane {
     const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
     const key = this.#write("accounts.key", privateKey.export({ type: "pkcs1", format: "pem" }));
     const certificates = this.#path("certificates");
-    this.#start("kube-apiserver", [
-      `--etcd-servers=${endpoints.map((endpoint) => `http://${endpoint}`).join(",")}`,
+    this.#serverFlags = [
       ...[COMPACTION, "--bind-address=127.0.0.1", `--secure-port=${port}`],
       ...[`--cert-dir=${certificates}`],
       ...[`--advertise-address=${ADVERTISED}`, "--service-cluster-ip-range=10.0.0.0/24"],
       `--token-auth-file=${this.#write("tokens.csv", `${token},admin,admin,system:masters\n`)}`,
       ...["--authorization-mode=RBAC", "--service-account-issuer=https://localhost"],
       ...[`--service-account-key-file=${key}`, `--service-account-signing-key-file=${key}`],
-    ]);
+    ];
     const cluster = {
       server: `https://127.0.0.1:${port}`,
       "certificate-authority": join(certificates, "apiserver.crt"),
@@ -71,20 +75,35 @@ export class ControlPlane {
         "current-context": "demo",
       }),
     );
+    await this.startServer(endpoints);
+    this.#start("kube-controller-manager", [
+      ...[`--kubeconfig=${settings}`, `--controllers=${CONTROLLERS.join(",")}`],
+      ...["--bind-address=127.0.0.1", `--secure-port=${controllersPort}`],
+      ...[`--cert-dir=${certificates}`, `--service-account-private-key-file=${key}`],
+      ...this.#options.controllerFlags ?? [],
+    ]);
+  }
+
+  /** Starts the API server on these servers of etcd's API; resolves when it is ready. */
+  async startServer(endpoints: readonly string[]): Promise<void> {
+    const server = this.#server = this.#start("kube-apiserver", [
+      `--etcd-servers=${endpoints.map((endpoint) => `http://${endpoint}`).join(",")}`,
+      ...this.#serverFlags,
+    ]);
     await eventually({
       what: "the API server to be ready",
       withinMs: READY_MS_MAX,
       look: async () => {
         const answer = this.run("get", "--raw", "/readyz");
-        assert.ok(this.#started[0]!.isRunning, "The API server has ended");
+        assert.ok(server.isRunning, "The API server has ended");
         return (await answer.ended).code === 0 || null;
       },
     });
-    this.#start("kube-controller-manager", [
-      ...[`--kubeconfig=${settings}`, `--controllers=${CONTROLLERS.join(",")}`],
-      ...["--bind-address=127.0.0.1", `--secure-port=${controllersPort}`],
-      ...[`--cert-dir=${certificates}`, `--service-account-private-key-file=${key}`],
-    ]);
+  }
+
+  /** Ends the API server alone. */
+  async stopServer(): Promise<void> {
+    await this.#server?.kill();
   }
 
   /** Starts `kubectl`. */
@@ -113,9 +132,11 @@ export class ControlPlane {
     await Promise.all(this.#started.map((started) => started.kill()));
   }
 
-  #start(name: string, words: readonly string[]): void {
+  #start(name: string, words: readonly string[]): OwnProcess {
     const logPath = this.#path(`${name}.log`);
-    this.#started.push(new OwnProcess({ command: [name, ...words], logPath }));
+    const started = new OwnProcess({ command: [name, ...words], logPath });
+    this.#started.push(started);
+    return started;
   }
 
   #path(name: string): string {
