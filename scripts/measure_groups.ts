@@ -4,14 +4,19 @@
  * one more process, to every cluster alike. Leaders are spread over the processes.
  *
  * Usage: bun scripts/measure_groups.ts [--groups 1,2,4] [--rounds 3] [--for SECONDS]
- *        [--in-flight 64] [--value-bytes 128] [--folder DIR]
+ *        [--in-flight 64] [--value-bytes 128] [--folder DIR] [--runtime bun|node]
+ *        [--idle] [--checkouts DIR,DIR]
  *
- * It takes 2 minutes, and prints a line for each measurement and the medians in the end. Where all
- * run on one machine they share its processors: what several machines give is not measured here.
+ * With --idle there is no load and, unless told, a hundred groups: it measures disk, memory and
+ * processor of a process at rest, and how long all take to be ready, new and after a kill (Linux
+ * only). --checkouts runs the example of each of these in turn, in place of this one's.
+ *
+ * It takes 2 minutes a checkout, and prints a line for each measurement and the medians in the end.
+ * All share the processors of one machine: what several machines give is not measured here.
  */
-import { mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { KeyPicker } from "../src/cli/commands/bench/bench_keys.ts";
@@ -21,30 +26,44 @@ import { RaftClient } from "../src/client/raft_client.ts";
 import { detectRuntime } from "../src/runtime/detect.ts";
 import { findFreePorts } from "../tests/e2e/kit/free_ports.ts";
 import { OwnProcess } from "../tests/e2e/kit/own_process.ts";
+import { endOnSignal } from "./bench/end_on_signal.ts";
+import { measureIdleGroups } from "./bench/idle_groups.ts";
 import { describeMachine } from "./bench/machine.ts";
 import { readOptions, readPositive, readWholeNumber, refuse } from "./command_line.ts";
 
+const EXAMPLE = "examples/groups.ts";
 const NODES = 3;
 const KEYS = 10_000;
 const WARM_UP_MS = 2_000;
 const START_TIMEOUT_MS = 60_000;
 
 const values = readOptions(import.meta.url, {
-  "groups": { type: "string", default: "1,2,4" },
+  "groups": { type: "string" },
   "rounds": { type: "string", default: "3" },
   "for": { type: "string", default: "8" },
   "in-flight": { type: "string", default: "64" },
   "value-bytes": { type: "string", default: "128" },
   "folder": { type: "string", default: tmpdir() },
+  "runtime": { type: "string", default: "bun" },
+  "idle": { type: "boolean", default: false },
+  "checkouts": { type: "string", default: fileURLToPath(new URL("..", import.meta.url)) },
 });
-const counts = values.groups.split(",").map(Number);
+const counts = (values.groups ?? (values.idle ? "100" : "1,2,4")).split(",").map(Number);
 if (!counts.every((count) => Number.isSafeInteger(count) && count > 0)) {
   refuse(`--groups: want numbers such as 1,2,4, not "${values.groups}"`);
 }
 const rounds = readWholeNumber(values, "rounds");
 const durationMs = 1_000 * readPositive(values, "for");
-const inFlight = readWholeNumber(values, "in-flight", Math.max(...counts));
+const inFlight = readWholeNumber(values, "in-flight", values.idle ? 1 : Math.max(...counts));
 const valueBytes = readWholeNumber(values, "value-bytes");
+const launcher = new Map([
+  ["bun", [process.execPath]],
+  ["node", ["node", "--import", import.meta.resolve("tsx")]],
+]).get(values.runtime) ?? refuse(`--runtime: want bun or node, not "${values.runtime}"`);
+const checkouts = values.checkouts.split(",").map((path) => resolve(path));
+for (const checkout of checkouts) {
+  if (!existsSync(join(checkout, EXAMPLE))) refuse(`--checkouts: "${checkout}" has no ${EXAMPLE}`);
+}
 const runtime = await detectRuntime();
 
 /** Has each cluster led by another process, as far as there are some. */
@@ -82,39 +101,54 @@ async function measure(endpoints: readonly string[], names: readonly string[]): 
   return Math.round(rates.reduce((sum, rate) => sum + rate, 0));
 }
 
-/** Starts the processes with so many clusters, and measures them. */
-async function run(groupCount: number): Promise<number> {
+/** Starts the processes of a checkout with so many clusters, and measures them. */
+async function run(checkout: string, groupCount: number): Promise<Record<string, number>> {
   const folder = mkdtempSync(join(values.folder, "raft-groups-"));
-  const example = fileURLToPath(new URL("../examples/groups.ts", import.meta.url));
+  const example = [...launcher, join(checkout, EXAMPLE)];
   const names = Array.from({ length: groupCount }, (_, position) => `group-${position + 1}`);
   const endpoints = (await findFreePorts(NODES)).map((port) => `127.0.0.1:${port}`);
-  const processes = endpoints.map((_, position) =>
-    new OwnProcess({
-      command: [process.execPath, example, String(position + 1), names.join(), ...endpoints],
-      folder,
-      logPath: join(folder, `${position + 1}.log`),
-    })
-  );
+  let processes: readonly OwnProcess[] = [];
+  const start = () =>
+    processes = endpoints.map((_, position) =>
+      new OwnProcess({
+        command: [...example, `${position + 1}`, names.join(), ...endpoints],
+        folder,
+      })
+    );
   try {
+    if (values.idle) {
+      return await measureIdleGroups({ start, folder, groupCount, restMs: durationMs });
+    }
+    start();
     await spreadLeaders(endpoints, names);
-    return await measure(endpoints, names);
+    return { putsASecond: await measure(endpoints, names) };
   } finally {
     await Promise.all(processes.map((one) => one.kill()));
     rmSync(folder, { recursive: true, force: true });
   }
 }
 
-console.log(JSON.stringify(describeMachine()));
-const measured = new Map(counts.map((count) => [count, [] as number[]]));
+function print(line: object): void {
+  const rounded = (value: unknown) => typeof value === "number" ? Number(value.toFixed(1)) : value;
+  console.log(JSON.stringify(line, (_, value) => rounded(value)));
+}
+
+endOnSignal();
+print(describeMachine());
+const cases = counts.flatMap((groups) =>
+  checkouts.map((checkout) => ({ checkout, groups, results: [] as Record<string, number>[] }))
+);
 for (let round = 1; round <= rounds; round += 1) {
-  for (const count of counts) {
-    const putsASecond = await run(count);
-    measured.get(count)!.push(putsASecond);
-    console.log(JSON.stringify({ round, groups: count, putsASecond }));
+  for (const { checkout, groups, results } of cases) {
+    results.push(await run(checkout, groups));
+    print({ round, checkout, groups, ...results.at(-1) });
   }
 }
-for (const [groups, rates] of measured) {
-  const median = rates.toSorted((a, b) => a - b)[Math.floor(rates.length / 2)];
-  console.log(`${groups} ${groups === 1 ? "group" : "groups"}: ${median} puts a second`);
+for (const { checkout, groups, results } of cases) {
+  const medians = Object.keys(results[0]!).map((name) => [
+    name,
+    results.map((result) => result[name]!).toSorted((a, b) => a - b)[Math.floor(rounds / 2)],
+  ]);
+  print({ round: "median", checkout, groups, ...Object.fromEntries(medians) });
 }
 process.exit();

@@ -1,0 +1,75 @@
+/**
+ * The price of groups that do nothing, in the three processes of examples/groups.ts: disk, memory,
+ * processor at rest, and the time to start, new and again.
+ *
+ * @module
+ */
+import { readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
+import { memoryMebibytes, processorSeconds } from "./processes.ts";
+
+/** What elections and compilers leave to do is over after that. */
+const SETTLE_MS = 20_000;
+const LOOK_MS = 50;
+const READY_MS_MAX = 300_000;
+const BLOCK_BYTES = 512;
+
+/** What is measured. */
+interface IdleGroupsOptions {
+  /** Starts the processes, which keep their output, and their data in `folder`. */
+  readonly start: () => readonly OwnProcess[];
+  readonly folder: string;
+  readonly groupCount: number;
+  readonly restMs: number;
+}
+
+/** Figures by their names; each but the seconds until all are ready is the mean of a process. */
+export async function measureIdleGroups(
+  options: IdleGroupsOptions,
+): Promise<Record<string, number>> {
+  let processes: readonly OwnProcess[] = [];
+  const mean = (read: (pid: number) => number | null): number =>
+    processes.reduce((sum, { pid }) => sum + read(pid)!, 0) / processes.length;
+  const kill = () => Promise.all(processes.map((one) => one.kill()));
+  const start = async (): Promise<readonly [number, number]> => {
+    const startMs = performance.now();
+    processes = options.start();
+    while (!processes.every((one) => readyCount(one) === options.groupCount)) {
+      if (performance.now() - startMs > READY_MS_MAX) throw new Error("The groups are not ready");
+      await sleep(LOOK_MS);
+    }
+    return [(performance.now() - startMs) / 1_000, mean(processorSeconds)];
+  };
+  try {
+    const [newSeconds, newProcessorSeconds] = await start();
+    await sleep(SETTLE_MS);
+    const [beforeMs, before] = [performance.now(), mean(processorSeconds)];
+    await sleep(options.restMs);
+    const restSeconds = (performance.now() - beforeMs) / 1_000;
+    const restPercent = 100 * (mean(processorSeconds) - before) / restSeconds;
+    const memoryMiB = mean((pid) => memoryMebibytes(pid).now);
+    await kill();
+    const diskMiB = diskBytes(options.folder) / processes.length / 2 ** 20;
+    const [againSeconds, againProcessorSeconds] = await start();
+    return {
+      ...{ diskMiB, memoryMiB, restPercent },
+      ...{ newSeconds, newProcessorSeconds, againSeconds, againProcessorSeconds },
+    };
+  } finally {
+    await kill();
+  }
+}
+
+function readyCount({ output, isRunning }: OwnProcess): number {
+  const errors = Buffer.concat(output.stderr).toString();
+  if (!isRunning || errors.includes("does not run")) throw new Error(`A group failed: ${errors}`);
+  return Buffer.concat(output.stdout).toString().split(" is ready").length - 1;
+}
+
+/** What `du` says. */
+function diskBytes(folder: string): number {
+  return readdirSync(folder, { recursive: true, encoding: "utf8" })
+    .reduce((sum, name) => sum + statSync(join(folder, name)).blocks * BLOCK_BYTES, 0);
+}
