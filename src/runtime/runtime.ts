@@ -335,6 +335,11 @@ export interface FileSystem {
   size(path: string): Promise<number | null>;
   /** How many bytes more the file system of `path` takes; null where it does not say. */
   freeBytes(path: string): Promise<number | null>;
+  /**
+   * A text that is another one once the file at `path` was written to or replaced; null where there
+   * is no file, or nobody can say. Never rejects. Without this method the file is read to know.
+   */
+  stamp?(path: string): Promise<string | null>;
   /** Makes names in a directory durable: fsync of the directory. */
   syncDirectory(path: string): Promise<void>;
   /** Takes an exclusive lock on `path` for this process; see the data directory's lock. */

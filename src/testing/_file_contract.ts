@@ -32,6 +32,7 @@ export const fileContract: readonly ContractTest[] = [
   { name: "rename replaces in one step", body: renames },
   { name: "remove removes", body: removes },
   { name: "isInPlace tells a file from another one of its name", body: tellsPlace },
+  { name: "stamp stays until a file is written to or replaced", body: stamps },
   { name: "readDirectory lists in the order of code units", body: listsInOrder },
   { name: "makeDirectory creates what is missing", body: makesDirectories },
   { name: "freeBytes says how much room there is", body: tellsFreeBytes },
@@ -277,6 +278,25 @@ async function tellsPlace({ runtime: { files }, directory }: RuntimeHarness): Pr
   await files.remove(path);
   await check(false);
   await file.close();
+}
+
+async function stamps({ runtime: { files }, directory }: RuntimeHarness): Promise<void> {
+  const path = `${directory}/file`;
+  const stamp = async (): Promise<string | null> => await files.stamp?.(path) ?? null;
+  assert.equal(await stamp(), null);
+  await writeFile(files, path, patternBytes(10));
+  const first = await stamp();
+  // Not every file system can tell.
+  if (first === null) return;
+  assert.equal(await stamp(), first);
+  await writeFile(files, `${directory}/other`, patternBytes(10));
+  await files.rename(`${directory}/other`, path);
+  const second = await stamp();
+  assert.notEqual(second, first);
+  const file = await files.open(path, "write");
+  file.write([patternBytes(20)], 0);
+  await file.close();
+  assert.notEqual(await stamp(), second);
 }
 
 async function removes({ runtime, directory }: RuntimeHarness): Promise<void> {

@@ -137,6 +137,13 @@ export class SystemFileSystem implements FileSystem {
     }
   }
 
+  /** Device, inode, size and times; that of the last change is one which no copy can keep. */
+  async stamp(path: string): Promise<string | null> {
+    const found = await stat(path, EXACT).catch(() => null);
+    if (found === null || found.ino === 0n) return null;
+    return `${found.dev} ${found.ino} ${found.size} ${found.mtimeNs} ${found.ctimeNs}`;
+  }
+
   /** What statfs says is there for programs without privileges. */
   async freeBytes(path: string): Promise<number | null> {
     const { blocks, bavail, bsize } = await explain(
@@ -237,6 +244,8 @@ export class SystemFile implements File {
   readonly path: string;
   readonly #descriptor: number;
   readonly #calls: SystemFileCalls;
+  /** Which file this is, as the system said last; asked again where the path leads elsewhere. */
+  #own: Pick<fs.BigIntStats, "dev" | "ino"> | null = null;
 
   /** Takes over an open descriptor. */
   constructor(
@@ -308,9 +317,10 @@ export class SystemFile implements File {
    */
   async isInPlace(): Promise<boolean | null> {
     try {
-      const [own, found] = await Promise.all([this.#exactStatus(), stat(this.path, EXACT)]);
-      if (own.ino === 0n) return null;
-      return own.ino === found.ino && own.dev === found.dev;
+      const { dev, ino } = await stat(this.path, EXACT);
+      if (this.#own?.ino !== ino || this.#own.dev !== dev) this.#own = await this.#exactStatus();
+      if (this.#own.ino === 0n) return null;
+      return this.#own.ino === ino && this.#own.dev === dev;
     } catch (error) {
       return NOWHERE.includes(systemErrorCode(error)) ? false : null;
     }

@@ -29,11 +29,11 @@ const MAGIC = "identity";
 /** The size above which a file cannot be an identity. */
 const IDENTITY_BYTES_MAX = 64 * 1024;
 
-/** Hardly any identity has more: it is read every second, as long as a node runs. */
+/** Hardly any identity has more: without stamps of files it is read every second. */
 const IDENTITY_BYTES_USUAL = 2 * 1024;
 
 /** The path of the identity in the data directory at `path`. */
-function identityPath(path: string): string {
+export function identityPath(path: string): string {
   return `${path}/identity`;
 }
 

@@ -12,6 +12,9 @@
  * backup is one. Where the hard state is kept elsewhere, or the system does not know the file again
  * when it was just opened, the instance in the identity decides, which a copy shares.
  *
+ * The identity also tells a directory that was copied over this one file by file. A node looks
+ * every second and a process may have a hundred nodes, so it is read only when its stamp is new.
+ *
  * Between the look and the call somebody may still be faster, by microseconds. Then there is one
  * stray file at most, of a kind that the next start removes: what gives a file a name that counts
  * is a rename from beside it, and finds nothing to rename.
@@ -20,7 +23,7 @@
  */
 import type { FileSystem, Runtime } from "../../runtime/runtime.ts";
 import { isMissing, LostDirectoryError } from "../storage_errors.ts";
-import { readIdentity } from "./identity_file.ts";
+import { identityPath, readIdentity } from "./identity_file.ts";
 
 /** An open file that knows whether its path leads to it; null where nobody can say. */
 interface Mark {
@@ -36,6 +39,8 @@ export class OwnDirectory {
   readonly #path: string;
   readonly #instanceId: string;
   #mark: Mark | null = null;
+  /** The stamp that the identity had before it was last read and found to be the own one. */
+  #ownStamp: string | null = null;
   #isHeld = false;
   #loss: string | null = null;
   /** Looks overtake one another: one counts only where none has ended that began later. */
@@ -72,11 +77,17 @@ export class OwnDirectory {
   }
 
   async #fault(): Promise<string | null> {
-    const isInPlace = await this.#mark?.isInPlace() ?? null;
+    const [isInPlace, stamp = null] = await Promise.all([
+      this.#mark?.isInPlace(),
+      this.#system.files.stamp?.(identityPath(this.#path)),
+    ]);
+    if (isInPlace !== false && stamp !== null && stamp === this.#ownStamp) return null;
     const replaced = "was replaced by another one while the node ran";
     try {
       const found = await readIdentity(this.#system, this.#path);
-      return isInPlace === false || found.instanceId !== this.#instanceId ? replaced : null;
+      if (isInPlace === false || found.instanceId !== this.#instanceId) return replaced;
+      this.#ownStamp = stamp;
+      return null;
     } catch (error) {
       if (isMissing(error)) return "was removed or renamed while the node ran";
       return isInPlace === false ? replaced : null;

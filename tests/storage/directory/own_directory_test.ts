@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FileError } from "../../../src/runtime/runtime.ts";
 import { openDataDirectory } from "../../../src/storage/directory/data_directory.ts";
+import { readIdentity } from "../../../src/storage/directory/identity_file.ts";
 import { OwnDirectory } from "../../../src/storage/directory/own_directory.ts";
 import { LostDirectoryError } from "../../../src/storage/storage_errors.ts";
 import { fileWith, openingBy } from "../../altered_runtime.ts";
@@ -93,6 +94,28 @@ describe("OwnDirectory", () => {
     await own.look();
     assert.equal(losses[1], null);
     await directory.close();
+  });
+
+  it("reads the identity only when its stamp is new, or the mark is not in place", async () => {
+    const files = await twoDirectories();
+    const { instanceId } = await readIdentity(files.runtime, "/data");
+    let [stamp, isInPlace, reads] = ["first", true, 0];
+    const counting = openingBy(files.runtime.files, (file) => {
+      reads += 1;
+      return file;
+    });
+    const stamped = Object.assign(Object.create(counting), { stamp: async () => stamp });
+    const own = new OwnDirectory({ ...files.runtime, files: stamped }, "/data", instanceId);
+    own.hold({ isInPlace: async () => isInPlace });
+    for (let look = 0; look < 3; look += 1) assert.equal(await own.look(), null);
+    assert.equal(reads, 1);
+    isInPlace = false;
+    assert.match(await own.look() ?? "", /was replaced/);
+    isInPlace = true;
+    assert.equal(await own.look(), null);
+    files.contents.set("/data/identity", files.contents.get("/other/identity")!);
+    stamp = "second";
+    for (let look = 0; look < 2; look += 1) assert.match(await own.look() ?? "", /was replaced/);
   });
 
   it("heeds no look that was overtaken", async () => {
