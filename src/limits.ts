@@ -405,6 +405,8 @@ export const SEGMENT_BYTES_MIN = 64 * KIB;
 export const SEGMENT_BYTES_MAX = 1024 * MIB;
 /** The size of a segment file unless the user asks for another, in bytes. */
 export const SEGMENT_BYTES_DEFAULT = 16 * MIB;
+/** The part of that size which the first segment of a log has, if that is not below the least. */
+export const SEGMENT_FIRST_PART = 1 / 16;
 /** A segment file has a multiple of this, in bytes: what a disk writes whole. */
 export const SEGMENT_BYTES_STEP = 512;
 

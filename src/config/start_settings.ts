@@ -112,7 +112,7 @@ export const nodeSettings = {
     isConfigurable: true,
   }),
   segmentBytes: size({
-    summary: "Size of a log file",
+    summary: "Size that log files grow to",
     min: SEGMENT_BYTES_MIN,
     max: SEGMENT_BYTES_MAX,
     step: SEGMENT_BYTES_STEP,

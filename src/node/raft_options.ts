@@ -175,7 +175,7 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds {
    * @ignore
    */
   readonly formatMax?: number;
-  /** The size of a segment of the log, in bytes. */
+  /** The size that the files of the log grow to, in bytes; the first has a sixteenth of it. */
   readonly segmentBytes?: number;
   /**
    * With so many bytes under way to a peer that it has not received, large messages and entries go

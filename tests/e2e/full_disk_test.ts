@@ -49,9 +49,9 @@ async function assertHeld(cluster: TestCluster, keys: readonly string[]): Promis
   assert.deepEqual(keys.filter((key) => !held.has(key)), [], "acknowledged and lost");
 }
 
-/** Puts a first value, with which each node begins to prepare its next segment; waits for those. */
+/** Puts values until the segments have grown to their size; waits for the next of each node. */
 async function use(cluster: TestCluster): Promise<void> {
-  const { refusal } = await load(cluster, "first", 1);
+  const { refusal } = await load(cluster, "first", 16);
   assert.equal(refusal, null);
   const isPrepared = (dataPath: string): boolean => {
     const spares = readdirSync(join(dataPath, "spare"));
@@ -186,7 +186,7 @@ describe("raft start where nothing can be written", () => {
 
   it("says that the disk is full, and what to do", { skip, timeout: TEST_TIMEOUT_MS }, async () => {
     const bench = new Workbench();
-    const disk = SmallDisk.mount(join(bench.folder, "disk"), { mebibytes: 8 });
+    const disk = SmallDisk.mount(join(bench.folder, "disk"), { mebibytes: 1 });
     try {
       const answer = await start(join(bench.folder, "disk"));
       assertExit(answer, 10);

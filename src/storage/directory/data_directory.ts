@@ -77,7 +77,7 @@ interface OpenDataDirectoryOptions {
   readonly nodeId: NodeId;
   /** The name of the cluster; another one in the directory is refused. */
   readonly clusterName?: string;
-  /** The size of the first segment of a new log. */
+  /** The size that the segments of a new log grow to. */
   readonly segmentBytes?: number;
   /** Whether to open one that is being made the start of a new cluster, to go on with that. */
   readonly isRecovering?: boolean;

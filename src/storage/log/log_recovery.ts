@@ -253,6 +253,7 @@ export async function openLogFiles(
   if (recovered !== null) {
     // The files get into the state that they would have without the crash.
     const { segments, recovery, obsolete, needsSeal } = recovered;
+    store.spares.growTo(segments.at(-1)!.header.segmentBytes);
     await store.remove(obsolete);
     if (!isNew) await repairTail(segments.at(-1)!, recovery.tornTailBytes);
     if (needsSeal) await store.seal(segments.at(-2)!);

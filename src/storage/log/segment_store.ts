@@ -28,7 +28,7 @@ import {
 } from "./unit.ts";
 import { SegmentScanner } from "./unit_cursor.ts";
 
-/** Where a log lies and how large its segments are. */
+/** Where a log lies and how large its segments get. */
 interface SegmentStoreOptions {
   /** The directory of the segments. */
   readonly logDirectory: string;
@@ -100,7 +100,7 @@ export class SegmentStore {
    * @throws {NoRoomError} If there is no room for it.
    */
   async create(options: NewSegmentOptions): Promise<Segment> {
-    return this.#publish(await this.#begin(options));
+    return this.#publish(await this.#begin(options, bytesFor(options.recordBytes)));
   }
 
   /** Makes a unit of `batches` and writes it; not durable before a sync of the segment's file. */
@@ -159,8 +159,8 @@ export class SegmentStore {
     assert(lastIndexKept < old.lastIndex, () => `nothing to cut after ${lastIndexKept}`);
     assert(lastIndexKept >= old.firstIndex - 1, () => `${lastIndexKept} is before the segment`);
     const { firstIndex, previousChecksum, startsLog } = old.header;
-    const recordBytes = old.header.segmentBytes > this.#options.segmentBytes ? old.end : 0;
-    const begun = await this.#begin({ firstIndex, previousChecksum, startsLog, recordBytes });
+    const bytesMin = Math.min(old.header.segmentBytes, bytesFor(old.end));
+    const begun = await this.#begin({ firstIndex, previousChecksum, startsLog }, bytesMin);
     await this.#undoWithoutRoom(begun, () => this.#copy(old, begun.segment, lastIndexKept));
     return this.#publish(begun);
   }
@@ -214,9 +214,11 @@ export class SegmentStore {
   }
 
   /** A spare with a header, which has no name in the log's directory yet. */
-  async #begin(options: NewSegmentOptions): Promise<BegunSegment> {
-    const { firstIndex, previousChecksum, startsLog, recordBytes } = options;
-    const { file, path, bytes } = await this.spares.take(this.#sizeFor(recordBytes));
+  async #begin(
+    { firstIndex, previousChecksum, startsLog }: Omit<NewSegmentOptions, "recordBytes">,
+    bytesMin: number,
+  ): Promise<BegunSegment> {
+    const { file, path, bytes } = await this.spares.take(bytesMin);
     const sequence = this.#takeSequence();
     const fields = { logId: this.#logId, firstIndex, sequence, previousChecksum, startsLog };
     const header = { ...fields, segmentBytes: bytes };
@@ -257,13 +259,12 @@ export class SegmentStore {
     await spareFile.close();
     return segment;
   }
+}
 
-  /** The size of a segment that must take `recordBytes` in one unit. */
-  #sizeFor(recordBytes: number): number {
-    const { segmentBytes } = this.#options;
-    const needed = SEGMENT_HEADER_BYTES + unitBytesFor(recordBytes) + SEAL_BYTES;
-    return Math.max(segmentBytes, Math.ceil(needed / 4096) * 4096);
-  }
+/** The least size of a segment that must take `recordBytes` in one unit. */
+function bytesFor(recordBytes: number): number {
+  const needed = SEGMENT_HEADER_BYTES + unitBytesFor(recordBytes) + SEAL_BYTES;
+  return Math.ceil(needed / 4096) * 4096;
 }
 
 function damaged({ file }: Segment, offset: number): Error {

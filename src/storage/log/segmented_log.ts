@@ -82,7 +82,7 @@ import { recordBytesFor } from "./unit.ts";
 interface SegmentedLogOptions {
   /** The data directory; the log lies in its `log` and `spare`. */
   readonly path: string;
-  /** The size of new segment files, a multiple of 512. */
+  /** The size that segment files grow to (spare_segments.ts), a multiple of 512. */
   readonly segmentBytes?: number;
   /** Whether to create the log where there is none, rather than to refuse. */
   readonly create: boolean;
@@ -481,6 +481,7 @@ export class SegmentedLog implements Log {
     else await this.#store.seal(old);
     this.#segments.push(segment);
     if (isEmpty) await old.retire();
+    this.#store.spares.growTo(2 * segment.header.segmentBytes);
     this.#prepareSpare();
   }
 

@@ -6,6 +6,9 @@
  * zeros as well, and cannot run out of room either. (A sparse file could, in the middle of a write,
  * whose effect would be unknown.)
  *
+ * Many logs never get much to hold, and a process may have a hundred. So the first segment of a log
+ * is small, and each roll doubles the size of the spares until they have the full one.
+ *
  * A spare lies in the spare directory under a number until it gets its header and its name. Nothing
  * in that directory is ever read: whatever is found there at opening is removed.
  *
@@ -16,6 +19,7 @@
  * @module
  */
 import { assert } from "../../assert.ts";
+import { SEGMENT_BYTES_MIN, SEGMENT_BYTES_STEP, SEGMENT_FIRST_PART } from "../../limits.ts";
 import { nextTurn } from "../../runtime/next_turn.ts";
 import { type File, FileError, type Runtime } from "../../runtime/runtime.ts";
 import { isShortage, NoRoomError } from "../storage_errors.ts";
@@ -38,7 +42,9 @@ class AbandonedError extends Error {}
 export class SpareSegments {
   readonly #runtime: Runtime;
   readonly #directory: string;
-  readonly #bytes: number;
+  readonly #fullBytes: number;
+  /** The size of the next spare; it only grows, up to the full one. */
+  #bytes: number;
   /** Whether the room of a spare is reserved, where the system can, and not filled with zeros. */
   areReserved = false;
   /** The room on the disk that is somebody else's. */
@@ -54,12 +60,20 @@ export class SpareSegments {
   #isUrgent = false;
   #isClosed = false;
 
-  /** Prepares segments of `bytes` in `directory`. */
-  constructor(runtime: Runtime, directory: string, bytes: number) {
-    assert(bytes % 512 === 0, () => `a segment has ${bytes} bytes, want whole sectors`);
+  /** Prepares segments in `directory` that grow to `fullBytes`. */
+  constructor(runtime: Runtime, directory: string, fullBytes: number) {
+    assert(fullBytes % 512 === 0, () => `a segment has ${fullBytes} bytes, want whole sectors`);
     this.#runtime = runtime;
     this.#directory = directory;
-    this.#bytes = bytes;
+    this.#fullBytes = fullBytes;
+    this.#bytes = Math.min(fullBytes, SEGMENT_BYTES_MIN);
+    this.growTo(fullBytes * SEGMENT_FIRST_PART);
+  }
+
+  /** Has the spares that are begun from now on take at least `bytes`, or the full size. */
+  growTo(bytes: number): void {
+    const wholeBytes = Math.ceil(bytes / SEGMENT_BYTES_STEP) * SEGMENT_BYTES_STEP;
+    this.#bytes = Math.min(this.#fullBytes, Math.max(this.#bytes, wholeBytes));
   }
 
   /** Whether a spare is prepared. */
@@ -103,13 +117,17 @@ export class SpareSegments {
   async take(bytes: number): Promise<SpareSegment> {
     assert(!this.#isClosed, "the log is closed");
     this.#isUrgent = true;
-    if (bytes > this.#bytes) return this.#make(bytes);
+    if (bytes > this.#fullBytes) return this.#make(bytes);
+    // Where there is no room for it now, the spare that is prepared later is large enough.
+    this.growTo(bytes);
     const prepared = this.#prepared;
     this.#prepared = null;
     this.#isReady = false;
-    const spare = await prepared ?? await this.#make(this.#bytes);
-    assert(spare.bytes >= bytes, () => `the spare has ${spare.bytes} bytes, want ${bytes}`);
-    return spare;
+    const spare = await prepared;
+    if (spare !== null && spare.bytes >= bytes) return spare;
+    // One that the log has outgrown would keep every further one from being prepared.
+    if (spare !== null) await this.discard(spare);
+    return await this.#make(this.#bytes);
   }
 
   /** Gives up what is prepared. */

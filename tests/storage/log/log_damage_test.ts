@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { DAMAGED_DIRECTORY_FIX } from "../../../src/advice.ts";
 import { BadDataError, saidOf, StorageError } from "../../../src/errors.ts";
+import { SEGMENT_FIRST_PART } from "../../../src/limits.ts";
 import { recoverLog } from "../../../src/storage/log/log_recovery.ts";
 import { sealRecord } from "../../../src/storage/log/record.ts";
 import { SEGMENT_HEADER_BYTES, segmentName } from "../../../src/storage/log/segment.ts";
@@ -189,7 +190,7 @@ describe("recovery of a torn tail", () => {
 
   it("refuses data behind the reach of a crash", async () => {
     const files = new MemoryFiles();
-    const options = { ...OPTIONS, segmentBytes: 16 * 1024 * 1024 };
+    const options = { ...OPTIONS, segmentBytes: 16 * 1024 * 1024 / SEGMENT_FIRST_PART };
     await (await SegmentedLog.open(files.runtime, options)).close();
     const bytes = files.contents.get(pathOf(1))!;
     bytes[bytes.length - 100] = 1;

@@ -166,24 +166,37 @@ export const scripts = {
   },
 } satisfies Record<string, Script>;
 
+/** The size that segments grow to in {@linkcode growing}, from the 64 KiB of the other scripts. */
+export const GROWN_SEGMENT_BYTES = 256 * 1024;
+
+/** Rolls to larger segments, past a spare that is too small, and cuts in a small one. */
+export async function growing(log: ScriptedLog): Promise<void> {
+  for (const payloadBytes of [5_000, 70_000, 20_000]) {
+    log.append(1, 1, payloadBytes);
+    await log.sync();
+  }
+  await log.truncateSuffix(0);
+  log.append(1, 2, 100);
+  await log.sync();
+}
+
 /** What may be found before a script has begun. */
 export function emptyTimelines(): Timeline[] {
   return [{ entries: [], lastIndexMin: 0, firstIndexMin: 1, firstIndexMax: 1 }];
 }
 
 /** Opens the log of these tests. */
-export function openLog(runtime: Runtime): Promise<SegmentedLog> {
-  const options = { path: DATA_PATH, segmentBytes: 64 * 1024, create: true };
+export function openLog(runtime: Runtime, segmentBytes = 64 * 1024): Promise<SegmentedLog> {
+  const options = { path: DATA_PATH, segmentBytes, create: true };
   return SegmentedLog.open(runtime, options);
 }
 
 /** Runs a script to its end, or to a crash; keeps in `timelines` what may be found. */
 export async function runScript(
-  runtime: Runtime,
+  log: SegmentedLog,
   script: Script,
   timelines: Timeline[],
 ): Promise<void> {
-  const log = await openLog(runtime);
   await script(new ScriptedLog(log, timelines));
   await log.close();
 }

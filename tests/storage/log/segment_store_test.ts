@@ -1,4 +1,4 @@
-/** How the next segment gets its room: filled with zeros, or reserved where units are large. */
+/** How much room the next segment gets, and how: filled with zeros, or reserved. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SegmentedLog } from "../../../src/storage/log/segmented_log.ts";
@@ -18,6 +18,7 @@ interface Spares {
 /** A log on a machine whose spares are counted. */
 async function onLog(
   body: (log: SegmentedLog, spares: Spares, machine: LogMachine) => Promise<void>,
+  segmentBytes = SEGMENT_BYTES,
 ): Promise<void> {
   const machine = new LogMachine("spare segments");
   await machine.start();
@@ -28,7 +29,7 @@ async function onLog(
     return "ok";
   };
   const isDone = await machine.run(async () => {
-    const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
+    const log = await SegmentedLog.open(machine.runtime!, { ...OPTIONS, segmentBytes });
     await body(log, spares, machine);
     await log.close();
   });
@@ -88,6 +89,69 @@ test("trap 49: a spare whose room cannot be reserved lacks room, and is made lat
     assert.equal(shortages, 2, "it began and ended");
     await readRange(log, 1, log.lastIndex);
   });
+});
+
+/** The sizes of the files in a folder of the log, in KiB, once nothing is being prepared. */
+async function sizes(machine: LogMachine, folder: "log" | "spare"): Promise<number[]> {
+  await pass(machine, 10_000);
+  const { files } = machine.runtime!;
+  const path = `${DATA_PATH}/${folder}`;
+  const names = await files.readDirectory(path);
+  return Promise.all(names.map(async (name) => (await files.size(`${path}/${name}`))! / 1024));
+}
+
+test("segments begin with a sixteenth of their size, and double up to it", async () => {
+  await onLog(async (log, _, machine) => {
+    assert.deepEqual(await sizes(machine, "log"), [128]);
+    assert.deepEqual(await sizes(machine, "spare"), []);
+    await append(log, 90, 50_000);
+    assert.deepEqual(await sizes(machine, "log"), [128, 128, 256, 512, 1024, 2048, 2048]);
+    await readRange(log, 1, log.lastIndex);
+  }, 32 * SEGMENT_BYTES);
+});
+
+test("segments do not grow by cuts of the suffix", async () => {
+  await onLog(async (log, _, machine) => {
+    for (let round = 0; round < 4; round += 1) {
+      await append(log, 2, 100);
+      await log.truncateSuffix(log.lastIndex - 1);
+    }
+    assert.deepEqual([await sizes(machine, "log"), await sizes(machine, "spare")], [[64], [64]]);
+  }, 16 * SEGMENT_BYTES);
+});
+
+test("a log that is opened again goes on with segments as large as its last", async () => {
+  const machine = new LogMachine("opened again");
+  await machine.start();
+  const options = { ...OPTIONS, segmentBytes: 16 * SEGMENT_BYTES };
+  const isDone = await machine.run(async () => {
+    const before = await SegmentedLog.open(machine.runtime!, options);
+    await append(before, 6, 50_000);
+    await before.close();
+    const log = await SegmentedLog.open(machine.runtime!, options);
+    assert.deepEqual(await sizes(machine, "log"), [64, 64, 128, 256]);
+    assert.deepEqual(await sizes(machine, "spare"), [256]);
+    await log.close();
+  });
+  assert.ok(isDone);
+});
+
+test("trap 49: an entry larger than the spare waits for room for a larger one", async () => {
+  await onLog(async (log, _, machine) => {
+    log.watchShortage(() => {});
+    await append(log, 1, 10_000);
+    assert.deepEqual(await sizes(machine, "spare"), [64]);
+    machine.disk.faults.capacityBytes = machine.disk.usedBytes;
+    const appended = append(log, 1, 200_000);
+    await pass(machine, 60_000);
+    assert.equal(log.shortage?.neededBytes, 200 * 1024);
+    machine.disk.faults.capacityBytes = Infinity;
+    await appended;
+    assert.deepEqual(await sizes(machine, "log"), [64, 200]);
+    assert.deepEqual(await sizes(machine, "spare"), [400]);
+    assert.equal(log.shortage, null);
+    await readRange(log, 1, log.lastIndex);
+  }, 16 * SEGMENT_BYTES);
 });
 
 /** Lets so much virtual time pass. */
