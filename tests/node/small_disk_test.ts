@@ -54,7 +54,7 @@ it("a node on a small disk forgets log in time, where large values are written a
 it("a node keeps room for the snapshot that it writes, however fast its log grows", async () => {
   const slowSnapshots = (faults: DiskFaults) => {
     const { syncLatency } = faults;
-    const slow = { ...syncLatency, minMs: 200, typicalMs: 400 };
+    const slow = { ...syncLatency, minMs: 200, typicalMs: 400, tailMs: 400 };
     faults.onCall = ({ path }) => {
       faults.syncLatency = path.includes("/snapshots/") ? slow : syncLatency;
       return "ok";
