@@ -119,6 +119,15 @@ export const BAD_SNAPSHOT_FIX: Words = {
 /** For a path without a data directory. */
 export const NO_DIRECTORY_FIX = "name the directory that raft start was given with --data";
 
+const START_ONCE = "does a dev server load your module again? start once, when first needed, and " +
+  "keep the promise on globalThis: see docs/FRAMEWORKS.md of this package";
+
+/** For a data directory that a node of the same process uses. */
+export const SECOND_START_FIX: readonly string[] = [
+  "that is this one: await the stop() of its node, or name another data directory",
+  START_ONCE,
+];
+
 /** Message and fix for a directory that a command has not finished. */
 type CutShort = [message: string, fix: Words[]];
 
@@ -224,7 +233,7 @@ export function otherClusterFix(owner: string): Words[] {
 export const LISTEN_FIX: ReadonlyMap<string, Words> = new Map<string, Words>([
   ["EADDRINUSE", {
     program: "another process listens there, perhaps a node that serves: choose another port; 0 " +
-      "takes a free one",
+      `takes a free one; or ${START_ONCE}`,
     command: "another process listens there, perhaps a node that serves: choose another address; " +
       "stop that process only if this one is to take its place",
   }],

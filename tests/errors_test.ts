@@ -163,6 +163,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   rootsDirectoryNote: [advice.rootsDirectoryNote("d")],
   SHOW_CERTIFICATE_FIX: [advice.SHOW_CERTIFICATE_FIX],
   NODES_WITHOUT_TLS_FIX: [advice.NODES_WITHOUT_TLS_FIX],
+  SECOND_START_FIX: advice.SECOND_START_FIX,
   SEE_STATUS_FIX: [advice.SEE_STATUS_FIX],
   setAddressFix: [advice.setAddressFix(3, "a:1")],
   severalClustersFix: advice.severalClustersFix("a:1"),

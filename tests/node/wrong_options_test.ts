@@ -94,10 +94,11 @@ describe("wrong options", () => {
     try {
       assert.match(
         await told(() => Raft.start(good as Anything)),
-        /uses it\nthat is this one: await the stop/,
+        /uses it\nthat is this one: await the stop.*\n.*globalThis.*FRAMEWORKS/,
       );
       const elsewhere = { ...good, dataPath: join(parent, "2"), listen: raft.address };
-      assert.match(await told(() => Raft.start(elsewhere as Anything)), /in use.*\n.*another port/);
+      const taken = await told(() => Raft.start(elsewhere as Anything));
+      assert.match(taken, /in use.*\n.*another port.*globalThis.*FRAMEWORKS/);
       await raft.ready("leader");
       const change = (changes: Anything) => () => raft.changeMembership({ changes, force: false });
       assert.match(await told(change([null])), /a change null: want an object such as/);

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { NO_REVISIONS_FIX } from "../../advice.ts";
+import { NO_REVISIONS_FIX, SECOND_START_FIX } from "../../advice.ts";
 import { assert } from "../../assert.ts";
 import { BadDataError, RefusedError } from "../../errors.ts";
 import { INDEX_LEAP } from "../../limits.ts";
@@ -40,14 +40,8 @@ export async function takeLock(files: FileSystem, path: string): Promise<FileLoc
   } catch (error) {
     if (!(error instanceof LockedError)) throw error;
     const holder = error.holderPid === null ? "another process" : `process ${error.holderPid}`;
-    const wayOut = error.isOwn
-      ? "that is this one: await the stop() of its node"
-      : `stop ${holder}`;
-    throw new BadDataError(
-      `Cannot use "${path}": ${holder} uses it`,
-      [`${wayOut}, or name another data directory`],
-      { cause: error },
-    );
+    const fix = error.isOwn ? SECOND_START_FIX : [`stop ${holder}, or name another data directory`];
+    throw new BadDataError(`Cannot use "${path}": ${holder} uses it`, fix, { cause: error });
   }
 }
 
