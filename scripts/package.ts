@@ -8,11 +8,17 @@
  * sources. entry/ chooses: the package.json there, which is not packed, leads to them. So nothing
  * is rewritten while npm packs, and what an interrupted `npm pack` leaves behind is never imported.
  *
+ * The library is there twice, as ES modules and as CommonJS, and a process must get one of them, or
+ * `instanceof` fails. So `import` and `require` both lead to "#built/" of package.json, where the
+ * conditions ask who loads, not how. Whoever can require ES modules gets those: Node from 20.19 and
+ * 22.12 on, bundlers, Bun and Deno. Older Node and Jest get CommonJS. They are known by
+ * "node-addons", for bundlers say "node" too, and cannot put CommonJS into a bundle of ES modules.
+ *
  * The libraries are built in, so the package depends on no other. Of capnp-ts it could not use an
  * installed one: it loads tslib, which writes 31 names into the globals of whoever imports it, and
  * `debug`, which asks for Node's modules in a way that bundled ES modules do not know.
  */
-import { build, type BuildOptions, type Plugin } from "esbuild";
+import { build, type BuildOptions, type Metafile, type Plugin } from "esbuild";
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
@@ -24,6 +30,7 @@ import { readOptions } from "./command_line.ts";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const target = join(root, "dist", "package");
+const commonJs = join(target, "commonjs");
 
 /** What package.json exports, by the names that it has there. */
 const library = {
@@ -58,10 +65,7 @@ const withoutDebug: Plugin = {
 
 const common = {
   absWorkingDir: root,
-  outdir: target,
   bundle: true,
-  splitting: true,
-  format: "esm",
   platform: "node",
   target: "node20.15",
   metafile: true,
@@ -74,16 +78,18 @@ const common = {
   plugins: [withoutDebug],
 } as const satisfies BuildOptions;
 
+const esModules = { ...common, outdir: target, splitting: true, format: "esm" } as const;
+
 /** Builds the JavaScript; returns the files that it was made of. */
 async function buildScripts(): Promise<string[]> {
   const parts = await Promise.all([
     build({
-      ...common,
+      ...esModules,
       entryPoints: { ...library, ...clients },
       chunkNames: "library/[name]-[hash]",
     }),
     build({
-      ...common,
+      ...esModules,
       entryPoints: { cli: "cli.ts" },
       chunkNames: "cli/[name]-[hash]",
       minify: true,
@@ -95,7 +101,37 @@ async function buildScripts(): Promise<string[]> {
       },
     }),
   ]);
+  await buildCommonJs(parts[0].metafile);
   return parts.flatMap(({ metafile }) => Object.keys(metafile.inputs));
+}
+
+/**
+ * Builds the library as CommonJS. esbuild splits none, so all entries share one file, whose modules
+ * run when they are first asked for.
+ *
+ * @param modules What was built as ES modules, which tells the names of each entry.
+ */
+async function buildCommonJs(modules: Metafile): Promise<void> {
+  const loaders = Object.entries(library).map(([name, path]) =>
+    `exports.${name} = () => require(${JSON.stringify(path)});`
+  );
+  await build({
+    ...common,
+    stdin: { contents: `"use strict";${loaders.join("")}`, resolveDir: root },
+    outfile: join(commonJs, "library.cjs"),
+    format: "cjs",
+    // Jest has no `import()` without a flag.
+    supported: { "dynamic-import": false },
+    // Names stay, for stack traces; and lines short, as Node prints the one that throws.
+    ...{ minify: true, keepNames: true, lineLimit: 500 },
+  });
+  for (const name of Object.keys(library)) {
+    // One by one: Node reads from the text which names an `import` may ask for.
+    const lines = modules.outputs[`dist/package/${name}.js`]!.exports
+      .map((symbol) => `exports.${symbol} = entry.${symbol};\n`);
+    const head = `const entry = require("./library.cjs").${name}();\n`;
+    writeFileSync(join(commonJs, `${name}.cjs`), head + lines.join(""));
+  }
 }
 
 /**
@@ -112,7 +148,10 @@ function writeDeclarations(folder: string): void {
   if (status !== 0) throw new Error(`Cannot write the declarations: ${stdout}`);
 }
 
-/** Builds the declarations, with what others of them need, and nothing of other packages. */
+/**
+ * Builds the declarations, with what others of them need, and nothing of other packages. They are
+ * those of CommonJS, which ES modules can hand on, but not the other way round.
+ */
 async function buildDeclarations(): Promise<void> {
   const folder = join(target, "single");
   writeDeclarations(folder);
@@ -130,12 +169,15 @@ async function buildDeclarations(): Promise<void> {
     },
   });
   await bundle.write({
-    dir: target,
+    dir: commonJs,
     // Programs for ES2022 have no `Symbol.asyncDispose` by themselves.
     banner: `/// <reference lib="esnext.disposable" />`,
-    entryFileNames: "[name].d.ts",
-    chunkFileNames: ({ name }) => `library/${name.replace(/\.d$/, "")}.d.ts`,
+    entryFileNames: "[name].d.cts",
+    chunkFileNames: ({ name }) => `library/${name.replace(/\.d$/, "")}.d.cts`,
   });
+  for (const name of Object.keys(library)) {
+    writeFileSync(join(target, `${name}.d.ts`), `export * from "./commonjs/${name}.cjs";\n`);
+  }
   rmSync(folder, { recursive: true });
 }
 

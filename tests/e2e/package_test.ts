@@ -2,6 +2,7 @@
  * The npm package as its users have it, put to the work of the README's first example on each
  * runtime.
  */
+import { transformSync } from "esbuild";
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
@@ -13,15 +14,19 @@ import { copyExamples, createProject, runners } from "./kit/installed_package.ts
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const tools = join(root, "node_modules", ".bin");
-const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+const { version, exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const readme = readFileSync(join(root, "README.md"), "utf8");
 const example = /```ts\n([^]*?)```/.exec(readme)?.[1] ?? "";
+const frameworks = readFileSync(join(root, "docs/FRAMEWORKS.md"), "utf8");
+const runnerTest = /```ts\n(\/\/ store\.test[^]*?)```/.exec(frameworks)?.[1] ?? "";
+const entries = Object.keys(exports).filter((path) => !path.endsWith(".json"))
+  .map((path) => `raft${path.slice(1)}`);
 
 /**
  * The installed package, and a minified client: who adds to them says here that it is worth it. The
- * pages for browsers are 0.23 MB of it.
+ * pages for browsers are 0.23 MB of it, and the library as CommonJS 1.3 MB.
  */
-const INSTALLED_BYTES_MAX = 5_900_000;
+const INSTALLED_BYTES_MAX = 7_250_000;
 const CLIENT_BYTES_MAX = 145_000;
 
 /** Prints which globals an import changes; lazy ones are there after a first look. */
@@ -49,6 +54,21 @@ await import("raft");
 const after = look();
 const names = new Set([...before.keys(), ...after.keys()]);
 console.log([...names].filter((name) => !Object.is(before.get(name), after.get(name))).join());
+`;
+
+/** Prints the names that `import` and `require` do not give alike, and where a class is from. */
+const bothWays = `
+import { createRequire } from "node:module";
+const require = createRequire(import.meta.url);
+for (const entry of ${JSON.stringify(entries)}) {
+  const [required, imported] = [require(entry), await import(entry)];
+  for (const name of Object.keys({ ...required, ...imported })) {
+    if (required[name] !== imported[name]) console.log(entry, name);
+  }
+}
+const { Raft, RaftError } = require("raft");
+const error = await Raft.start(null).catch((error) => error);
+console.log(error instanceof RaftError, error.stack.includes(".cjs:") ? "CommonJS" : "ES modules");
 `;
 
 /** A program that only type-checks with the package's own declarations. */
@@ -99,7 +119,8 @@ describe("the npm package", () => {
     writeFileSync(join(folder, "example.mjs"), example);
     writeFileSync(join(folder, "globals.mjs"), globals);
     writeFileSync(join(folder, "typed.ts"), typed);
-    writeFileSync(join(folder, "common.cjs"), `console.log(typeof require("raft").startNode);`);
+    writeFileSync(join(folder, "typed.cts"), typed);
+    writeFileSync(join(folder, "both_ways.mjs"), bothWays);
   });
 
   after(() => project.remove());
@@ -122,8 +143,32 @@ describe("the npm package", () => {
     });
   }
 
-  it("can be required, bundled, and changes no globals", () => {
-    assert.equal(run(folder, ["node", "common.cjs"]), "function");
+  it("is the same to import and to require, also where ES modules cannot be required", () => {
+    const isRecent = run(folder, ["node", "-p", "process.features.require_module"]) === "true";
+    const older = isRecent ? ["node", "--no-experimental-require-module"] : ["node"];
+    assert.equal(run(folder, [...older, "both_ways.mjs"]), "true CommonJS");
+    for (const command of [runners.Deno, runners.Bun, ...isRecent ? [["node"]] : []]) {
+      assert.equal(run(folder, [...command, "both_ways.mjs"]), "true ES modules", command[0]);
+    }
+  });
+
+  it("runs a node under Jest, in CommonJS", { timeout: TEST_TIMEOUT_MS }, () => {
+    const { code } = transformSync(runnerTest, { loader: "ts", format: "cjs" });
+    writeFileSync(join(folder, "jest.test.cjs"), code);
+    const config = JSON.stringify({
+      ...{ testRegex: "jest.test.cjs", transform: {}, testTimeout: TEST_TIMEOUT_MS },
+      ...{ cacheDirectory: join(folder, "cache"), watchman: false },
+    });
+    run(folder, [join(tools, "jest"), "--config", config]);
+  });
+
+  it("runs a node under Vitest", { timeout: TEST_TIMEOUT_MS }, () => {
+    writeFileSync(join(folder, "vitest.test.ts"), runnerTest);
+    const patience = [`--testTimeout=${TEST_TIMEOUT_MS}`, `--hookTimeout=${TEST_TIMEOUT_MS}`];
+    run(folder, [join(tools, "vitest"), "run", "vitest.test", "--globals", ...patience]);
+  });
+
+  it("can be bundled, and changes no globals", () => {
     assert.equal(run(folder, ["node", "globals.mjs"]), "");
     const flags = ["--bundle", "--format=esm", "--platform=node", "--outfile=bundle/example.mjs"];
     run(folder, [join(tools, "esbuild"), "example.mjs", ...flags]);
@@ -150,7 +195,7 @@ describe("the npm package", () => {
   /** A project with the typed program, for one way to find modules. */
   function writeTyped(module: string, moduleResolution: string, checks: object): string {
     return writeProject(`${moduleResolution}.json`, {
-      files: ["typed.ts"],
+      files: [moduleResolution === "node16" ? "typed.cts" : "typed.ts"],
       compilerOptions: {
         ...{ module, moduleResolution, types: [], declaration: true, ...checks },
         outDir: `out-${moduleResolution}`,
@@ -163,6 +208,8 @@ describe("the npm package", () => {
     const projects = [
       // Our own declarations are checked here alone.
       writeTyped("nodenext", "nodenext", { skipDefaultLibCheck: true }),
+      // Here CommonJS cannot have the types of ES modules.
+      writeTyped("node16", "node16", { skipLibCheck: true }),
       writeTyped("esnext", "bundler", { skipLibCheck: true }),
       writeProject("examples/tsconfig.json", {
         compilerOptions: {

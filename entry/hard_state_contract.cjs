@@ -1,0 +1,1 @@
+module.exports = require("#built/hard_state_contract");

@@ -1,0 +1,1 @@
+module.exports = require("#built/state_machine_contract");
