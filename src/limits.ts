@@ -161,6 +161,12 @@ export const AGE_TOKENS_KEPT = 1024;
 /** How long a node that is to stop tries to hand over and to finish, in milliseconds. */
 export const STOP_PATIENCE_MS = 3_000;
 
+/**
+ * Of that, how long it waits each time for a client that may be asleep, in milliseconds: to show
+ * that it has heard of the stop, and to close once it has all its answers.
+ */
+export const STOP_GRACE_MS = 500;
+
 /** The most bytes that a unit (what one sync covers) takes before the next one starts. */
 export const UNIT_BYTES_MAX = 4 * MIB;
 

@@ -40,6 +40,11 @@ export interface Gateway extends Service {
   serve(node: AnsweringNode): void;
   /** Listens where the node's own port does, if it has the same name. */
   follow(neighbours: Neighbours): Promise<void>;
+  /**
+   * Listens no more and sends its clients elsewhere, while the node still works. Resolves when they
+   * have the answers to all that they have sent.
+   */
+  leave(): Promise<void>;
   /** Listens no more; who is connected gets the answers that there are. */
   stop(): void;
 }

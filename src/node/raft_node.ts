@@ -500,11 +500,18 @@ export class RaftNode implements ServedNode {
     });
   }
 
-  /** Answers what its program asked, has another node lead, and answers everything it took. */
+  /**
+   * Answers what its program asked, has another node lead, and answers everything it took. Clients
+   * of etcd take a refusal for the last word, so the driver serves until they have left; the others
+   * are sent away once there is a leader to find.
+   */
   async #finishAndHandOver({ consensus, driver }: Running): Promise<void> {
+    const etcdLeft = this.#etcd?.leave();
     await this.#client?.settled();
     if (consensus.isLeader) await driver.transferLeadership(null).catch(() => {});
-    await driver.drain();
+    const clientsLeft = this.#clients.leave().then((streams) => this.#node.port.linger(streams));
+    await etcdLeft;
+    await Promise.all([driver.drain(), clientsLeft]);
   }
 
   /** Serves clients, unless the program has a service of its own. */

@@ -20,7 +20,7 @@ import type {
 import { acceptHttp, type HttpConnection } from "../http/connection.ts";
 import type { Holder, MemoryLimit } from "../../node/port/memory_limit.ts";
 import type { Answering } from "./etcd_calls.ts";
-import { GRPC_STATUS } from "./etcd_error.ts";
+import { etcdError, GRPC_STATUS } from "./etcd_error.ts";
 import type { EtcdGateway } from "./etcd_gateway.ts";
 import { answerGrpc } from "./protocols/grpc_calls.ts";
 import { answerHttp } from "./protocols/json_gateway.ts";
@@ -111,6 +111,11 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
   /** The node stops: what waits is answered, and the client told to go elsewhere. */
   stop(): void {
     void this.#http.stop();
+  }
+
+  /** The node is about to stop. Resolves once the client has been sent all its answers. */
+  leave(): Promise<void> {
+    return this.#http.leave(etcdError("stopped").message);
   }
 
   /** Why the client may do nothing; null where it may. */

@@ -21,6 +21,9 @@ import type { AnsweringNode, Gateway } from "../../node/gateway.ts";
 import type { NamedListener, Neighbours } from "../../node/port/named_listener.ts";
 import type { Port } from "../../node/port/port.ts";
 import type { ThisNode } from "../../node/this_node.ts";
+import { JSON_TYPE } from "../http/calls.ts";
+import { acceptHttp } from "../http/connection.ts";
+import { GRPC_STATUS } from "../http/grpc_status.ts";
 import { EtcdConnection } from "./etcd_connection.ts";
 import { EtcdGateway } from "./etcd_gateway.ts";
 
@@ -37,12 +40,13 @@ const LOOK_MS = 1_000;
 
 export class EtcdPort implements Gateway {
   readonly #port: Port;
-  readonly #connections = new Set<EtcdConnection>();
+  readonly #connections = new Map<EtcdConnection, ByteStream>();
   #listener: NamedListener<Listener> | null = null;
   /** Null before the node is there. */
   #gateway: EtcdGateway | null = null;
   /** Calls are sent away, as the node cannot follow. */
   #isStuck = false;
+  #isLeaving = false;
   #timer: TimerHandle | null = null;
 
   private constructor(port: Port) {
@@ -100,12 +104,25 @@ export class EtcdPort implements Gateway {
     return false;
   }
 
+  /** See {@linkcode Gateway}. */
+  async leave(): Promise<void> {
+    this.#isLeaving = true;
+    void this.#listener?.close();
+    const leaving = [...this.#connections.keys()].map((connection) => connection.leave());
+    // Only now, so that a client which begins a stream anew does it elsewhere.
+    this.#gateway?.stopping.begin();
+    await Promise.all(leaving);
+    // Those whose TLS was under way have come meanwhile.
+    await Promise.all([...this.#connections.keys()].map((connection) => connection.leave()));
+    await this.#port.linger([...this.#connections.values()]);
+  }
+
   /** Listens no more; who is connected gets the answers that there are. */
   stop(): void {
     void this.#listener?.close();
     this.#gateway?.stop();
     if (this.#timer !== null) this.#port.runtime.clock.clearTimer(this.#timer);
-    for (const connection of this.#connections) connection.stop();
+    for (const connection of this.#connections.keys()) connection.stop();
   }
 
   #look(node: ThisNode): void {
@@ -113,7 +130,7 @@ export class EtcdPort implements Gateway {
     const isStuck = driver !== undefined && driver.writer.isFull && !driver.isLeader;
     if (isStuck && !this.#isStuck) {
       node.logger.warn("Sends clients of etcd's API to other nodes: this one cannot follow");
-      for (const connection of this.#connections) connection.stop();
+      for (const connection of this.#connections.keys()) connection.stop();
     } else if (!isStuck && this.#isStuck) {
       node.logger.info("Answers clients of etcd's API again");
     }
@@ -121,15 +138,31 @@ export class EtcdPort implements Gateway {
     this.#timer = this.#port.runtime.clock.setTimer(() => this.#look(node), LOOK_MS);
   }
 
+  /** The node is not there yet. Clients of HTTP/1.1 are told: a reset leaves a write in doubt. */
+  #sendAway(stream: ByteStream): void {
+    const { connections, limitReports, runtime: { clock } } = this.#port;
+    const message = "etcdserver: the node is starting: ask another one, or again in a moment";
+    const body = JSON.stringify({ error: message, message, code: GRPC_STATUS.unavailable });
+    void acceptHttp(stream, {
+      clock,
+      limitReports,
+      takesCalls: () => false,
+      handler: { grpc: () => {}, http: (exchange) => exchange.answer(503, JSON_TYPE, body) },
+      closed: () => {},
+      gone: () => connections.ended(stream),
+    }).leave(message);
+  }
+
   #accept(stream: ByteStream): void {
     const { clients, connections, memory } = this.#port;
     const isTaken = connections.began(stream) &&
       connections.refusalOfClient(stream, clients) === null;
-    const gateway = isTaken ? this.#gateway : null;
-    if (gateway === null) {
+    if (!isTaken) {
       stream.start({ data: () => {}, closed: () => connections.ended(stream) });
       return stream.destroy();
     }
+    const gateway = this.#gateway;
+    if (gateway === null) return this.#sendAway(stream);
     const connection = new EtcdConnection(stream, gateway, {
       closed: (complaint) => {
         if (complaint !== null) this.#port.tellOnce(stream, complaint);
@@ -143,7 +176,8 @@ export class EtcdPort implements Gateway {
         connections.ended(stream);
       },
     });
-    this.#connections.add(connection);
+    this.#connections.set(connection, stream);
     memory.add(connection);
+    if (this.#isLeaving) void connection.leave();
   }
 }

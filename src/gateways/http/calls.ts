@@ -140,6 +140,12 @@ export interface HttpProtocol extends ByteStreamHandler {
    */
   stop(): void;
   /**
+   * The same while the node still works, so that no request is lost: the client is told to go
+   * elsewhere, and what it sends before it has heard that, within STOP_GRACE_MS, is answered too.
+   * What is endless ends then, for this reason.
+   */
+  leave(reason: string): void;
+  /**
    * The same for a client that may not stay: what has no whole request yet is refused, what is
    * endless ends, and all others get their answers, however long that takes.
    */

@@ -5,7 +5,7 @@
  * @module
  */
 import { joinBytes } from "../../bytes.ts";
-import { EXPIRED_PATIENCE_MS, HELLO_TIMEOUT_MS } from "../../limits.ts";
+import { EXPIRED_PATIENCE_MS, HELLO_TIMEOUT_MS, STOP_GRACE_MS } from "../../limits.ts";
 import { afterExpiry } from "../../runtime/after_expiry.ts";
 import {
   type ByteStream,
@@ -43,6 +43,8 @@ export interface HttpConnection {
    * @returns A promise that settles when the connection is over.
    */
   stop(): Promise<void>;
+  /** The same without losing a request that is on its way here; see {@linkcode HttpProtocol}. */
+  leave(reason: string): Promise<void>;
 }
 
 /** Takes over a connection that has begun. */
@@ -59,7 +61,7 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
   #tellOver: () => void = () => {};
   #isOver = false;
   /** Ends the connection of a client that says nothing. */
-  readonly #timer: TimerHandle;
+  #timer: TimerHandle;
   /** Null until the client has said enough. */
   #protocol: HttpProtocol | null = null;
   #first = new Uint8Array(0);
@@ -67,6 +69,8 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
   readonly #forget: (() => void)[] = [];
   /** Why the client was dismissed; null where it was not. */
   #dismissal: string | null = null;
+  /** Why the client is to leave; null where it is not. */
+  #farewell: string | null = null;
 
   constructor(stream: ByteStream, options: HttpOptions) {
     this.#stream = stream;
@@ -95,6 +99,7 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
     const Protocol = isHttp2 ? Http2Connection : Http1Connection;
     this.#protocol = new Protocol(this.#stream, this.#options);
     this.#endAtExpiry(this.#protocol);
+    if (this.#farewell !== null) this.#protocol.leave(this.#farewell);
     this.#protocol.data(bytes);
   }
 
@@ -122,6 +127,17 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
   stop(): Promise<void> {
     if (this.#protocol !== null) this.#protocol.stop();
     else this.#close();
+    return this.#over;
+  }
+
+  leave(reason: string): Promise<void> {
+    this.#farewell = reason;
+    if (this.#protocol !== null) this.#protocol.leave(reason);
+    else if (!this.#isOver) {
+      const { clock } = this.#options;
+      clock.clearTimer(this.#timer);
+      this.#timer = clock.setTimer(() => this.#close(), STOP_GRACE_MS);
+    }
     return this.#over;
   }
 

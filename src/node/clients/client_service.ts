@@ -29,6 +29,9 @@ import { Forwarders } from "./forwarder.ts";
 /** How often a client that reads too slowly is looked at, in milliseconds. */
 const SLOW_READER_CHECK_MS = 5;
 
+/** What clients are told from the moment when they are to leave. */
+const STOPPING = "the node is stopping";
+
 /** A connection whose hello named a client. */
 export interface AcceptedClient {
   /** Already started: its handler must pass everything on to what `accept` returns. */
@@ -64,11 +67,13 @@ export class ClientService {
   readonly #limitReports: LimitReports;
   /** Answers those who cannot reach the leader. */
   readonly #forwarders: Forwarders;
-  readonly #connections = new Set<ClientServiceConnection>();
+  readonly #connections = new Map<ClientServiceConnection, ByteStream>();
   /** Connections that are not read from before their client has read. */
   readonly #paused = new Set<ClientServiceConnection>();
   #isTimerSet = false;
   #isClosed = false;
+  /** Hears that the last client is gone. */
+  #emptied: () => void = () => {};
 
   /** Creates a service without clients. */
   constructor(runtime: Runtime, options: ClientServiceOptions) {
@@ -123,18 +128,31 @@ export class ClientService {
         this.#onClosed(closed, complaint);
       },
     });
-    this.#connections.add(connection);
+    this.#connections.set(connection, client.stream);
     this.#options.memory?.add(connection);
     forgetExpiry = this.#endAtExpiry(connection, client.stream);
     if (client.bufferedBytes.length > 0) connection.data(client.bufferedBytes);
     return connection;
   }
 
+  /**
+   * Takes no client and no request any more, and closes each connection behind its last answer.
+   *
+   * @returns The streams, once all of them are closed from this side.
+   */
+  async leave(): Promise<readonly ByteStream[]> {
+    this.#isClosed = true;
+    const streams = [...this.#connections.values()];
+    for (const connection of [...this.#connections.keys()]) connection.dismiss(STOPPING, null);
+    if (this.#connections.size > 0) await new Promise<void>((resolve) => this.#emptied = resolve);
+    return streams;
+  }
+
   /** Sends what is answered and closes every connection; what is unanswered stays so. */
   close(): void {
     this.#isClosed = true;
     this.#forwarders.close();
-    for (const connection of [...this.#connections]) connection.close();
+    for (const connection of [...this.#connections.keys()]) connection.close();
     assert(this.#connections.size === 0, () => `${this.#connections.size} connections are left`);
   }
 
@@ -151,7 +169,7 @@ export class ClientService {
   #reply(hello: Hello): HelloReply {
     const reply = this.#options.node.helloReply(hello);
     if (reply.refusal !== "none") return reply;
-    if (this.#isClosed) return { ...reply, refusal: "notReady", reason: "the node is stopping" };
+    if (this.#isClosed) return { ...reply, refusal: "notReady", reason: STOPPING };
     if (this.#connections.size < CONNECTIONS_MAX) return reply;
     const reason = `${CONNECTIONS_MAX} clients are connected`;
     return { ...reply, refusal: "tooManyConnections", reason };
@@ -161,6 +179,7 @@ export class ClientService {
     this.#connections.delete(connection);
     this.#options.memory?.delete(connection);
     this.#paused.delete(connection);
+    if (this.#connections.size === 0) this.#emptied();
     if (complaint === null) return;
     this.#options.warn(`Closed the connection of client ${connection.remoteAddress}: ${complaint}`);
   }

@@ -238,9 +238,12 @@ export class ClientServiceConnection
     this.#end(null);
   }
 
-  /** Takes no further request, ends the watches, and closes once all answers are sent. */
-  dismiss(reason: string): void {
-    if (this.#isClosed) return;
+  /**
+   * Takes no further request, ends the watches, and closes once all answers are sent. Without a
+   * `complaint` it is for no fault of the client's.
+   */
+  dismiss(reason: string, complaint: string | null = reason): void {
+    if (this.#isClosed || this.#dismissal !== null) return;
     const { clock } = this.#options;
     this.#dismissal = new ShutdownError(`The connection ends: ${reason}`);
     this.#tellDismissed("unknown");
@@ -256,7 +259,7 @@ export class ClientServiceConnection
       if (isAnswered) this.#tellDismissed("no");
       this.#flush();
       this.#stream.close();
-      this.#end(reason);
+      this.#end(complaint);
     };
     look();
   }

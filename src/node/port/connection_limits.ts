@@ -101,6 +101,11 @@ export class ConnectionLimits {
     return this.#streams;
   }
 
+  /** Whether this one stands. */
+  has(stream: ByteStream): boolean {
+    return this.#streams.has(stream);
+  }
+
   /** The process may have so many files open; null where that is not known. */
   allowFiles(openFilesMax: number | null): void {
     this.#openFilesMax = openFilesMax;

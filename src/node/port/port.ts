@@ -7,7 +7,7 @@
  */
 import { type HostAndPort, hostOf, joinAddress } from "../../address.ts";
 import { NO_TLS, PLAIN_FIX } from "../../advice.ts";
-import { HELLO_TIMEOUT_MS, MEMBERS_MAX } from "../../limits.ts";
+import { HELLO_TIMEOUT_MS, MEMBERS_MAX, STOP_GRACE_MS } from "../../limits.ts";
 import { LimitReports } from "../../observability/limit_reports.ts";
 import { type Logger, silentLogger } from "../../observability/logger.ts";
 import {
@@ -34,6 +34,9 @@ import { type ConnectionBounds, ConnectionLimits, ServedClients } from "./connec
 import { MemoryLimit } from "./memory_limit.ts";
 import { NamedListener, type Neighbours } from "./named_listener.ts";
 import { NodeCertificate } from "./node_certificate.ts";
+
+/** How often is looked whether connections that were closed have ended, in milliseconds. */
+const LINGER_CHECK_MS = 5;
 
 /** A connection that begins with something else than a hello; the decoder holds all of it. */
 export interface ForeignConnection extends Omit<GreetedConnection, "hello"> {
@@ -160,6 +163,18 @@ export class Port {
         "read and write everything",
       { address, fix: PLAIN_FIX },
     );
+  }
+
+  /**
+   * Waits until the other sides have closed these too, for STOP_GRACE_MS at most: `close` resets a
+   * connection, and with it the answers that are still on their way.
+   */
+  async linger(streams: readonly ByteStream[]): Promise<void> {
+    const { clock } = this.runtime;
+    const endMs = clock.nowMs() + STOP_GRACE_MS;
+    while (streams.some((stream) => this.connections.has(stream)) && clock.nowMs() < endMs) {
+      await new Promise<void>((resolve) => clock.setTimer(resolve, LINGER_CHECK_MS));
+    }
   }
 
   /** Tells every service that the node stops. */

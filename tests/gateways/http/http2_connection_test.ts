@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinBytes } from "../../../src/bytes.ts";
-import { FRAME_BYTES_MAX, STOP_PATIENCE_MS } from "../../../src/limits.ts";
+import { FRAME_BYTES_MAX, STOP_GRACE_MS, STOP_PATIENCE_MS } from "../../../src/limits.ts";
 import { Flag, FrameType, PREFACE } from "../../../src/gateways/http/http2/frames.ts";
 import { toText } from "../../../src/runtime/escaped_text.ts";
 import {
@@ -250,6 +250,32 @@ describe("Http2Connection", () => {
       await connection.stop();
       assert.equal(clock.waiting, 0, "no timer holds up the process");
     }
+  });
+
+  it("answers what a client sends before it has heard that it is to leave", async () => {
+    const peer = Http2Peer.greeted();
+    peer.request(1, callHeaders("/watch"));
+    peer.calls[0]!.call.isEndless = true;
+    const over = peer.connection.leave("stopped");
+    assert.deepEqual(await peer.heard(), [`goAway ${2 ** 31 - 1} code 0`, "ping"]);
+    peer.request(3, callHeaders("/a"));
+    peer.send(frameOf(FrameType.ping, 0, new Uint8Array(8), Flag.ack));
+    assert.match((await peer.heard()).join(), /^goAway 3 code 0,1 .*grpc-status=14.*stopped/);
+    peer.send(frameOf(FrameType.data, 3, messageOf("late"), Flag.endStream));
+    assert.deepEqual(peer.calls[1]!.events, ["message of 4", "ended"]);
+    assert.equal(peer.stream.isClosed, false);
+    peer.calls[1]!.call.finish(0);
+    await over;
+    assert.match((await peer.heard()).join(), /^3 .*grpc-status=0 end$/);
+    assert.deepEqual([peer.stream.isClosed, peer.clock.waiting], [true, 0]);
+  });
+
+  it("has a client leave that never answers the ping", async () => {
+    const peer = Http2Peer.greeted();
+    void peer.connection.leave("stopped");
+    await peer.clock.pass(STOP_GRACE_MS);
+    assert.equal((await peer.heard()).at(-1), "goAway 0 code 0");
+    assert.deepEqual([peer.stream.isClosed, peer.clock.waiting], [true, 0]);
   });
 
   it("stops although a call is never answered", async () => {

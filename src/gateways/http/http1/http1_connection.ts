@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { HELLO_TIMEOUT_MS, HTTP_AHEAD_BYTES_MAX, WATCH_UNREAD_BYTES_MAX } from "../../../limits.ts";
+import { HELLO_TIMEOUT_MS, HTTP_AHEAD_BYTES_MAX, STOP_GRACE_MS, WATCH_UNREAD_BYTES_MAX } from "../../../limits.ts";
 import type { ByteStream, TimerHandle } from "../../../runtime/runtime.ts";
 import { ByteBuilder } from "../../../wire/format/byte_builder.ts";
 import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
@@ -52,6 +52,8 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #isDismissed = false;
   #isClosed = false;
   #headTimer: TimerHandle | null = null;
+  /** Ends the wait for the last request of a client that is to leave. */
+  #leaveTimer: TimerHandle | null = null;
   /** What the client did wrong. */
   #complaint: string | null = null;
 
@@ -109,6 +111,17 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     const exchange = this.#exchange;
     if (exchange === null || exchange.state === "is over") this.#close();
     else exchange.stop();
+  }
+
+  /** See {@linkcode HttpProtocol}: only an answer can tell it, so one more request may come. */
+  leave(reason: string): void {
+    if (this.#isClosed) return;
+    this.#isStopping = true;
+    this.#leaveTimer ??= this.#options.clock.setTimer(() => {
+      const exchange = this.#exchange;
+      if (exchange === null || exchange.state === "is over") this.#close();
+      else if (exchange.isEndless) exchange.refuse(reason);
+    }, STOP_GRACE_MS);
   }
 
   /** See {@linkcode HttpProtocol}. */
@@ -228,6 +241,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#limitHead();
+    if (this.#leaveTimer !== null) this.#options.clock.clearTimer(this.#leaveTimer);
     this.#exchange?.cancelled("The client is gone");
     this.#exchange = null;
     this.#options.closed(this.#complaint);

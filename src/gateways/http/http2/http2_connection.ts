@@ -19,6 +19,7 @@ import {
   HTTP_HEADERS_BYTES_MAX,
   HTTP_IDLE_FRAMES_MAX,
   HTTP_IDLE_FRAMES_PER_MS,
+  STOP_GRACE_MS,
   STOP_PATIENCE_MS,
   UNREAD_MS_MAX,
 } from "../../../limits.ts";
@@ -58,6 +59,12 @@ const STREAM_BYTES = 4096;
 /** A call that was answered pays for so many: some clients send a ping or a window with each. */
 const IDLE_FRAMES_A_CALL = 4;
 
+/** The greatest id that a stream can have. */
+const STREAM_ID_MAX = 2 ** 31 - 1;
+
+/** What the only ping of this side carries. */
+const LAST_PING = new TextEncoder().encode("farewell");
+
 /** Headers of which not all has come. */
 interface PartialHeaders {
   readonly streamId: number;
@@ -87,6 +94,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #tooIdleAtMs: number;
   #isStopping = false;
   #isDismissed = false;
+  /** Why the client is to leave, and what ends the wait for its answer to the ping; null before. */
+  #leaving: { readonly reason: string; readonly timer: TimerHandle } | null = null;
   #isClosed = false;
   /** Ends the connection of a client that says no hello, or whose calls do not end. */
   #timer: TimerHandle;
@@ -169,6 +178,19 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       if (!stream.hasEnded) stream.refuse(GRPC_STATUS.unavailable, "The node stops");
     }
     this.#closeIfDone();
+  }
+
+  /**
+   * See {@linkcode HttpProtocol}, and RFC 9113, 6.8. The first GOAWAY refuses nothing. Behind the
+   * answer to the ping no stream begins any more, so the second one refuses nothing either.
+   */
+  leave(reason: string): void {
+    if (this.#isClosed || this.#isStopping || this.#leaving !== null) return;
+    const timer = this.#options.clock.setTimer(() => this.#takeNoMore(), STOP_GRACE_MS);
+    this.#leaving = { reason, timer };
+    this.#sayGoAway(ErrorCode.noError, "", STREAM_ID_MAX);
+    const at = this.sender.frame(FrameType.ping, 0, 0, LAST_PING.length);
+    this.sender.bytes.set(LAST_PING, at);
   }
 
   /** See {@linkcode HttpProtocol}. */
@@ -408,7 +430,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
 
   #takePing({ flags, bytes, start, end }: Frame): void {
     this.#countIdle();
-    if ((flags & Flag.ack) !== 0) return;
+    if ((flags & Flag.ack) !== 0) return this.#takeNoMore();
     const at = this.sender.frame(FrameType.ping, Flag.ack, 0, end - start);
     this.sender.bytes.set(bytes.subarray(start, end), at);
   }
@@ -524,10 +546,21 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#options.limitReports.refused(limit, { client, reason, fix });
   }
 
-  #sayGoAway(code: ErrorCode, reason: string): void {
+  /** A client that is to leave has heard of it, or has had its time. */
+  #takeNoMore(): void {
+    if (this.#leaving === null || this.#isStopping) return;
+    this.#isStopping = true;
+    this.#sayGoAway(ErrorCode.noError, "");
+    for (const stream of this.#streams.values()) {
+      if (stream.isEndless) stream.refuse(GRPC_STATUS.unavailable, this.#leaving.reason);
+    }
+    this.#closeIfDone();
+  }
+
+  #sayGoAway(code: ErrorCode, reason: string, lastStreamId = this.#lastStreamId): void {
     const text = new TextEncoder().encode(reason);
     const at = this.sender.frame(FrameType.goAway, 0, 0, 8 + text.length);
-    putUint32BigEndian(this.sender.bytes, at, this.#lastStreamId);
+    putUint32BigEndian(this.sender.bytes, at, lastStreamId);
     putUint32BigEndian(this.sender.bytes, at + 4, code);
     this.sender.bytes.set(text, at + 8);
   }
@@ -558,6 +591,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     for (const stream of this.#streams.values()) this.#cancel(stream);
     this.#deadlines.close();
     this.#options.clock.clearTimer(this.#timer);
+    if (this.#leaving !== null) this.#options.clock.clearTimer(this.#leaving.timer);
     this.#options.closed(complaint);
   }
 }
