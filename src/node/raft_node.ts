@@ -414,6 +414,7 @@ export class RaftNode implements ServedNode {
       keys: store && store.keyCount,
       leases: store && store.leaseCount,
       watches: this.#gate.watches,
+      peers: this.#peers.readings,
       etcdCalls: this.#etcd?.calls ?? [],
       certificate: this.#node.port.certificate?.readings ?? null,
     };

@@ -2,11 +2,17 @@
  * The metrics of a node under the names that alerts and dashboards made for etcd ask for: an alert
  * whose metric is not there stays quiet, whatever happens.
  *
- * Left out is what has nothing behind it here, such as the times of a database on disk.
- *
  * @module
  */
-import { type Metric, metricCatalogue } from "./metric_catalogue.ts";
+import {
+  CALL_LABELS,
+  labelsOf,
+  type Metric,
+  metricCatalogue,
+  type MetricReadings,
+  type Sample,
+} from "./metric_catalogue.ts";
+import type { PeerReadings } from "./node_readings.ts";
 
 /** Names of etcd's, each with the metric of this node that says the same. */
 const SAME = {
@@ -18,13 +24,92 @@ const SAME = {
   ["etcd_server_proposals_pending"]: "raft_proposals_pending",
   ["etcd_server_proposals_failed_total"]: "raft_proposals_refused_total",
   ["etcd_disk_wal_fsync_duration_seconds"]: "raft_log_sync_duration_seconds",
-  ["etcd_server_quota_backend_bytes"]: "raft_store_quota_bytes",
+  // There is no database beside the log: its sync is the only commit to disk that a write has.
+  ["etcd_disk_backend_commit_duration_seconds"]: "raft_log_sync_duration_seconds",
   ["etcd_mvcc_db_total_size_in_bytes"]: "raft_store_bytes",
   ["etcd_mvcc_db_total_size_in_use_in_bytes"]: "raft_store_bytes",
   ["etcd_debugging_mvcc_keys_total"]: "raft_keys",
   ["etcd_debugging_mvcc_watcher_total"]: "raft_watches",
 };
 
-export const etcdMetrics: readonly Metric[] = Object.entries(SAME).flatMap(([name, own]) =>
-  metricCatalogue.filter((metric) => metric.name === own).map((metric) => ({ ...metric, name }))
-);
+/** A value for each of the others, under its id as etcd writes one. */
+function ofPeers<Key extends keyof PeerReadings>(label: "To" | "From", key: Key): {
+  readonly labels: readonly string[];
+  readonly read: (readings: MetricReadings) => readonly Sample<PeerReadings[Key]>[];
+} {
+  return {
+    labels: [label],
+    read: ({ peers }) =>
+      peers.map((peer) => ({ labels: { [label]: peer.id.toString(16) }, value: peer[key] })),
+  };
+}
+
+function clientTraffic(way: "sent" | "received"): Metric {
+  return {
+    type: "counter",
+    name: `etcd_network_client_grpc_${way}_bytes_total`,
+    help: `The bytes of messages that were ${way} in calls of gRPC`,
+    worry: "it grows as fast as the network carries",
+    labels: [],
+    read: ({ etcdCalls }) => [
+      { labels: {}, value: etcdCalls.reduce((sum, call) => sum + call[`${way}Bytes`], 0) },
+    ],
+  };
+}
+
+export const etcdMetrics: readonly Metric[] = [
+  ...Object.entries(SAME).flatMap(([name, own]) =>
+    metricCatalogue.filter((metric) => metric.name === own).map((metric) => ({ ...metric, name }))
+  ),
+  {
+    type: "gauge",
+    name: "etcd_server_quota_backend_bytes",
+    // Alerts divide by it: they would take 0 for a full database.
+    help: "What the keys may take: +Inf until `raft quota set`",
+    worry: "there is none",
+    labels: [],
+    read: ({ quota }) =>
+      quota === null ? [] : [{ labels: {}, value: quota.quotaBytes || Infinity }],
+  },
+  {
+    type: "histogram",
+    name: "etcd_network_peer_round_trip_time_seconds",
+    help: "From a heartbeat to the peer's answer, while this node led",
+    worry: "the 99th percentile is near the time between heartbeats",
+    ...ofPeers("To", "roundTrips"),
+  },
+  {
+    type: "counter",
+    name: "etcd_network_peer_sent_failures_total",
+    help: "Messages that were not sent, as no connection to the peer stood",
+    worry: "it grows for longer than a restart takes",
+    ...ofPeers("To", "droppedCount"),
+  },
+  {
+    type: "counter",
+    name: "etcd_network_peer_sent_bytes_total",
+    help: "The bytes of Raft's messages to the peer",
+    worry: "it grows as fast as the network carries",
+    ...ofPeers("To", "sentBytes"),
+  },
+  {
+    type: "counter",
+    name: "etcd_network_peer_received_bytes_total",
+    help: "The bytes of Raft's messages from the peer",
+    worry: "it grows as fast as the network carries",
+    ...ofPeers("From", "receivedBytes"),
+  },
+  clientTraffic("sent"),
+  clientTraffic("received"),
+  {
+    type: "histogram",
+    name: "grpc_server_handling_seconds",
+    help: "How long calls with one answer took, but for those that wait for a lock or an election",
+    worry: "the 99th percentile is above 150 ms",
+    labels: CALL_LABELS,
+    read: ({ etcdCalls }) =>
+      etcdCalls.flatMap((call) =>
+        call.durations === null ? [] : [{ labels: labelsOf(call), value: call.durations }]
+      ),
+  },
+];

@@ -21,9 +21,9 @@ export interface MetricReadings extends NodeReadings {
 }
 
 /** One value of a metric. */
-export interface Sample {
+export interface Sample<Kind = number> {
   readonly labels: Readonly<Record<string, string>>;
-  readonly value: number;
+  readonly value: Kind;
 }
 
 /** What people are told of a metric. */
@@ -47,9 +47,9 @@ export interface ValueMetric extends Explanation {
 export interface HistogramMetric extends Explanation {
   readonly type: "histogram";
   readonly name: string;
-  readonly labels: readonly [];
-  /** What was counted, or null where nothing was yet. */
-  readonly read: (readings: MetricReadings) => DurationReadings | null;
+  readonly labels: readonly string[];
+  /** What was counted; none where there is nothing to say. */
+  readonly read: (readings: MetricReadings) => readonly Sample<DurationReadings>[];
 }
 
 /** A metric. */
@@ -172,7 +172,8 @@ function ofPeers(
   return { type: "gauge", name, ...words, labels: ["peer"], read };
 }
 
-const CALL_LABELS = ["grpc_type", "grpc_service", "grpc_method"];
+/** The labels of a metric of calls. */
+export const CALL_LABELS: readonly string[] = ["grpc_type", "grpc_service", "grpc_method"];
 
 /** How gRPC calls the statuses with which calls end, by their numbers. */
 const CALL_CODES = [
@@ -181,7 +182,10 @@ const CALL_CODES = [
   ...["OutOfRange", "Unimplemented", "Internal", "Unavailable", "DataLoss", "Unauthenticated"],
 ];
 
-function labelsOf({ service, method, isStream }: CallReadings): Readonly<Record<string, string>> {
+/** What they say of these calls. */
+export function labelsOf(
+  { service, method, isStream }: CallReadings,
+): Readonly<Record<string, string>> {
   const sendsOne = ["Observe", "Snapshot", "RangeStream"].includes(method) ||
     service === "grpc.health.v1.Health";
   const streamType = sendsOne ? "server_stream" : "bidi_stream";
@@ -334,7 +338,7 @@ export const metricCatalogue: readonly Metric[] = [
     help: "How long it takes until a batch of entries is written and synced",
     worry: "the 99th percentile is above 100 ms: the disk is too slow or shared",
     labels: [],
-    read: ({ raft }) => raft?.syncs ?? null,
+    read: ({ raft }) => raft === null ? [] : [{ labels: {}, value: raft.syncs }],
   },
   raftGauge("raft_state_age_seconds", {
     help: "Since the state is known to have held everything that was committed",

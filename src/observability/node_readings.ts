@@ -1,11 +1,11 @@
 /**
  * The readings of a running node at a moment: its status, and what it has counted since its start.
  * Reading costs something; what is read is kept anyway. What is counted is counted where something
- * happens seldom or once a batch, never once a command.
+ * happens seldom or once a batch, never once a command; but for the calls of etcd's clients.
  *
  * @module
  */
-import type { Index } from "../types.ts";
+import type { Index, NodeId } from "../types.ts";
 import type { LimitName } from "./limit_reports.ts";
 import type { StatusAnswer } from "../wire/messages/client_messages.ts";
 
@@ -87,6 +87,22 @@ export interface CallReadings {
   readonly begun: number;
   /** How many have ended, by the number of their status. */
   readonly ended: readonly number[];
+  /** How long those took; null where they wait for others, as streams and locks do. */
+  readonly durations: DurationReadings | null;
+  /** Their messages, in gRPC. */
+  readonly sentBytes: number;
+  readonly receivedBytes: number;
+}
+
+/** What went to another member, and came from it. */
+export interface PeerReadings {
+  readonly id: NodeId;
+  readonly sentBytes: number;
+  readonly receivedBytes: number;
+  /** Messages that were not sent, for want of a connection. */
+  readonly droppedCount: number;
+  /** From a heartbeat to its answer, while this node led. */
+  readonly roundTrips: DurationReadings;
 }
 
 /** The certificate of a node. */
@@ -119,6 +135,7 @@ export interface NodeReadings {
   readonly leases: number | null;
   /** Of the state machine; null for one without. */
   readonly watches: WatchReadings | null;
+  readonly peers: readonly PeerReadings[];
   /** The calls of etcd's clients; none where there is no port for them. */
   readonly etcdCalls: readonly CallReadings[];
   /** Null for a node without TLS. */

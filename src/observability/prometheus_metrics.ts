@@ -11,6 +11,7 @@ import {
   type MetricReadings,
   type Sample,
 } from "./metric_catalogue.ts";
+import type { DurationReadings } from "./node_readings.ts";
 
 /** The metrics of one node. */
 export interface PrometheusMetrics {
@@ -63,18 +64,22 @@ interface Line extends Sample {
 function values(metric: Metric, latest: MetricReadings | null): readonly Line[] {
   if (latest === null) return [];
   if (metric.type !== "histogram") return metric.read(latest);
-  const readings = metric.read(latest);
-  if (readings === null) return [];
-  const { name } = metric;
+  return metric.read(latest).flatMap((sample) => histogramLines(metric.name, sample));
+}
+
+function histogramLines(
+  name: string,
+  { labels, value: readings }: Sample<DurationReadings>,
+): readonly Line[] {
   const bucket = (le: string, value: number): Line => ({
     metricName: `${name}_bucket`,
-    labels: { le },
+    labels: { ...labels, le },
     value,
   });
   return [
     ...readings.buckets.map(({ seconds, count }) => bucket(String(seconds), count)),
     bucket("+Inf", readings.count),
-    { metricName: `${name}_sum`, labels: {}, value: readings.totalSeconds },
-    { metricName: `${name}_count`, labels: {}, value: readings.count },
+    { metricName: `${name}_sum`, labels, value: readings.totalSeconds },
+    { metricName: `${name}_count`, labels, value: readings.count },
   ];
 }

@@ -20,7 +20,7 @@ import type { Runtime } from "../runtime/runtime.ts";
 import type { Index, Term } from "../types.ts";
 import type { Hello } from "../wire/messages/hello.ts";
 import { PeerConnection, type PeerConnectionOwner } from "./peer_connection.ts";
-import type { PeerAddress, TransportHandler } from "./transport.ts";
+import type { PeerAddress, PeerCounts, TransportHandler } from "./transport.ts";
 
 /** A message of which the next one of its kind must not come before it. */
 export type OrderedMessage = AppendEntriesRequest | InstallSnapshotRequest;
@@ -40,6 +40,7 @@ const UNUSED_SILENCES = 5;
 export interface BulkLaneOptions {
   readonly runtime: Runtime;
   readonly peer: PeerAddress;
+  readonly counts: PeerCounts;
   /** A connection that shows no sign of life for so long is given up, in milliseconds. */
   readonly silenceMs: number;
   /** With more under way on the first connection, entries go here. */
@@ -175,9 +176,9 @@ export class BulkLane implements PeerConnectionOwner {
   }
 
   #dial(): PeerConnection {
-    const { runtime, peer, silenceMs } = this.#options;
+    const { runtime, peer, counts, silenceMs } = this.#options;
     const delayMsMax = silenceMs / DELAYS_PER_SILENCE;
-    return new PeerConnection({ runtime, peer, owner: this, delayMsMax });
+    return new PeerConnection({ runtime, peer, counts, owner: this, delayMsMax });
   }
 
   /** A heartbeat that overtakes what is under way here. */

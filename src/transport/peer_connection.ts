@@ -32,7 +32,7 @@ import {
 import { encodeAppendEntries, type SignOfLife } from "../wire/messages/peer_hot_codec.ts";
 import { type AnsweredConnection, Dial } from "./dial.ts";
 import { SendWindow } from "./send_window.ts";
-import type { PeerAddress } from "./transport.ts";
+import type { PeerAddress, PeerCounts } from "./transport.ts";
 
 /** The peer has refused the hello. */
 export class HelloRefusedError extends DeniedError {
@@ -75,6 +75,7 @@ export interface PeerConnectionOptions {
   readonly runtime: Runtime;
   readonly peer: PeerAddress;
   readonly owner: PeerConnectionOwner;
+  readonly counts: PeerCounts;
   /**
    * Holds back what would be under way for longer, in milliseconds, the way itself not counted; for
    * a connection whose peer gives signs. Nothing is held back unless given.
@@ -197,7 +198,9 @@ export class PeerConnection {
     if (this.#window !== null) return this.#sendWindow(this.#window);
     const queue = this.#queue;
     this.#queue = [];
-    this.#sentBytes += this.#queuedBytes + builder.length;
+    const bytes = this.#queuedBytes + builder.length;
+    this.#sentBytes += bytes;
+    this.#options.counts.sentBytes += bytes;
     this.#queuedBytes = 0;
     const stream = this.#stream;
     assert(stream !== null, "what is queued has a stream to go to");
@@ -359,6 +362,7 @@ export class PeerConnection {
     }
     queue.splice(0, taken);
     if (this.#sentBytes > sentBytes) {
+      this.#options.counts.sentBytes += this.#sentBytes - sentBytes;
       window.sent(this.#sentBytes, this.#sentBytes - this.#receivedBytes);
     }
     this.#checkWaiting(this.#queuedBytes);

@@ -8,6 +8,7 @@
  * @module
  */
 import { assert } from "../assert.ts";
+import type { AppendEntriesRequest, AppendEntriesResponse } from "../consensus/messages.ts";
 import type { TimerHandle } from "../runtime/runtime.ts";
 import type { Hello, HelloReply } from "../wire/messages/hello.ts";
 import type { PeerWord } from "../wire/messages/peer_codec.ts";
@@ -39,6 +40,12 @@ export class PeerLink implements PeerConnectionOwner {
   readonly #bulk: BulkLane;
   #closed = false;
   #redialTimer: TimerHandle | null = null;
+  /** The latest round of confirmation that the peer was sent, and the term of that. */
+  #round = 0;
+  #roundTerm = 0;
+  /** The round whose answer is timed, 0 for none; and when it was sent. */
+  #timedRound = 0;
+  #timedAtMs = 0;
   /** What the peer said of itself last. */
   reply: HelloReply | null = null;
 
@@ -69,7 +76,11 @@ export class PeerLink implements PeerConnectionOwner {
   /** Queues a message; dropped where no connection stands. */
   send(message: PeerWord, records: readonly Uint8Array[]): void {
     const connection = this.#connection;
-    if (connection === null || !connection.isStanding) return;
+    if (connection === null || !connection.isStanding) {
+      this.#options.counts.droppedCount += 1;
+      return;
+    }
+    if (message.type === "appendEntriesRequest") this.#timeRound(message);
     if (message.type === "appendEntriesRequest" || message.type === "installSnapshotRequest") {
       let bytes = 0;
       for (const piece of records) bytes += piece.length;
@@ -87,9 +98,19 @@ export class PeerLink implements PeerConnectionOwner {
     this.#bulk.flush();
   }
 
-  /** The peer was heard on a connection that it dialed. */
-  heard(): void {
+  /** So many bytes have come on a connection that the peer dialed. */
+  heard(bytes: number): void {
+    this.#options.counts.receivedBytes += bytes;
     this.#connection?.heardElsewhere();
+  }
+
+  /** The peer has answered entries or a heartbeat. */
+  answered({ term, readSequence }: AppendEntriesResponse): void {
+    if (this.#timedRound === 0 || term !== this.#roundTerm) return;
+    if (readSequence < this.#timedRound) return;
+    this.#timedRound = 0;
+    const { counts, runtime } = this.#options;
+    counts.roundTrips.add(runtime.clock.nowMs() - this.#timedAtMs);
   }
 
   /**
@@ -176,15 +197,30 @@ export class PeerLink implements PeerConnectionOwner {
     }
     assert(connection === this.#connection, "a connection that was given up is not heard of");
     this.#connection = null;
+    this.#timedRound = 0;
     this.#bulk.reset();
     if (connection.wasAccepted) this.#options.handler.lost(this.#options.peer.id);
     // Whether the other side is gone, or the connection only, is worth to be known at once.
     this.#redial(connection.standingMs > REDIAL_MAX_MS ? 0 : this.#backoff.nextMs());
   }
 
+  /**
+   * Times one heartbeat at a time that is the first message of its round, so that no answer to an
+   * earlier one is taken for its own. Not entries: their answer waits for the peer's disk.
+   */
+  #timeRound({ term, readSequence, entries, isNotice }: AppendEntriesRequest): void {
+    if (term !== this.#roundTerm) this.#timedRound = 0;
+    else if (readSequence <= this.#round) return;
+    this.#roundTerm = term;
+    this.#round = readSequence;
+    if (this.#timedRound !== 0 || entries !== null || isNotice) return;
+    this.#timedRound = readSequence;
+    this.#timedAtMs = this.#options.runtime.clock.nowMs();
+  }
+
   #dial(): void {
-    const { runtime, peer } = this.#options;
-    this.#connection = new PeerConnection({ runtime, peer, owner: this });
+    const { runtime, peer, counts } = this.#options;
+    this.#connection = new PeerConnection({ runtime, peer, counts, owner: this });
   }
 
   #redial(delayMs: number): void {

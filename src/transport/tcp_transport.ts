@@ -20,6 +20,7 @@ import { PeerLink } from "./peer_link.ts";
 import type {
   GreetedConnection,
   PeerAddress,
+  PeerCounts,
   SendWatcher,
   Transport,
   TransportHandler,
@@ -62,6 +63,8 @@ export interface TcpTransportOptions {
    */
   readonly unreceivedBytesMax?: number | undefined;
   readonly handler: TransportHandler;
+  /** Where is counted what goes to a peer and comes from it; nowhere unless given. */
+  readonly countsOf?: (peer: NodeId) => PeerCounts;
 }
 
 /** Peers by TCP. */
@@ -163,6 +166,7 @@ export class TcpTransport implements Transport {
       data: (chunk) => {
         inbound.receivedBytes += chunk.length;
         decoder.push(chunk);
+        if (!inbound.isReplaced) this.#links.get(from)?.heard(chunk.length);
         this.#receive(from, inbound, decoder);
         if (inbound.receivedBytes - inbound.toldBytes >= TOLD_BYTES) this.#giveSign(inbound);
         else if (isBulk) this.#giveSignSoon(inbound);
@@ -172,6 +176,7 @@ export class TcpTransport implements Transport {
       },
     });
     if (!isBulk) this.#links.get(from)?.hurry();
+    this.#links.get(from)?.heard(inbound.receivedBytes);
     this.#receive(from, inbound, decoder);
   }
 
@@ -195,13 +200,14 @@ export class TcpTransport implements Transport {
       const isRefused = error instanceof NetworkError && error.code === "ECONNREFUSED";
       if (isRefused && !this.#inbound.has(peer.id)) handler.gone(peer.id);
     };
-    return new PeerLink({ ...this.#options, unreceivedBytesMax, peer, failed });
+    const counts = this.#options.countsOf?.(peer.id) ??
+      { sentBytes: 0, receivedBytes: 0, droppedCount: 0, roundTrips: { add: () => {} } };
+    return new PeerLink({ ...this.#options, unreceivedBytesMax, peer, counts, failed });
   }
 
   #receive(from: NodeId, inbound: Inbound, decoder: FrameDecoder): void {
     if (this.#closed || inbound.isReplaced) return;
     try {
-      this.#links.get(from)?.heard();
       for (let frame = decoder.next(); frame !== null; frame = decoder.next()) {
         const message = decodePeerFrame(frame);
         if (message.type === "hello" || message.type === "helloReply") {
@@ -211,6 +217,7 @@ export class TcpTransport implements Transport {
           throw new ProtocolError(`Peer ${from} sent a sign of life on the connection it dialed`);
         }
         if (message.type === "appendEntriesRequest" && message.entryCount === 0) this.#heartbeat();
+        if (message.type === "appendEntriesResponse") this.#links.get(from)?.answered(message);
         this.#options.handler.message(from, message);
       }
     } catch (error) {

@@ -26,6 +26,17 @@ export interface PeerAddress {
   readonly address: Address;
 }
 
+/** What a transport counts of one peer, over all connections; whoever makes it reads it. */
+export interface PeerCounts {
+  /** Messages, without hellos and signs of life. */
+  sentBytes: number;
+  receivedBytes: number;
+  /** Messages that were dropped as no connection stood. */
+  droppedCount: number;
+  /** Takes the time from a heartbeat to its answer. */
+  readonly roundTrips: { add(durationMs: number): void };
+}
+
 /** A connection that somebody dialed, and whose hello was read. */
 export interface GreetedConnection {
   readonly stream: ByteStream;

@@ -13,6 +13,7 @@ describe("etcdMetrics", () => {
       process: null,
     };
     const text = await (await loadPrometheusMetrics(() => readings, etcdMetrics)).text();
+    const put = 'grpc_type="unary",grpc_service="etcdserverpb.KV",grpc_method="Put"';
     const wanted: readonly [string, number][] = [
       ["etcd_server_has_leader", 0],
       ["etcd_server_leader_changes_seen_total", 1],
@@ -21,6 +22,14 @@ describe("etcdMetrics", () => {
       ["etcd_mvcc_db_total_size_in_bytes", 5],
       ["etcd_mvcc_db_total_size_in_use_in_bytes", 5],
       ["etcd_server_quota_backend_bytes", 100],
+      ['etcd_disk_backend_commit_duration_seconds_bucket{le="+Inf"}', 0],
+      ['etcd_network_peer_round_trip_time_seconds_bucket{To="1a",le="+Inf"}', 0],
+      ['etcd_network_peer_sent_bytes_total{To="1a"}', 12],
+      ['etcd_network_peer_received_bytes_total{From="1a"}', 13],
+      ['etcd_network_peer_sent_failures_total{To="1a"}', 14],
+      ["etcd_network_client_grpc_sent_bytes_total", 31],
+      ["etcd_network_client_grpc_received_bytes_total", 52],
+      [`grpc_server_handling_seconds_count{${put}}`, 0],
     ];
     for (const [sample, value] of wanted) assert.equal(sampleOf(text, sample), value, sample);
   });
@@ -29,7 +38,16 @@ describe("etcdMetrics", () => {
     const names = { Watch: "bidi_stream", Snapshot: "server_stream", Observe: "server_stream" };
     const methods = Object.keys(names);
     const etcdCalls = methods.map((method) => (
-      { service: "s", method, isStream: true, begun: 1, ended: [] }
+      {
+        service: "s",
+        method,
+        isStream: true,
+        begun: 1,
+        ended: [],
+        durations: null,
+        sentBytes: 0,
+        receivedBytes: 0,
+      }
     ));
     const readings = { ...nodeReadings({ etcdCalls }), process: null };
     const text = await (await loadPrometheusMetrics(() => readings)).text();
@@ -39,10 +57,10 @@ describe("etcdMetrics", () => {
     }
   });
 
-  it("has no quota where there is none: an alert would take 0 for a full database", async () => {
+  it("has an endless quota where there is none: to an alert 0 is a full database", async () => {
     const quota = { usedBytes: 5, quotaBytes: 0, fullness: 0 } as const;
     const readings = { ...nodeReadings({ quota }), process: null };
     const text = await (await loadPrometheusMetrics(() => readings, etcdMetrics)).text();
-    assert.equal(sampleOf(text, "etcd_server_quota_backend_bytes"), undefined);
+    assert.equal(sampleOf(text, "etcd_server_quota_backend_bytes"), Infinity);
   });
 });

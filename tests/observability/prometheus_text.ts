@@ -9,7 +9,8 @@ export interface ParsedMetric {
   readonly samples: Map<string, number>;
 }
 
-const SAMPLE = /^([a-z_]+)((?:\{(?:[a-z_]+="(?:[^"\\\n]|\\["\\n])*",?)+\})?) (-?[\d.e+-]+|NaN)$/;
+const SAMPLE =
+  /^([a-z_]+)((?:\{(?:[A-Za-z_]+="(?:[^"\\\n]|\\["\\n])*",?)+\})?) (-?[\d.e+-]+|NaN|\+Inf)$/;
 const SUFFIXES = /_(?:bucket|sum|count)$/;
 
 /** The metrics of a text by their names; every line must be right. */
@@ -31,7 +32,7 @@ export function parsePrometheusText(text: string): Map<string, ParsedMetric> {
       const metric = metrics.get(full) ?? metrics.get(full.replace(SUFFIXES, ""));
       assert.ok(metric !== undefined, `no type before ${line}`);
       assert.ok(!metric.samples.has(full + labels), `${full}${labels} comes twice`);
-      metric.samples.set(full + labels, Number(value));
+      metric.samples.set(full + labels, value === "+Inf" ? Infinity : Number(value));
     }
   }
   return metrics;

@@ -48,6 +48,7 @@ class LinkWorld extends TransportWorld {
     return new PeerLink({
       runtime: this.node,
       peer: { id: 2, address: `node-2:${PORT}` },
+      counts: { sentBytes: 0, receivedBytes: 0, droppedCount: 0, roundTrips: { add: () => {} } },
       silenceMs: SILENCE_MS,
       unreceivedBytesMax: UNRECEIVED_BYTES_MAX,
       handler: {
@@ -358,7 +359,7 @@ describe("PeerLink", () => {
     await world.pass(2_900);
     link.checkSilence();
     assert.deepEqual(world.events, ["connected"]);
-    link.heard();
+    link.heard(1);
     await world.pass(200);
     link.checkSilence();
     await world.pass(100);
@@ -384,7 +385,7 @@ describe("PeerLink", () => {
     const spend = async (durationMs: number) => {
       for (let spentMs = 0; spentMs < durationMs; spentMs += 100) {
         await world.pass(100);
-        link.heard();
+        link.heard(1);
         link.checkSilence();
       }
     };

@@ -4,8 +4,10 @@
  *
  * @module
  */
-import type { CallReadings } from "../../observability/node_readings.ts";
+import { type CallReadings, DurationHistogram } from "../../observability/node_readings.ts";
+import type { Clock } from "../../runtime/runtime.ts";
 import type { MessageType, Sendable } from "../../wire/protobuf/message_type.ts";
+import type { Tally } from "../http/calls.ts";
 import type { EtcdClient } from "./cluster/etcd_client.ts";
 import type { Stopping } from "./stopping.ts";
 
@@ -112,22 +114,42 @@ export interface EtcdCalls {
 /** How many statuses gRPC has. */
 const STATUSES = 17;
 
-/** The calls of one method at a node, by how they end: two additions for each. */
-export class CallTally {
-  /** How many have begun. */
-  begun = 0;
+/** The calls of one method at a node: how they end, their bytes, and how long they take. */
+class CallTally implements Tally {
+  readonly traffic: Tally["traffic"] = { sentBytes: 0, receivedBytes: 0 };
+  readonly #clock: Clock | null;
+  readonly #durations = new DurationHistogram();
+  #begun = 0;
   /** How many have ended, by the number of their status. */
-  readonly ended: number[] = Array.from({ length: STATUSES }, () => 0);
+  readonly #ended: number[] = Array.from({ length: STATUSES }, () => 0);
+
+  /** Without a clock they are not timed. */
+  constructor(clock: Clock | null) {
+    this.#clock = clock;
+  }
 
   /** Counts one that begins; its end is to be told to what this returns. */
-  begin(): CallTally {
-    this.begun += 1;
-    return this;
+  begin(): Tally {
+    this.#begun += 1;
+    const clock = this.#clock;
+    if (clock === null) return this;
+    const begunAtMs = clock.nowMs();
+    const end = (status: number): void => {
+      this.#durations.add(clock.nowMs() - begunAtMs);
+      this.end(status);
+    };
+    return { traffic: this.traffic, end };
   }
 
   /** One has ended. */
   end(status: number): void {
-    this.ended[status]! += 1;
+    this.#ended[status]! += 1;
+  }
+
+  /** What was counted so far. */
+  read(): Omit<CallReadings, "service" | "method" | "isStream"> {
+    const durations = this.#clock === null ? null : this.#durations.read();
+    return { ...this.traffic, begun: this.#begun, ended: [...this.#ended], durations };
   }
 }
 
@@ -143,14 +165,15 @@ export class ServedCalls {
   /** By those in JSON, behind `/v3/`. */
   readonly json: ReadonlyMap<string, ServedCall>;
 
-  /** Serves these, none of which was counted yet. */
-  constructor({ unary: unaries = {}, streams = {} }: EtcdCalls) {
+  /** Serves these, none of which was counted yet; a clock times those that end by themselves. */
+  constructor({ unary: unaries = {}, streams = {} }: EtcdCalls, clock: Clock | null = null) {
     const grpc = new Map<string, ServedCall>();
     for (const [path, unary] of Object.entries(unaries)) {
-      grpc.set(`/${path}`, { unary, stream: null, tally: new CallTally() });
+      const tally = new CallTally(unary.isEndless === true ? null : clock);
+      grpc.set(`/${path}`, { unary, stream: null, tally });
     }
     for (const [path, stream] of Object.entries(streams)) {
-      grpc.set(`/${path}`, { unary: null, stream, tally: new CallTally() });
+      grpc.set(`/${path}`, { unary: null, stream, tally: new CallTally(null) });
     }
     const json = new Map<string, ServedCall>();
     for (const served of grpc.values()) {
@@ -162,10 +185,11 @@ export class ServedCalls {
 
   /** What was counted so far, for each method that was called. */
   read(): readonly CallReadings[] {
-    return [...this.grpc].flatMap(([path, { stream, tally: { begun, ended } }]) => {
-      if (begun === 0) return [];
+    return [...this.grpc].flatMap(([path, { stream, tally }]) => {
+      const counted = tally.read();
+      if (counted.begun === 0) return [];
       const [, service = "", method = ""] = path.split("/");
-      return [{ service, method, isStream: stream !== null, begun, ended: [...ended] }];
+      return [{ service, method, isStream: stream !== null, ...counted }];
     });
   }
 }

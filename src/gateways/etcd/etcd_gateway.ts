@@ -33,11 +33,12 @@ export class EtcdGateway {
   readonly #metrics: MetricsPage;
   /** Begins when the node stops. */
   readonly stopping: Stopping = new Stopping();
-  readonly calls: ServedCalls = new ServedCalls(etcdCalls);
+  readonly calls: ServedCalls;
 
   /** Answers by this node. */
   constructor(answering: AnsweringNode) {
     this.#answering = answering;
+    this.calls = new ServedCalls(etcdCalls, answering.node.clock);
     this.#forwarders = new Forwarders(answering.node.runtime, answering.requests);
     this.#node = new SeenNode(answering);
     const { node: { options } } = answering;

@@ -43,8 +43,16 @@ export interface GrpcCall extends Incoming {
   send(message: Uint8Array, rest?: readonly Uint8Array[]): void;
   /** Ends the call, once, with a status of gRPC; 0 where all went well. */
   finish(status: number, message?: string): void;
-  /** Is told with which status it ends, once; null for nobody. */
-  tally: { end(status: number): void } | null;
+  /** Who counts it; null for nobody. */
+  tally: Tally | null;
+}
+
+/** Counts one call. */
+export interface Tally {
+  /** Has the bytes of its messages added. */
+  readonly traffic: { sentBytes: number; receivedBytes: number };
+  /** It ends with this status, once. */
+  end(status: number): void;
 }
 
 /** Who hears what comes in a call. No method throws. */

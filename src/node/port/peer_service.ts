@@ -10,9 +10,10 @@ import type { AppendEntriesRequest } from "../../consensus/messages.ts";
 import type { DriverLoop } from "../../driver/driver_loop.ts";
 import { verifiedMessage } from "../../driver/message_intake.ts";
 import { HelloRefusedError } from "../../transport/peer_connection.ts";
+import { DurationHistogram, type PeerReadings } from "../../observability/node_readings.ts";
 import { TcpTransport } from "../../transport/tcp_transport.ts";
 import { clusterObjection, dialerObjection } from "../../transport/node_identity.ts";
-import type { GreetedConnection, TransportHandler } from "../../transport/transport.ts";
+import type { GreetedConnection, PeerCounts, TransportHandler } from "../../transport/transport.ts";
 import type { NodeId } from "../../types.ts";
 import {
   type Hello,
@@ -37,6 +38,7 @@ export class PeerService implements Service, TransportHandler {
   readonly #members: Members;
   readonly #birth: Birth;
   readonly #founder: MistakenFounder;
+  readonly #counts = new Map<NodeId, PeerCounts & { readonly roundTrips: DurationHistogram }>();
   /** The last failure of each peer that was logged, so that a dead one fills no log. */
   readonly #failures = new Map<NodeId, string>();
 
@@ -52,6 +54,20 @@ export class PeerService implements Service, TransportHandler {
       silenceMs: 3 * node.timing.electionTimeoutMs,
       unreceivedBytesMax: node.options.unreceivedBytesMax,
       handler: this,
+      countsOf: (peer) => {
+        const counts = this.#counts.get(peer) ??
+          { sentBytes: 0, receivedBytes: 0, droppedCount: 0, roundTrips: new DurationHistogram() };
+        this.#counts.set(peer, counts);
+        return counts;
+      },
+    });
+  }
+
+  /** What was counted of each peer that is a member. */
+  get readings(): readonly PeerReadings[] {
+    return this.#members.all.flatMap(({ id }) => {
+      const counts = this.#counts.get(id);
+      return counts === undefined ? [] : [{ ...counts, id, roundTrips: counts.roundTrips.read() }];
     });
   }
 

@@ -154,7 +154,10 @@ describe("Http2Connection", () => {
     for (const id of [3, 5, 7]) peer.call(id, "/a", "");
     const ends: string[] = [];
     for (const [at, { call }] of peer.calls.entries()) {
-      call.tally = { end: (status) => void ends.push(`${at}: ${status}`) };
+      call.tally = {
+        traffic: { sentBytes: 0, receivedBytes: 0 },
+        end: (status) => void ends.push(`${at}: ${status}`),
+      };
     }
     await peer.clock.pass(5);
     peer.calls[1]!.call.finish(13);
@@ -276,6 +279,16 @@ describe("Http2Connection", () => {
     await peer.clock.pass(STOP_GRACE_MS);
     assert.equal((await peer.heard()).at(-1), "goAway 0 code 0");
     assert.deepEqual([peer.stream.isClosed, peer.clock.waiting], [true, 0]);
+  });
+
+  it("counts the bytes of messages each way", () => {
+    const peer = Http2Peer.greeted();
+    peer.request(1, callHeaders("/a"));
+    const traffic = { sentBytes: 0, receivedBytes: 0 };
+    peer.calls[0]!.call.tally = { traffic, end: () => {} };
+    peer.send(frameOf(FrameType.data, 1, messageOf("abc")));
+    peer.calls[0]!.call.send(bytesOf("de"), [bytesOf("fgh")]);
+    assert.deepEqual(traffic, { sentBytes: 5, receivedBytes: 3 });
   });
 
   it("stops although a call is never answered", async () => {

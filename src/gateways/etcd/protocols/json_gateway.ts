@@ -11,11 +11,10 @@ import { nextTurn } from "../../../runtime/next_turn.ts";
 import type { Clock } from "../../../runtime/runtime.ts";
 import { fromJson, jsonPieces, parseJson, toJson } from "../../../wire/protobuf/json.ts";
 import type { MessageType, Sendable } from "../../../wire/protobuf/message_type.ts";
-import type { HttpAnswer, HttpExchange } from "../../http/calls.ts";
+import type { HttpAnswer, HttpExchange, Tally } from "../../http/calls.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import type {
   Answering,
-  CallTally,
   RequestStream,
   ResponseStream,
   SharedFields,
@@ -92,7 +91,7 @@ export function answerHttp(exchange: HttpExchange, answering: JsonAnswering): vo
   const tally = served.tally.begin();
   if (served.unary === null) {
     void new StreamAnswer(exchange, served.stream, tally).answer(answering);
-  } else void answerUnary(exchange, answering.client, served);
+  } else void answerUnary(exchange, answering.client, { unary: served.unary, tally });
 }
 
 async function answerPage(exchange: HttpExchange, page: Promise<HttpAnswer>): Promise<void> {
@@ -147,7 +146,7 @@ async function writeInTurns(
 async function answerUnary(
   exchange: HttpExchange,
   client: EtcdClient,
-  { unary: call, tally }: { readonly unary: UnaryCall; readonly tally: CallTally },
+  { unary: call, tally }: { readonly unary: UnaryCall; readonly tally: Tally },
 ): Promise<void> {
   const reply = new PromisedReply(call);
   exchange.listen({ cancelled: () => reply.abort(), drained: () => {} });
@@ -170,13 +169,13 @@ class StreamAnswer implements ResponseStream<unknown> {
   readonly messageBytesMax = Infinity;
   readonly #exchange: HttpExchange;
   readonly #stream: StreamCall;
-  readonly #tally: CallTally;
+  readonly #tally: Tally;
   #requests: RequestStream<unknown> | null = null;
   #hasBegun = false;
   #isOver = false;
   #forget: () => void = () => {};
 
-  constructor(exchange: HttpExchange, stream: StreamCall, tally: CallTally) {
+  constructor(exchange: HttpExchange, stream: StreamCall, tally: Tally) {
     this.#exchange = exchange;
     this.#stream = stream;
     this.#tally = tally;

@@ -5,7 +5,12 @@
  *
  * @module
  */
-import { HELLO_TIMEOUT_MS, HTTP_AHEAD_BYTES_MAX, STOP_GRACE_MS, WATCH_UNREAD_BYTES_MAX } from "../../../limits.ts";
+import {
+  HELLO_TIMEOUT_MS,
+  HTTP_AHEAD_BYTES_MAX,
+  STOP_GRACE_MS,
+  WATCH_UNREAD_BYTES_MAX,
+} from "../../../limits.ts";
 import type { ByteStream, TimerHandle } from "../../../runtime/runtime.ts";
 import { ByteBuilder } from "../../../wire/format/byte_builder.ts";
 import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";

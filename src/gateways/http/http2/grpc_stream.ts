@@ -65,6 +65,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
       this.sender.headers.writeGrpcStart();
       this.sender.endHeaders(this.id, false);
     }
+    if (this.tally !== null) this.tally.traffic.sentBytes += messageBytes;
     this.sender.sendMessage(this, messageBytes, message, rest);
   }
 
@@ -81,17 +82,12 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     const length = end - start - MESSAGE_HEADER_BYTES;
     const isWhole = this.#reader === null && length >= 0 && bytes[start] === 0 &&
       getUint32BigEndian(bytes, start + 1) === length;
-    if (isWhole) {
-      this.hasMessage = true;
-      this.#listener.message(bytes.subarray(start + MESSAGE_HEADER_BYTES, end));
-      return;
-    }
+    if (isWhole) return this.#handOn(bytes.subarray(start + MESSAGE_HEADER_BYTES, end));
     const reader = this.#reader ??= new MessageReader();
     reader.push(bytes, start, end);
     try {
       for (let message = reader.next(); message !== null; message = reader.next()) {
-        this.hasMessage = true;
-        this.#listener.message(message);
+        this.#handOn(message);
         if (this.isFinished) return;
       }
     } catch (error) {
@@ -118,6 +114,12 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     if (this.isFinished) return;
     this.finish(status, message);
     this.#listener.cancelled();
+  }
+
+  #handOn(message: Uint8Array): void {
+    this.hasMessage = true;
+    if (this.tally !== null) this.tally.traffic.receivedBytes += message.length;
+    this.#listener.message(message);
   }
 
   /** What is kept of a request that goes on. */
