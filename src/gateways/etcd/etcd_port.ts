@@ -22,7 +22,7 @@ import type { NamedListener, Neighbours } from "../../node/port/named_listener.t
 import type { Port } from "../../node/port/port.ts";
 import type { ThisNode } from "../../node/this_node.ts";
 import { JSON_TYPE } from "../http/calls.ts";
-import { acceptHttp } from "../http/connection.ts";
+import { acceptHttp, type HttpConnection } from "../http/connection.ts";
 import { GRPC_STATUS } from "../http/grpc_status.ts";
 import { EtcdConnection } from "./etcd_connection.ts";
 import { EtcdGateway } from "./etcd_gateway.ts";
@@ -41,12 +41,13 @@ const LOOK_MS = 1_000;
 export class EtcdPort implements Gateway {
   readonly #port: Port;
   readonly #connections = new Map<EtcdConnection, ByteStream>();
+  /** Those that began before the node was there. */
+  readonly #early = new Set<HttpConnection>();
   #listener: NamedListener<Listener> | null = null;
   /** Null before the node is there. */
   #gateway: EtcdGateway | null = null;
   /** Calls are sent away, as the node cannot follow. */
   #isStuck = false;
-  #isLeaving = false;
   #timer: TimerHandle | null = null;
 
   private constructor(port: Port) {
@@ -106,14 +107,11 @@ export class EtcdPort implements Gateway {
 
   /** See {@linkcode Gateway}. */
   async leave(): Promise<void> {
-    this.#isLeaving = true;
     void this.#listener?.close();
     const leaving = [...this.#connections.keys()].map((connection) => connection.leave());
     // Only now, so that a client which begins a stream anew does it elsewhere.
     this.#gateway?.stopping.begin();
     await Promise.all(leaving);
-    // Those whose TLS was under way have come meanwhile.
-    await Promise.all([...this.#connections.keys()].map((connection) => connection.leave()));
     await this.#port.linger([...this.#connections.values()]);
   }
 
@@ -123,6 +121,7 @@ export class EtcdPort implements Gateway {
     this.#gateway?.stop();
     if (this.#timer !== null) this.#port.runtime.clock.clearTimer(this.#timer);
     for (const connection of this.#connections.keys()) connection.stop();
+    for (const connection of this.#early) connection.cut();
   }
 
   #look(node: ThisNode): void {
@@ -143,14 +142,24 @@ export class EtcdPort implements Gateway {
     const { connections, limitReports, runtime: { clock } } = this.#port;
     const message = "etcdserver: the node is starting: ask another one, or again in a moment";
     const body = JSON.stringify({ error: message, message, code: GRPC_STATUS.unavailable });
-    void acceptHttp(stream, {
+    const connection = acceptHttp(stream, {
       clock,
       limitReports,
       takesCalls: () => false,
-      handler: { grpc: () => {}, http: (exchange) => exchange.answer(503, JSON_TYPE, body) },
+      handler: {
+        grpc: () => {},
+        http: (exchange) => {
+          void connection.stop();
+          exchange.answer(503, JSON_TYPE, body);
+        },
+      },
       closed: () => {},
-      gone: () => connections.ended(stream),
-    }).leave(message);
+      gone: () => {
+        this.#early.delete(connection);
+        connections.ended(stream);
+      },
+    });
+    this.#early.add(connection);
   }
 
   #accept(stream: ByteStream): void {
@@ -178,6 +187,5 @@ export class EtcdPort implements Gateway {
     });
     this.#connections.set(connection, stream);
     memory.add(connection);
-    if (this.#isLeaving) void connection.leave();
   }
 }

@@ -1,7 +1,12 @@
 /** HTTP/1.1 as curl and the clients of JSON gateways speak it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { FRAME_BYTES_MAX, HELLO_TIMEOUT_MS, HTTP_AHEAD_BYTES_MAX } from "../../../src/limits.ts";
+import {
+  FRAME_BYTES_MAX,
+  HELLO_TIMEOUT_MS,
+  HTTP_AHEAD_BYTES_MAX,
+  STOP_GRACE_MS,
+} from "../../../src/limits.ts";
 import type { HttpExchange } from "../../../src/gateways/http/calls.ts";
 import { Http1Peer, post } from "./http1_peer.ts";
 
@@ -101,6 +106,16 @@ describe("Http1Connection", () => {
     const sending = new Http1Peer();
     sending.send(post("", "Content-Length: 5\r\n")).answer(404, "text/plain", "");
     await sending.connection.stop();
+  });
+
+  it("leaves an answer for a request that crosses the end of an idle connection", async () => {
+    const peer = new Http1Peer();
+    peer.send(GET).answer(200, "text/plain", "");
+    peer.heard();
+    void peer.connection.leave("stopped");
+    await peer.clock.pass(STOP_GRACE_MS);
+    assert.match(peer.heard(), /^HTTP\/1.1 408 .*connection: close\r\n\r\nstopped\n$/s);
+    assert.deepEqual([peer.stream.isClosed, peer.complaint], [true, null]);
   });
 
   it("says go on to who asks, sends no body for HEAD, and knows HTTP/1.0", () => {

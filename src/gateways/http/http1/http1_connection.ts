@@ -124,7 +124,10 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.#isStopping = true;
     this.#leaveTimer ??= this.#options.clock.setTimer(() => {
       const exchange = this.#exchange;
-      if (exchange === null || exchange.state === "is over") this.#close();
+      // A request that crosses the end reads this, and may be repeated (RFC 9110, 15.5.9).
+      if (exchange === null) {
+        new Http1Exchange(this, UNREADABLE).answer(408, "text/plain", `${reason}\n`);
+      } else if (exchange.state === "is over") this.#close();
       else if (exchange.isEndless) exchange.refuse(reason);
     }, STOP_GRACE_MS);
   }
