@@ -65,6 +65,8 @@ async function measure(load: Load, seed = 1): Promise<Work> {
       listen: { host: "0.0.0.0", port: 7238 },
       advertise: address,
       formation: { kind: "peers", peers: PEERS },
+      // The first file then has 16 MiB, as all have in a log that has grown.
+      segmentBytes: 256 * 1024 * 1024,
     })
   );
   await settle(world, Promise.all(nodes));
