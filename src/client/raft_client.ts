@@ -63,7 +63,13 @@ import { QueryOperation, type ReadRoute } from "./operations/read_operation.ts";
 import { type RequestCounts, RequestScheduler } from "./operations/request_scheduler.ts";
 import { WatchOperation } from "./operations/watch_operation.ts";
 import type { EndpointObservation } from "./pending/request_report.ts";
-import type { ProposeOptions, ProposeOutcome, QueryOptions, RequestOptions } from "./proposer.ts";
+import {
+  handOver,
+  type ProposeOptions,
+  type ProposeOutcome,
+  type QueryOptions,
+  type RequestOptions,
+} from "./proposer.ts";
 import { Session, type SessionCommandOptions } from "./session.ts";
 import { type OpenWatch, openWatch, type WatchReader } from "./watch_opener.ts";
 
@@ -395,6 +401,15 @@ export class RaftClient {
       });
       this.#scheduler.start(operation);
     });
+  }
+
+  /**
+   * Takes the bytes of the next request as they are, for who has encoded them itself.
+   *
+   * @ignore
+   */
+  [handOver](bytes: Uint8Array): void {
+    this.#scheduler.slab.handOver(bytes);
   }
 
   /**

@@ -18,7 +18,7 @@ import { LEASE_GRANT_TRIES } from "../../limits.ts";
 import { comesBefore } from "../../state_machine/byte_string.ts";
 import { keyRange, prefixRange, rangeOfList } from "../../state_machine/key_value/key_range.ts";
 import type { Bytes, BytesOrText, Index, NodeId, Term } from "../../types.ts";
-import type { Consistency } from "../../wire/messages/client_messages.ts";
+import type { Consistency, QueryOutcome } from "../../wire/messages/client_messages.ts";
 import { encodeKvCommand, encodeKvQuery } from "../../wire/messages/kv_codec.ts";
 import {
   type KvAccessResult,
@@ -51,10 +51,12 @@ import type { FirstCommand, LaterCommand } from "../../wire/messages/kv_tables.t
 import { isWriting } from "../../wire/messages/kv_transaction_codec.ts";
 import {
   clusterOf,
+  handOver,
   type ProposeOptions,
   type ProposeOutcome,
   type Proposer,
   type QueryOptions,
+  type TakingProposer,
 } from "../proposer.ts";
 import { watchOpenerOf } from "../watch_opener.ts";
 import { ConditionFailedError, olderNodeError, readResult, resultOf } from "./key_value_answer.ts";
@@ -202,7 +204,7 @@ export interface ListOptions extends ReadOptions {
  * ```
  */
 export class KeyValueClient {
-  readonly #client: Proposer;
+  readonly #client: TakingProposer;
 
   /**
    * Speaks to the cluster through a client or a session, which its owner closes, or through a node
@@ -233,13 +235,13 @@ export class KeyValueClient {
    */
   async getItem(key: BytesOrText, options: ReadOptions = {}): Promise<KvItem | null> {
     // A copy: the caller may use the memory of a key again before the answer is there.
-    const name = new Uint8Array(toBytes(key));
+    const name = typeof key === "string" ? toBytes(key) as Bytes : new Uint8Array(toBytes(key));
     if (options?.revision !== undefined) {
       const range = { keys: keyRange(name), revision: options.revision };
       const { entries } = await this.#range(range, options);
       return entries[0] ?? null;
     }
-    const outcome = await this.#client.query(encodeKvQuery({ type: "get", key: name }), options);
+    const outcome = await this.#query({ type: "get", key: name }, options);
     const { found, value, revision, createRevision, version } = resultOf(outcome, "get");
     return found ? { key: name, value, revision, createRevision, version } : null;
   }
@@ -306,8 +308,7 @@ export class KeyValueClient {
       const found = entries.length > 0;
       return { type: "get", found, revision, createRevision, version, value, servedBy, ageMs };
     }
-    const query = encodeKvQuery({ type: "get", key: toBytes(key) });
-    const outcome = await this.#client.query(query, options);
+    const outcome = await this.#query({ type: "get", key: toBytes(key) }, options);
     const { type, found, revision, createRevision, version, value } = resultOf(outcome, "get");
     const { servedBy, ageMs } = outcome;
     return { type, found, revision, createRevision, version, value, servedBy, ageMs };
@@ -444,7 +445,7 @@ export class KeyValueClient {
     const isApplied = isWriting(command);
     const outcome = isApplied
       ? await this.#proposeLater(command, options)
-      : await this.#client.query(encodeKvQuery(command), options);
+      : await this.#query(command, options);
     const result = resultOf(outcome, "transaction");
     return describeResult(transaction, result, isApplied) as TransactionResult<Then, Else>;
   }
@@ -478,7 +479,7 @@ export class KeyValueClient {
     }
     // A range under its older name, which every node knows. For anything more, such as a count,
     // send the range itself, as above.
-    const outcome = await this.#client.query(encodeKvQuery(query), options);
+    const outcome = await this.#query(query, options);
     const result = resultOf(outcome, "list");
     return { ...result, servedBy: outcome.servedBy, ageMs: outcome.ageMs };
   }
@@ -590,7 +591,7 @@ export class KeyValueClient {
     options: QueryOptions,
   ): Promise<KvRangeResult & AnsweredQuery> {
     checkIndex("revision", range.revision);
-    const outcome = await this.#client.query(encodeKvQuery({ ...PLAIN_RANGE, ...range }), options);
+    const outcome = await this.#query({ ...PLAIN_RANGE, ...range }, options);
     const result = resultOf(outcome, "range");
     return { ...result, servedBy: outcome.servedBy, ageMs: outcome.ageMs };
   }
@@ -601,8 +602,8 @@ export class KeyValueClient {
    * @ignore
    */
   async copy(range: Omit<KvCopyQuery, "type">, options: QueryOptions = {}): Promise<KvCopyResult> {
-    const query = encodeKvQuery({ type: "copy", ...range });
-    return resultOf(await this.#client.query(query, options), "copy");
+    const query: KvQuery = { type: "copy", ...range };
+    return resultOf(await this.#query(query, options), "copy");
   }
 
   #watch(keys: KvKeys, options: WatchOptions): KeyValueWatch {
@@ -620,7 +621,7 @@ export class KeyValueClient {
    * ```
    */
   async history(options: QueryOptions = {}): Promise<KvHistoryResult> {
-    const outcome = await this.#client.query(encodeKvQuery({ type: "history" }), options);
+    const outcome = await this.#query({ type: "history" }, options);
     return resultOf(outcome, "history");
   }
 
@@ -673,7 +674,7 @@ export class KeyValueClient {
    * ```
    */
   async quota(options: QueryOptions = {}): Promise<KvQuotaResult> {
-    const outcome = await this.#client.query(encodeKvQuery({ type: "quota" }), options);
+    const outcome = await this.#query({ type: "quota" }, options);
     return resultOf(outcome, "quota");
   }
 
@@ -704,7 +705,7 @@ export class KeyValueClient {
    * ```
    */
   async access(options: QueryOptions = {}): Promise<KvAccessResult> {
-    const outcome = await this.#client.query(encodeKvQuery({ type: "access" }), options);
+    const outcome = await this.#query({ type: "access" }, options);
     return resultOf(outcome, "access");
   }
 
@@ -819,7 +820,7 @@ export class KeyValueClient {
     checkIndex("leaseId", leaseId);
     checkIndex("limit", limit);
     const query: KvQuery = { type: "lease", leaseId, after: toBytes(after), limit };
-    const outcome = await this.#client.query(encodeKvQuery(query), options);
+    const outcome = await this.#query(query, options);
     const result = resultOf(outcome, "lease");
     return { ...result, servedBy: outcome.servedBy, ageMs: outcome.ageMs };
   }
@@ -835,8 +836,8 @@ export class KeyValueClient {
   async *leases(options: QueryOptions = {}): AsyncGenerator<KvLease, void> {
     let afterId = 0;
     for (;;) {
-      const query = encodeKvQuery({ type: "leases", afterId, limit: 0 });
-      const result = resultOf(await this.#client.query(query, options), "leases");
+      const query: KvQuery = { type: "leases", afterId, limit: 0 };
+      const result = resultOf(await this.#query(query, options), "leases");
       yield* result.leases;
       const last = result.leases.at(-1);
       if (!result.more || last === undefined) return;
@@ -844,15 +845,25 @@ export class KeyValueClient {
     }
   }
 
+  #query(query: KvQuery, options: QueryOptions): Promise<QueryOutcome<Uint8Array>> {
+    const bytes = encodeKvQuery(query);
+    this.#client[handOver]?.(bytes);
+    return this.#client.query(bytes, options);
+  }
+
   /** (Results are put together field by field: spreading costs microseconds on Node 20.) */
   #propose(command: FirstCommand, options: ProposeOptions): Promise<ProposeOutcome> {
+    const bytes = encodeKvCommand(command);
+    this.#client[handOver]?.(bytes);
     // Whoever implements a Proposer may say Uint8Array, and has no shared memory either.
-    return this.#client.propose(encodeKvCommand(command), options) as Promise<ProposeOutcome>;
+    return this.#client.propose(bytes, options) as Promise<ProposeOutcome>;
   }
 
   /** The same for a command that an older leader does not know. */
   #proposeLater(command: LaterCommand, options: ProposeOptions): Promise<ProposeOutcome> {
-    const outcome = this.#client.propose(encodeKvCommand(command), options);
+    const bytes = encodeKvCommand(command);
+    this.#client[handOver]?.(bytes);
+    const outcome = this.#client.propose(bytes, options);
     return outcome.catch(explainNewerCommand) as Promise<ProposeOutcome>;
   }
 

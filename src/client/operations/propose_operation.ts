@@ -62,8 +62,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
       type: "propose",
       requestId: 0,
       commandId: options.commandId === null ? NO_ID : slab.copy(options.commandId),
-      // It may be sent much later, and again: whoever gave it goes on using its memory.
-      command: slab.copy(options.command),
+      command: slab.keep(options.command),
     };
   }
 

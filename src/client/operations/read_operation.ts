@@ -119,7 +119,7 @@ export class QueryOperation extends ReadOperation<QueryOutcome> {
   ) {
     super(options);
     const { consistency, maxAgeMs } = options;
-    const query = options.host.slab.copy(options.query);
+    const query = options.host.slab.keep(options.query);
     this.message = { type: "query", requestId: 0, consistency, maxAgeMs, query };
   }
 

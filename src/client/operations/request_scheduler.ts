@@ -219,7 +219,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       if (settling.left === 0) settling.resolve();
     }
     if (operation.signal !== null) this.aborts.remove(operation.signal, operation);
-    this.#waiting.delete(operation);
+    if (this.#waiting.size > 0) this.#waiting.delete(operation);
     if (!operation.isUnderWay) return void this.#queue?.remove(operation);
     this.#count--;
     this.#bytes -= operation.bytes;

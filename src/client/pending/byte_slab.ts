@@ -22,6 +22,7 @@ const EMPTY = new Uint8Array(0);
 export class ByteSlab {
   #slab = EMPTY;
   #used = 0;
+  #handedOver: Uint8Array = EMPTY;
 
   /**
    * The bytes of an answer's result in other memory, unless they are most of the memory that they
@@ -33,6 +34,18 @@ export class ByteSlab {
     const { length } = bytes;
     if (length <= RESULT_COPIED_BYTES_MAX) return bytes;
     return length > SMALL_BYTES && 2 * length >= bytes.buffer.byteLength ? bytes : this.copy(bytes);
+  }
+
+  /** Nobody changes these bytes while their request, which is made next, has no outcome. */
+  handOver(bytes: Uint8Array): void {
+    this.#handedOver = bytes;
+  }
+
+  /** The bytes of a request, to be sent later and again: a copy, unless they were handed over. */
+  keep(bytes: Uint8Array): Uint8Array {
+    if (bytes !== this.#handedOver) return this.copy(bytes);
+    this.#handedOver = EMPTY;
+    return bytes;
   }
 
   /** A copy of bytes that somebody else may change. */

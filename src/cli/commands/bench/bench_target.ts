@@ -5,6 +5,7 @@
  * @module
  */
 import { assert } from "../../../assert.ts";
+import { handOver, type QueryOptions } from "../../../client/proposer.ts";
 import { RaftClient } from "../../../client/raft_client.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import type { Consistency } from "../../../wire/messages/client_messages.ts";
@@ -81,6 +82,7 @@ export class BenchTarget {
   readonly #clients: RaftClient[];
   readonly #puts: KeyedRequests;
   readonly #gets = keyedGets();
+  readonly #freshness: QueryOptions;
 
   /** Creates the clients; {@linkcode connect} dials. */
   constructor(runtime: Runtime, options: BenchTargetOptions) {
@@ -88,6 +90,7 @@ export class BenchTarget {
     const where = { endpoints, clusterName, isNameRequired, timeoutMs };
     const secured = tls === undefined ? {} : { tls };
     this.#options = options;
+    this.#freshness = { consistency: options.consistency, maxAgeMs: options.maxAgeMs };
     this.#clients = Array.from(
       { length: options.clients },
       () => new RaftClient({ runtime, ...where, ...secured }),
@@ -104,7 +107,8 @@ export class BenchTarget {
   /** Writes key number `keyNumber`. */
   put(keyNumber: number, slot: LoadSlot): void {
     const { onAcknowledged } = this.#options;
-    const proposed = this.#clientOf(slot).propose(this.#puts.forSlot(slot.number, keyNumber));
+    const command = this.#puts.forSlot(slot.number, keyNumber);
+    const proposed = this.#clientFor(slot, command).propose(command);
     if (onAcknowledged === null) proposed.then(slot.succeeded, slot.failed);
     else {
       proposed.then(({ result }) => {
@@ -118,7 +122,7 @@ export class BenchTarget {
   /** Reads key number `keyNumber`. */
   get(keyNumber: number, slot: LoadSlot): void {
     const query = this.#gets.forSlot(slot.number, keyNumber);
-    this.#clientOf(slot).query(query, this.#options).then(slot.succeeded, slot.failed);
+    this.#clientFor(slot, query).query(query, this.#freshness).then(slot.succeeded, slot.failed);
   }
 
   /** Closes every connection. */
@@ -126,7 +130,10 @@ export class BenchTarget {
     for (const client of this.#clients) client.close();
   }
 
-  #clientOf({ number }: LoadSlot): RaftClient {
-    return this.#clients[number % this.#clients.length]!;
+  /** The client of a slot, which is handed the request as by a store's client. */
+  #clientFor({ number }: LoadSlot, request: Uint8Array): RaftClient {
+    const client = this.#clients[number % this.#clients.length]!;
+    client[handOver](request);
+    return client;
   }
 }
