@@ -63,11 +63,11 @@ export function isCompiled(): boolean {
   return BINARY_ROOTS.some((root) => process.argv[1]?.startsWith(root) === true);
 }
 
-/** Whether `start` is among the words of this program. */
-function mayBeNode(): boolean {
+/** Whether a word is among those of this program. */
+function hasWord(word: string): boolean {
   // What stands behind `--` is another program's business.
   const end = process.argv.indexOf("--");
-  return (end < 0 ? process.argv : process.argv.slice(0, end)).includes("start");
+  return (end < 0 ? process.argv : process.argv.slice(0, end)).includes(word);
 }
 
 /**
@@ -76,7 +76,7 @@ function mayBeNode(): boolean {
  * Returns only if nothing was done: also where the settings are there, or the system refuses.
  */
 export function applyEngineSettings(): void {
-  if (!mayBeNode() || !isCompiled() || process.platform !== "linux") return;
+  if (!hasWord("start") || !isCompiled() || process.platform !== "linux") return;
   if (Object.keys(SETTINGS).every((name) => process.env[name] !== undefined)) return;
   // What is not UTF-8 would not survive: the next process could not tell it from what was meant.
   if (hasUnreadableWords()) return;
@@ -95,12 +95,12 @@ export function applyEngineSettings(): void {
 
 /**
  * Has a compiled binary compile as usual once it has run for longer than most commands do, and a
- * node at once: what it ran reluctantly it would go on to compile late.
+ * node or a benchmark at once: what it ran reluctantly it would go on to compile late.
  */
 export function endReluctanceToCompile(): void {
   if (!isCompiled()) return;
   const { Bun } = globalThis as unknown as { Bun: Compiling };
   const compileAsUsual = (): void => Bun.unsafe.setJITPolicy(1);
-  if (mayBeNode()) compileAsUsual();
+  if (hasWord("start") || hasWord("bench")) compileAsUsual();
   else setTimeout(compileAsUsual, RELUCTANCE_MS).unref();
 }
