@@ -238,6 +238,11 @@ export const REQUESTS_QUEUED_BYTES_MAX = 256 * MIB;
  */
 export const WATCH_QUEUE_BYTES_MAX = 4 * MIB;
 
+/** The most watches of a client that look for a node at a time; the others wait for their turn. */
+export const CLIENT_WATCHES_BEGINNING_MAX = 2 * 1024;
+/** The most watches that wait at one node to begin, beside its reads; one more is overload. */
+export const WATCHES_BEGINNING_MAX = 64 * 1024;
+
 /** The most watches that are open at one node; one more is refused as overload. */
 export const WATCHES_MAX = 256 * KIB;
 /**

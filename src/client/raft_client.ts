@@ -62,6 +62,7 @@ import { ProposeOperation } from "./operations/propose_operation.ts";
 import { QueryOperation, type ReadRoute } from "./operations/read_operation.ts";
 import { type RequestCounts, RequestScheduler } from "./operations/request_scheduler.ts";
 import { WatchOperation } from "./operations/watch_operation.ts";
+import { WatchTurns } from "./operations/watch_turns.ts";
 import type { EndpointObservation } from "./pending/request_report.ts";
 import {
   handOver,
@@ -216,6 +217,8 @@ export class RaftClient {
   readonly #timeoutMs: number;
   readonly #runtime: DialingRuntime;
   readonly #sessions = new Set<Session>();
+  /** By what they ask for: those that no node can serve must not hold up others. */
+  readonly #watchTurns = new Map<string, WatchTurns>();
   #turn = 0;
   /** Begins anywhere, so that the watches of many clients are spread too. */
   #watchTurn: number | null = null;
@@ -420,11 +423,16 @@ export class RaftClient {
   [openWatch](reader: WatchReader, options: QueryOptions): OpenWatch {
     checkOptions(options);
     checkFreshness(options);
+    const route = this.#watchRoute(options);
+    const kind = `${options.endpoint} ${options.consistency === "stale"} ${!options.maxAgeMs}`;
+    const turns = this.#watchTurns.get(kind) ?? new WatchTurns(this.#runtime.clock);
+    this.#watchTurns.set(kind, turns);
     const operation = new WatchOperation({
       host: this.#scheduler,
       timeoutMs: options.timeoutMs ?? this.#timeoutMs,
       signal: options.signal,
-      route: this.#watchRoute(options),
+      route,
+      turns,
       reader,
       consistency: options.consistency ?? "linearizable",
       maxAgeMs: options.maxAgeMs ?? 0,

@@ -14,7 +14,8 @@
  * packets may be lost, and the first that is answered wins. Requests that another node may serve
  * wait no longer than that; those that want this node wait until their own deadline.
  *
- * A watch is a request with any number of answers, until it is taken back or refused.
+ * A watch is a request with any number of answers, until it is taken back or refused. It takes no
+ * request's place, and from its first answer on it is kept apart, where no scan meets it.
  *
  * A node dismisses a client whose certificate has expired, by errors for request 0: see
  * node/clients/client_service_connection.ts. Answers that are under way still come here.
@@ -205,8 +206,12 @@ export class ClientConnection {
    */
   #isOwed = false;
   readonly #pending = new RequestWindow<ConnectionRequest>();
+  /** How many of those are watches. */
+  #beginningCount = 0;
+  /** The watches that the node has answered, by number. */
+  readonly #served = new Map<number, ConnectionRequest>();
   /** Watches that nobody wants any more, and of which the node has not been told so. */
-  #cancelled: number[] = [];
+  readonly #cancelled: number[] = [];
   #state: "connecting" | "open" | "closed" = "connecting";
   #stream: ByteStream | null = null;
   /** Requests from this id on have not been given to the stream. */
@@ -251,7 +256,7 @@ export class ClientConnection {
    * connection: what is sent on it may be lost, and its outcome unknown. A new one would tell.
    */
   get isForgotten(): boolean {
-    if (this.#state !== "open" || this.#pending.size > 0) return false;
+    if (this.#state !== "open" || this.pendingCount > 0) return false;
     const nowMs = this.#clock.nowMs();
     const sleptMs = Math.max(0, this.#clock.wallMs() - nowMs - this.#sleepFreeMs);
     return nowMs - this.#heardMs + sleptMs > FORGOTTEN_MS;
@@ -259,16 +264,16 @@ export class ClientConnection {
 
   /** Lets a connection go on which nobody waits for anything, without a word to its owner. */
   retire(): void {
-    assert(this.#pending.size === 0, () => `${this.#pending.size} requests are unanswered`);
+    assert(this.pendingCount === 0, () => `${this.pendingCount} requests are unanswered`);
     this.#state = "closed";
     this.#timer.clear();
     this.#abandonTries();
     this.#stream?.destroy();
   }
 
-  /** Requests without an answer, this side's own questions included. */
+  /** Requests without an answer, watches and this side's own questions included. */
   get pendingCount(): number {
-    return this.#pending.size;
+    return this.#pending.size + this.#served.size;
   }
 
   /**
@@ -277,8 +282,10 @@ export class ClientConnection {
    * @returns False, and nothing happens, if the connection is closed or too many requests wait.
    */
   send(request: ConnectionRequest): boolean {
-    if (this.#state === "closed" || this.#pending.size >= CONNECTION_REQUESTS_MAX) return false;
-    if (this.#pending.size === 0 && !this.#isOwed) this.#heardMs = this.#clock.nowMs();
+    if (this.#state === "closed") return false;
+    if (request.message.type === "watch") this.#beginningCount += 1;
+    else if (this.#pending.size - this.#beginningCount >= CONNECTION_REQUESTS_MAX) return false;
+    if (this.pendingCount === 0 && !this.#isOwed) this.#heardMs = this.#clock.nowMs();
     this.#enqueue(request);
     return true;
   }
@@ -295,8 +302,8 @@ export class ClientConnection {
    */
   withdraw(request: ConnectionRequest): boolean {
     const { requestId } = request.message;
-    if (this.#pending.get(requestId) !== request) return false;
-    this.#pending.take(requestId);
+    if (this.#get(requestId) !== request) return false;
+    this.#take(requestId);
     const isSent = requestId < this.#firstUnsentId;
     if (isSent && request.message.type === "watch" && this.#state === "open") {
       this.#cancelled.push(requestId);
@@ -323,6 +330,26 @@ export class ClientConnection {
     if (isInUse) this.#flush();
     const how = isInUse ? "close" : "destroy";
     this.#end({ kind: "lost", sent: true, reason: "closed by this client" }, how);
+  }
+
+  #get(requestId: number): ConnectionRequest | null {
+    return this.#served.get(requestId) ?? this.#pending.get(requestId);
+  }
+
+  #take(requestId: number): ConnectionRequest | null {
+    const request = this.#pending.take(requestId);
+    if (request !== null) {
+      if (this.#beginningCount > 0 && request.message.type === "watch") this.#beginningCount -= 1;
+      return request;
+    }
+    const watch = this.#served.get(requestId) ?? null;
+    this.#served.delete(requestId);
+    return watch;
+  }
+
+  /** The numbers of all that is here; requests first, so that they are sent elsewhere first. */
+  #requestIds(): number[] {
+    return [...this.#pending.requestIds(), ...this.#served.keys()];
   }
 
   #enqueue(request: ConnectionRequest): void {
@@ -430,7 +457,7 @@ export class ClientConnection {
     }
     if (answer.requestId === 0 && answer.type === "errorAnswer") return this.#onDismissed(answer);
     // There is none where its deadline passed: nobody waits for the answer.
-    const request = this.#pending.take(answer.requestId);
+    const request = this.#take(answer.requestId);
     if (this.#dismissal !== null && isNotTaken(answer)) request?.failed(this.#dismissal);
     else request?.answered(answer, this.#heardMs);
   }
@@ -441,9 +468,9 @@ export class ClientConnection {
     this.#dismissal = failure;
     this.#options.owner.connectionDismissed?.(failure);
     // What waits for something to happen hears of nothing here any more.
-    for (const requestId of this.#pending.requestIds()) {
-      const type = this.#pending.get(requestId)?.message.type;
-      if (type === "watch" || type === "events") this.#pending.take(requestId)?.failed(failure);
+    for (const requestId of this.#requestIds()) {
+      const type = this.#get(requestId)?.message.type;
+      if (type === "watch" || type === "events") this.#take(requestId)?.failed(failure);
     }
   }
 
@@ -454,11 +481,16 @@ export class ClientConnection {
   }
 
   #tell(requestId: number, answer: WatchAnswer): void {
+    const served = this.#served.get(requestId);
+    if (served !== undefined) return served.answered(answer, this.#heardMs);
     const request = this.#pending.get(requestId);
     if (requestId >= this.#firstUnsentId || (request && request.message.type !== "watch")) {
       throw new ProtocolError(`Cannot place the news for request ${requestId}: no watch`);
     }
-    request?.answered(answer, this.#heardMs);
+    if (request === null) return;
+    this.#take(requestId);
+    this.#served.set(requestId, request);
+    request.answered(answer, this.#heardMs);
   }
 
   /** The first try that was answered is the connection, unless the answer is a refusal. */
@@ -534,10 +566,11 @@ export class ClientConnection {
 
   #flush(): void {
     assert(this.#stream !== null, "an open connection has a stream");
-    for (const requestId of this.#cancelled) {
-      writeClientMessage(this.#builder, { type: "cancelWatch", requestId });
+    if (this.#cancelled.length > 0) {
+      for (const requestId of this.#cancelled.splice(0)) {
+        writeClientMessage(this.#builder, { type: "cancelWatch", requestId });
+      }
     }
-    this.#cancelled = [];
     // Encoded only now: a request that has failed meanwhile was reported as never sent.
     const nextId = this.#pending.next;
     for (let requestId = this.#firstUnsentId; requestId < nextId; requestId += 1) {
@@ -558,7 +591,7 @@ export class ClientConnection {
         earliestMs = Math.min(earliestMs, request.deadlineMs);
         continue;
       }
-      this.#pending.take(requestId);
+      this.#take(requestId);
       const sent = requestId < this.#firstUnsentId;
       this.#isOwed ||= sent && this.#state === "open";
       request.failed({ kind: "deadline", sent, reason: "no answer in time" });
@@ -567,7 +600,7 @@ export class ClientConnection {
     if (this.#state === "connecting") {
       if (nowMs >= this.#nextTryMs) this.#delayed(nowMs);
       earliestMs = Math.min(earliestMs, this.#nextTryMs);
-    } else if (this.#pending.size > 0) {
+    } else if (this.pendingCount > 0) {
       earliestMs = Math.min(earliestMs, this.#checkSilence(nowMs));
     }
     if (earliestMs < Infinity && !this.isClosed) this.#timer.arm(earliestMs);
@@ -581,7 +614,7 @@ export class ClientConnection {
     this.#options.owner.connectionDelayed(failure);
     for (const requestId of this.#pending.requestIds()) {
       const waitsUntilMs = this.#pending.get(requestId)?.connectByMs ?? 0;
-      if (waitsUntilMs <= nowMs) this.#pending.take(requestId)?.failed(failure);
+      if (waitsUntilMs <= nowMs) this.#take(requestId)?.failed(failure);
     }
     if (this.isClosed) return;
     const isOver = nowMs >= this.#connectDeadlineMs;
@@ -645,9 +678,9 @@ export class ClientConnection {
     this.#stream?.[how]();
     this.#abandonTries();
     this.#options.owner.connectionClosed(failure);
-    for (const requestId of this.#pending.requestIds()) {
+    for (const requestId of this.#requestIds()) {
       const sent = failure.sent && requestId < this.#firstUnsentId;
-      this.#pending.take(requestId)?.failed({ ...failure, sent });
+      this.#take(requestId)?.failed({ ...failure, sent });
     }
   }
 }

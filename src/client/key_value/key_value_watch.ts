@@ -297,6 +297,8 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   }
 
   #add({ changes, revision }: KvChanges): void {
+    // How far it is wakes nobody who waits for a change: all watches are told that at once.
+    const isNews = changes.length > 0 || !this.#isServed || revision >= this.#lastRevision;
     this.#isServed = true;
     this.#isCutOff = false;
     for (const change of changes) {
@@ -315,7 +317,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
       this.#aheadCount = changes.filter((change) => change.revision > revision).length;
     }
     if (this.#queuedBytes > WATCH_QUEUE_BYTES_MAX) this.#pause();
-    this.#tellNews();
+    if (isNews) this.#tellNews();
   }
 }
 

@@ -46,7 +46,7 @@ export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
 
   /** The node that was asked refuses for a reason that may pass: there, or at another node. */
   protected goOn(answer: ErrorAnswer): void {
-    this.refusal = answer.code;
+    this.refusal = answer;
     switch (answer.code) {
       case "notLeader":
         return this.#redirect(answer);
@@ -168,7 +168,7 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderRequestAnswer>
   }
 
   protected giveUpError(): RaftError {
-    if (this.refusal === "changeInProgress") {
+    if (this.refusal?.code === "changeInProgress") {
       const message = `Another change of the members is under way, for ${this.elapsed} at least`;
       return new ChangeInProgressError(message, this.causedBy());
     }

@@ -19,7 +19,7 @@ import {
 } from "../../errors.ts";
 import type { Clock } from "../../runtime/runtime.ts";
 import type { LogTimeMs } from "../../types.ts";
-import type { ClientAnswer, ErrorCode } from "../../wire/messages/client_messages.ts";
+import type { ClientAnswer, ErrorAnswer } from "../../wire/messages/client_messages.ts";
 import type {
   ConnectionRequest,
   OutgoingRequest,
@@ -119,7 +119,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   /** Where the current or last attempt went. */
   protected endpoint: Endpoint | null = null;
   /** The last refusal that waiting may mend. */
-  protected refusal: ErrorCode | null = null;
+  protected refusal: Pick<ErrorAnswer, "code" | "message"> | null = null;
   readonly #settle: Settle<Outcome>;
   #attempts = 0;
   #isFinished = false;
@@ -265,10 +265,12 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   /** The error where nothing was applied: overloaded, no quorum, denied or out of reach. */
   protected notAppliedError(subject: string): RaftError {
     const cause = this.causedBy();
-    if (this.refusal === "overloaded") {
-      return new OverloadedError(`The cluster is overloaded: ${subject}`, cause);
+    if (this.refusal?.code === "overloaded") {
+      // The node has said which of its limits was met.
+      const message = `The cluster is overloaded: ${subject}; ${this.refusal.message}`;
+      return new OverloadedError(message, cause);
     }
-    if (this.refusal === "tooStale") {
+    if (this.refusal?.code === "tooStale") {
       return new StaleReadError(`No node is fresh enough: ${subject}`, cause);
     }
     if (this.wasAnybodyThere) {

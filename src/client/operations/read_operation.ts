@@ -66,7 +66,7 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
     this.endpoint?.noteAnswer();
     const error = answerError(answer, () => this.causedBy());
     if (error !== null) return this.fail(error);
-    this.refusal = answer.code;
+    this.refusal = answer;
     const isLeaderInDoubt = answer.code !== "overloaded" && answer.code !== "tooStale";
     if (isLeaderInDoubt && this.endpoint !== null) this.host.finder.dismiss(this.endpoint);
     this.tryAnother();

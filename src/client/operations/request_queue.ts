@@ -42,12 +42,12 @@ export class RequestQueue {
     return this.size === 0;
   }
 
-  /** Takes an operation in; one too many is refused. */
+  /** Takes an operation in; one too many is refused, but no watch: that may have run for long. */
   add(operation: Operation): void {
     const count = this.#operations.size;
     const isFull = count >= REQUESTS_QUEUED_MAX ||
       (count > 0 && this.#bytes + operation.bytes > REQUESTS_QUEUED_BYTES_MAX);
-    if (isFull) {
+    if (isFull && !operation.isLasting) {
       const message = `Cannot take the request: ${counted(count, "request")} with ` +
         `${counted(this.#bytes, "byte")} ${
           count === 1 ? "waits" : "wait"

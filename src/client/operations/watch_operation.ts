@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { type RaftError, RefusedError } from "../../errors.ts";
+import { OverloadedError, type RaftError, RefusedError } from "../../errors.ts";
+import { CLIENT_WATCHES_BEGINNING_MAX } from "../../limits.ts";
 import type {
   ClientAnswer,
   QueryFreshness,
@@ -17,6 +18,7 @@ import type { ProcessHold } from "../pending/process_hold.ts";
 import type { OpenWatch, WatchReader } from "../watch_opener.ts";
 import type { OperationOptions } from "./operation.ts";
 import { ReadOperation, type ReadRoute } from "./read_operation.ts";
+import type { WatchTurns } from "./watch_turns.ts";
 
 /** A node that was chosen and cannot be reached gets so many rounds of the finder to be there. */
 const PATIENCE_ROUNDS = 2;
@@ -26,6 +28,9 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   readonly message: Unnumbered<WatchRequest> & { watch: Uint8Array };
   override readonly isLasting = true;
   readonly #reader: WatchReader;
+  readonly #turns: WatchTurns;
+  #isServed = false;
+  #hasWaitedForTurn = false;
   /** The round in which a node was chosen that is not connected yet; null while there is none. */
   #chosenRound: number | null = null;
 
@@ -34,18 +39,33 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     options: Omit<OperationOptions<void>, "settle"> & QueryFreshness & {
       readonly route: ReadRoute;
       readonly reader: WatchReader;
+      readonly turns: WatchTurns;
     },
   ) {
     const { consistency, maxAgeMs, reader } = options;
     const reject = (error: Error): void => reader.failed(error as RaftError);
     super({ ...options, isAwaited: false, settle: { resolve: () => {}, reject } });
     this.#reader = reader;
+    this.#turns = options.turns;
     this.message = { type: "watch", requestId: 0, consistency, maxAgeMs, watch: NOTHING };
   }
 
   /** Whom to tell that somebody waits for news. */
   get processHold(): ProcessHold {
     return this.host.processHold;
+  }
+
+  /** Looks for a node, when it is its turn. */
+  override retry(nowMs?: number): void {
+    this.#isServed = false;
+    if (this.#turns.enter(this)) super.retry(nowMs);
+    else this.#hasWaitedForTurn = true;
+  }
+
+  /** It ends with an error. */
+  override fail(error: RaftError): void {
+    super.fail(error);
+    this.#turns.leave(this);
   }
 
   /** The node that was asked cannot tell it: looks for another one. */
@@ -58,6 +78,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   close(): void {
     this.endpoint?.withdraw(this);
     this.succeed();
+    this.#turns.leave(this);
   }
 
   /** Asks a node to go on where the last one was left. */
@@ -90,14 +111,22 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   answered(answer: ClientAnswer, atMs: number): void {
     switch (answer.type) {
       case "watchAnswer":
-        this.deadlineMs = Infinity;
+        if (!this.#isServed) this.#begun(atMs);
         if (this.endpoint !== null) this.host.finder.refreshMembers(atMs, this.endpoint);
         return this.#reader.told(this.host.slab.detach(answer.result));
       case "errorAnswer":
+        if (answer.code === "overloaded") this.#turns.answeredMs = atMs;
         return this.refused(answer);
       default:
         this.failForeign(answer);
     }
+  }
+
+  #begun(atMs: number): void {
+    this.#isServed = true;
+    this.deadlineMs = Infinity;
+    this.#turns.answeredMs = atMs;
+    this.#turns.leave(this);
   }
 
   /**
@@ -115,7 +144,13 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   }
 
   protected giveUpError(): RaftError {
-    return this.notAppliedError("the watch was not begun");
+    // Where nothing is answered, that is the reason.
+    const isLate = this.#hasWaitedForTurn && this.#turns.answeredMs >= this.startedMs;
+    if (!isLate || this.refusal !== null) return this.notAppliedError("the watch was not begun");
+    const message = `The watch was not begun within ${this.elapsed}, as a client begins ` +
+      `${CLIENT_WATCHES_BEGINNING_MAX} at a time and others were ahead: give it more time, or ` +
+      "watch a prefix in place of many keys";
+    return new OverloadedError(message, this.causedBy());
   }
 }
 

@@ -69,6 +69,8 @@ interface ReadsParts {
 export class Reads {
   /** Says to the driver that queries may wait here: else no turn and no entry is of interest. */
   hasQueries = false;
+  /** How many of the queries are watches that begin; those count themselves. */
+  watchCount = 0;
   readonly #options: ReadsOptions;
   readonly #driver: Facts & Inbox;
   readonly #parts: ReadsParts;
@@ -137,11 +139,16 @@ export class Reads {
     this.#refusal = error;
   }
 
+  /** Watches that begin wait here too, and take no query's place. */
+  get #waitingMax(): number {
+    return READS_WAITING_MAX + this.watchCount;
+  }
+
   /** Takes a query, or answers that the queue is full. */
   add(query: Query): void {
     this.hasQueries = true;
     const { length } = this.#waiting;
-    if (length < READS_WAITING_MAX) this.#waiting.push(query);
+    if (length < this.#waitingMax) this.#waiting.push(query);
     else refuse(query, `${length} wait for confirmation`);
   }
 
@@ -149,7 +156,7 @@ export class Reads {
   addStale(query: Query, maxAgeMs: number): void {
     this.hasQueries = true;
     if (this.#driver.readableIndex >= 0) this.#serveStale(query, maxAgeMs);
-    else if (this.#stale.length < READS_WAITING_MAX) this.#stale.push({ query, maxAgeMs });
+    else if (this.#stale.length < this.#waitingMax) this.#stale.push({ query, maxAgeMs });
     else refuse(query, `${this.#stale.length} wait for the state to be whole`);
   }
 
@@ -157,7 +164,7 @@ export class Reads {
   addConfirmed(query: Query, readIndex: Index): void {
     this.hasQueries = true;
     if (readIndex <= this.#driver.readableIndex) this.#serve(query);
-    else if (this.#confirmedCount < READS_WAITING_MAX) this.#confirm(readIndex, [query]);
+    else if (this.#confirmedCount < this.#waitingMax) this.#confirm(readIndex, [query]);
     else refuse(query, `${this.#confirmedCount} wait to be served`);
   }
 

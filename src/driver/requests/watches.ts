@@ -10,8 +10,8 @@
  *
  * @module
  */
-import { NoQuorumError, RaftError } from "../../errors.ts";
-import { WATCH_PROGRESS_MS } from "../../limits.ts";
+import { NoQuorumError, OverloadedError, RaftError } from "../../errors.ts";
+import { WATCH_PROGRESS_MS, WATCHES_BEGINNING_MAX } from "../../limits.ts";
 import type { TimerHandle } from "../../runtime/runtime.ts";
 import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
 import type { NamedWatch, WatchHandle, WatchReader } from "../../state_machine/machine_watches.ts";
@@ -113,6 +113,8 @@ export class Watches {
   #slowTimer: TimerHandle | null = null;
   #timer: TimerHandle | null = null;
   #progressAtMs = 0;
+  /** Whether a watch may have a bound on the age of the state: else all are judged as one. */
+  #isAgeAsked = false;
 
   /** Creates it without a watch. */
   constructor(options: WatchesOptions, driver: Facts, parts: WatchesParts) {
@@ -133,6 +135,11 @@ export class Watches {
     requestId: number,
   ): void {
     this.cancel(sink, requestId);
+    const { reads } = this.#parts;
+    if (reads.watchCount >= WATCHES_BEGINNING_MAX) {
+      const message = `Cannot take the watch as ${reads.watchCount} wait to begin at this node`;
+      return sink.watchFailed(requestId, new OverloadedError(message));
+    }
     const reader = this.#readers.get(sink) ?? new Reader(sink, this.#parts.shares, this.#unread);
     this.#readers.set(sink, reader);
     this.hasReaders = true;
@@ -150,6 +157,7 @@ export class Watches {
     const begun = {
       client: sink,
       queryAnswered: () => {
+        reads.watchCount -= 1;
         if (!isThere()) return;
         if (!this.#options.gate.watches!.isOn) return fail(this.#parts.tooEarly());
         const denied = sink.judge?.watchError(request) ?? null;
@@ -164,8 +172,13 @@ export class Watches {
         }
         this.#goOn();
       },
-      queryFailed: (_: number, error: RaftError) => fail(error),
+      queryFailed: (_: number, error: RaftError) => {
+        reads.watchCount -= 1;
+        fail(error);
+      },
     };
+    reads.watchCount += 1;
+    this.#isAgeAsked ||= consistency === "stale" && maxAgeMs > 0;
     const askedAtMs = this.#options.clock.nowMs();
     this.#parts.ask({ query: READ_POINT, sink: begun, requestId, askedAtMs }, freshness);
   }
@@ -269,7 +282,13 @@ export class Watches {
     const { clock, electionTimeoutMs } = this.#options;
     this.#timer ??= clock.setTimer(() => {
       this.#timer = null;
-      this.failAll((freshness) => this.#doubt(freshness));
+      if (this.#isAgeAsked || this.#doubt({ consistency: "linearizable", maxAgeMs: 0 }) !== null) {
+        this.#isAgeAsked = false;
+        this.failAll((watch) => {
+          this.#isAgeAsked ||= watch.consistency === "stale" && watch.maxAgeMs > 0;
+          return this.#doubt(watch);
+        });
+      }
       for (const [sink, { watches }] of this.#readers) {
         if (watches.size === 0) this.#readers.delete(sink);
       }

@@ -1,0 +1,46 @@
+/**
+ * The turns in which the watches of a client begin, and go on after their node was lost. Only
+ * {@linkcode CLIENT_WATCHES_BEGINNING_MAX} look for a node at a time, so that no request of the
+ * client stands behind all of them, here or at the node. One that is served needs no turn.
+ *
+ * @module
+ */
+import { CLIENT_WATCHES_BEGINNING_MAX } from "../../limits.ts";
+import type { Clock } from "../../runtime/runtime.ts";
+import type { Operation } from "./operation.ts";
+import { RequestQueue } from "./request_queue.ts";
+
+export class WatchTurns {
+  /** When a node last began one of them, or said that it has too many. */
+  answeredMs = -Infinity;
+  readonly #beginning = new Set<Operation>();
+  readonly #queue: RequestQueue;
+  #isAdmitting = false;
+
+  /** Nobody has a turn yet. */
+  constructor(clock: Clock) {
+    this.#queue = new RequestQueue(clock, (late) => late.giveUp());
+  }
+
+  /** Whether it is the turn of a watch; if not, it is tried again when it is. */
+  enter(watch: Operation): boolean {
+    if (this.#beginning.size < CLIENT_WATCHES_BEGINNING_MAX) this.#beginning.add(watch);
+    if (this.#beginning.has(watch)) return true;
+    this.#queue.add(watch);
+    return false;
+  }
+
+  /** A watch is served, or has ended. One that ends at once in its turn makes room for the next. */
+  leave(watch: Operation): void {
+    if (!this.#beginning.delete(watch)) return void this.#queue.remove(watch);
+    if (this.#isAdmitting) return;
+    this.#isAdmitting = true;
+    while (this.#beginning.size < CLIENT_WATCHES_BEGINNING_MAX) {
+      const next = this.#queue.first;
+      if (next === null) break;
+      this.#queue.remove(next);
+      next.retry();
+    }
+    this.#isAdmitting = false;
+  }
+}
