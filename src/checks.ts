@@ -90,6 +90,25 @@ export function checkObject(name: string, value: unknown, wanted: string = "an o
   if (typeof value !== "object" || value === null) throw invalid(name, value, wanted);
 }
 
+/** The options that a call takes: client/known_options.ts has them. */
+export interface KnownOptions {
+  readonly names: ReadonlySet<string>;
+  /** Tells of an option that is none of them: by a warning, or by throwing. */
+  tell(name: string, options: Readonly<Record<string, unknown>>): void;
+}
+
+/**
+ * Tells of options that a call does not take, such as misspelt ones.
+ *
+ * @throws {InvalidRequestError} If they are no object, or to pass over one would do harm.
+ */
+export function checkNames(options: object, known: KnownOptions): void {
+  checkObject("the options", options);
+  for (const name in options) {
+    if (!known.names.has(name)) known.tell(name, options as Record<string, unknown>);
+  }
+}
+
 /**
  * Refuses the options of a request where they are none, or hold a time or a signal that never ends
  * it.
@@ -98,8 +117,10 @@ export function checkObject(name: string, value: unknown, wanted: string = "an o
  */
 export function checkOptions(
   options: { readonly timeoutMs?: number; readonly signal?: AbortSignal | undefined },
+  known?: KnownOptions,
 ): void {
-  checkObject("the options", options);
+  if (known === undefined) checkObject("the options", options);
+  else checkNames(options, known);
   // Those of fetch may be null as well.
   const timeoutMs = options.timeoutMs ?? 0;
   if (typeof timeoutMs !== "number" || Number.isNaN(timeoutMs)) {

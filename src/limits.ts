@@ -238,6 +238,9 @@ export const REQUESTS_QUEUED_BYTES_MAX = 256 * MIB;
  */
 export const WATCH_QUEUE_BYTES_MAX = 4 * MIB;
 
+/** The most warnings of options that a process prints: their names may be a program's data. */
+export const OPTION_WARNINGS_MAX = 100;
+
 /** The most watches of a client that look for a node at a time; the others wait for their turn. */
 export const CLIENT_WATCHES_BEGINNING_MAX = 2 * 1024;
 /** The most watches that wait at one node to begin, beside its reads; one more is overload. */

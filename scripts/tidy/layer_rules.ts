@@ -148,6 +148,10 @@ export function checkRecipes(sources: readonly SourceFile[]): Problem[] {
       if (!ts.isImportDeclaration(statement)) return [];
       // Recipes may be made of each other.
       if ((statement.moduleSpecifier as ts.StringLiteral).text.startsWith("./")) return [];
+      // To check its arguments gives a recipe no power that a program lacks.
+      if (/\/(checks|known_options)\.ts"$/.test(statement.moduleSpecifier.getText(source.tree))) {
+        return [];
+      }
       return listedNames(statement).filter((name) => !isPublic.has(name)).map((name) => ({
         path: source.path,
         line: lineOf(source, statement),

@@ -10,13 +10,14 @@ import {
   checkFreshness,
   checkIndex,
   checkMemberChanges,
+  checkNames,
   checkNumber,
-  checkObject,
   checkOptions,
   checkTarget,
   checkText,
   invalid,
   isBytes,
+  type KnownOptions,
 } from "../checks.ts";
 import { InvalidRequestError, ShutdownError, TooLargeError } from "../errors.ts";
 import { ENTRY_BYTES_MAX, SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from "../limits.ts";
@@ -51,6 +52,7 @@ import {
 import { openSnapshot } from "./administration/open_snapshot.ts";
 import type { SnapshotDownload } from "./administration/snapshot_download.ts";
 import { securedRuntime } from "./connections/secured_runtime.ts";
+import { OPTIONS } from "./known_options.ts";
 import type { Leader } from "./operations/leader_operation.ts";
 import {
   EventsOperation,
@@ -238,7 +240,7 @@ export class RaftClient {
   constructor(runtime: Runtime, options: RaftClientOptions);
   constructor(first: Runtime | RaftClientOptions, second?: RaftClientOptions) {
     const options = second ?? first as RaftClientOptions;
-    checkObject("the options", options);
+    checkNames(options, OPTIONS.client);
     const runtime = second === undefined ? options.runtime : first as Runtime;
     const { endpoints } = options;
     if (!Array.isArray(endpoints)) throw invalid("endpoints", endpoints, "an array of HOST:PORT");
@@ -310,7 +312,7 @@ export class RaftClient {
     return new Promise((resolve, reject) => {
       checkBytes("the command", command);
       if (command.length > ENTRY_BYTES_MAX - COMMAND_ID_BYTES) throw tooLarge("command", command);
-      checkOptions(options);
+      checkOptions(options, OPTIONS.propose);
       const { commandId = null, isAwaited = true } = options as SessionCommandOptions;
       // One of text would be taken for zeros, and every command after the first for a repetition.
       if (commandId !== null && !(isBytes(commandId) && commandId.length === COMMAND_ID_BYTES)) {
@@ -345,7 +347,7 @@ export class RaftClient {
    * ```
    */
   async openSession(options: OpenSessionOptions = {}): Promise<Session> {
-    checkOptions(options);
+    checkOptions(options, OPTIONS.openSession);
     const { sessionTimeoutMs = CLIENT_SESSION_TIMEOUT_MS, ...request } = options;
     if (
       !(sessionTimeoutMs >= SESSION_TIMEOUT_MS_MIN && sessionTimeoutMs <= SESSION_TIMEOUT_MS_MAX)
@@ -389,7 +391,7 @@ export class RaftClient {
     return new Promise((resolve, reject) => {
       checkBytes("the query", query);
       if (query.length > ENTRY_BYTES_MAX) throw tooLarge("query", query);
-      checkOptions(options);
+      checkOptions(options, OPTIONS.query);
       checkFreshness(options);
       const operation = new QueryOperation({
         host: this.#scheduler,
@@ -457,7 +459,7 @@ export class RaftClient {
    * ```
    */
   async status(options: StatusOptions = {}): Promise<NodeStatus> {
-    const place = this.#within(options);
+    const place = this.#within(options, OPTIONS.status);
     const { activity = false } = options;
     const route = this.#route(options);
     return nodeStatusOf(
@@ -477,12 +479,12 @@ export class RaftClient {
       readonly waitMs?: number;
     },
   ): Promise<EventsAnswer> {
-    const { after = 0, waitMs = 0 } = options;
+    const { after = 0, waitMs = 0, ...asked } = options;
     checkIndex("after", after);
     checkNumber("waitMs", waitMs, { min: 0 });
     const route = this.#route(options);
     // A node that does not know the question ends the connection.
-    if (route.pinned?.protocol === 0) await this.status(options);
+    if (route.pinned?.protocol === 0) await this.status(asked);
     if (route.pinned === null || route.pinned.protocol < EVENTS_PROTOCOL) {
       throw new InvalidRequestError(`The node at ${options.endpoint} is too old to tell events`);
     }
@@ -506,7 +508,7 @@ export class RaftClient {
    * ```
    */
   async statusOfAll(options: StatusOfAllOptions = {}): Promise<MemberStatus[]> {
-    const place = this.#within(options);
+    const place = this.#within(options, OPTIONS.statusOfAll);
     this.#checkOpen();
     return await askEveryMember(place, options.patienceMs ?? place.timeoutMs);
   }
@@ -520,7 +522,7 @@ export class RaftClient {
    * ```
    */
   async leader(options: RequestOptions = {}): Promise<Leader> {
-    const { id, address, term } = await findLeader(this.#within(options));
+    const { id, address, term } = await findLeader(this.#within(options, OPTIONS.request));
     return { id, address, term };
   }
 
@@ -534,7 +536,7 @@ export class RaftClient {
    * ```
    */
   async members(options: RequestOptions = {}): Promise<Membership> {
-    return membershipOf(await findLeader(this.#within(options)));
+    return membershipOf(await findLeader(this.#within(options, OPTIONS.request)));
   }
 
   /**
@@ -556,7 +558,7 @@ export class RaftClient {
     changes: readonly MemberChangeRequest[],
     options: ChangeMembershipOptions = {},
   ): Promise<MembershipOutcome> {
-    const place = this.#within(options);
+    const place = this.#within(options, OPTIONS.changeMembership);
     const { force = false, isDrain = false } = options;
     return await changeMembership(place, { changes: checkMemberChanges(changes), force, isDrain });
   }
@@ -571,7 +573,7 @@ export class RaftClient {
    * ```
    */
   async transferLeadership(options: TransferOptions = {}): Promise<TransferOutcome> {
-    const place = this.#within(options);
+    const place = this.#within(options, OPTIONS.transferLeadership);
     const { target = null } = options;
     checkTarget(target);
     return await transferLeadership(place, target);
@@ -592,7 +594,7 @@ export class RaftClient {
     options: Omit<StatusOptions, "activity"> = {},
   ): Promise<{ readonly index: Index }> {
     const { index } = await perform<SnapshotAnswer>(
-      this.#within(options),
+      this.#within(options, OPTIONS.triggerSnapshot),
       (within) => new TriggerSnapshotOperation({ ...within, route: this.#route(options) }),
     );
     return { index };
@@ -614,7 +616,7 @@ export class RaftClient {
    * ```
    */
   async openSnapshot(options: OpenSnapshotOptions = {}): Promise<SnapshotDownload> {
-    const place = this.#within(options);
+    const place = this.#within(options, OPTIONS.openSnapshot);
     const { endpoint, consistency = "linearizable" } = options;
     checkFreshness({ consistency });
     if (endpoint !== undefined) checkAddress("the endpoint", endpoint);
@@ -649,8 +651,8 @@ export class RaftClient {
     if (this.isClosed) throw new ShutdownError(this.#scheduler.endNote);
   }
 
-  #within(options: RequestOptions): Place {
-    checkOptions(options);
+  #within(options: RequestOptions, known?: KnownOptions): Place {
+    checkOptions(options, known);
     const { timeoutMs, signal } = options;
     return { host: this.#scheduler, timeoutMs: timeoutMs ?? this.#timeoutMs, signal };
   }

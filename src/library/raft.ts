@@ -4,8 +4,9 @@
  *
  * @module
  */
-import { checkObject, checkOptions, isBytes, takeBytes } from "../checks.ts";
+import { checkNames, checkObject, checkOptions, isBytes, takeBytes } from "../checks.ts";
 import type { MembershipOutcome, TransferOutcome } from "../client/administration/membership.ts";
+import { OPTIONS } from "../client/known_options.ts";
 import {
   clusterClient,
   type ProposeOptions,
@@ -45,6 +46,7 @@ import type { WaitOptions } from "../node/patience.ts";
 import { Port } from "../node/port/port.ts";
 import { RaftNode, type StopOptions, type StopReason } from "../node/raft_node.ts";
 import {
+  checkStartNames,
   type NodeOptions,
   type RaftOptions,
   type StartOptions,
@@ -134,7 +136,7 @@ export class Raft extends EventTarget implements Proposer {
     second?: NodeOptions,
   ): Promise<Raft> {
     const asked = second ?? first as StartOptions | GroupOptions;
-    checkObject("the options", asked);
+    checkStartNames(asked);
     if ("port" in asked && asked.port !== undefined) return await Raft.#startGroup(asked);
     const options = withListen(asked as StartOptions);
     const given = second === undefined ? options.runtime : first as Runtime;
@@ -269,6 +271,8 @@ export class Raft extends EventTarget implements Proposer {
    * ```
    */
   ready(readiness: Readiness = "leader", options: WaitOptions = {}): Promise<void> {
+    // What is no object is refused by the promise.
+    checkNames(Object(options), OPTIONS.request);
     return this.#node.ready(readiness, options);
   }
 
@@ -304,7 +308,7 @@ export class Raft extends EventTarget implements Proposer {
   ): Promise<ProposeOutcome> {
     const node = this.#node;
     const options: ProposeOptions = isBytes(given) ? { commandId: given } : given;
-    checkOptions(options);
+    checkOptions(options, OPTIONS.propose);
     const taken = takeBytes("the command", command);
     const commandId = takeBytes("the command id", options.commandId ?? node.newCommandId());
     return await node.patience.within(options, {
@@ -329,7 +333,7 @@ export class Raft extends EventTarget implements Proposer {
     query: Uint8Array,
     options: Omit<QueryOptions, "endpoint" | "spread"> = {},
   ): Promise<QueryOutcome> {
-    checkOptions(options);
+    checkOptions(options, OPTIONS.query);
     const { consistency = "linearizable", maxAgeMs = 0 } = options;
     const taken = takeBytes("the query", query);
     return await this.#node.patience.within(options, {
@@ -364,7 +368,7 @@ export class Raft extends EventTarget implements Proposer {
     asked: readonly MemberChangeRequest[] | MembershipRequest,
     options: ChangeMembershipOptions = {},
   ): Promise<MembershipOutcome> {
-    checkOptions(options);
+    checkOptions(options, OPTIONS.changeMembership);
     checkObject("the changes", asked, "an array");
     const { force = false, isDrain = false } = options;
     const request = "changes" in asked ? asked : { changes: asked, force, isDrain };
@@ -396,6 +400,7 @@ export class Raft extends EventTarget implements Proposer {
     options: WaitOptions = {},
   ): Promise<{ readonly index: Index } & StoredSnapshot> {
     return this.#node.patience.within(options, {
+      known: OPTIONS.request,
       begin: async () => {
         const stored = await this.#node.triggerSnapshot();
         return { ...stored, index: stored.meta.lastIncludedIndex };
@@ -427,6 +432,7 @@ export class Raft extends EventTarget implements Proposer {
   transferLeadership(asked: TransferOptions | NodeId | null = {}): Promise<TransferOutcome> {
     const options = typeof asked === "object" ? asked ?? {} : { target: asked };
     return this.#node.patience.within(options, {
+      known: OPTIONS.transferLeadership,
       begin: () => this.#node.transferLeadership(options.target ?? null),
       applied: "unknown",
       expired: (timeoutMs) => unanswered("The transfer of leadership", timeoutMs),
@@ -443,7 +449,9 @@ export class Raft extends EventTarget implements Proposer {
    * console.log(`${role}, ${commitIndex - appliedIndex} entries behind`, ...notes);
    * ```
    */
-  status({ activity = false }: Pick<StatusOptions, "activity"> = {}): NodeStatus {
+  status(options: Pick<StatusOptions, "activity"> = {}): NodeStatus {
+    checkNames(options, OPTIONS.status);
+    const { activity = false } = options;
     const status = this.#node.status();
     return nodeStatusOf(activity ? { ...status, activity: this.#node.activity() } : status);
   }
@@ -474,6 +482,7 @@ export class Raft extends EventTarget implements Proposer {
    * ```
    */
   stop(options: StopOptions = {}): Promise<void> {
+    checkNames(options ?? {}, OPTIONS.stop);
     return this.#node.stop(options);
   }
 

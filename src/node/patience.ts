@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { checkOptions } from "../checks.ts";
+import { checkOptions, type KnownOptions } from "../checks.ts";
 import { AbortWatch } from "../client/pending/abort_watch.ts";
 import { AbortedError, ofCommand, type RaftError } from "../errors.ts";
 import type { Clock } from "../runtime/runtime.ts";
@@ -18,6 +18,8 @@ export interface WaitOptions {
 
 /** What is waited for. */
 interface Awaited<Result> {
+  /** The options that its call takes, unless that has checked them. */
+  readonly known?: KnownOptions;
   /** Begins it; not called where the signal is aborted already. */
   readonly begin: () => Promise<Result>;
   /** What is known of it when the wait ends early. */
@@ -43,10 +45,10 @@ export class Patience {
   /** Waits for something for as long as the options say. */
   within<Result>(
     options: WaitOptions,
-    { begin, applied, expired, commandId, end = () => {} }: Awaited<Result>,
+    { known, begin, applied, expired, commandId, end = () => {} }: Awaited<Result>,
   ): Promise<Result> {
     return new Promise((resolve, reject) => {
-      checkOptions(options);
+      checkOptions(options, known);
       const timeoutMs = options.timeoutMs ?? null;
       const signal = options.signal ?? null;
       if (timeoutMs === null && signal === null) return resolve(begin());

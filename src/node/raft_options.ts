@@ -10,6 +10,7 @@ import {
   checkAddress,
   checkList,
   checkMethods,
+  checkNames,
   checkNumber,
   checkObject,
   checkText,
@@ -17,6 +18,7 @@ import {
   invalid,
   type NumberRange,
 } from "../checks.ts";
+import { knownOptions } from "../client/known_options.ts";
 import type { Tracer } from "../consensus/tracing.ts";
 import type { NodeSettings } from "../driver/driver_options.ts";
 import { InvalidRequestError } from "../errors.ts";
@@ -330,6 +332,60 @@ const RANGES: Readonly<Record<NumberOption, NumberRange>> = {
   unreceivedBytesMax: { min: 0 },
   formatMax: { min: FORMAT_MIN, isInteger: true },
 };
+
+/** The other options: the compiler asks for a new one. */
+const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> = {
+  runtime: true,
+  usage: true,
+  nodeId: true,
+  dataPath: true,
+  listen: true,
+  advertise: true,
+  knownAs: true,
+  otherAddresses: true,
+  tls: true,
+  tlsOptional: true,
+  insecure: true,
+  etcd: true,
+  clusterName: true,
+  formation: true,
+  stateMachine: true,
+  leaseReads: true,
+  holdFormat: true,
+  openLog: true,
+  openHardState: true,
+  openSnapshots: true,
+  logger: true,
+  version: true,
+  commandLine: true,
+  serveClient: true,
+  tracer: true,
+  stopping: true,
+  observer: true,
+};
+
+const START = knownOptions("Raft.start", {
+  names: [...Object.keys(OTHERS), ...Object.keys(RANGES), "port"],
+});
+const ETCD = knownOptions("etcd", {
+  names: [
+    "host",
+    "port",
+    "watchProgressMs",
+    "maxRequestBytes",
+    "usage",
+  ] satisfies (keyof EtcdOptions)[],
+});
+
+/**
+ * Warns of options that a program gives and no node takes.
+ *
+ * @throws {InvalidRequestError} If they are no object.
+ */
+export function checkStartNames(options: Pick<NodeOptions, "etcd">): void {
+  checkNames(options, START);
+  if (typeof options.etcd === "object") checkNames(options.etcd ?? {}, ETCD);
+}
 
 /**
  * Refuses options that cannot be meant.

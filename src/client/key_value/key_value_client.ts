@@ -6,6 +6,7 @@
 import {
   checkBytes,
   checkIndex,
+  checkNames,
   checkObject,
   checkOptions,
   checkText,
@@ -49,6 +50,7 @@ import {
 } from "../../wire/messages/kv_messages.ts";
 import type { FirstCommand, LaterCommand } from "../../wire/messages/kv_tables.ts";
 import { isWriting } from "../../wire/messages/kv_transaction_codec.ts";
+import { OPTIONS } from "../known_options.ts";
 import {
   clusterOf,
   handOver,
@@ -110,7 +112,7 @@ export interface AnsweredQuery {
 export interface ConditionOptions extends ProposeOptions {
   /**
    * What {@linkcode KeyValueClient.getItem} said of the key: it must not have been written since.
-   * With null it must still not exist.
+   * With null it must still not exist. Undefined is refused: leave it out for no condition.
    */
   readonly ifUnchanged?: Pick<KvItem, "revision"> | null;
   /** Any other condition, in place of `ifUnchanged`. */
@@ -234,9 +236,10 @@ export class KeyValueClient {
    * ```
    */
   async getItem(key: BytesOrText, options: ReadOptions = {}): Promise<KvItem | null> {
+    checkNames(options, OPTIONS.get);
     // A copy: the caller may use the memory of a key again before the answer is there.
     const name = typeof key === "string" ? toBytes(key) as Bytes : new Uint8Array(toBytes(key));
-    if (options?.revision !== undefined) {
+    if (options.revision !== undefined) {
       const range = { keys: keyRange(name), revision: options.revision };
       const { entries } = await this.#range(range, options);
       return entries[0] ?? null;
@@ -301,7 +304,8 @@ export class KeyValueClient {
     key: BytesOrText,
     options: ReadOptions = {},
   ): Promise<KvGetResult & AnsweredQuery> {
-    if (options?.revision !== undefined) {
+    checkNames(options, OPTIONS.get);
+    if (options.revision !== undefined) {
       const range = { keys: keyRange(toBytes(key)), revision: options.revision };
       const { entries, servedBy, ageMs } = await this.#range(range, options);
       const { revision, createRevision, version, value } = entries[0] ?? NOTHING;
@@ -331,7 +335,7 @@ export class KeyValueClient {
     value: BytesOrText,
     options: PutOptions = {},
   ): Promise<KvPutResult & AppliedCommand> {
-    checkOptions(options);
+    checkOptions(options, OPTIONS.put);
     const { returnPrevious = false, lifetime } = options;
     const condition = conditionOf(options);
     if (lifetime !== undefined) checkLifetime(lifetime);
@@ -362,7 +366,7 @@ export class KeyValueClient {
     key: BytesOrText,
     options: DeleteOptions = {},
   ): Promise<KvDeleteResult & AppliedCommand> {
-    checkOptions(options);
+    checkOptions(options, OPTIONS.delete);
     const condition = conditionOf(options);
     const command: FirstCommand = { type: "delete", key: toBytes(key), condition };
     return await this.#delete(command, options);
@@ -381,7 +385,7 @@ export class KeyValueClient {
     prefix: BytesOrText,
     options: DeletePrefixOptions = {},
   ): Promise<KvDeleteResult & AppliedCommand> {
-    checkOptions(options);
+    checkOptions(options, OPTIONS.deletePrefix);
     const dryRun = options.dryRun ?? false;
     const command: FirstCommand = { type: "deletePrefix", prefix: toBytes(prefix), dryRun };
     return await this.#delete(command, options);
@@ -401,7 +405,7 @@ export class KeyValueClient {
     key: BytesOrText,
     options: IncrementOptions = {},
   ): Promise<KvIncrementResult & AppliedCommand> {
-    checkOptions(options);
+    checkOptions(options, OPTIONS.increment);
     const amount = options.amount ?? 1;
     if (!Number.isSafeInteger(amount)) {
       throw new InvalidRequestError(`Cannot add ${amount}: want an integer within 2^53 - 1`);
@@ -440,7 +444,7 @@ export class KeyValueClient {
     transaction: Transaction<Then, Else>,
     options: TransactionOptions = {},
   ): Promise<TransactionResult<Then, Else>> {
-    checkOptions(options);
+    checkOptions(options, OPTIONS.transaction);
     const command = encodeTransaction(transaction);
     const isApplied = isWriting(command);
     const outcome = isApplied
@@ -462,7 +466,7 @@ export class KeyValueClient {
     prefix: BytesOrText = "",
     options: ListOptions = {},
   ): Promise<KvListResult & AnsweredQuery> {
-    checkOptions(options);
+    checkOptions(options, OPTIONS.list);
     const { after = "", limit = 0, withValues = true, revision } = options;
     checkIndex("limit", limit);
     const query: KvList = {
@@ -500,7 +504,7 @@ export class KeyValueClient {
     prefix: BytesOrText = "",
     options: ListOptions = {},
   ): AsyncGenerator<KvItem, void> {
-    checkOptions(options);
+    checkOptions(options, OPTIONS.list);
     let after = options.after ?? "";
     for (;;) {
       const page = await this.list(prefix, { ...options, after });
@@ -556,6 +560,18 @@ export class KeyValueClient {
    *   console.log(op, new TextDecoder().decode(key)); // put user/1
    *   break;
    * }
+   * ```
+   *
+   * @example Go on behind another watch: by its revision, not by that of its last change
+   * ```ts
+   * const first = store.watchPrefix("job/");
+   * await first.ready();
+   * await store.transaction({ then: [{ put: "job/1", value: "" }, { put: "job/2", value: "" }] });
+   * await first.next(); // job/1; job/2 has the same revision
+   * first.close();
+   * await using second = store.watchPrefix("job/", { from: first.revision + 1 });
+   * const { value: change } = await second.next();
+   * console.log(new TextDecoder().decode(change?.key)); // job/1
    * ```
    */
   watchPrefix(prefix: BytesOrText, options: WatchOptions = {}): KeyValueWatch {
@@ -815,7 +831,7 @@ export class KeyValueClient {
     leaseId: Index,
     options: QueryOptions & { readonly after?: BytesOrText; readonly limit?: number } = {},
   ): Promise<KvLeaseResult & AnsweredQuery> {
-    checkOptions(options);
+    checkOptions(options, OPTIONS.lease);
     const { after = "", limit = 0 } = options;
     checkIndex("leaseId", leaseId);
     checkIndex("limit", limit);
@@ -906,11 +922,18 @@ export function explainNewerCommand(error: unknown): never {
 }
 
 /** The one condition that the options name. */
-function conditionOf({ ifUnchanged, condition }: ConditionOptions): KvCondition {
+function conditionOf(options: ConditionOptions): KvCondition {
+  const { ifUnchanged, condition } = options;
   if (ifUnchanged === undefined) {
-    if (condition === undefined) return NO_CONDITION;
-    checkCondition(condition);
-    return condition;
+    if (condition !== undefined) {
+      checkCondition(condition);
+      return condition;
+    }
+    if (!("ifUnchanged" in options)) return NO_CONDITION;
+    // Such as what a Map has for a key that was never read: to write would overwrite anybody's.
+    const wanted = "what getItem returned, or null for a key that must not exist; leave it out " +
+      "to write whatever is there";
+    throw invalid("ifUnchanged", ifUnchanged, wanted);
   }
   if (condition !== undefined) {
     throw new InvalidRequestError("Cannot use both ifUnchanged and condition: want one of them");

@@ -26,12 +26,17 @@ import type {
   KvKeys,
   KvRangeResult,
 } from "../../wire/messages/kv_messages.ts";
+import { OPTIONS } from "../known_options.ts";
 import type { QueryOptions } from "../proposer.ts";
 import type { OpenWatch, WatchOpener, WatchReader } from "../watch_opener.ts";
 
 /** The options of {@linkcode KeyValueClient.watch} and {@linkcode KeyValueClient.watchPrefix}. */
 export interface WatchOptions extends Omit<QueryOptions, "spread"> {
-  /** Begins with the changes of this revision, which may be past; after now unless given. */
+  /**
+   * Begins with the changes of this revision, which may be past; after now unless given. To go on
+   * behind another watch take its {@linkcode KeyValueWatch.revision} + 1, never that of a change:
+   * several changes share a revision, and those of `initial` come in the order of their keys.
+   */
   readonly from?: Index;
   /**
    * Begins with what is there, as changes of the kind `put` in the order of their keys; what
@@ -106,7 +111,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
    * @ignore
    */
   constructor(source: WatchSource, keys: KvKeys, options: WatchOptions) {
-    checkOptions(options);
+    checkOptions(options, OPTIONS.watch);
     const { from, initial = false } = options;
     if (from !== undefined) checkNumber("from", from, { min: 1, isInteger: true });
     if (from !== undefined && initial) {
@@ -121,6 +126,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   /**
    * Every change up to this revision has been taken from here, so that another watch may go on with
    * the next one; 0 before the first one is known, and until all that was there has been taken.
+   * With 0 begin as this one did. A revision that was taken in part is told again as a whole.
    */
   get revision(): Index {
     const next = this.#queue[this.#taken];

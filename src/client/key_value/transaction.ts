@@ -4,7 +4,15 @@
  * @module
  */
 import { unreachable } from "../../assert.ts";
-import { checkIndex, checkNumber, checkObject, checkWord, invalid, toBytes } from "../../checks.ts";
+import {
+  checkIndex,
+  checkNames,
+  checkNumber,
+  checkObject,
+  checkWord,
+  invalid,
+  toBytes,
+} from "../../checks.ts";
 import {
   AnswerForgottenError,
   InternalError,
@@ -27,6 +35,7 @@ import {
   type KvTransactionResult,
   PLAIN_RANGE,
 } from "../../wire/messages/kv_messages.ts";
+import { OPTIONS } from "../known_options.ts";
 
 /**
  * What must hold of a key, or of each key with a prefix: one thing, such as `value`. A key that
@@ -211,6 +220,7 @@ const ORDERS = ["key", "version", "createRevision", "revision", "value"];
  */
 export function encodeTransaction(transaction: Transaction): KvTransaction {
   checkObject("the transaction", transaction, "an object with compare, then and else");
+  checkNames(transaction, OPTIONS.steps);
   const { compare = [], then = [], else: otherwise = [] } = transaction;
   for (const [name, list] of Object.entries({ compare, then, else: otherwise })) {
     if (!Array.isArray(list)) throw invalid(name, list, "an array");
@@ -225,6 +235,7 @@ export function encodeTransaction(transaction: Transaction): KvTransaction {
 
 function encodeCompare(compare: Compare): KvCompare {
   checkObject("a compare", compare, "an object such as { key, value }");
+  checkNames(compare, OPTIONS.compare);
   const { key, prefix, exists, is: relation = "=" } = compare;
   if ((key === undefined) === (prefix === undefined)) {
     throw new InvalidRequestError("Cannot compare: want one of key and prefix");
@@ -253,7 +264,10 @@ function encodeCompare(compare: Compare): KvCompare {
 function encodeStep(step: TransactionStep): KvOperation {
   checkObject("a step", step, "an object such as { put: key, value }");
   if ("put" in step) return encodePut(step);
-  if ("get" in step) return { ...PLAIN_RANGE, keys: keyRange(toBytes(step.get)), ...asOf(step) };
+  if ("get" in step) {
+    checkNames(step, OPTIONS.getStep);
+    return { ...PLAIN_RANGE, keys: keyRange(toBytes(step.get)), ...asOf(step) };
+  }
   if ("list" in step) return encodeList(step);
   if ("delete" in step) return encodeDelete(keyRange(toBytes(step.delete)), step);
   if ("deletePrefix" in step) return encodeDelete(prefixRange(toBytes(step.deletePrefix)), step);
@@ -262,6 +276,7 @@ function encodeStep(step: TransactionStep): KvOperation {
 }
 
 function encodePut(step: PutStep): KvOperation {
+  checkNames(step, OPTIONS.putStep);
   const { value, keepValue = false, lifetime, keepLifetime = false, returnPrevious } = step;
   // Else a variable that is not set would quietly keep what is there.
   if ((value === undefined) !== keepValue) {
@@ -282,13 +297,17 @@ function encodePut(step: PutStep): KvOperation {
   };
 }
 
-function encodeDelete(keys: KvKeys, { returnPrevious = false }: DeleteStep | DeletePrefixStep) {
+function encodeDelete(keys: KvKeys, step: DeleteStep | DeletePrefixStep) {
+  checkNames(step, OPTIONS.deleteStep);
+  const { returnPrevious = false } = step;
   return { type: "delete", keys, returnPrevious } as const;
 }
 
 function encodeList(step: ListStep): KvRange {
   const { order = PLAIN_RANGE.order } = step;
   checkWord("order.by", order?.by, ORDERS);
+  checkNames(step, OPTIONS.listStep);
+  checkNames(order, OPTIONS.order);
   return {
     ...PLAIN_RANGE,
     keys: prefixRange(toBytes(step.list)),

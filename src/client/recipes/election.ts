@@ -8,6 +8,7 @@ import type { BytesOrText } from "../../types.ts";
 import type { QueryOptions } from "../proposer.ts";
 import {
   acquireLock,
+  checkLockName,
   HeldLock,
   type LockOptions,
   type LockPlace,
@@ -77,6 +78,7 @@ export async function* observeElection(
   name: string,
   options: QueryOptions = {},
 ): AsyncGenerator<LockPlace | null, void> {
+  checkLockName(name);
   let told: string | null | undefined;
   let patience = {};
   for (;;) {

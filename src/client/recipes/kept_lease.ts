@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { checkNames } from "../../checks.ts";
 import { NoQuorumError, RaftError, UnknownOutcomeError } from "../../errors.ts";
 import { detectRuntime } from "../../runtime/detect.ts";
 import type { Clock, Runtime, TimerHandle } from "../../runtime/runtime.ts";
@@ -14,6 +15,7 @@ import type { Index } from "../../types.ts";
 import type { KvLease } from "../../wire/messages/kv_messages.ts";
 import { LeaseNotFoundError } from "../key_value/key_value_answer.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
+import { OPTIONS } from "../known_options.ts";
 import type { ProposeOptions } from "../proposer.ts";
 
 /** How long a lease lives without a renewal unless the user says otherwise, in milliseconds. */
@@ -284,6 +286,7 @@ export async function keepLease(
   store: LeaseStore,
   options: KeepLeaseOptions = {},
 ): Promise<KeptLease> {
+  checkNames(options, OPTIONS.keepLease);
   const { clock } = options.runtime ?? await detectRuntime();
   const { leaseId, ttlMs = TTL_MS, signal, timeoutMs } = options;
   const send = { signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };

@@ -11,12 +11,14 @@
  *
  * @module
  */
+import { checkNames, invalid } from "../../checks.ts";
 import { AbortedError, RevisionCompactedError } from "../../errors.ts";
 import type { Clock, Runtime } from "../../runtime/runtime.ts";
 import type { Bytes, BytesOrText, Index } from "../../types.ts";
 import type { KvEntry } from "../../wire/messages/kv_messages.ts";
 import { ConditionFailedError, LeaseNotFoundError } from "../key_value/key_value_answer.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
+import { OPTIONS, warnOnce } from "../known_options.ts";
 import type { QueryOptions, RequestOptions } from "../proposer.ts";
 import { keepLease, type KeptLease, type LeaseStore, revokeReleased } from "./kept_lease.ts";
 
@@ -65,6 +67,19 @@ export interface LockPlace {
 }
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/**
+ * Refuses what would give all who make the same mistake one lock, such as "undefined". A number,
+ * and whatever else has a text of its own, names a lock by that text.
+ *
+ * @ignore
+ */
+export function checkLockName(name: unknown): void {
+  const isNameless = name === undefined || name === null || Number.isNaN(name) ||
+    typeof name === "function" || (typeof name === "object" && `${name}`.startsWith("[object "));
+  if (isNameless) throw invalid("the name", name, 'a string that says what is locked, as "backup"');
+  if (name === "") warnOnce("", () => "The name of a lock is empty: all such locks are one");
+}
 
 /** The key by which a lease has a place in the queue for a lock, as it is read again. */
 function placeKey(name: string, leaseId: Index): string {
@@ -164,6 +179,7 @@ export async function lockPlaces(
   name: string,
   options: QueryOptions = {},
 ): Promise<LockPlace[]> {
+  checkLockName(name);
   const places: LockPlace[] = [];
   for await (const place of placesBackwards(store, name, options)) places.push(place);
   return places.reverse();
@@ -245,10 +261,10 @@ async function untilGone(
   signal: AbortSignal,
   isHolder = false,
 ): Promise<void> {
-  const options = { signal, timeoutMs: Infinity, keepsProcess: !isHolder };
+  const options = { signal, timeoutMs: Infinity };
   for (;;) {
     try {
-      await using watch = store.watchPrefix(key, options);
+      await using watch = store.watchPrefix(key, { ...options, keepsProcess: !isHolder });
       await watch.ready();
       // It may have gone before the watch began.
       if (await store.getItem(key, options) === null) return;
@@ -313,9 +329,10 @@ async function take(
   name: string,
   options: LockOptions & { readonly isPatient: boolean },
 ): Promise<HeldLock | null> {
+  const { value: _value, isPatient: _isPatient, ...leasing } = options;
   const { timeoutMs, signal } = options;
   const wish: Wish = { ...options, name, patience: timeoutMs === undefined ? {} : { timeoutMs } };
-  let lease = await keepLease(store, options);
+  let lease = await keepLease(store, leasing);
   let lock: HeldLock | null = null;
   try {
     for (;;) {
@@ -330,7 +347,7 @@ async function take(
         return lock = new HeldLock(store, name, place, lease);
       }
       lease = await lease.resume({ signal, ...wish.patience }) ??
-        await keepLease(store, { ...options, ...wish.patience });
+        await keepLease(store, { ...leasing, ...wish.patience });
     }
   } finally {
     if (lock === null) await lease.release();
@@ -394,6 +411,8 @@ export async function acquireLock(
   name: string,
   options: LockOptions = {},
 ): Promise<HeldLock> {
+  checkLockName(name);
+  checkNames(options, OPTIONS.lock);
   return (await take(store, name, { ...options, isPatient: true }))!;
 }
 
@@ -414,6 +433,8 @@ export async function tryLock(
   name: string,
   options: LockOptions = {},
 ): Promise<HeldLock | null> {
+  checkLockName(name);
+  checkNames(options, OPTIONS.lock);
   const { signal } = options;
   await revokeReleased(store, { signal });
   // Where many try at once, most need not write for that.

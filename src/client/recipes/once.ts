@@ -13,11 +13,19 @@
  *
  * @module
  */
+import { checkNames } from "../../checks.ts";
 import { InvalidRequestError, RaftError, RefusedError } from "../../errors.ts";
 import type { Index } from "../../types.ts";
 import type { KvItem } from "../../wire/messages/kv_messages.ts";
+import { OPTIONS } from "../known_options.ts";
 import type { QueryOptions } from "../proposer.ts";
-import { acquireLock, type HeldLock, type LockOptions, type LockStore } from "./lock.ts";
+import {
+  acquireLock,
+  checkLockName,
+  type HeldLock,
+  type LockOptions,
+  type LockStore,
+} from "./lock.ts";
 
 /** How often a job is begun anew after it was cut short. */
 export const RESTARTS_MAX = 2;
@@ -264,12 +272,15 @@ export async function runOnce<Result>(
   options: OnceOptions,
   job: (run: OnceRun) => Result | Promise<Result>,
 ): Promise<OnceOutcome<Result>> {
+  checkLockName(name);
   checkWish(options, job);
-  const { retries = 0, signal } = options;
+  checkNames(options, OPTIONS.runOnce);
+  const { retries = 0, withinMs: _withinMs, ...locking } = options;
+  const { signal } = options;
   const occasion = new Occasion(store, name, options);
   let outcome: OnceOutcome<Result> | null = occasion.outcomeOf(await occasion.arrive());
   let own: { readonly error: unknown } | null = null;
-  for (let wish = options; outcome === null; wish = { ...options, timeoutMs: Infinity }) {
+  for (let wish = locking; outcome === null; wish = { ...locking, timeoutMs: Infinity }) {
     const lock = await acquireLock(store, name, wish);
     const turn = await takeTurn(occasion, { lock, job, signal }).finally(() => lock.release());
     if (turn?.state !== "threw") outcome = turn;

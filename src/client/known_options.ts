@@ -1,0 +1,179 @@
+/**
+ * The options that the calls of the library take, and what becomes of others: plain JavaScript has
+ * no compiler that finds a misspelt one.
+ *
+ * A program that worked must go on working, so an unknown option is passed over with one warning.
+ * It is refused only where it asks for a guard, an end or an amount of a write, which without it
+ * would overwrite, delete, or keep for ever what it was meant not to.
+ *
+ * @module
+ */
+import type { KnownOptions } from "../checks.ts";
+import { nearestMatch } from "../config/nearest_match.ts";
+import { InvalidRequestError } from "../errors.ts";
+import { OPTION_WARNINGS_MAX } from "../limits.ts";
+
+/** A wish that a write must not pass over. */
+interface Wish {
+  /** What people call it, here or in other stores. */
+  readonly words: RegExp;
+  /** The options that say it, where a call has them. */
+  readonly options: readonly string[];
+  /** What a call without it would do. */
+  readonly harm: string;
+}
+
+const LIFETIME: Wish = {
+  words: /^(ttl|expir|lease|life_?time|time_?to_?live|[ep]x$)/i,
+  options: ["lifetime"],
+  harm: "the key would never expire",
+};
+const CONDITION: Wish = {
+  words: /^(if|only_?if|unless|cond|compar|expect|prev_?[ver]|(when|revision|cas|nx|xx)$)/i,
+  options: ["ifUnchanged", "condition", "compare"],
+  harm: "it would write whatever is there",
+};
+const DRY_RUN: Wish = { words: /^dry/i, options: ["dryRun"], harm: "it would really write" };
+const AMOUNT: Wish = {
+  words: /^(by|delta|step|amount|increment)$/i,
+  options: ["amount"],
+  harm: "it would add 1",
+};
+const RELATION: Wish = {
+  words: /^(op|operator|relation|result)$/i,
+  options: ["is"],
+  harm: 'it would compare by "="',
+};
+
+/** How some options are written. */
+const FORMS: Readonly<Record<string, string>> = {
+  lifetime: 'lifetime: { type: "ttl", ttlMs } or { type: "lease", leaseId }',
+};
+
+const warned = new Set<string>();
+
+/** Prints a warning, unless one of that subject was printed before. */
+export function warnOnce(subject: string, message: () => string): void {
+  if (warned.has(subject) || warned.size >= OPTION_WARNINGS_MAX) return;
+  warned.add(subject);
+  console.warn(`raft: ${message()}`);
+}
+
+/**
+ * The options of a call.
+ *
+ * @param call How messages name it.
+ * @param takes Its options, and the wishes that it refuses to pass over.
+ */
+export function knownOptions(
+  call: string,
+  takes: { readonly names: readonly string[]; readonly wishes?: readonly Wish[] },
+): KnownOptions {
+  const { names, wishes = [] } = takes;
+  const wanted = (name: string): string => {
+    const near = nearestMatch(name, names);
+    return near === undefined ? `want one of ${names.join(", ")}` : `did you mean ${near}?`;
+  };
+  const tell: KnownOptions["tell"] = (name, given) => {
+    if (given[name] === undefined) return;
+    for (const { words, options, harm } of given[name] === false ? [] : wishes) {
+      if (!words.test(name) && !isMisspelt(name, options)) continue;
+      const own = options.filter((option) => names.includes(option));
+      // The program says it the right way too.
+      if (own.some((option) => given[option] !== undefined)) continue;
+      const way = own.map((option) => FORMS[option] ?? option).join(" or ");
+      throw new InvalidRequestError(
+        `Cannot use "${name}" in ${call}: there is no such option, and ${harm}; ` +
+          (way === "" ? `want one of ${names.join(", ")}` : `want ${way}`),
+      );
+    }
+    // By the name alone, for one call hands its options on to the next.
+    warnOnce(name, () => `The option "${name}" of ${call} is unknown and ignored: ${wanted(name)}`);
+  };
+  return { names: new Set(names), tell };
+}
+
+/** Whether a name is nearly one of some long ones; short words are near to too many. */
+function isMisspelt(name: string, names: readonly string[]): boolean {
+  return name.length > 4 && nearestMatch(name, names) !== undefined;
+}
+
+function taking(call: string, ...groups: readonly (readonly string[])[]): KnownOptions {
+  return knownOptions(call, { names: groups.flat() });
+}
+
+function writing(call: string, names: readonly string[], ...more: readonly Wish[]): KnownOptions {
+  return knownOptions(call, { names, wishes: [CONDITION, DRY_RUN, ...more] });
+}
+
+const REQUEST = ["timeoutMs", "signal"];
+const PROPOSE = [...REQUEST, "commandId"];
+const FRESHNESS = ["consistency", "maxAgeMs"];
+const QUERY = [...REQUEST, ...FRESHNESS, "endpoint", "spread"];
+const DELETE = [...PROPOSE, "ifUnchanged", "condition"];
+const PUT = [...DELETE, "lifetime", "returnPrevious"];
+const LIST = [...QUERY, "revision", "after", "limit", "withValues"];
+const WATCH = [...QUERY, "from", "initial", "withPrevious", "keepsProcess"];
+const LEASE = [...REQUEST, "ttlMs", "runtime"];
+const CLIENT = ["endpoints", "nearest", "timeoutMs", "clusterName", "clusterId", "tls", "runtime"];
+
+/** What a store's client hands on with a request, having checked it. */
+const HANDED_ON = [...PUT, ...LIST, ...WATCH, "dryRun", "amount", "isAwaited"];
+
+function handedOn(known: KnownOptions): KnownOptions {
+  return { ...known, names: new Set([...known.names, ...HANDED_ON]) };
+}
+
+/** The options of each call. */
+export const OPTIONS = {
+  client: taking("RaftClient", CLIENT, ["isNameRequired"]),
+  propose: handedOn(taking("propose", PROPOSE)),
+  query: handedOn(taking("query", QUERY)),
+  request: taking("this call", REQUEST),
+  openSession: taking("openSession", REQUEST, ["sessionTimeoutMs"]),
+  status: taking("status", REQUEST, ["endpoint", "activity"]),
+  statusOfAll: taking("statusOfAll", REQUEST, ["patienceMs"]),
+  changeMembership: knownOptions("changeMembership", {
+    names: [...REQUEST, "force", "isDrain"],
+    wishes: [DRY_RUN],
+  }),
+  transferLeadership: taking("transferLeadership", REQUEST, ["target"]),
+  triggerSnapshot: taking("triggerSnapshot", REQUEST, ["endpoint"]),
+  openSnapshot: taking("openSnapshot", REQUEST, ["endpoint", "consistency"]),
+  stop: taking("stop", ["handOver", "timeoutMs"]),
+
+  get: taking("a read of a key", QUERY, ["revision"]),
+  list: taking("list", LIST),
+  lease: taking("lease", QUERY, ["after", "limit"]),
+  watch: taking("watch", WATCH),
+  put: writing("put", PUT, LIFETIME),
+  delete: writing("delete", DELETE),
+  deletePrefix: writing("deletePrefix", [...PROPOSE, "dryRun"]),
+  increment: writing("increment", [...PROPOSE, "amount"], LIFETIME, AMOUNT),
+  transaction: writing("the options of a transaction", [...QUERY, "commandId"], LIFETIME),
+
+  steps: writing("a transaction", ["compare", "then", "else"]),
+  compare: knownOptions("a compare", {
+    names: [
+      ...["key", "prefix", "is", "exists", "value"],
+      ...["revision", "createRevision", "version", "leaseId"],
+    ],
+    wishes: [RELATION],
+  }),
+  putStep: writing(
+    "a step that puts",
+    ["put", "value", "keepValue", "lifetime", "keepLifetime", "returnPrevious"],
+    LIFETIME,
+  ),
+  deleteStep: writing("a step that deletes", ["delete", "deletePrefix", "returnPrevious"]),
+  getStep: taking("a step that gets", ["get", "revision"]),
+  listStep: taking(
+    "a step that lists",
+    ["list", "limit", "withValues", "order", "createRevisionMax", "revision"],
+  ),
+  order: taking("an order", ["by", "descending"]),
+
+  keepLease: taking("keepLease", LEASE, ["leaseId"]),
+  lock: taking("a lock", LEASE, ["value"]),
+  runOnce: taking("runOnce", LEASE, ["value", "withinMs", "retries"]),
+} as const satisfies Record<string, KnownOptions>;
