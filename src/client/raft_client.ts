@@ -435,6 +435,7 @@ export class RaftClient {
       signal: options.signal,
       route,
       turns,
+      patienceMs: options.timeoutMs === undefined ? this.#timeoutMs : 0,
       reader,
       consistency: options.consistency ?? "linearizable",
       maxAgeMs: options.maxAgeMs ?? 0,

@@ -46,8 +46,9 @@ export interface WatchOptions extends Omit<QueryOptions, "spread"> {
   /** Whether changes say what the key held before. */
   readonly withPrevious?: boolean;
   /**
-   * The time until a node serves the watch, in milliseconds; that of the client unless given. Once
-   * one has, the watch goes on until it is closed, however long no node can be reached.
+   * The time until a node serves the watch, in milliseconds; that of the client unless given,
+   * which does not run while others of its watches begin ahead of this one. Once a node has served
+   * it, the watch goes on until it is closed, however long none can be reached.
    */
   readonly timeoutMs?: number;
   /**

@@ -29,6 +29,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   override readonly isLasting = true;
   readonly #reader: WatchReader;
   readonly #turns: WatchTurns;
+  readonly #patienceMs: number;
   #isServed = false;
   #hasWaitedForTurn = false;
   /** The round in which a node was chosen that is not connected yet; null while there is none. */
@@ -40,6 +41,8 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
       readonly route: ReadRoute;
       readonly reader: WatchReader;
       readonly turns: WatchTurns;
+      /** How long it waits on after one that was ahead of it has begun, in milliseconds. */
+      readonly patienceMs: number;
     },
   ) {
     const { consistency, maxAgeMs, reader } = options;
@@ -47,6 +50,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     super({ ...options, isAwaited: false, settle: { resolve: () => {}, reject } });
     this.#reader = reader;
     this.#turns = options.turns;
+    this.#patienceMs = options.patienceMs;
     this.message = { type: "watch", requestId: 0, consistency, maxAgeMs, watch: NOTHING };
   }
 
@@ -56,9 +60,12 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   }
 
   /** Looks for a node, when it is its turn. */
-  override retry(nowMs?: number): void {
+  override retry(nowMs: number = this.host.clock.nowMs()): void {
     this.#isServed = false;
-    if (this.#turns.enter(this)) super.retry(nowMs);
+    if (this.#hasWaitedForTurn) {
+      this.deadlineMs = Math.max(this.deadlineMs, this.#turns.begunMs + this.#patienceMs);
+    }
+    if (nowMs >= this.deadlineMs || this.#turns.enter(this)) super.retry(nowMs);
     else this.#hasWaitedForTurn = true;
   }
 
@@ -125,6 +132,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   #begun(atMs: number): void {
     this.#isServed = true;
     this.deadlineMs = Infinity;
+    this.#turns.begunMs = atMs;
     this.#turns.answeredMs = atMs;
     this.#turns.leave(this);
   }

@@ -11,7 +11,9 @@ import type { Operation } from "./operation.ts";
 import { RequestQueue } from "./request_queue.ts";
 
 export class WatchTurns {
-  /** When a node last began one of them, or said that it has too many. */
+  /** When a node last began one of them. */
+  begunMs = -Infinity;
+  /** When one last did, or said that it has too many. */
   answeredMs = -Infinity;
   readonly #beginning = new Set<Operation>();
   readonly #queue: RequestQueue;
@@ -19,7 +21,7 @@ export class WatchTurns {
 
   /** Nobody has a turn yet. */
   constructor(clock: Clock) {
-    this.#queue = new RequestQueue(clock, (late) => late.giveUp());
+    this.#queue = new RequestQueue(clock, (late) => late.retry());
   }
 
   /** Whether it is the turn of a watch; if not, it is tried again when it is. */

@@ -371,10 +371,17 @@ describe("ClientConnection", () => {
     assert.match(second.events.closed.reason, /request 77/);
   });
 
-  it("bounds the requests without an answer", async () => {
+  it("bounds the requests without an answer, and counts no watch among them", async () => {
     const cluster = await ScriptedCluster.start(1);
     const { connection } = connect(cluster);
     const deadlineMs = cluster.runtime.clock.nowMs() + 100;
+    const watch = new Uint8Array();
+    connection.send({
+      message: { type: "watch", requestId: 0, consistency: "stale", maxAgeMs: 0, watch },
+      deadlineMs,
+      answered: () => {},
+      failed: () => {},
+    });
     for (let i = 0; i < CONNECTION_REQUESTS_MAX; i++) {
       assert.equal(connection.send(new RecordedRequest(deadlineMs)), true);
     }

@@ -6,12 +6,13 @@ import type { KeyValueWatch } from "../../../src/client/key_value/key_value_watc
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import {
   AbortedError,
+  OverloadedError,
   RefusedError,
   RevisionCompactedError,
   ShutdownError,
   UnreachableError,
 } from "../../../src/errors.ts";
-import { WATCH_QUEUE_BYTES_MAX } from "../../../src/limits.ts";
+import { CLIENT_WATCHES_BEGINNING_MAX, WATCH_QUEUE_BYTES_MAX } from "../../../src/limits.ts";
 import { decodeKvWatch, encodeKvResult } from "../../../src/wire/messages/kv_codec.ts";
 import type { Bytes } from "../../../src/types.ts";
 import type { KvChange, KvEntry } from "../../../src/wire/messages/kv_messages.ts";
@@ -73,6 +74,36 @@ function tell({ reply }: Exchange, revision: number, changes: readonly KvChange[
 }
 
 describe("KeyValueClient.watch", () => {
+  it("waits for its turn beyond the client's time while others begin", async () => {
+    const { cluster, client, store } = await WatchedWorld.start(1);
+    const others = { timeoutMs: Infinity };
+    for (let i = 0; i <= CLIENT_WATCHES_BEGINNING_MAX; i++) {
+      store.watch("key", others).ready().catch(() => {});
+    }
+    const last = store.watch("key").ready().catch((error) => error);
+    for (const place of [0, 1, -1]) {
+      await cluster.run(4_000);
+      tell(cluster.received("watch").at(place)!, 1);
+    }
+    assert.equal(await cluster.settle(last), undefined);
+    client.close();
+  });
+
+  it("begins many in turns, and says so to one whose turn does not come", async () => {
+    const { cluster, client, store } = await WatchedWorld.start(1);
+    const count = CLIENT_WATCHES_BEGINNING_MAX;
+    for (let i = 0; i <= count; i++) store.watch("key").ready().catch(() => {});
+    const late = store.watch("key", { timeoutMs: 500 }).ready().catch((error) => error);
+    await cluster.run(100);
+    assert.equal(cluster.received("watch").length, count);
+    tell(cluster.received("watch")[0]!, 1);
+    const error = await cluster.settle(late);
+    assert.equal(cluster.received("watch").length, count + 1);
+    assert.ok(error instanceof OverloadedError);
+    assert.match(error.message, /a client begins 2048 at a time/);
+    client.close();
+  });
+
   it("goes on at another node, in the middle of a revision if need be", async () => {
     const world = await WatchedWorld.start();
     const watch = world.store.watch("key", { from: 5 });
