@@ -65,7 +65,7 @@ export const etcdMetrics: readonly Metric[] = [
     type: "gauge",
     name: "etcd_server_quota_backend_bytes",
     // Alerts divide by it: they would take 0 for a full database.
-    help: "What the keys may take: +Inf until `raft quota set`",
+    help: "What the keys may take: +Inf without a quota",
     worry: "there is none",
     labels: [],
     read: ({ quota }) =>

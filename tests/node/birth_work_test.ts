@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
-import { SEGMENT_BYTES_DEFAULT } from "../../src/limits.ts";
+import { SEGMENT_BYTES_DEFAULT, SEGMENT_FIRST_PART } from "../../src/limits.ts";
 import { startNode } from "../../src/library/start_node.ts";
 import { SimulatedWorld } from "../../src/simulator/world/simulated_runtime.ts";
 import { drain } from "../microtask_drain.ts";
@@ -11,6 +11,7 @@ import { settle } from "../settle.ts";
 import { countedRuntime, noWork } from "./counted_work.ts";
 
 const MIB = 2 ** 20;
+const FIRST_BYTES = SEGMENT_BYTES_DEFAULT * SEGMENT_FIRST_PART;
 
 describe("the work of a new node", () => {
   it("is to write one segment, and another one only when that is in use", async () => {
@@ -29,12 +30,12 @@ describe("the work of a new node", () => {
     const client = new RaftClient(world.addMachine("client").boot(), { endpoints: ["n1:7238"] });
     const store = new KeyValueClient(client);
     await settle(world, store.put("greeting", "hello"));
-    assert.ok(work.fileBytes < SEGMENT_BYTES_DEFAULT + MIB / 16, `${work.fileBytes} bytes`);
+    assert.ok(work.fileBytes < FIRST_BYTES + MIB / 16, `${work.fileBytes} bytes`);
     await settle(world, store.put("large", new Uint8Array(MIB)));
     // The next segment is prepared beside other work.
     await settle(world, store.put("greeting", "hello again"));
     client.close();
     await settle(world, node.stop());
-    assert.ok(work.fileBytes > SEGMENT_BYTES_DEFAULT + 2 * MIB, `${work.fileBytes} bytes`);
+    assert.ok(work.fileBytes > FIRST_BYTES + 2 * MIB, `${work.fileBytes} bytes`);
   });
 });

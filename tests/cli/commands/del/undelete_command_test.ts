@@ -227,8 +227,8 @@ describe("raft undelete", () => {
     const line = `undelete --prefix k --revision ${revision - 1}`;
     const cutShort = world.start(line, world.desk);
     await world.until(() => cutShort.host.standardError.text !== "", "the file");
-    await world.must(world.store.put("other", "x"));
     world.desk.crash("kill");
+    await world.must(world.store.put("other", "x"));
     const forgotten = await world.type(line);
     assert.deepEqual([forgotten.exit, /is forgotten/.test(forgotten.errors)], [3, true]);
     assert.equal((await world.undo(forgotten)).exit, 0);
