@@ -403,7 +403,8 @@ export const INDEX_LEAP = 1_000_000_000_000;
 /**
  * How far above the revision of another store an import goes on: more than that one gives out until
  * its clients have moved. Far less than {@linkcode INDEX_LEAP}, so that a backup from before the
- * import is restored above it. What is in logs depends on it: it stays as it is.
+ * import of a store with usual revisions is restored above it. What is in logs depends on it: it
+ * stays as it is.
  */
 export const REVISION_LEAP = 1_000_000_000;
 

@@ -7,11 +7,15 @@
 import { resultOf } from "../../../client/key_value/key_value_answer.ts";
 import { explainNewerCommand } from "../../../client/key_value/key_value_client.ts";
 import { DeniedError, InvalidRequestError, RefusedError } from "../../../errors.ts";
-import { REVISION_LEAP } from "../../../limits.ts";
+import { INDEX_LEAP, REVISION_LEAP } from "../../../limits.ts";
 import { isFarAbove } from "../../../state_machine/key_value/undone_revisions.ts";
 import type { Index } from "../../../types.ts";
 import { encodeKvCommand } from "../../../wire/messages/kv_codec.ts";
 import type { CommandContext } from "../../command.ts";
+
+/** A restore leaps by less than such a raise. */
+const OLDER_BACKUPS = "take a new backup: revisions and fencing tokens would go back with an " +
+  "earlier one, unless it gets the last revision by raft snapshot restore --above";
 
 /** The revisions to go on above. */
 export interface OtherRevisions {
@@ -41,7 +45,9 @@ export async function raiseRevision(
     const { revision } = resultOf(await proposed.catch(explainNewerCommand), "history");
     if (!isFarAbove(revision, above)) return keptNotes(above, "it had keys");
     if (revision !== above + REVISION_LEAP) return [];
-    return [`revisions go on from ${revision}, far above ${above}; earlier ones are compacted`];
+    const raised =
+      `revisions go on from ${revision}, far above ${above}; earlier ones are compacted`;
+    return revision < INDEX_LEAP / 2 ? [raised] : [raised, OLDER_BACKUPS];
   } catch (error) {
     const isRefused = error instanceof RefusedError || error instanceof DeniedError ||
       error instanceof InvalidRequestError;

@@ -106,6 +106,8 @@ describe("raft import --from-etcd", () => {
       cluster: Object.assign(cluster, { query: cluster.leases.query }),
     });
     assert.equal(output, "committed 1000000077\n");
+    const { errors } = await run("--above", "3000000000000");
+    assert.match(errors, /take a new backup: .* raft snapshot restore --above/);
   });
 
   it("imports where it may not raise revisions, unless it was told to raise them", async () => {
