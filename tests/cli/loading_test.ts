@@ -19,8 +19,8 @@ const connected = [...always, "src/cli/cluster/cluster.ts"];
 /** The parts that only nodes need, and the commands that run a node or look at its files. */
 const nodeParts = new RegExp(
   "^src/(?:consensus|driver|gateways|library|node|observability|simulator|testing|" +
-    "storage(?!/directory/etcd_directory)|transport(?!/(?:backoff|certificate_expiry|credentials|dial|node_identity|pem_file|" +
-    "secured_network|tls_refusal)))/",
+    "storage(?!/directory/etcd_directory)|transport(?!/(?:backoff|certificate_expiry|credentials|" +
+    "dial|node_identity|pem_file|secured_network|tls_refusal)))/",
 );
 const loadsNodeParts = /\b(?:start|simulate|doctor|export|log|recover|snapshot)_command\.ts$/;
 
