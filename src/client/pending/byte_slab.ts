@@ -26,14 +26,15 @@ export class ByteSlab {
 
   /**
    * The bytes of an answer's result in other memory, unless they are most of the memory that they
-   * lie in, or the codec has copied them already.
+   * lie in, that is no larger than a slab, or the codec has copied them already.
    */
   detach(view: Uint8Array): Bytes {
     // No runtime receives into shared memory.
     const bytes = view as Bytes;
     const { length } = bytes;
     if (length <= RESULT_COPIED_BYTES_MAX) return bytes;
-    return length > SMALL_BYTES && 2 * length >= bytes.buffer.byteLength ? bytes : this.copy(bytes);
+    const keptBytes = bytes.buffer.byteLength;
+    return keptBytes <= Math.max(SLAB_BYTES, 2 * length) ? bytes : this.copy(bytes);
   }
 
   /** Nobody changes these bytes while their request, which is made next, has no outcome. */

@@ -1,0 +1,21 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { ByteSlab } from "../../../src/client/pending/byte_slab.ts";
+
+describe("ByteSlab", () => {
+  it("detach keeps no more memory than a slab, or twice the result", () => {
+    for (const chunkBytes of [200, 8_192, 8_193, 65_536]) {
+      for (const length of [33, 128, 1_025, 40_000].filter((bytes) => bytes <= chunkBytes)) {
+        const view = new Uint8Array(chunkBytes).fill(7).subarray(0, length);
+        const kept = new ByteSlab().detach(view);
+        assert.deepEqual(kept, view);
+        assert.ok(kept.buffer.byteLength <= Math.max(8_192, 2 * length), `${length}/${chunkBytes}`);
+      }
+    }
+  });
+
+  it("detach copies nothing out of a chunk that is no larger than a slab", () => {
+    const view = new Uint8Array(8_192).subarray(72, 200);
+    assert.equal(new ByteSlab().detach(view), view);
+  });
+});
