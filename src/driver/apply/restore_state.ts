@@ -7,7 +7,7 @@
  * has no gaps, so the entries keep their numbers for as long as they are there: the state as of the
  * last one becomes a snapshot at the new index, and the log begins anew behind it. Only the program
  * that starts the node has the state machine for that. The key-value store takes the new index for
- * its newest revision, in that snapshot: so each node that joins has it, of whatever build.
+ * its newest revision, in that snapshot or with the format that older builds do not read.
  *
  * That snapshot is the commit point. A crash before it lets all begin again; after it the log ends
  * before the snapshot, and a start empties it as it does for one that came from a leader. The

@@ -6,7 +6,7 @@
  * @module
  */
 import { ProtocolError, type RefusedError } from "../../errors.ts";
-import { INDEX_LEAP, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../limits.ts";
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../limits.ts";
 import { type Format, FORMAT_MIN, type Index, type LogTimeMs } from "../../types.ts";
 import { Command_Which } from "../../wire/format/generated/tags.ts";
 import { UnknownMemberError } from "../../wire/format/message_check.ts";
@@ -71,6 +71,7 @@ import { quotaRefusal, type QuotaState, quotaState, storeBytes } from "./key_val
 import { KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 import { KeyValueWatches } from "./key_value_watches.ts";
 import { transactionFault } from "./transaction_fault.ts";
+import { isLeap } from "./undone_revisions.ts";
 
 // The texts say nothing of where the bytes are wrong: answers are replicated state, and builds that
 // explain a fault in other words must not differ in it.
@@ -85,6 +86,8 @@ const HASH_VERSION = 2;
 const HISTORY_HASH_VERSION = 3;
 /** The first format of a cluster whose stores have a history. */
 const HISTORY_FORMAT_MIN: Format = 3;
+/** The first one whose nodes all know undone revisions behind a leap by which no key changed. */
+const LEAP_FORMAT_MIN: Format = 5;
 const AT_LAST_ENTRY: QueryContext = { logTimeMs: 0 };
 
 /**
@@ -137,6 +140,7 @@ export class KeyValueStore implements HookedStateMachine {
   };
   /** The revision of the last command or tick that was applied, whatever it was answered. */
   #revision: Index = 0;
+  #format: Format = FORMAT_MIN;
   /** Reused for every put. */
   readonly #place: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
   /** Of the keys that are put next. */
@@ -491,6 +495,8 @@ export class KeyValueStore implements HookedStateMachine {
   /** From format 3 on the last changes are kept; see {@linkcode HookedStateMachine.useFormat}. */
   useFormat(format: Format): void {
     if (format >= HISTORY_FORMAT_MIN && !this.history.isOn) this.history.begin(this.#revision);
+    this.#format = format;
+    this.#tellLeap();
   }
 
   /**
@@ -502,9 +508,19 @@ export class KeyValueStore implements HookedStateMachine {
   renumber(index: Index): void {
     const { history } = this;
     // Revisions are indexes again, unless an import has raised them by most of that step.
-    if (index - this.#revision >= INDEX_LEAP / 2) history.revisionOffset = 0;
+    if (isLeap(this.#revision, index)) history.revisionOffset = 0;
     this.#revision = index + history.revisionOffset;
-    if (history.isOn) history.leapTo(this.#revision);
+    this.#tellLeap();
+  }
+
+  /**
+   * Nodes of earlier formats take all revisions up to the last one of the history for good ones.
+   * As long as they may be members, that stays the last change.
+   */
+  #tellLeap(): void {
+    const { history } = this;
+    if (this.#format < LEAP_FORMAT_MIN || !isLeap(history.lastRevision, this.#revision)) return;
+    history.leapTo(this.#revision);
   }
 
   /** A hash of all keys and leases; see {@linkcode StateMachine.stateHash}. */

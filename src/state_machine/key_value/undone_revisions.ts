@@ -31,7 +31,7 @@ export function revisionBehindUndone(
   const number = history.firstOf(from);
   const isLast = number === history.end;
   const { lastRevision } = history;
-  // Else an older build has made the cluster, and has not told the store.
+  // Else the history does not know of the restore: an older build has made it, or may be a member.
   const next = !isLast
     ? history.revisionOf(number)
     : isLeap(from, lastRevision)
@@ -51,7 +51,7 @@ export function isFarAbove(revision: Index, other: Index): boolean {
   return revision - other >= REVISION_LEAP / 2;
 }
 
-/** No cluster lives for so many entries. */
-function isLeap(from: Index, to: Index): boolean {
+/** Whether a restore lies between two revisions: no cluster lives for so many entries. */
+export function isLeap(from: Index, to: Index): boolean {
   return to - from >= INDEX_LEAP / 2;
 }

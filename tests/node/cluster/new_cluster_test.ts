@@ -63,29 +63,32 @@ function newestAtBoth(run: CountingWorld, store: KeyValueClient): Promise<number
 }
 
 describe("a restored cluster", () => {
-  it("has the restore for its newest revision before anybody writes", async () => {
-    const run = new CountingWorld(22);
-    const [machine, second] = run.machines as [SimulatedMachine, SimulatedMachine];
-    await run.settle(startNode(machine.boot(), {
-      ...{ nodeId: 1, dataPath: "/old", advertise: "n1:7238", formation: { kind: "bootstrap" } },
-      listen: { host: "0.0.0.0", port: 7238 },
-    }));
-    const { raft, store } = clientOf(run, "early");
-    const { revision } = await run.settle(store.put("k", "saved"));
-    await run.settle(raft.triggerSnapshot());
-    machine.crash("kill");
-    const file = `/old/snapshots/${machine.disk.list("/old/snapshots")[0]}`;
-    const options = { file, path: "/data", nodeId: 1, clusterName: "raft" };
-    const { revision: newest } = await run.settle(restoreDirectory(machine.boot(), options));
-    machine.crash("kill");
-    await run.settle(begin(machine, 1));
-    await run.settle(begin(second, 2));
-    const { store: late } = clientOf(run, "late");
-    assert.deepEqual(await newestAtBoth(run, late), [newest, newest]);
-    const read = (at: number) => run.settle(late.get("k", { revision: at }));
-    assert.ok((await read(revision)).found, "the backup's history is there");
-    await assert.rejects(read(revision + 5), { keptFrom: newest });
-  });
+  for (const formatMax of [4, 5]) {
+    it(`has the restore for its newest revision at once, from format ${formatMax}`, async () => {
+      const run = new CountingWorld(22);
+      const [machine, second] = run.machines as [SimulatedMachine, SimulatedMachine];
+      await run.settle(startNode(machine.boot(), {
+        ...{ nodeId: 1, dataPath: "/old", advertise: "n1:7238", formation: { kind: "bootstrap" } },
+        listen: { host: "0.0.0.0", port: 7238 },
+        formatMax,
+      }));
+      const { raft, store } = clientOf(run, "early");
+      const { revision } = await run.settle(store.put("k", "saved"));
+      await run.settle(raft.triggerSnapshot());
+      machine.crash("kill");
+      const file = `/old/snapshots/${machine.disk.list("/old/snapshots")[0]}`;
+      const options = { file, path: "/data", nodeId: 1, clusterName: "raft" };
+      const { revision: newest } = await run.settle(restoreDirectory(machine.boot(), options));
+      machine.crash("kill");
+      await run.settle(begin(machine, 1));
+      await run.settle(begin(second, 2));
+      const { store: late } = clientOf(run, "late");
+      assert.deepEqual(await newestAtBoth(run, late), [newest, newest]);
+      const read = (at: number) => run.settle(late.get("k", { revision: at }));
+      assert.ok((await read(revision)).found, "the backup's history is there");
+      await assert.rejects(read(revision + 5), { keptFrom: newest });
+    });
+  }
 });
 
 describe("a recovered cluster", () => {

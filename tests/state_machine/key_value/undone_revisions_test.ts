@@ -47,6 +47,25 @@ describe("revisionBehindUndone", () => {
     assert.deepEqual([14, 5_000].map(keptFrom), [restore, restore]);
   });
 
+  it("leaves older nodes the last change to tell them by, until the format locks those out", () => {
+    const replica = new Replica();
+    const { store } = replica;
+    store.useFormat(4);
+    replica.apply(put("a"), put("b"));
+    const restore = replica.index += INDEX_LEAP;
+    store.renumber(restore);
+    // To 0.2.0 all revisions up to this one are good ones.
+    assert.equal(store.history.lastRevision, 12);
+    const isServed = (from: number): boolean => {
+      const watch = encodeKvWatch({ ...EVERYTHING, from });
+      return store.watches.open(watch, new TestReader(), 1, restore) !== null;
+    };
+    assert.deepEqual([13, 14, restore + 1].map(isServed), [true, false, true]);
+    store.useFormat(5);
+    assert.equal(store.history.lastRevision, restore);
+    assert.deepEqual([13, 14, restore + 1].map(isServed), [true, false, true]);
+  });
+
   it("has nobody read what was there at one", () => {
     const replica = new Replica();
     replica.apply(put("a"), put("b"));
