@@ -283,7 +283,8 @@ export const importKeys = declareCommand({
     "keys of an etcd, running or by a file, goes on 10^9 above its revision and tells earlier " +
     "ones as compacted: so clients that go on running read anew. A store that has keys does so " +
     "only with --above, and forgets its history then. One that is far above already stays as it " +
-    "is.\n\n--timeout is the time for each put.",
+    "is. A raise by 5*10^11 or more takes --above and --yes: earlier backups would be restored " +
+    "to revisions that are too low.\n\n--timeout is the time for each put.",
   examples: {
     "raft import all.jsonl": "from a file",
     "consul kv export | raft import": "all keys of a consul",

@@ -7,15 +7,16 @@
 import { resultOf } from "../../../client/key_value/key_value_answer.ts";
 import { explainNewerCommand } from "../../../client/key_value/key_value_client.ts";
 import { DeniedError, InvalidRequestError, RefusedError } from "../../../errors.ts";
-import { INDEX_LEAP, REVISION_LEAP } from "../../../limits.ts";
-import { isFarAbove } from "../../../state_machine/key_value/undone_revisions.ts";
+import { REVISION_ABOVE_MAX, REVISION_LEAP } from "../../../limits.ts";
+import { isFarAbove, isLeap } from "../../../state_machine/key_value/undone_revisions.ts";
 import type { Index } from "../../../types.ts";
 import { encodeKvCommand } from "../../../wire/messages/kv_codec.ts";
+import { lastRevision } from "../../cluster/last_revision.ts";
 import type { CommandContext } from "../../command.ts";
 
-/** A restore leaps by less than such a raise. */
-const OLDER_BACKUPS = "take a new backup: revisions and fencing tokens would go back with an " +
-  "earlier one, unless it gets the last revision by raft snapshot restore --above";
+/** What speaks against a raise that is as far as a restore leaps, or nearly. */
+const EARLIER_BACKUPS = "with a backup from before so far a raise, revisions and fencing tokens " +
+  "may go back, unless raft snapshot restore --above gets the last revision";
 
 /** The revisions to go on above. */
 export interface OtherRevisions {
@@ -26,7 +27,8 @@ export interface OtherRevisions {
 }
 
 /**
- * Raises them in an empty store, or in any where the user says so.
+ * Raises them in an empty store, or in any where the user says so. A raise that a restore would not
+ * leap over takes `--above` and `--yes`: no etcd comes so far by its own writes.
  *
  * @returns What the user is to be told. A cluster that cannot or may not do it fails the import
  * only where the user has asked for it.
@@ -38,30 +40,49 @@ export async function raiseRevision(
   if (other.source === undefined && other.above === undefined) return [];
   const above = Math.max(other.source ?? 0, other.above ?? 0);
   const despiteKeys = other.above !== undefined;
+  const { revision: last, index } = await lastRevision(context);
+  const isAbove = isFarAbove(Math.max(last, index), above);
+  if (isAbove && !despiteKeys) return [];
+  const isFar = !isAbove && above <= REVISION_ABOVE_MAX && isLeap(index, above + REVISION_LEAP);
+  const kept = (why: string): string[] => keptNotes(above, { why, isFar });
+  if (isFar && !despiteKeys) return kept(EARLIER_BACKUPS);
+  if (isFar && !context.globals.yes) {
+    throw new RefusedError(
+      `Cannot go on above revision ${above} without --yes`,
+      [EARLIER_BACKUPS],
+      {
+        fix: ["is the number right? then add --yes, and take a new backup afterwards"],
+      },
+    );
+  }
   const command = encodeKvCommand({ type: "raiseRevision", above, despiteKeys });
   const cluster = await context.cluster();
   try {
     const proposed = cluster.propose(command, { timeoutMs: context.globals.timeoutMs });
     const { revision } = resultOf(await proposed.catch(explainNewerCommand), "history");
-    if (!isFarAbove(revision, above)) return keptNotes(above, "it had keys");
+    if (!isFarAbove(revision, above)) return kept("it had keys");
     if (revision !== above + REVISION_LEAP) return [];
     const raised =
       `revisions go on from ${revision}, far above ${above}; earlier ones are compacted`;
-    return revision < INDEX_LEAP / 2 ? [raised] : [raised, OLDER_BACKUPS];
+    return isFar ? [raised, `take a new backup: ${EARLIER_BACKUPS}`] : [raised];
   } catch (error) {
     const isRefused = error instanceof RefusedError || error instanceof DeniedError ||
       error instanceof InvalidRequestError;
     if (despiteKeys || !isRefused) throw error;
-    return keptNotes(above, error.message);
+    return kept(error.message);
   }
 }
 
-function keptNotes(above: Index, why: string): string[] {
+function keptNotes(
+  above: Index,
+  { why, isFar }: { readonly why: string; readonly isFar: boolean },
+): string[] {
+  const orRaise = ", or raise the revisions before they come, which forgets the history here: " +
+    `raft import --above ${above}${isFar ? " --yes" : ""} /dev/null`;
   return [
     `the store keeps its own revisions, and that etcd was at ${above}: ${why}`,
     "clients of that etcd that go on running, such as Kubernetes' controllers, may miss changes " +
     "here without an error",
-    "restart them, or raise the revisions before they come, which forgets the history here: " +
-    `raft import --above ${above} /dev/null`,
+    `restart them${above <= REVISION_ABOVE_MAX ? orRaise : ""}`,
   ];
 }

@@ -10,14 +10,14 @@ import type { KeyValueWatch } from "../../../client/key_value/key_value_watch.ts
 import { choice, data, integer, optional, settings } from "../../../config/settings.ts";
 import { formatDuration } from "../../../config/units.ts";
 import { counted } from "../../../counted.ts";
-import { DeniedError, InvalidRequestError, ProtocolError, RaftError } from "../../../errors.ts";
+import { DeniedError, RaftError } from "../../../errors.ts";
 import { sleep } from "../../../runtime/next_turn.ts";
 import { isFarAbove } from "../../../state_machine/key_value/undone_revisions.ts";
 import type { NodeId } from "../../../types.ts";
-import { decodeKvResult, encodeKvQuery } from "../../../wire/messages/kv_codec.ts";
 import { keyBytes, keyFields, printable, toBytes, valueFields } from "../../bytes_text.ts";
 import { checkHealth } from "../../cluster/cluster_health.ts";
 import { viewCluster } from "../../cluster/cluster_view.ts";
+import { lastRevision } from "../../cluster/last_revision.ts";
 import { lookTimes } from "../../cluster/survey_times.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -139,20 +139,6 @@ export const waitAbsent = declareCommand({
   },
 });
 
-/** The revision of the last command; 0 where the cluster has another state machine. */
-async function lastRevision(context: CommandContext): Promise<number> {
-  // Everybody may ask for a lease that is not there, and is told that revision.
-  const query = encodeKvQuery({ type: "lease", leaseId: 0, after: new Uint8Array(0), limit: 0 });
-  const cluster = await context.cluster();
-  try {
-    const answer = decodeKvResult((await cluster.query(query, readOptions(context))).result);
-    return answer.type === "leaseNotFound" ? answer.revision : 0;
-  } catch (error) {
-    if (error instanceof ProtocolError || error instanceof InvalidRequestError) return 0;
-    throw error;
-  }
-}
-
 /** `raft wait index N` */
 export const waitIndex = declareCommand({
   name: "wait index",
@@ -171,7 +157,9 @@ export const waitIndex = declareCommand({
       look: async () => {
         const statuses = await cluster.statusOfAll(lookTimes(context));
         const { commitIndex } = viewCluster(statuses);
-        const revision = isFarAbove(index, commitIndex) ? await lastRevision(context) : 0;
+        const revision = isFarAbove(index, commitIndex)
+          ? (await lastRevision(context)).revision
+          : 0;
         if (revision >= index) {
           return { result: { document: { index, commitIndex }, text: `committed ${revision}` } };
         }

@@ -4,11 +4,16 @@ import { describe, it } from "node:test";
 import type { HttpReply, HttpRequestOptions } from "../../../../src/runtime/process.ts";
 import { NetworkError } from "../../../../src/runtime/runtime.ts";
 import { toBase64 } from "../../../../src/runtime/base64.ts";
-import { DeniedError } from "../../../../src/errors.ts";
-import { IMPORT_HELD_BYTES_MAX } from "../../../../src/limits.ts";
+import { DeniedError, RefusedError } from "../../../../src/errors.ts";
+import {
+  IMPORT_HELD_BYTES_MAX,
+  INDEX_LEAP,
+  REVISION_ABOVE_MAX,
+  REVISION_LEAP,
+} from "../../../../src/limits.ts";
 import { FakeCluster } from "../../fake_cluster.ts";
 import { FakeHost } from "../../fake_host.ts";
-import { runLine } from "../../run_line.ts";
+import { type Ran, runLine } from "../../run_line.ts";
 
 const encoder = new TextEncoder();
 const FROM = ["import", "--from-etcd", "old:2379"];
@@ -64,6 +69,14 @@ class FakeEtcd {
   }
 }
 
+/** Imports a file of an etcd that is at this revision. */
+function importAt(revision: number, cluster: FakeCluster, ...flags: string[]): Promise<Ran> {
+  const host = new FakeHost();
+  const kvs = [{ key: "YQ==", value: "YQ==" }];
+  host.files.set("all", JSON.stringify({ header: { cluster_id: 1, revision }, kvs }));
+  return runLine(["import", "all", ...flags], { host, cluster });
+}
+
 describe("raft import --from-etcd", () => {
   it("copies keys page by page, and leases with their ids and what is left of them", async () => {
     const cluster = new FakeCluster();
@@ -106,8 +119,39 @@ describe("raft import --from-etcd", () => {
       cluster: Object.assign(cluster, { query: cluster.leases.query }),
     });
     assert.equal(output, "committed 1000000077\n");
-    const { errors } = await run("--above", "3000000000000");
-    assert.match(errors, /take a new backup: .* raft snapshot restore --above/);
+  });
+
+  it("raises beyond the reach of earlier backups only with --above and --yes", async () => {
+    const cluster = new FakeCluster();
+    const { history } = cluster.leases.store;
+    const far = 3 * INDEX_LEAP;
+    const unasked = await importAt(far, cluster, "--yes");
+    assert.match(unasked.errors, /keeps its own.*backup.*--above 3000000000000 --yes \/dev/s);
+    const unconfirmed = await importAt(77, cluster, "--above", String(far));
+    assert.equal(unconfirmed.exit, 10);
+    assert.match(unconfirmed.errors, /backup.*--yes/s);
+    assert.equal(history.lastRevision, 0);
+    const { errors } = await importAt(far, cluster, "--above", "0", "--yes");
+    assert.match(errors, /take a new backup/);
+    assert.equal(history.lastRevision, far + REVISION_LEAP);
+  });
+
+  it("advises no --above that the flag does not take", async () => {
+    const { exit, errors } = await importAt(2 * REVISION_ABOVE_MAX, new FakeCluster());
+    assert.equal(exit, 0);
+    assert.match(errors, /keeps its own revisions.*restart them/s);
+    assert.doesNotMatch(errors, /--above/);
+  });
+
+  it("does not warn a restored cluster of what is far below it, or a little above", async () => {
+    const cluster = new FakeCluster();
+    cluster.leases.index = INDEX_LEAP;
+    cluster.query = cluster.leases.query as FakeCluster["query"];
+    const { propose } = cluster;
+    cluster.propose = () => Promise.reject(new RefusedError("The data have format 4", []));
+    assert.equal((await importAt(77, cluster)).errors, "");
+    cluster.propose = propose;
+    assert.match((await importAt(INDEX_LEAP + 77, cluster)).errors, /^revisions go on from .*\n$/);
   });
 
   it("imports where it may not raise revisions, unless it was told to raise them", async () => {
