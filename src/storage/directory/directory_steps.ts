@@ -17,6 +17,7 @@ import {
 } from "../../runtime/runtime.ts";
 import { type Index, INTEGER_MAX } from "../../types.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
+import type { Log } from "../log/log.ts";
 import { checkLinks } from "./foreign_files.ts";
 import type { HardState } from "./hard_state_store.ts";
 import { HardStateFile } from "./hard_state_file.ts";
@@ -124,6 +125,12 @@ export const NEW_IDENTITY = {
   earlierCluster: null,
   renumberTo: 0,
 } satisfies Partial<Identity>;
+
+/** What is kept of a cluster for one that takes its place, verified. */
+export interface KeptState {
+  readonly snapshotFile: string | null;
+  readonly log: Log | null;
+}
 
 /**
  * The index that the last entry of a cluster gets in one that takes its place: 10^12 higher, so

@@ -49,7 +49,7 @@ import {
   type Identity,
 } from "../../wire/messages/storage_codec.ts";
 import { type DataDirectory, openDataDirectory } from "../directory/data_directory.ts";
-import { leapFrom } from "../directory/directory_steps.ts";
+import { type KeptState, leapFrom } from "../directory/directory_steps.ts";
 import type { HardStateFile } from "../directory/hard_state_file.ts";
 import { readOwner } from "../inspection/directory_contents.ts";
 import { syncLog } from "../log/log.ts";
@@ -72,6 +72,8 @@ interface RecoverOptions {
   readonly confirm: string;
   /** A revision that must not be given out again: of another cluster made of the old one. */
   readonly above?: Index;
+  /** Finds another such revision in the state, where revisions may be higher than indexes. */
+  readonly aboveOf?: (kept: KeptState) => Promise<Index>;
   /** The size of further segments of the log. */
   readonly segmentBytes?: number;
 }
@@ -143,7 +145,9 @@ export async function recoverDirectory(
     const extent = await verify(runtime, parts);
     if (isDone) return outcomeOf(identity, extent, { former: options.confirm, wasDone: true });
     checkWanted(identity, extent, options);
-    const renumberTo = leapFrom(extent.lastIndex, options.above);
+    const snapshotFile = snapshot === null ? null : snapshotPath(path, snapshot, "snapshot");
+    const given = await options.aboveOf?.({ snapshotFile, log }) ?? 0;
+    const renumberTo = leapFrom(extent.lastIndex, Math.max(options.above ?? 0, given));
     return await apply(runtime, parts, { ...extent, renumberTo });
   } finally {
     for (const part of opened) await part.close();

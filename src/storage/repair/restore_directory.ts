@@ -31,6 +31,7 @@ import {
   type NodeId,
 } from "../../types.ts";
 import {
+  type KeptState,
   leapFrom,
   makeHardState,
   makeSubdirectories,
@@ -60,6 +61,8 @@ interface RestoreOptions {
   readonly clusterName: string;
   /** A revision that must not be given out again: of a cluster that was made of the same file. */
   readonly above?: Index;
+  /** Finds another such revision in the state, where revisions may be higher than indexes. */
+  readonly aboveOf?: (kept: KeptState) => Promise<Index>;
   /** The size of the first segment of the log. */
   readonly segmentBytes?: number;
   /** Told how far the verification, then the copy, is. */
@@ -94,7 +97,8 @@ export async function restoreDirectory(
   const { files } = runtime;
   const verified = await verifyBackup(runtime, file, (progress) => progressed("verify", progress));
   checkFormatVersion(file, verified.meta.configuration.format, FORMAT_MAX);
-  const revision = leapFrom(verified.meta.lastIncludedIndex, options.above);
+  const given = await options.aboveOf?.({ snapshotFile: file, log: null }) ?? 0;
+  const revision = leapFrom(verified.meta.lastIncludedIndex, Math.max(options.above ?? 0, given));
   await files.makeDirectory(path);
   // Looked at before the lock leaves its traces in somebody else's directory, and again under it.
   await checkEmpty(files, path);

@@ -20,6 +20,7 @@ import { restoreDirectory } from "../../../storage/repair/restore_directory.ts";
 import { readBackupEnds, verifyBackup } from "../../../storage/snapshots/snapshot_file.ts";
 import { SnapshotFault } from "../../../storage/snapshots/snapshot_format.ts";
 import { NewerFormatError } from "../../../storage/storage_errors.ts";
+import { givenRevisions } from "./given_revisions.ts";
 import { isDirectory, SavedFile } from "./saved_file.ts";
 import { verifySnapshot } from "./verified_state.ts";
 import { shellWord, toBytes } from "../../bytes_text.ts";
@@ -210,7 +211,9 @@ export const snapshotRestore = declareCommand({
     "newest revision, 10^12 higher than that of the backup (1524 becomes 1000000001524): a " +
     "revision that the old cluster gave out after the backup never stands for something else. If " +
     "another cluster was made from this backup before, name one of its last revisions with " +
-    "--above.\n\nStart the node with the --listen or --advertise by which others reach it; then " +
+    "--above. While --hold-format keeps a format below 5, clients of etcd's API hear of the new " +
+    "revision only with the first write.\n\nStart the node with the --listen or " +
+    "--advertise by which others reach it; then " +
     "they join it (raft start --join). DIR must not exist or be empty. If this is interrupted, " +
     "no node starts in the directory until the same command has been run again.",
   examples: {
@@ -246,6 +249,7 @@ export const snapshotRestore = declareCommand({
             nodeId: id,
             clusterName,
             ...(above === undefined ? {} : { above }),
+            aboveOf: (kept) => givenRevisions(runtime, kept),
             // Each byte is read twice: to verify it, then to copy it.
             progressed: (step, { bytes, totalBytes }) =>
               progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),
