@@ -167,6 +167,7 @@ export type {
   FormatWait,
   KnownCluster,
   KnownLeader,
+  MachineStatus,
   NodeStatus,
   RaftStatus,
   StatusMember,
@@ -248,7 +249,13 @@ export type {
   QueryContext,
   StateHash,
   StateMachine,
+  VersionContext,
 } from "./src/state_machine/state_machine.ts";
+export type {
+  Versioned,
+  VersionedStateMachine,
+} from "./src/state_machine/versioned_state_machine.ts";
+export type { MachineVersion, MachineVersions } from "./src/types.ts";
 export { joinChunks } from "./src/state_machine/machine_snapshot.ts";
 export type { HookedStateMachine } from "./src/state_machine/hooked_state_machine.ts";
 export { KeyValueStore } from "./src/state_machine/key_value/key_value_store.ts";

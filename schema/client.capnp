@@ -286,6 +286,26 @@ struct StatusAnswer {
 
   wallTimeMs @27 :UInt64;
   # The clock of its machine, in milliseconds since 1970; 0 from builds that do not tell it.
+
+  machine @28 :MachineStatus;
+  # The versions of the state machine; null where neither this node's nor that of a peer says any.
+}
+
+struct MachineStatus {
+  # The versions of an application's state machine, as one node sees them.
+
+  version @0 :UInt16;
+  # The one in force at the last entry that the node has applied.
+
+  oldest @1 :UInt16;
+  newest @2 :UInt16;
+  # Those that its machine can act as.
+
+  needed @3 :UInt16;
+  # The oldest one that its snapshot or its log needs.
+
+  waits @4 :List(FormatWait);
+  # The members that keep the cluster from the next version, where any member has that.
 }
 
 struct Activity {
@@ -379,7 +399,7 @@ struct Commit {
 }
 
 struct FormatWait {
-  # A member that keeps the cluster's format as it is.
+  # A member that keeps the cluster's format, or the version of its state machine, as it is.
 
   id @0 :UInt64;
   # The member.

@@ -15,8 +15,8 @@
 # (the TypeScript library misreads shorter elements): append a second list instead.
 #
 # Protocol versions, of which HelloReply names the one to speak: 1; 2 with stateHash, and the rejoin of
-# client.capnp; 3 with signOfLife and the role `bulk`; 4 with `forwarding` in the hello. All else that
-# clients say is the same in all.
+# client.capnp; 3 with signOfLife and the role `bulk`; 4 with `forwarding` in the hello; 7 with stuck.
+# client.capnp says what came for clients.
 
 @0xcf8ae336715091fe;
 
@@ -53,6 +53,8 @@ struct PeerMessage {
     signOfLife @14 :SignOfLife;
     # From protocol version 3 on, and only to whoever dialed the connection: nothing else but the
     # answer to the hello comes there.
+    stuck @15 :Stuck;
+    # From protocol version 7 on.
   }
 }
 
@@ -111,6 +113,13 @@ struct Hello {
   callerName @16 :Text;
   # With `done`: whose requests they are, by the certificate that the dialer has seen. Believed only of
   # a dialer that has the certificate of a node.
+
+  machineOldest @17 :UInt16;
+  machineNewest @18 :UInt16;
+  # Of a node: the versions that its state machine can act as; both 0 where that says none.
+
+  holdsVersion @19 :Bool;
+  # True while the version in force is to stay as it is, for the dialer's sake.
 }
 
 enum CallerRole {
@@ -191,6 +200,11 @@ struct HelloReply {
   etcdUrl @13 :Text;
   # Where the answering node serves the API of etcd, as http://HOST:PORT or https://HOST:PORT; empty
   # for nowhere.
+
+  machineOldest @14 :UInt16;
+  machineNewest @15 :UInt16;
+  holdsVersion @16 :Bool;
+  # As in the hello.
 }
 
 enum Refusal {
@@ -425,6 +439,17 @@ struct StateHash {
   deviatesSince @5 :UInt64;
   # The entry at which the sender's state was found to differ from that of a majority; 0 where it was
   # not. It stays until the sender's data directory was replaced.
+}
+
+struct Stuck {
+  # The sender's state machine has failed at an entry: it applies nothing more, and says so several
+  # times in an election timeout. Who has applied that entry answers with a StateHash.
+
+  index @0 :UInt64;
+  # The entry.
+
+  reason @1 :Text;
+  # What the entry is, who sent it, and what the machine threw, for people.
 }
 
 struct SignOfLife {

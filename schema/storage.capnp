@@ -136,6 +136,10 @@ struct Configuration {
 
   drained @5 :List(MemberId);
   # From format 2 on: the ids of the learners that gave their vote away for a while, ascending.
+
+  machineVersion @6 :UInt16;
+  # From format 6 on: the version of the application's state machine by which what follows is applied,
+  # and snapshots are written; 0 means 1. It only grows, once every member has the next one.
 }
 
 struct SnapshotHeader {

@@ -656,6 +656,48 @@ export function holdsFormatFix(id: NodeId): Words {
   };
 }
 
+/** Why a member keeps the cluster from the next version of its state machine. */
+export const HOLDS_VERSION = "it was started to hold the version: start it without that";
+
+/** For a program that lacks a version which is in force. */
+export const NEWER_MACHINE_FIX: readonly Words[] = [
+  "start the node with the release that the other nodes run: a version that is in force stays",
+];
+
+/** For a program whose older rules were deleted too early; `where` names who has their data. */
+export function olderRulesFix(where: string): Words[] {
+  return [
+    "run a release that still has those rules",
+    {
+      program: `then, with the newer version in force, take a snapshot at ${where}: ` +
+        "triggerSnapshot()",
+      command: `then, with the newer version in force, take a snapshot at ${where}: ` +
+        "raft snapshot trigger ID",
+    },
+  ];
+}
+
+/** What is known of the members that are not stuck at an entry. */
+export interface PastEntry {
+  /** They have applied it. */
+  readonly passed: readonly NodeId[];
+  /** They have not said that they are stuck. */
+  readonly unknown: readonly NodeId[];
+}
+
+/** Whether any node has got past the entry at which one is stuck, and what follows from that. */
+export function stuckAdvice({ passed, unknown }: PastEntry): string {
+  if (passed.length > 0) {
+    return `Node ${passed.join(", ")} has got past that entry, and may have answered it: start ` +
+      "this node with code that applies it in the same way; if it runs that code, have it rejoin";
+  }
+  if (unknown.length > 0) {
+    return `Whether node ${unknown.join(", ")} has got past that entry is not known: find out ` +
+      "before you change what the entry does";
+  }
+  return "No node has got past that entry: start one node after another with code that takes it";
+}
+
 /** For a disk without room for more of the log. */
 export function diskFullFix(id: NodeId): Words[] {
   const replace = `or let a node with more room join, and remove node ${id} only once that votes`;

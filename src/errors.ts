@@ -419,8 +419,9 @@ export class BadDataError extends RaftError {
 
 /**
  * The state machine of the application failed on an entry of the log: it threw, or answered with
- * something else than bytes. The node stops, for a replica that skips an entry differs from others.
- * It comes to the same entry when it is started again: start it with a machine that can apply it.
+ * something else than bytes. A replica that skips an entry differs from others, so the node is
+ * stuck, and an alarm says this; the only member of a cluster stops with it. It comes to the same
+ * entry when it is started again: start it with a machine that can apply it.
  */
 export class StateMachineError extends RaftError {
   /** Stable, also where class names are minified. */

@@ -394,6 +394,12 @@ export const STATE_HASH_ENTRIES = 4096;
 /** How much log time passes at most between two comparisons, in milliseconds. */
 export const STATE_HASH_INTERVAL_MS = 5_000;
 
+/** The last version that a state machine can have; they are counted one by one. */
+export const MACHINE_VERSION_MAX = 65_535;
+
+/** How much a node tells the others of why it is stuck, in characters. */
+export const STUCK_REASON_LENGTH_MAX = 1_000;
+
 /** Of how many entries a node remembers what it and the others found. */
 export const STATE_HASHES_KEPT = 16;
 

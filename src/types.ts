@@ -91,12 +91,49 @@ export interface Configuration {
   readonly drained: readonly NodeId[];
   /** The format of the cluster from here on: see {@linkcode FORMAT_MAX}. */
   readonly format: Format;
+  /** The version of its state machine from here on; left out for the first one. */
+  readonly machineVersion?: MachineVersion;
 }
 
 /** A configuration of these voters alone. */
 export function configurationOf(voters: readonly Member[], format: Format): Configuration {
   return { voters, votersOld: [], learners: [], promotions: [], drained: [], format };
 }
+
+/** The version of the state machine that is in force behind a configuration. */
+export function machineVersionOf(configuration: Configuration): MachineVersion {
+  return configuration.machineVersion ?? MACHINE_VERSION_MIN;
+}
+
+/** The configuration with this version of the state machine. */
+export function withMachineVersion(
+  { machineVersion: _, ...configuration }: Configuration,
+  machineVersion: MachineVersion,
+): Configuration {
+  return machineVersion > MACHINE_VERSION_MIN
+    ? { ...configuration, machineVersion }
+    : configuration;
+}
+
+/**
+ * The rules by which an application's state machine applies commands and writes snapshots. As with
+ * its format, a cluster gets the next version when every member has it, and it never falls.
+ */
+export type MachineVersion = number;
+
+/** The first version, which a machine has that says none. */
+export const MACHINE_VERSION_MIN: MachineVersion = 1;
+
+/** The versions that a state machine can act as: these two, and all between them. */
+export interface MachineVersions {
+  /** The first one whose rules it still has; 1 until you delete some. */
+  readonly oldest: MachineVersion;
+  /** The last one that it knows. */
+  readonly newest: MachineVersion;
+}
+
+/** Those of a machine that says none. */
+export const ONE_MACHINE_VERSION: MachineVersions = { oldest: 1, newest: 1 };
 
 /**
  * What the log, snapshots and the state may hold. A cluster begins with the first format, and gets
@@ -113,7 +150,10 @@ export const FORMAT_MIN: Format = 1;
  * says in docs/FORMATS.md what the new one adds, and in docs/UPGRADES.md what waits for it, and
  * makes a data directory of it for the tests: scripts/write_format_fixture.ts.
  */
-export const FORMAT_MAX: Format = 5;
+export const FORMAT_MAX: Format = 6;
+
+/** The format from which on a configuration has a version of the state machine. */
+export const VERSIONED_FORMAT: Format = 6;
 
 /**
  * What becomes of a member: `add` makes a learner that becomes a voter once it has caught up,

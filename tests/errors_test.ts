@@ -126,6 +126,12 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   foreignLinksFix: advice.foreignLinksFix(7),
   FORMATION_FIX: advice.FORMATION_FIX,
   holdsFormatFix: [advice.holdsFormatFix(3)],
+  HOLDS_VERSION: [advice.HOLDS_VERSION],
+  NEWER_MACHINE_FIX: advice.NEWER_MACHINE_FIX,
+  olderRulesFix: advice.olderRulesFix("every node"),
+  stuckAdvice: [[[], []], [[], [2]], [[2], [2]]].map(([passed, unknown]) =>
+    advice.stuckAdvice({ passed: passed!, unknown: unknown! })
+  ),
   FORMER_CLUSTER_FIX: [advice.FORMER_CLUSTER_FIX],
   idInUse: holders.map((holder) => advice.idInUse(holder)),
   idInUseFix: holders.flatMap((holder) => advice.idInUseFix(holder, { member: "a:1", start })),

@@ -274,9 +274,9 @@ const configurations: readonly Mutation[] = [
     name: "format_without_asking",
     fault: "the cluster gets its next format while a member runs an older program",
     file: "src/consensus/format_switch.ts",
-    find: "    if (word === undefined || word.instanceId !== instanceId) return null;\n" +
+    find: "    if (word === null) return null;\n" +
       "    format = Math.min(format, readyFormat(word));\n",
-    replace: "    void [word, instanceId];\n",
+    replace: "    void word;\n",
   },
   {
     name: "session_ignored",

@@ -79,7 +79,7 @@ import { type OpenWatch, openWatch, type WatchReader } from "./watch_opener.ts";
 export type { ProposeOptions, QueryOptions, RequestOptions };
 
 /** How long a request may take unless the user says otherwise, in milliseconds. */
-const CLIENT_TIMEOUT_MS = 5_000;
+export const CLIENT_TIMEOUT_MS = 5_000;
 
 /** How long a session may be silent unless the user says otherwise, in milliseconds. */
 const CLIENT_SESSION_TIMEOUT_MS = 60_000;

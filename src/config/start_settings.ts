@@ -83,6 +83,10 @@ export const nodeSettings = {
       "While upgrading: keep the data readable for the older raft, so that you can go back to it",
     isConfigurable: true,
   }),
+  holdVersion: toggle({
+    summary: "While releasing: keep the version of your state machine, so that you can go back",
+    isConfigurable: true,
+  }),
   snapshotEvery: integer({
     placeholder: "ENTRIES",
     summary:

@@ -126,7 +126,9 @@ function appendNew(state: ConsensusState, entries: EntriesSlice): boolean {
   for (const entry of entries.configurations) {
     if (entry.index < firstNewIndex) continue;
     const { format } = entry.configuration;
-    const hasRisen = format !== state.membership.latest.configuration.format;
+    const before = state.membership.latest.configuration;
+    const hasRisen = format !== before.format ||
+      entry.configuration.machineVersion !== before.machineVersion;
     const { formatMax } = state.formatWord;
     assert(format <= formatMax, () => `format ${format} came to a node that reads ${formatMax}`);
     state.membership.append(entry);

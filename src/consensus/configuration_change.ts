@@ -83,7 +83,7 @@ export function planChange(
     if (refusal !== null) return { target: null, refusal };
     seen.add(change.id);
   }
-  const target = configurationOf(drafts, current.format);
+  const target = configurationOf(drafts, current);
   const refusal = changes.length === 0
     ? invalid("Cannot change the members: want at least one change")
     : checkAddressKnown(current, changes) ?? checkTarget(target) ??
@@ -111,7 +111,7 @@ export function withPromoted(current: Configuration, ids: readonly NodeId[]): Co
   for (const id of ids) {
     drafts.set(id, { ...drafts.get(id)!, voter: true, promote: false });
   }
-  return configurationOf(drafts, current.format);
+  return configurationOf(drafts, current);
 }
 
 function draftsOf({ voters, learners, promotions, drained }: Configuration): Drafts {
@@ -127,18 +127,19 @@ function draftsOf({ voters, learners, promotions, drained }: Configuration): Dra
   return drafts;
 }
 
-function configurationOf(drafts: Drafts, format: Format): Configuration {
+function configurationOf(drafts: Drafts, current: Configuration): Configuration {
   const all = [...drafts.values()].sort((a, b) => a.member.id - b.member.id);
   return {
+    // Format and version stay.
+    ...current,
     voters: all.filter(({ voter }) => voter).map(({ member }) => member),
     votersOld: [],
     learners: all.filter(({ voter }) => !voter).map(({ member }) => member),
     promotions: all.filter(({ promote }) => promote).map(({ member }) => member.id),
     // The first format has no place for them: there a drained member is a learner like others.
-    drained: format < DRAINED_FORMAT
+    drained: current.format < DRAINED_FORMAT
       ? []
       : all.filter(({ drained }) => drained).map(({ member }) => member.id),
-    format,
   };
 }
 

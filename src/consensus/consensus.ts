@@ -12,7 +12,17 @@
  * @module
  */
 import { assert, unreachable } from "../assert.ts";
-import type { Configuration, Format, Index, Member, NodeId, Term, TermRun } from "../types.ts";
+import {
+  type Configuration,
+  type Format,
+  type Index,
+  type MachineVersion,
+  machineVersionOf,
+  type Member,
+  type NodeId,
+  type Term,
+  type TermRun,
+} from "../types.ts";
 import { acknowledge, receiveAppendEntriesRequest } from "./append_entries.ts";
 import { maybeCommit, offerAppliable } from "./commit.ts";
 import {
@@ -66,6 +76,7 @@ import {
   stepStorageRoom,
   stepStorageStalled,
 } from "./unfit_to_lead.ts";
+import { versionWaits } from "./version_switch.ts";
 
 /** What a node knows of one follower, for people. */
 interface FollowerStatus {
@@ -248,6 +259,11 @@ export class Consensus {
   /** A heartbeat was repeated on a way where it comes sooner: for the trace alone. */
   repeated(to: NodeId, message: AppendEntriesRequest): void {
     this.#state.tracing?.sent(to, message);
+  }
+
+  /** Whom a later version of the state machine waits for, the next one unless given. */
+  versionWaits(version: MachineVersion = machineVersionOf(this.configuration) + 1): FormatWait[] {
+    return versionWaits(this.#state, version);
   }
 
   /** What people and tests may know. */

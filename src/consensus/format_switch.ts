@@ -13,9 +13,8 @@
  * @module
  */
 import { HOLDS_FORMAT } from "../advice.ts";
-import { type Format, FORMAT_MIN, type Index, type NodeId } from "../types.ts";
+import { type Format, FORMAT_MIN, type Member, type NodeId } from "../types.ts";
 import type { FormatWord } from "./input.ts";
-import { appendConfiguration } from "./own_entries.ts";
 import { allMembers } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
@@ -26,18 +25,20 @@ export interface FormatWait {
   readonly reason: string;
 }
 
-const UNREACHED = "it is not connected: start it; remove it only if it is gone for good";
-const OLDER = "it runs an older raft: upgrade it";
+/** Why a member is waited for of which nothing is heard. */
+export const UNREACHED = "it is not connected: start it; remove it only if it is gone for good";
+
+/** Why one is that does not read what it takes. */
+export const OLDER = "it runs an older raft: upgrade it";
 
 /** The format that the cluster can have now, if it is a later one than it has; else null. */
 export function nextFormat(state: ConsensusState): Format | null {
   const { configuration } = state.membership.latest;
   let format = readyFormat(state.formatWord);
   if (format <= configuration.format || isWithoutRoom(state)) return null;
-  for (const { id, instanceId } of allMembers(configuration)) {
-    if (id === state.nodeId) continue;
-    const word = state.formatWords.get(id);
-    if (word === undefined || word.instanceId !== instanceId) return null;
+  for (const member of allMembers(configuration)) {
+    const word = wordOf(state, member);
+    if (word === null) return null;
     format = Math.min(format, readyFormat(word));
   }
   // Who leaves is sent entries until it knows that it does.
@@ -48,31 +49,29 @@ export function nextFormat(state: ConsensusState): Format | null {
   return format > configuration.format ? format : null;
 }
 
-/** Appends the entry that raises the format, and returns its index. */
-export function raiseFormat(state: ConsensusState, format: Format): Index {
-  const index = appendConfiguration(state, { ...state.membership.latest.configuration, format });
-  // It changes nobody's part: to a model checker it is an entry like others.
-  state.tracing?.replicate(1);
-  return index;
-}
-
 /** At a leader: whom the format after the present one waits for. */
 export function formatWaits(state: ConsensusState): FormatWait[] {
   const { configuration } = state.membership.latest;
   const next = configuration.format + 1;
   if (state.role !== "leader" || state.formatWord.formatMax < next) return [];
-  return allMembers(configuration).flatMap(({ id, instanceId }): FormatWait[] => {
-    const word = id === state.nodeId ? state.formatWord : state.formatWords.get(id);
-    if (word === undefined || (id !== state.nodeId && word.instanceId !== instanceId)) {
-      return [{ id, reason: UNREACHED }];
-    }
+  return allMembers(configuration).flatMap((member): FormatWait[] => {
+    const { id } = member;
+    const word = wordOf(state, member);
+    if (word === null) return [{ id, reason: UNREACHED }];
     if (word.formatMax < next) return [{ id, reason: OLDER }];
     return word.holdsFormat ? [{ id, reason: HOLDS_FORMAT }] : [];
   });
 }
 
+/** What a member has said; null where there is no connection to it, on its data directory. */
+export function wordOf(state: ConsensusState, { id, instanceId }: Member): FormatWord | null {
+  if (id === state.nodeId) return state.formatWord;
+  const word = state.formatWords.get(id);
+  return word?.instanceId === instanceId ? word : null;
+}
+
 /** Each member notes the new format in its data directory first, and waits for room to do so. */
-function isWithoutRoom(state: ConsensusState): boolean {
+export function isWithoutRoom(state: ConsensusState): boolean {
   return state.storageFull || [...state.progress.values()].some(({ storageFull }) => storageFull);
 }
 

@@ -10,6 +10,7 @@ import type {
   Format,
   Index,
   InstanceId,
+  MachineVersions,
   MemberChange,
   NodeId,
   SnapshotId,
@@ -17,7 +18,7 @@ import type {
 } from "../types.ts";
 import type { Message } from "./messages.ts";
 
-/** What a member says of formats when a connection to it stands. */
+/** What a member says of formats and versions when a connection to it stands. */
 export interface FormatWord {
   /** Its data directory. */
   readonly instanceId: InstanceId;
@@ -25,6 +26,10 @@ export interface FormatWord {
   readonly formatMax: Format;
   /** The cluster is to keep the format that it has. */
   readonly holdsFormat: boolean;
+  /** The versions of its state machine; left out where that says none. */
+  readonly machineVersions?: MachineVersions | undefined;
+  /** The cluster is to keep the version that it has; it is not unless given. */
+  readonly holdsVersion?: boolean | undefined;
 }
 
 /** The timers that the core arms. The driver owns the clock and draws the jitter. */

@@ -7,7 +7,7 @@
  * found the first one in its log; nothing can refuse it. Any set of changes is one change in this
  * way, so replacing a node never passes through a smaller cluster.
  *
- * Between changes the cluster gets its next format, where every member is ready for it.
+ * Between changes the cluster gets its next format or version, where every member is ready for it.
  *
  * @module
  */
@@ -15,13 +15,13 @@ import { assert } from "../assert.ts";
 import type { Configuration, Index, NodeId } from "../types.ts";
 import { hasSameVoters, isSame, planChange, withPromoted } from "./configuration_change.ts";
 import type { ChangeRefusal } from "./effects.ts";
-import { nextFormat, raiseFormat } from "./format_switch.ts";
 import type { Input } from "./input.ts";
 import { sendTimeoutNow } from "./leadership_transfer.ts";
 import { appendConfiguration } from "./own_entries.ts";
 import { isVoter, memberOf } from "./quorum.ts";
 import { becomeFollower } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
+import { raise } from "./version_switch.ts";
 
 /** Somebody wants the members changed. */
 export function stepChangeMembership(
@@ -87,12 +87,9 @@ export function maybePromote(state: ConsensusState): void {
   if (ready.length > 0) begin(state, withPromoted(configuration, ready));
 }
 
-/** Gives the cluster its next format where every member is ready for it. */
+/** Gives the cluster its next format or version where every member is ready for it. */
 export function maybeRaiseFormat(state: ConsensusState): void {
-  const isNewest = state.membership.latest.configuration.format >= state.formatWord.formatMax;
-  if (isNewest || refusalOfTheMoment(state) !== null) return;
-  const format = nextFormat(state);
-  if (format !== null) raiseFormat(state, format);
+  if (refusalOfTheMoment(state) === null) raise(state);
 }
 
 /** Why no change may begin now, whatever it is; null where one may. */

@@ -6,7 +6,13 @@
  */
 import { assert } from "../assert.ts";
 import { UNCOMMITTED_BYTES_MAX } from "../limits.ts";
-import { type Configuration, EntryKind, type Index, type NodeId } from "../types.ts";
+import {
+  type Configuration,
+  EntryKind,
+  type Index,
+  machineVersionOf,
+  type NodeId,
+} from "../types.ts";
 import type { Refusal } from "./effects.ts";
 import { followConfiguration } from "./followers.ts";
 import type { Input } from "./input.ts";
@@ -88,6 +94,11 @@ export function appendConfiguration(state: ConsensusState, configuration: Config
   const { latest } = state.membership;
   const { format } = configuration;
   assert(format >= latest.configuration.format, () => `the format falls to ${format}`);
+  const version = machineVersionOf(configuration);
+  assert(
+    version >= machineVersionOf(latest.configuration),
+    () => `the version falls to ${version}`,
+  );
   const kind = EntryKind.configuration;
   const index = appendOwn(state, { kind, count: 1, source: configuration });
   state.membership.append({ index, configuration });

@@ -8,10 +8,10 @@ import { assert } from "../assert.ts";
 import { EntryKind, type Index, type NodeId, type Term } from "../types.ts";
 import { failReads, resetAgeProof } from "./confirmation.ts";
 import { followConfiguration } from "./followers.ts";
-import { nextFormat, raiseFormat } from "./format_switch.ts";
 import { completeTransfer, failTransfer } from "./leadership_transfer.ts";
 import { appendOwn } from "./own_entries.ts";
 import type { ConsensusState } from "./state.ts";
+import { raise } from "./version_switch.ts";
 
 /**
  * Becomes a follower in `term`. A new term resets the vote; the same term must not. It never grants
@@ -80,7 +80,7 @@ export function becomeCandidate(state: ConsensusState): void {
 
 /**
  * Leads: knows nothing of the others yet, and appends a no-op of its term (§8), or in its place the
- * entry that gives the cluster its next format.
+ * entry that gives the cluster its next format or version.
  */
 export function becomeLeader(state: ConsensusState): void {
   assert(state.role === "candidate", () => `a ${state.role} does not become leader`);
@@ -99,8 +99,7 @@ export function becomeLeader(state: ConsensusState): void {
   state.outbox.arm("heartbeat");
   state.outbox.arm("quorum");
   state.tracing?.note("BecomeLeader");
-  const format = nextFormat(state);
-  const index = format === null ? appendNoop(state) : raiseFormat(state, format);
+  const index = raise(state) ?? appendNoop(state);
   state.termStartIndex = index;
   state.roundTarget = index;
   tell(state);

@@ -11,6 +11,7 @@ import {
   FORMAT_MIN,
   type Index,
   type InstanceId,
+  type MachineVersions,
   type Member,
   type NodeId,
   type Term,
@@ -78,6 +79,10 @@ export interface ConsensusOptions {
   readonly formatMax?: Format;
   /** Keeps the cluster from its next format; it does not unless given. */
   readonly holdsFormat?: boolean;
+  /** The versions of its state machine; the first one alone unless given. */
+  readonly machineVersions?: MachineVersions | undefined;
+  /** Keeps the cluster from the next of them; it does not unless given. */
+  readonly holdsVersion?: boolean | undefined;
 }
 
 /**
@@ -264,6 +269,8 @@ export class ConsensusState {
       instanceId: this.#instanceId,
       formatMax: options.formatMax ?? FORMAT_MIN,
       holdsFormat: options.holdsFormat ?? false,
+      machineVersions: options.machineVersions,
+      holdsVersion: options.holdsVersion,
     };
     this.commitIndex = options.commitIndex;
     this.appliableIndex = options.commitIndex;

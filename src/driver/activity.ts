@@ -47,6 +47,7 @@ const KINDS: Readonly<Record<PeerWord["type"], ShownMessageKind>> = {
   readIndexResponse: "other",
   timeoutNow: "other",
   stateHash: "other",
+  stuck: "other",
 };
 
 /** What a node does that is not born. */

@@ -13,11 +13,13 @@ import { assert } from "../assert.ts";
 import type { Effects, Refusal, Send, SoftState } from "../consensus/effects.ts";
 import type { Input } from "../consensus/input.ts";
 import type { Message } from "../consensus/messages.ts";
+import { allMembers } from "../consensus/quorum.ts";
 import {
   InvalidRequestError,
   OverloadedError,
   RaftError,
   ShutdownError,
+  type StateMachineError,
   StorageError,
   TransferUnderWayError,
 } from "../errors.ts";
@@ -30,6 +32,7 @@ import { ActivityRecorder } from "./activity.ts";
 import { type ApplyFollower, ApplyLoop } from "./apply/apply_loop.ts";
 import { positionOf } from "./apply/restore_state.ts";
 import { StateComparison } from "./apply/state_comparison.ts";
+import { StuckNodes } from "./apply/stuck_nodes.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import { EntrySender } from "./entry_sender.ts";
 import type { AppliedPosition, Facts, Inbox } from "./inbox.ts";
@@ -75,6 +78,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   readonly applyLoop: ApplyLoop;
   readonly reads: Reads;
   readonly states: StateComparison;
+  readonly stuckNodes: StuckNodes;
   readonly lease: LeaderLease;
   readonly contact: LeaderContact;
   readonly leaderRequests: LeaderRequests;
@@ -124,6 +128,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     const hold = (isHeld: boolean): void => this.applyLoop.hold(isHeld);
     this.reads = new Reads(options, this, { tooEarly, hold });
     this.states = new StateComparison(options, this, this.reads);
+    this.stuckNodes = new StuckNodes(options, this);
     this.lease = new LeaderLease(clock);
     this.contact = new LeaderContact(options, this);
     this.leaderRequests = new LeaderRequests(this, this.contact);
@@ -431,6 +436,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.applyLoop.stop();
     this.taker.stop();
     this.states.close();
+    this.stuckNodes.close();
     this.snapshotSender.stop();
     this.snapshotIntake.stop();
     this.trouble.close();
@@ -482,6 +488,25 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.#options.node.applied();
     this.#checkDrained();
     this.push({ type: "snapshotRestored", index: position.index });
+  }
+
+  /** A node goes on for the sake of the others: see stuck_nodes.ts. */
+  stuck(error: StateMachineError): void {
+    if (allMembers(this.#options.consensus.configuration).length === 1) return this.fail(error);
+    this.ticks.close();
+    this.proposals.failLogged(this.appliedIndex, `The command is in the log: ${error.message}`);
+    this.stuckNodes.begin(error);
+  }
+
+  /** The node is stuck: what waits and what comes is answered with this error. */
+  refuseRequests(error: RaftError): void {
+    this.admission.refusal = error;
+    this.reads.refuse(error);
+    this.reads.failAll(() => error);
+    this.watches.failAll(() => error);
+    this.taker.refuse(error);
+    this.proposals.failWaiting(() => error);
+    this.#checkDrained();
   }
 
   readonly #shutdown = (): RaftError => {
@@ -549,6 +574,10 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
       "A snapshot of the leader replaced the log that held the command: it may be applied",
     );
     writer.restart(meta);
+    if (this.stuckNodes.isStuck) {
+      // Its state machine gets nothing more: the next start restores the snapshot.
+      return this.push({ type: "snapshotRestored", index: meta.lastIncludedIndex });
+    }
     applyLoop.restore({
       position: positionOf(meta),
       run: () => this.#restore(received),
@@ -558,8 +587,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   async #restore({ stored, from, startMs }: ReceivedSnapshot): Promise<void> {
     const { clock, logger, snapshots, gate } = this.#options;
     const restoreStartMs = clock.nowMs();
-    const { format } = stored.meta.configuration;
-    await gate.restoreSnapshot(snapshots.state(stored), format);
+    await gate.restoreSnapshot(snapshots.state(stored), stored.meta.configuration);
     if (this.#stopped) return;
     logger.info("Installed a snapshot", {
       event: "snapshot_installed",

@@ -16,6 +16,8 @@ import {
   FORMAT_MIN,
   type Index,
   type LogTimeMs,
+  MACHINE_VERSION_MIN,
+  machineVersionOf,
   type Term,
   type TermRun,
 } from "../types.ts";
@@ -83,6 +85,15 @@ export function knowsMember(
 }
 
 /**
+ * The last entry that is sent to nobody once there is this snapshot, though the log may have it; 0
+ * for none. Who lacks it gets the snapshot: so nobody needs an older version of the state machine
+ * than that of the snapshot, also where the log is too short ever to forget its beginning.
+ */
+export function lastUnsentIndex({ configuration, configurationIndex }: SnapshotMeta): Index {
+  return machineVersionOf(configuration) > MACHINE_VERSION_MIN ? configurationIndex : 0;
+}
+
+/**
  * The entry that the core takes as the one before its first. The first entry held serves where its
  * predecessor's term is not known any more.
  */
@@ -91,6 +102,8 @@ function baseOf(
   snapshot: SnapshotMeta | null,
 ): { readonly baseIndex: Index; readonly baseTerm: Term } {
   const { firstIndex } = log;
+  const unsent = snapshot === null ? 0 : lastUnsentIndex(snapshot);
+  if (unsent >= firstIndex) return { baseIndex: unsent, baseTerm: termAt(log, unsent) };
   if (firstIndex === 1) return { baseIndex: 0, baseTerm: 0 };
   assert(snapshot !== null, () => `the log starts at ${firstIndex} without a snapshot`);
   const { lastIncludedIndex, lastIncludedTerm } = snapshot;

@@ -11,7 +11,7 @@ import { crc32 } from "../runtime/checksum.ts";
 import type { RecordBatch } from "../storage/log/log.ts";
 import { recordPayload, verifyRecords } from "../storage/log/record.ts";
 import type { Configuration, Index, LogTimeMs } from "../types.ts";
-import type { PeerFrame, StateHashMessage } from "../wire/messages/peer_codec.ts";
+import type { PeerFrame, StateHashMessage, StuckMessage } from "../wire/messages/peer_codec.ts";
 import type { AppendEntriesFrame } from "../wire/messages/peer_hot_codec.ts";
 import { decodeConfiguration } from "../wire/messages/storage_codec.ts";
 
@@ -28,7 +28,9 @@ export interface ReceivedRecords {
  *
  * @throws {ProtocolError} If what it carries is not what the message says.
  */
-export function verifiedMessage(frame: Exclude<PeerFrame, StateHashMessage>): Message {
+export function verifiedMessage(
+  frame: Exclude<PeerFrame, StateHashMessage | StuckMessage>,
+): Message {
   if (frame.type === "installSnapshotRequest") return verifiedChunk(frame);
   if (frame.type !== "appendEntriesRequest") return frame;
   const { term, prevLogIndex, prevLogTerm, leaderCommit, readSequence, session } = frame;

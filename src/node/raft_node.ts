@@ -55,6 +55,7 @@ import { AccessControl } from "./clients/access_control.ts";
 import { ClientService, type ServedNode } from "./clients/client_service.ts";
 import { createEmbeddedClient } from "./clients/embedded_client.ts";
 import { Birth } from "./cluster/birth.ts";
+import { checkJoiner } from "./cluster/machine_versions.ts";
 import { Members } from "./cluster/members.ts";
 import { NamedNodes } from "./cluster/named_nodes.ts";
 import { checkAdvertised, chooseAddress, OwnAddress } from "./cluster/own_address.ts";
@@ -64,9 +65,9 @@ import { PeerService } from "./port/peer_service.ts";
 import { clientService, type Port, type Service } from "./port/port.ts";
 import {
   checkNodeOptions,
-  formatMaxOf,
   heartbeatsPerAnswerOf,
   type NodeOptions,
+  programWordOf,
 } from "./raft_options.ts";
 import type { NodeNews } from "./status/node_events.ts";
 import { formingStatus, readRaft, runningStatus } from "./status/raft_status.ts";
@@ -341,6 +342,7 @@ export class RaftNode implements ServedNode {
     if (this.#running === null) throw this.#birth.notFormed();
     const { consensus, driver } = this.#running;
     if (!request.force && consensus.isLeader) await this.#ownAddress.checkNew(changes);
+    checkJoiner(this.#node, this.#running, { ...request, changes });
     return { configurationIndex: await driver.changeMembership({ ...request, changes }) };
   }
 
@@ -404,7 +406,7 @@ export class RaftNode implements ServedNode {
     const store = this.#stateMachine instanceof KeyValueStore ? this.#stateMachine : null;
     return {
       status: this.status(),
-      raft: running && readRaft(running, this.#gate),
+      raft: running && readRaft(running),
       log: log.usage ?? null,
       snapshotBytes: snapshots.latest?.totalBytes ?? 0,
       clientConnections: this.#clients.connectionCount + (this.#etcd?.connectionCount ?? 0),
@@ -428,7 +430,10 @@ export class RaftNode implements ServedNode {
   /** A client of the cluster in this process; see `Raft`. It is closed with the node. */
   get client(): RaftClient {
     if (this.#client?.isClosed === false) return this.#client;
-    this.#client = createEmbeddedClient(this.#node.runtime, this);
+    const gate = this.#gate;
+    const ready = (options: WaitOptions): Promise<void> => this.ready("leader", options);
+    const versioned = gate.inForce.isTold ? { gate, node: this.#node, ready } : undefined;
+    this.#client = createEmbeddedClient(this.#node.runtime, this, { versioned });
     // It would find the others without this node, and nobody would close it.
     if (this.#ending !== null) this.#client.close(this.#endNote);
     return this.#client;
@@ -584,8 +589,7 @@ export class RaftNode implements ServedNode {
       promiseMs: promiseMsOf(timing),
       mayHavePromised: owedMs > 0,
       heartbeatsPerAnswer: heartbeatsPerAnswerOf(timing),
-      formatMax: formatMaxOf(options),
-      holdsFormat: options.holdFormat ?? false,
+      ...programWordOf(options),
     });
     const driver = new DriverLoop({
       // What may be chosen of a driver, with the defaults of its times; and the stores.
@@ -620,14 +624,14 @@ export class RaftNode implements ServedNode {
         failed: (error) => void this.#end(error),
       },
     });
-    this.#node.running = { consensus, driver };
+    this.#node.running = { consensus, driver, gate: this.#gate };
     this.#members.follow();
     driver.start();
     const { stopped } = this;
     notePromises({ ...timing, clock, identity, members: this.#members, stopped });
     const { directory } = storage;
     watchDirectory({ clock, directory, stopped, changed: (loss) => driver.placeChanged(loss) });
-    this.#peers.begin({ consensus, driver });
+    this.#peers.begin(this.#node.running);
     this.#waiters.check();
     this.news?.changed("members");
   }
@@ -638,8 +642,8 @@ export class RaftNode implements ServedNode {
     this.#areMembersUntold = true;
     this.#tellMembers();
     this.news?.changed("members");
-    // The format may have risen since they answered.
-    this.#node.transport.recheck((id, reply) => this.#members.checkFormat(id, reply.formatMax));
+    // Format or version may have risen since they answered.
+    this.#node.transport.recheck((id, reply) => this.#members.checkProgram(id, reply));
   }
 
   /** Remembers who belongs to the cluster, once that is for good. */

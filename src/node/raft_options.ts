@@ -38,6 +38,7 @@ import type { ProcessUsage } from "../runtime/process.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { KeyValueStore } from "../state_machine/key_value/key_value_store.ts";
 import type { StateMachine } from "../state_machine/state_machine.ts";
+import { versionsOf } from "../state_machine/versioned_state_machine.ts";
 import type { DataDirectory } from "../storage/directory/data_directory.ts";
 import type { HardStateStore } from "../storage/directory/hard_state_store.ts";
 import type { Log } from "../storage/log/log.ts";
@@ -45,6 +46,7 @@ import type { ObjectStore } from "../storage/snapshots/object_store.ts";
 import { checkTlsSource, type TlsSource } from "../transport/credentials.ts";
 import type { GreetedConnection } from "../transport/transport.ts";
 import { type Address, type Format, FORMAT_MAX, FORMAT_MIN, type NodeId } from "../types.ts";
+import type { Hello, MachineWord } from "../wire/messages/hello.ts";
 import type { ConnectionBounds } from "./port/connection_limits.ts";
 
 /**
@@ -171,6 +173,11 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds {
    */
   readonly holdFormat?: boolean;
   /**
+   * Keeps the cluster from the next version of its state machine, so that the release can be
+   * undone; off unless given. See `VersionedStateMachine`.
+   */
+  readonly holdVersion?: boolean;
+  /**
    * The newest format that this node reads; what this program reads unless given. A smaller one
    * makes it behave like an older program, for tests of upgrades.
    *
@@ -284,6 +291,19 @@ export function formatMaxOf({ formatMax }: Pick<NodeOptions, "formatMax">): Form
   return formatMax ?? FORMAT_MAX;
 }
 
+/** What a node with these options says that it can read and apply, and what it holds back. */
+export function programWordOf(
+  options: NodeOptions,
+): Pick<Hello, "formatMax" | "holdsFormat"> & MachineWord {
+  const machineVersions = versionsOf(options.stateMachine);
+  return {
+    formatMax: formatMaxOf(options),
+    holdsFormat: options.holdFormat ?? false,
+    ...(machineVersions && { machineVersions }),
+    ...(options.holdVersion === true && { holdsVersion: true }),
+  };
+}
+
 /** The timing that the options mean. */
 export function timingOf(options: NodeOptions): RaftTiming {
   return {
@@ -352,6 +372,7 @@ const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> =
   stateMachine: true,
   leaseReads: true,
   holdFormat: true,
+  holdVersion: true,
   openLog: true,
   openHardState: true,
   openSnapshots: true,
@@ -416,6 +437,7 @@ export function checkNodeOptions(options: NodeOptions): void {
   }
   const { stateMachine, logger } = options;
   if (stateMachine !== undefined) checkMethods("stateMachine", stateMachine, MACHINE_METHODS);
+  versionsOf(stateMachine);
   if (logger !== undefined) checkMethods("logger", logger, LOGGER_METHODS);
   const given = OPENERS.filter((name) => options[name] !== undefined);
   checkMethods("the options", options, given);

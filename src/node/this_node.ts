@@ -11,6 +11,7 @@ import type { LeaderHint } from "../driver/requests/requests.ts";
 import { Journal } from "../observability/journal.ts";
 import { silentLogger } from "../observability/logger.ts";
 import type { Clock, Runtime } from "../runtime/runtime.ts";
+import type { CommandGate } from "../state_machine/exactly_once/command_gate.ts";
 import type { DataDirectory } from "../storage/directory/data_directory.ts";
 import type { RaftStorage } from "../storage/stores.ts";
 import type { TcpTransport } from "../transport/tcp_transport.ts";
@@ -27,10 +28,11 @@ export interface NodeOwner {
   fail(error: Error): void;
 }
 
-/** The core of a node that takes part in a cluster, and what drives it. */
+/** The core of a node that takes part in a cluster, what drives it, and what it applies to. */
 export interface Running {
   readonly consensus: Consensus;
   readonly driver: DriverLoop;
+  readonly gate: CommandGate;
 }
 
 /** One node, for its parts. */

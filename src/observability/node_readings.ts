@@ -50,6 +50,8 @@ export interface RaftReadings {
   readonly snapshots: SnapshotReadings;
   /** Its state is wrong: it serves nobody. */
   readonly deviates: boolean;
+  /** Its state machine has failed at an entry. */
+  readonly isStuck: boolean;
   /** Nothing becomes durable. */
   readonly isStalled: boolean;
   /** There is no room for more of the log. */

@@ -145,7 +145,7 @@ function judgeNode({ status, raft }: NodeReadings): NodeHealth {
     return { status: "no_quorum", reasons: ["no leader is known", ...reasons], serves: false };
   }
   if (raft.isRestoring) reasons.unshift("a snapshot of the leader replaces the state");
-  const serves = !raft.deviates && !raft.isRestoring;
+  const serves = !raft.deviates && !raft.isStuck && !raft.isRestoring;
   return { status: reasons.length === 0 ? "healthy" : "degraded", reasons, serves };
 }
 

@@ -10,7 +10,8 @@ import { InvalidRequestError } from "../errors.ts";
 import { FIRST_STATE_BYTES_MAX } from "../limits.ts";
 import { FORMAT_MIN } from "../types.ts";
 import type { HookedStateMachine } from "./hooked_state_machine.ts";
-import { beginSnapshot } from "./machine_snapshot.ts";
+import { beginSnapshot, type ToldVersion } from "./machine_snapshot.ts";
+import { versionsOf } from "./versioned_state_machine.ts";
 
 interface Service {
   isUnderWay: boolean;
@@ -43,7 +44,7 @@ export async function beginService(machine: HookedStateMachine): Promise<() => v
   if (!earlier?.firstState) return end;
   try {
     machine.useFormat?.(FORMAT_MIN);
-    await machine.restoreSnapshot(each(earlier.firstState));
+    await machine.restoreSnapshot(each(earlier.firstState), ...firstVersion(machine));
     return end;
   } catch (cause) {
     end();
@@ -60,7 +61,7 @@ function stateOf(machine: HookedStateMachine): Uint8Array[] | null {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   try {
-    const snapshot = beginSnapshot(machine);
+    const snapshot = beginSnapshot(machine, ...firstVersion(machine));
     for (let next = snapshot.next(); next.done !== true; next = snapshot.next()) {
       bytes += next.value.length;
       if (bytes > FIRST_STATE_BYTES_MAX) {
@@ -74,6 +75,12 @@ function stateOf(machine: HookedStateMachine): Uint8Array[] | null {
     // It is told of that when the node takes a snapshot.
     return null;
   }
+}
+
+/** A machine comes with the state of its oldest version. */
+function firstVersion(machine: HookedStateMachine): ToldVersion {
+  const versions = versionsOf(machine);
+  return versions === null ? [] : [{ version: versions.oldest }];
 }
 
 async function* each(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {

@@ -7,7 +7,7 @@
 import { joinBytes, plainBytes } from "../bytes.ts";
 import { describeValue, isBytes } from "../checks.ts";
 import { SNAPSHOT_FRAME_BYTES_MAX } from "./snapshot_frames.ts";
-import type { StateMachine } from "./state_machine.ts";
+import type { StateMachine, VersionContext } from "./state_machine.ts";
 
 /**
  * Puts the chunks of a snapshot together, for a machine whose state fits into one piece of memory.
@@ -40,6 +40,9 @@ export async function joinChunks(
   return joinBytes(parts);
 }
 
+/** The last argument of a call of a machine that says its versions; none for any other. */
+export type ToldVersion = readonly [] | readonly [VersionContext];
+
 /**
  * Begins a snapshot of the state as it is now. The first chunk is drawn and copied here, before
  * another command can change the state: a generator runs only when it is drawn from, and a chunk
@@ -47,8 +50,11 @@ export async function joinChunks(
  *
  * @throws {TypeError} If the machine returns something else, here or from `next`.
  */
-export function beginSnapshot(machine: StateMachine): Iterator<Uint8Array, void> {
-  const chunks = machine.takeSnapshot();
+export function beginSnapshot(
+  machine: StateMachine,
+  ...told: ToldVersion
+): Iterator<Uint8Array, void> {
+  const chunks = machine.takeSnapshot(...told);
   if (typeof chunks?.next !== "function") {
     const found = describeValue(chunks);
     throw new TypeError(

@@ -6,7 +6,7 @@
  * @module
  */
 import { BadDataError } from "../errors.ts";
-import type { Index, LogTimeMs, Term } from "../types.ts";
+import type { Index, LogTimeMs, MachineVersion, Term } from "../types.ts";
 
 /** Where in the log a command stands. */
 export interface ApplyContext {
@@ -25,6 +25,12 @@ export interface ApplyContext {
 export interface QueryContext {
   /** The log time as the node that answers knows it: never behind the last entry applied. */
   readonly logTimeMs: LogTimeMs;
+}
+
+/** Which rules hold: told to a machine that says its versions, a `VersionedStateMachine`. */
+export interface VersionContext {
+  /** The version in force: at an entry the same on every node, and at every restart. */
+  readonly version: MachineVersion;
 }
 
 /** A hash of a state, both numbers from 0 to 2^32 − 1. */
@@ -60,13 +66,14 @@ export interface CommandsAhead {
  * Four functions are enough, and nothing runs beside them: each call ends before the next begins.
  * Commands and answers are bytes, in whatever form you like. `raft/testing/state_machine_contract`
  * has the tests that a machine must pass, and `simulateStateMachine` of `raft/testing` tries it in
- * clusters whose nodes crash.
+ * clusters whose nodes crash. Before you change what it does, make it a `VersionedStateMachine`.
  */
 export interface StateMachine {
   /**
    * Applies one committed command and returns its answer, at once: not a promise. What is wrong
    * with a command is an answer too, or a {@linkcode StateMachine.refusal}. Where this throws the
-   * node stops, and comes to the same command when it is started again.
+   * node is stuck: it votes and stores, but serves nobody until it is started with a machine that
+   * can apply the command. The only member of a cluster stops.
    *
    * Each command comes once, ascending by `context.index`, however often a client sent it; after a
    * restart those come again that the last snapshot does not cover. A machine in which things
@@ -90,14 +97,14 @@ export interface StateMachine {
    * Commands are applied before the next one is drawn, and must not show in it: a machine with
    * several chunks makes them of a copy, or copies what a command is about to change.
    */
-  takeSnapshot(): Iterator<Uint8Array, void>;
+  takeSnapshot(context?: VersionContext): Iterator<Uint8Array, void>;
 
   /**
    * Replaces the whole state by the one that a snapshot carries: the bytes of
    * {@linkcode StateMachine.takeSnapshot}, verified, but cut at other places.
    * {@linkcode joinChunks} puts them together. Throws where they are no snapshot of such a machine.
    */
-  restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void>;
+  restoreSnapshot(chunks: AsyncIterable<Uint8Array>, context?: VersionContext): Promise<void>;
 
   /**
    * Says why a command must not enter the log, or null where it may; its caller gets an
@@ -105,7 +112,7 @@ export interface StateMachine {
    * a newer version of your program, while `apply` must go on taking what is in the log. A machine
    * without this function takes every command.
    */
-  refusal?(command: Uint8Array): string | null;
+  refusal?(command: Uint8Array, context?: VersionContext): string | null;
 
   /**
    * The log time at which the next thing expires, or null where nothing will. A leader appends a
@@ -128,7 +135,7 @@ export interface StateMachine {
    * Machines without this function are compared by the answers that they gave, as far as those are
    * remembered.
    */
-  stateHash?(): StateHash;
+  stateHash?(context?: VersionContext): StateHash;
 
   /**
    * @deprecated A hook of the built-in store: a machine that has it gets its commands by it alone.

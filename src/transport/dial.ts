@@ -13,7 +13,7 @@ import {
   NetworkError,
   type TimerHandle,
 } from "../runtime/runtime.ts";
-import { type Address, type ClusterId, type Format, FORMAT_MAX, type NodeId } from "../types.ts";
+import { type Address, type ClusterId, FORMAT_MAX, type NodeId } from "../types.ts";
 import { FrameDecoder, HELLO_FRAME_BYTES_MAX } from "../wire/format/frame.ts";
 import {
   type Hello,
@@ -53,7 +53,6 @@ export interface AnsweredConnection {
 export function helloOfClient(
   { clusterId, clusterName }: { readonly clusterId: ClusterId | ""; readonly clusterName: string },
   targetNodeId: NodeId = 0,
-  formatMax: Format = FORMAT_MAX,
 ): Hello {
   return {
     protocolMin: PROTOCOL_VERSION_MIN,
@@ -67,7 +66,7 @@ export function helloOfClient(
     targetNodeId,
     forwarding: "none",
     configurationIndex: 0,
-    formatMax,
+    formatMax: FORMAT_MAX,
     holdsFormat: false,
   };
 }

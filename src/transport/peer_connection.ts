@@ -180,7 +180,9 @@ export class PeerConnection {
     if (!this.isStanding) return;
     // A peer that is silent after a hash or a notice may be well.
     const isNotice = message.type === "appendEntriesRequest" && message.isNotice;
-    if (message.type !== "stateHash" && !isNotice) this.#isAnswerDue = true;
+    if (message.type !== "stateHash" && message.type !== "stuck" && !isNotice) {
+      this.#isAnswerDue = true;
+    }
     let bytes = 0;
     for (const piece of records) bytes += piece.length;
     if (message.type !== "appendEntriesRequest" || bytes < LARGE_RECORDS_BYTES) {

@@ -64,7 +64,7 @@ class Replica {
 
   static async restore(snapshot: Uint8Array): Promise<Replica> {
     const replica = new Replica();
-    await replica.gate.restoreSnapshot(inChunks(snapshot), FORMAT_MAX);
+    await replica.gate.restoreSnapshot(inChunks(snapshot), { format: FORMAT_MAX });
     // The log goes on behind the snapshot, as the header of its file says.
     const history = decodeKvResult(replica.gate.query(encodeKvQuery({ type: "history" })));
     if (history.type === "history") replica.#index = history.revision;

@@ -25,6 +25,7 @@ export function raftReadings(fields: Partial<RaftReadings> = {}): RaftReadings {
       recentlyUnusable: false,
     },
     deviates: false,
+    isStuck: false,
     isStalled: false,
     isFull: false,
     isDirectoryGone: false,

@@ -12,6 +12,7 @@
 import { assert, AssertionError } from "../../assert.ts";
 import { getUint32 } from "../../bytes.ts";
 import type { IndexedConfiguration } from "../../consensus/membership.ts";
+import { counted } from "../../counted.ts";
 import {
   AnswerForgottenError,
   BadDataError,
@@ -25,7 +26,7 @@ import {
 } from "../../errors.ts";
 import { APPEND_BYTES_MAX, STATE_HASH_ENTRIES, STATE_HASH_INTERVAL_MS } from "../../limits.ts";
 import type { ApplyOutcome, CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
-import { COMMAND_ID_BYTES } from "../../state_machine/exactly_once/command_id.ts";
+import { COMMAND_ID_BYTES, describeSender } from "../../state_machine/exactly_once/command_id.ts";
 import { COMMANDS_AHEAD_MAX } from "../../state_machine/hooked_state_machine.ts";
 import type { RecordBatch } from "../../storage/log/log.ts";
 import {
@@ -35,7 +36,7 @@ import {
   recordKind,
   recordPayload,
 } from "../../storage/log/record.ts";
-import { EntryKind, type Index, type LogTimeMs, type Term } from "../../types.ts";
+import { EntryKind, type Index, type LogTimeMs, machineVersionOf, type Term } from "../../types.ts";
 import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { AppliedPosition, Inbox } from "../inbox.ts";
@@ -77,6 +78,8 @@ export interface ApplyFollower extends Pick<Inbox, "fail"> {
   applied(position: AppliedPosition): void;
   /** Called after a snapshot replaced the state. */
   restored(position: AppliedPosition): void;
+  /** Called where the state machine has failed at an entry: nothing is applied any more. */
+  stuck(error: StateMachineError): void;
 }
 
 type ApplyLoopOptions = Pick<
@@ -320,7 +323,7 @@ export class ApplyLoop {
       }
       this.#appliedBytes += offset;
     } catch (error) {
-      this.#fail(applyError(error, index));
+      this.#failAt(batch.bytes, { offset, error });
       return false;
     }
     this.#follower.applied(this.#position);
@@ -332,16 +335,17 @@ export class ApplyLoop {
     const header = recordHeader(bytes, offset);
     assert(header.index === this.#appliedIndex + 1, () => `entry ${header.index} out of order`);
     if (!this.#isWithin) this.#options.observer?.applying(header, recordPayload(bytes, offset));
+    const context = this.#context;
+    context.index = header.index;
+    context.term = header.term;
+    context.logTimeMs = header.timestampMs;
     if (header.kind === EntryKind.configuration) {
       const configuration = decodeConfiguration(recordPayload(bytes, offset).slice());
       this.#configuration = { index: header.index, configuration };
       this.#options.gate.useFormat(configuration.format);
+      this.#options.gate.inForce.raise(machineVersionOf(configuration), context);
     } else if (header.kind === EntryKind.command || header.kind === EntryKind.tick) {
       this.hasFedMachine = true;
-      const context = this.#context;
-      context.index = header.index;
-      context.term = header.term;
-      context.logTimeMs = header.timestampMs;
       if (header.kind === EntryKind.tick) {
         this.#options.gate.tick(context);
         this.#follower.ticked(context.logTimeMs);
@@ -363,6 +367,23 @@ export class ApplyLoop {
     return true;
   }
 
+  /** Names the entry, unless the error is one of this program, which says what it has to. */
+  #failAt(
+    bytes: Uint8Array,
+    { offset, error }: { readonly offset: number; readonly error: unknown },
+  ): void {
+    const isOwn = error instanceof AssertionError || error instanceof BadDataError;
+    if (isOwn || this.#stopped) return this.#fail(error);
+    const { index } = recordHeader(bytes, offset);
+    const thrown = error instanceof Error ? error.message || error.name : String(error);
+    const client = this.#proposals.loggedAt(index)?.sink.clientName;
+    const entry = describeEntry(bytes, offset) + (client === undefined ? "" : `, from ${client}`);
+    // How far the machine came with it nobody can tell.
+    this.#isWithin = true;
+    this.#stopped = true;
+    this.#follower.stuck(new StateMachineError(index, `${thrown} (${entry})`, { cause: error }));
+  }
+
   #fail(error: unknown): void {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -372,11 +393,14 @@ export class ApplyLoop {
   }
 }
 
-/** Names the entry, unless the error is one of this program, which says what it has to. */
-function applyError(error: unknown, index: Index): unknown {
-  if (error instanceof AssertionError || error instanceof BadDataError) return error;
-  const reason = error instanceof Error ? error.message || error.name : String(error);
-  return new StateMachineError(index, reason, { cause: error });
+/** The kind of an entry, and who sent it; not its bytes, which not everybody may read. */
+function describeEntry(bytes: Uint8Array, offset: number): string {
+  const kind = recordKind(bytes, offset);
+  if (kind === EntryKind.tick) return "a tick of the leader";
+  if (kind !== EntryKind.command) return "a raise of the version by the leader";
+  const payload = recordPayload(bytes, offset);
+  const size = counted(payload.length - COMMAND_ID_BYTES, "byte");
+  return `a command of ${size}, ${describeSender(payload.subarray(0, COMMAND_ID_BYTES))}`;
 }
 
 function answer(

@@ -64,7 +64,7 @@ async function readSnapshot(
   const snapshot = snapshots.latest;
   if (snapshot === null) return NOTHING_APPLIED;
   const { meta } = snapshot;
-  await gate.restoreSnapshot(snapshots.state(snapshot), meta.configuration.format);
+  await gate.restoreSnapshot(snapshots.state(snapshot), meta.configuration);
   const index = meta.lastIncludedIndex;
   logger.info("Restored the state from a snapshot", { index, bytes: snapshot.totalBytes });
   if (await discardStaleLog(log, meta)) {
@@ -138,6 +138,7 @@ function applyAll(
       ticked: () => {},
       applied: (reached: AppliedPosition) => reached.index === log.lastIndex && resolve(reached),
       restored: () => {},
+      stuck: reject,
       fail: reject,
     };
     const parts = { cache: new TailCache(TAIL_CACHE_BYTES_MAX), proposals: new Proposals() };

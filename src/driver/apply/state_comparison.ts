@@ -138,6 +138,12 @@ export class StateComparison {
     this.#timer = this.#options.clock.setTimer(() => this.#expired(), STATE_HASH_INTERVAL_MS);
   }
 
+  /** A peer cannot apply this entry: if this node could, it tells of a state behind it. */
+  tellPast(index: Index): void {
+    const { readableIndex } = this.#driver;
+    if (this.#takenIndex < index && readableIndex >= index) this.take(readableIndex);
+  }
+
   /** A snapshot replaced the state: what this node found of the one before is void. */
   restored(): void {
     for (const told of this.#told.values()) told.delete(this.#nodeId);

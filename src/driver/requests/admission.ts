@@ -28,7 +28,7 @@ import {
 } from "../../errors.ts";
 import { ENTRY_BYTES_MAX } from "../../limits.ts";
 import { COMMAND_ID_BYTES } from "../../state_machine/exactly_once/command_id.ts";
-import { FORMAT_MAX } from "../../types.ts";
+import { FORMAT_MAX, type MachineVersion, machineVersionOf } from "../../types.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { Facts } from "../inbox.ts";
 import type { LeaderContact } from "../leader_contact.ts";
@@ -37,6 +37,8 @@ import type { Proposal } from "./proposals.ts";
 
 /** The largest command that fits into an entry with its id. */
 const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;
+
+const RAISING = "Cannot judge the command before the version is raised, which is under way";
 
 type AdmissionOptions = Pick<DriverOptions, "consensus" | "gate" | "limitReports">;
 
@@ -47,6 +49,8 @@ interface AdmissionParts {
 }
 
 export class Admission {
+  /** Why a leader takes no command any more; null while it does. */
+  refusal: RaftError | null = null;
   readonly #options: AdmissionOptions;
   readonly #driver: Facts;
   readonly #contact: LeaderContact;
@@ -71,6 +75,9 @@ export class Admission {
     }
     const { gate, consensus } = this.#options;
     const { isLeader, configuration: { format } } = consensus;
+    if (this.refusal !== null) return isLeader ? this.refusal : this.#contact.notLeader();
+    const early = gate.inForce.isTold ? this.#earlyError(proposal) : null;
+    if (early !== null) return isLeader ? early : this.#contact.notLeader();
     // Whoever has the newest format need not look.
     if (format < FORMAT_MAX && isLeader && gate.formatOf(command) > format) {
       return tooEarlyError(consensus);
@@ -78,10 +85,41 @@ export class Admission {
     const refusal = gate.refusal(commandId, command);
     // A leader that is of a newer version may well take it.
     if (refusal !== null) {
-      return isLeader ? new InvalidRequestError(refusal) : this.#contact.notLeader();
+      return isLeader ? this.#refusedError(refusal) : this.#contact.notLeader();
     }
     return this.#denialOf(proposal) ?? (isLeader ? this.#shortageFor(proposal) : null) ??
       (isLeader ? this.#withinShare(proposal) : proposal);
+  }
+
+  /**
+   * Why a command has to wait for a later version; null where it need not. It is judged by what is
+   * applied, which no other leader can take back, and which `refusal` is told.
+   */
+  #earlyError({ commandId, command }: Proposal): RaftError | null {
+    const { gate, consensus } = this.#options;
+    const { version, versions } = gate.inForce;
+    const needed = Math.max(versions.oldest, gate.versionOf(commandId, command));
+    if (needed <= version) return null;
+    if (needed > versions.newest) {
+      return new InvalidRequestError(
+        `Cannot take the command as it needs version ${needed} of the state machine: want at ` +
+          `most ${versions.newest}, the newest of its machineVersions`,
+      );
+    }
+    const error = versionError(consensus, needed);
+    // A cluster that has just formed gets its version with the last connection.
+    const isSoon = error === null || gate.inForce.isTooOld;
+    return isSoon ? new OverloadedError(error?.message ?? RAISING) : error;
+  }
+
+  /** The error for what the state machine refuses, which its next version may take. */
+  #refusedError(refusal: string): RaftError {
+    const { gate: { inForce }, consensus } = this.#options;
+    if (inForce.version >= inForce.versions.newest) return new InvalidRequestError(refusal);
+    const waits = versionError(consensus, inForce.version + 1)?.why.join("; ");
+    return waits === undefined ? new OverloadedError(RAISING) : new InvalidRequestError(
+      `${refusal} (version ${inForce.version} is in force, and the next one waits for ${waits})`,
+    );
   }
 
   /** Why a command is refused to whoever sends it; null where it is allowed. */
@@ -125,6 +163,23 @@ export class Admission {
   get #hasAppliedAll(): boolean {
     return this.#driver.appliedTerm === this.#driver.term;
   }
+}
+
+/**
+ * The error for a command that needs a later version of the state machine than that in force; null
+ * where no member keeps the cluster from it.
+ */
+export function versionError(consensus: Consensus, needed: MachineVersion): RefusedError | null {
+  const version = machineVersionOf(consensus.configuration);
+  const waits = needed > version ? consensus.versionWaits(needed) : [];
+  if (waits.length === 0) return null;
+  const why = waits.map(({ id, reason }) => `node ${id}: ${reason}`);
+  return new RefusedError(
+    `Cannot take the command yet: it needs version ${needed} of the state machine, and ` +
+      `${version} is in force until every node is ready (${why.join("; ")})`,
+    why,
+    { lacks: "upgrade" },
+  );
 }
 
 /** The error for what some member does not know yet; the leader can say which. */

@@ -170,6 +170,12 @@ export class Proposals {
     return batch.proposals[position]!;
   }
 
+  /** Who waits for the entry that is being applied, if anybody; it goes on to wait. */
+  loggedAt(index: Index): Proposal | null {
+    const batch = this.#logged[this.#head];
+    return batch?.proposals[index - batch.firstIndex] ?? null;
+  }
+
   /** Answers a batch that is not appended, each command with an `error` of its own. */
   refuse({ proposals }: ProposalBatch, error: () => RaftError): void {
     this.#taken = null;

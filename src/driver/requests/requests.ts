@@ -17,6 +17,7 @@ import type {
   Index,
   InstanceId,
   LogTimeMs,
+  MachineVersions,
   MemberChange,
   NodeId,
   Term,
@@ -121,6 +122,8 @@ export interface MembershipRequest {
   readonly joinIndex?: Index;
   /** Of a node that asks to join: the newest format that it reads. */
   readonly formatMax?: Format;
+  /** With it: the versions of its state machine, where that says any. */
+  readonly machineVersions?: MachineVersions | undefined;
   /** With `demote`: for a while only, so that the members are listed as drained. */
   readonly isDrain?: boolean;
 }

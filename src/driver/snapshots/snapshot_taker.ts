@@ -39,6 +39,7 @@ import type {
 import type { Index } from "../../types.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { AppliedPosition, Facts, Inbox } from "../inbox.ts";
+import { lastUnsentIndex } from "../log_contents.ts";
 
 /** The most that the log is expected to grow by while a snapshot is written. */
 const LOG_GROWTH_BYTES_MAX = 128 * 1024 * 1024;
@@ -93,6 +94,8 @@ export class SnapshotTaker {
   #spread = 0;
   #isTaking = false;
   #isStopped = false;
+  /** Why there is no state to take one of any more; null while there is. */
+  #refusal: Error | null = null;
   /** What had been applied when the room on the disk was looked at last. */
   #lookedAtBytes = 0;
   #isMakingRoom = false;
@@ -207,6 +210,12 @@ export class SnapshotTaker {
     this.#isStopped = true;
     if (this.#retry !== null) this.#options.clock.clearTimer(this.#retry);
     for (const { reject } of this.#waiters.splice(0)) reject(stopping());
+  }
+
+  /** The state will never be whole again: whoever wants a new snapshot of it is told why. */
+  refuse(error: Error): void {
+    this.#refusal = error;
+    for (const { reject } of this.#waiters.splice(0)) reject(error);
   }
 
   /** The snapshot that there is, if any, is of this position. */
@@ -360,6 +369,7 @@ export class SnapshotTaker {
 
   /** Resolves to a snapshot that begins from now on. */
   #wait(): Promise<StoredSnapshot> {
+    if (this.#refusal !== null) return Promise.reject(this.#refusal);
     return new Promise((resolve, reject) => {
       this.#waiters.push({ resolve, reject });
       this.#beginForWaiters();
@@ -402,6 +412,8 @@ export class SnapshotTaker {
     const { totalBytes: bytes } = snapshot;
     logger.info("Took a snapshot", { event: "snapshot", index, bytes, durationMs });
     await this.#compact(index);
+    const unsent = lastUnsentIndex(meta);
+    if (unsent > 0 && !this.#isStopped) this.#driver.push({ type: "compacted", index: unsent });
     return snapshot;
   }
 

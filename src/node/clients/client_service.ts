@@ -118,7 +118,7 @@ export class ClientService {
       node: served.node,
       callerName: caller?.name ?? null,
       judge: access?.judgeOf(caller, client.stream.certificate) ?? null,
-      formatMax: client.hello.formatMax,
+      program: client.hello,
       isShownLife: reply.protocol >= SIGN_OF_LIFE_PROTOCOL,
       holdsMuch: () => this.#options.memory?.begin(),
       paused: (paused) => this.#onPaused(paused),

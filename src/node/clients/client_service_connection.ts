@@ -54,7 +54,7 @@ import {
 import type { LimitReports } from "../../observability/limit_reports.ts";
 import type { ByteStream, ByteStreamHandler, Clock, TimerHandle } from "../../runtime/runtime.ts";
 import type { NamedWatch } from "../../state_machine/machine_watches.ts";
-import type { Format } from "../../types.ts";
+import type { Hello } from "../../wire/messages/hello.ts";
 import { ByteBuilder } from "../../wire/format/byte_builder.ts";
 import { FrameDecoder } from "../../wire/format/frame.ts";
 import { decodeClientMessage, writeClientMessage } from "../../wire/messages/client_codec.ts";
@@ -126,8 +126,8 @@ export interface ClientServiceConnectionOptions {
   readonly callerName: string | null;
   /** Says what the client may not do; null for one who may do everything. */
   readonly judge: ClientJudge | null;
-  /** The newest format that the client reads, by its hello. */
-  readonly formatMax: Format;
+  /** What the client can read and apply, by its hello. */
+  readonly program: Pick<Hello, "formatMax" | "machineVersions">;
   /** Whether the client knows that an answer to request 0 answers nothing. */
   readonly isShownLife: boolean;
   /** Much of a request has come and not its end, or much of an answer is not read. */
@@ -546,8 +546,9 @@ export class ClientServiceConnection
       case "changeMembership": {
         // Only a node that joins names its data directory: the leader must know what it can read.
         const isJoining = request.changes.some(({ instanceId }) => instanceId !== "");
+        const { formatMax, machineVersions } = this.#options.program;
         const { configurationIndex } = await this.#node.changeMembership(
-          isJoining ? { ...request, formatMax: this.#options.formatMax } : request,
+          isJoining ? { ...request, formatMax, machineVersions } : request,
         );
         return { type: "membershipAnswer", requestId, configurationIndex };
       }

@@ -12,6 +12,7 @@ import type { Address, ClusterId } from "../../types.ts";
 import { FrameDecoder } from "../../wire/format/frame.ts";
 import { decodeHelloFrame } from "../../wire/messages/hello_codec.ts";
 import { ClientService, type ServedNode } from "./client_service.ts";
+import { VersionedClient, type VersionedNode } from "./versioned_client.ts";
 
 /** A node as its own client sees it. */
 export interface EmbeddingNode extends ServedNode {
@@ -20,7 +21,11 @@ export interface EmbeddingNode extends ServedNode {
 }
 
 /** Creates a client of the cluster of this node; whoever asks for it closes it. */
-export function createEmbeddedClient(runtime: Runtime, node: EmbeddingNode): RaftClient {
+export function createEmbeddedClient(
+  runtime: Runtime,
+  node: EmbeddingNode,
+  { versioned }: { readonly versioned?: VersionedNode | undefined } = {},
+): RaftClient {
   const service = new ClientService(runtime, { node, warn: () => {} });
   const { network } = runtime;
   const inside: Runtime = {
@@ -38,7 +43,10 @@ export function createEmbeddedClient(runtime: Runtime, node: EmbeddingNode): Raf
     },
   };
   const { address, clusterId } = node;
-  return new RaftClient({ runtime: inside, endpoints: [address], nearest: address, clusterId });
+  const options = { runtime: inside, endpoints: [address], nearest: address, clusterId };
+  return versioned === undefined
+    ? new RaftClient(options)
+    : new VersionedClient(options, versioned);
 }
 
 /** A connection to a service in this process. */

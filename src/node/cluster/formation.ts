@@ -20,6 +20,7 @@
  * @module
  */
 import { assert } from "../../assert.ts";
+import { readyVersion } from "../../consensus/version_switch.ts";
 import type { LogContents } from "../../driver/log_contents.ts";
 import { encodeEntry } from "../../storage/log/record.ts";
 import type { PeerAddress } from "../../transport/transport.ts";
@@ -32,9 +33,11 @@ import {
   type InstanceId,
   type Member,
   type NodeId,
+  VERSIONED_FORMAT,
+  withMachineVersion,
 } from "../../types.ts";
 import { encodeConfiguration } from "../../wire/messages/storage_codec.ts";
-import { formatMaxOf } from "../raft_options.ts";
+import { programWordOf } from "../raft_options.ts";
 import type { ThisNode } from "../this_node.ts";
 
 /** The log time of the first entry. */
@@ -170,16 +173,16 @@ export class Formation {
   }
 
   /**
-   * The first configuration: the same on every node, to the byte. So it has the first format where
-   * there are others, who may be started anew by an older program before they are born: their
-   * leader raises it.
+   * The first configuration: the same on every node, to the byte. So it has the first format and
+   * version where there are others, who may be started anew by an older program before they are
+   * born: their leader raises them.
    */
   #first(): Configuration {
     const voters = this.#members();
-    const { options } = this.#node;
-    const isReady = voters.length === 1 && options.holdFormat !== true;
-    const format = isReady ? formatMaxOf(options) : FORMAT_MIN;
-    return configurationOf(voters, format);
+    const word = programWordOf(this.#node.options);
+    const format = voters.length === 1 && !word.holdsFormat ? word.formatMax : FORMAT_MIN;
+    const first = configurationOf(voters, format);
+    return format < VERSIONED_FORMAT ? first : withMachineVersion(first, readyVersion(word));
   }
 
   #members(): Member[] {

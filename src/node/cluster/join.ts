@@ -30,7 +30,7 @@ import type { Address, ClusterId, Index, MemberChange } from "../../types.ts";
 import type { ClientMessage, ErrorAnswer, ErrorCode } from "../../wire/messages/client_messages.ts";
 import { type HelloReply, REJOIN_PROTOCOL } from "../../wire/messages/hello.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
-import { type ClusterFormation, formatMaxOf } from "../raft_options.ts";
+import { type ClusterFormation, programWordOf } from "../raft_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import { idInUseError } from "./new_start.ts";
 
@@ -147,7 +147,7 @@ export class Joiner {
     try {
       const { reply, answer } = await askNode(this.#node.runtime, {
         address: endpoint,
-        hello: helloOfClient(this.#identity, 0, formatMaxOf(this.#node.options)),
+        hello: { ...helloOfClient(this.#identity), ...programWordOf(this.#node.options) },
         ask: (reply) => {
           objection = this.#objection(endpoint, reply);
           return objection === "" ? this.#request() : null;

@@ -19,10 +19,13 @@ import { syncLog } from "../../storage/log/log.ts";
 import type { PeerAddress } from "../../transport/transport.ts";
 import {
   type Address,
+  configurationOf,
   type Format,
   FORMAT_MIN,
   type Index,
   type InstanceId,
+  type MachineVersion,
+  machineVersionOf,
   type Member,
   type NodeId,
 } from "../../types.ts";
@@ -184,15 +187,16 @@ export class Members {
     );
   }
 
-  /** The format of the cluster, as far as this node knows. */
-  get format(): Format {
-    return this.membership?.latest.configuration.format ?? FORMAT_MIN;
+  /** The format of the cluster and the version of its state machine, as far as this node knows. */
+  get inForce(): { readonly format: Format; readonly machineVersion: MachineVersion } {
+    const configuration = this.membership?.latest.configuration ?? configurationOf([], FORMAT_MIN);
+    return { format: configuration.format, machineVersion: machineVersionOf(configuration) };
   }
 
-  /** Whoever cannot read what the log holds is not to be sent any of it. */
-  checkFormat(peer: NodeId, formatMax: Format): void {
-    const { format } = this;
-    if (formatMax < format) throw new DeniedError(olderProgramMessage(peer, formatMax, { format }));
+  /** Whoever cannot read or apply what the log holds is not to be sent any of it. */
+  checkProgram(peer: NodeId, reply: HelloReply): void {
+    const older = olderProgramMessage({ ...reply, nodeId: peer }, this.inForce);
+    if (older !== null) throw new DeniedError(older);
   }
 
   /** The log is about to hold something of `format`: resolves when the directory says so. */

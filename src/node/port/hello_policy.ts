@@ -14,7 +14,17 @@
  * @module
  */
 import { UNKNOWN_MEMBER_FIX } from "../../advice.ts";
-import type { ClusterId, Format, Index, InstanceId, NodeId } from "../../types.ts";
+import { describeVersions } from "../../state_machine/versioned_state_machine.ts";
+import {
+  type ClusterId,
+  type Format,
+  type Index,
+  type InstanceId,
+  MACHINE_VERSION_MIN,
+  type MachineVersion,
+  type NodeId,
+  ONE_MACHINE_VERSION,
+} from "../../types.ts";
 import {
   type Hello,
   type HelloRefusal,
@@ -51,6 +61,8 @@ export interface HelloPolicy {
   readonly standing: Standing;
   /** The format of the cluster. */
   readonly format: Format;
+  /** The version of its state machine; the first one unless given. */
+  readonly machineVersion?: MachineVersion;
 }
 
 /** The verdict: `none` accepts. */
@@ -114,8 +126,8 @@ export function commonProtocol(hello: Hello): number {
 function judgePeer(hello: Hello, policy: HelloPolicy): HelloVerdict {
   const verdict = judgeMember(hello, policy);
   // One that was removed has to hear that, and not that it is to be upgraded.
-  if (verdict.refusal !== "none" || hello.formatMax >= policy.format) return verdict;
-  return refuse("noCommonVersion", olderProgramMessage(hello.nodeId, hello.formatMax, policy));
+  const older = verdict.refusal === "none" ? olderProgramMessage(hello, policy) : null;
+  return older === null ? verdict : refuse("noCommonVersion", older);
 }
 
 function judgeMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
@@ -147,15 +159,21 @@ function judgeMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
   );
 }
 
-/** Why a node cannot be a peer any more, and the way out. */
+/** Why a node cannot be a peer any more, and the way out; null where it can. */
 export function olderProgramMessage(
-  nodeId: NodeId,
-  formatMax: Format,
-  { format }: Pick<HelloPolicy, "format">,
-): string {
-  return `Node ${nodeId} runs an older raft, which reads up to format ${formatMax}: the cluster ` +
-    `has format ${format} since every node was upgraded; start node ${nodeId} with the raft that ` +
-    "the others run";
+  program: Pick<Hello, "nodeId" | "formatMax" | "machineVersions">,
+  { format, machineVersion = MACHINE_VERSION_MIN }: Pick<HelloPolicy, "format" | "machineVersion">,
+): string | null {
+  const { nodeId, formatMax, machineVersions = ONE_MACHINE_VERSION } = program;
+  if (formatMax < format) {
+    return `Node ${nodeId} runs an older raft, which reads up to format ${formatMax}: the ` +
+      `cluster has format ${format} since every node was upgraded; start node ${nodeId} with ` +
+      "the raft that the others run";
+  }
+  if (machineVersions.newest >= machineVersion) return null;
+  return `Node ${nodeId} runs an older state machine, which has ` +
+    `${describeVersions(machineVersions)}: version ${machineVersion} is in force since every ` +
+    `node had it; start node ${nodeId} with the release that the others run`;
 }
 
 /** A dialer that neither the latest nor the latest committed configuration names. */

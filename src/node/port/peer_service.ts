@@ -25,7 +25,7 @@ import type { PeerFrame } from "../../wire/messages/peer_codec.ts";
 import type { Birth } from "../cluster/birth.ts";
 import type { Members } from "../cluster/members.ts";
 import { MistakenFounder } from "../cluster/mistaken_founder.ts";
-import { formatMaxOf } from "../raft_options.ts";
+import { programWordOf } from "../raft_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { commonProtocol, judgeHello } from "./hello_policy.ts";
 import type { ForeignConnection, Service } from "./port.ts";
@@ -94,7 +94,7 @@ export class PeerService implements Service, TransportHandler {
       instanceOf: (id) => members.instanceOf(id),
       isMember: (id) => members.isKnown(id),
       standing: members.standing,
-      format: members.format,
+      ...members.inForce,
     });
     return {
       ...this.#self,
@@ -167,7 +167,14 @@ export class PeerService implements Service, TransportHandler {
   /** A message of a peer; see {@linkcode TransportHandler}, as for all that follow. */
   message(from: NodeId, frame: PeerFrame): void {
     const driver = this.#driver;
-    if (frame.type === "stateHash") return driver?.states.heard(from, frame);
+    if (frame.type === "stateHash") {
+      driver?.stuckNodes.applied(from, frame.index);
+      return driver?.states.heard(from, frame);
+    }
+    if (frame.type === "stuck") {
+      driver?.stuckNodes.heard(from, frame);
+      return driver?.states.tellPast(frame.index);
+    }
     const message = verifiedMessage(frame);
     driver?.push({ type: "message", from, message });
   }
@@ -177,7 +184,7 @@ export class PeerService implements Service, TransportHandler {
     const driver = this.#driver;
     const members = this.#members;
     members.checkInstance(peer, reply.instanceId);
-    members.checkFormat(peer, reply.formatMax);
+    members.checkProgram(peer, reply);
     members.connected(peer);
     this.answered(peer, reply);
     this.#node.logger.info("Connected to a peer", {
@@ -243,8 +250,7 @@ export class PeerService implements Service, TransportHandler {
     const { clusterId, clusterName, nodeId, instanceId } = identity;
     return {
       ...{ clusterId, clusterName, nodeId, instanceId, address },
-      formatMax: formatMaxOf(options),
-      holdsFormat: options.holdFormat ?? false,
+      ...programWordOf(options),
     };
   }
 

@@ -7,18 +7,20 @@ import type { ConsensusStatus } from "../../consensus/consensus.ts";
 import { allMembers, isVoter } from "../../consensus/quorum.ts";
 import type { RaftStatus } from "../../driver/requests/requests.ts";
 import type { RaftReadings } from "../../observability/node_readings.ts";
-import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
 import type { NodeId } from "../../types.ts";
 import type { StatusMember } from "../../wire/messages/node_status.ts";
 import type { Birth } from "../cluster/birth.ts";
+import { machineStatus } from "../cluster/machine_versions.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 
 /** The status of a node that takes part; `notes` say what is the matter with its members. */
 export function runningStatus(
   node: ThisNode,
-  { consensus, driver }: Running,
+  running: Running,
   notes: readonly string[],
 ): RaftStatus {
+  const { consensus, driver } = running;
+  const machine = machineStatus(node, running);
   const { log, snapshots } = node.storage;
   const { writer, trouble } = driver;
   const core = consensus.status();
@@ -44,9 +46,10 @@ export function runningStatus(
     joint: core.configuration.votersOld.length > 0,
     promotions: core.configuration.promotions,
     transferTarget: core.transferTarget ?? 0,
-    alarms: driver.states.alarms,
+    alarms: [...driver.states.alarms, ...driver.stuckNodes.alarms],
     format: core.configuration.format,
     formatWaits: core.formatWaits,
+    ...(machine && { machine }),
     drained: core.configuration.drained,
     members: members.map((member) => ({
       id: member.id,
@@ -127,7 +130,7 @@ function reach(
 }
 
 /** Reads off a node that takes part in a cluster. */
-export function readRaft({ consensus, driver }: Running, gate: CommandGate): RaftReadings {
+export function readRaft({ consensus, driver, gate }: Running): RaftReadings {
   const { writer, proposals, taker, trouble, states, contact } = driver;
   const { stateAgeMs } = contact;
   return {
@@ -138,6 +141,7 @@ export function readRaft({ consensus, driver }: Running, gate: CommandGate): Raf
     proposals: proposals.readings,
     snapshots: { ...taker.readings, ...trouble.readings },
     deviates: states.deviatesSince > 0,
+    isStuck: driver.stuckNodes.isStuck,
     isStalled: writer.isStalled,
     isFull: writer.isFull && !writer.isDirectoryGone,
     isDirectoryGone: writer.isDirectoryGone,

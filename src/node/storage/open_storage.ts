@@ -7,15 +7,25 @@ import { DAMAGED_DIRECTORY_FIX, FORMATION_FIX, noFormation } from "../../advice.
 import { checkMethods, checkObject } from "../../checks.ts";
 import { BadDataError, InvalidRequestError } from "../../errors.ts";
 import { randomHexId, type Runtime } from "../../runtime/runtime.ts";
+import { checkVersions } from "../../state_machine/version_in_force.ts";
+import { versionsOf } from "../../state_machine/versioned_state_machine.ts";
 import { type DataDirectory, openDataDirectory } from "../../storage/directory/data_directory.ts";
 import type { HardStateStore } from "../../storage/directory/hard_state_store.ts";
 import { foreignInstance } from "../../storage/directory/log_owner.ts";
+import type { Log } from "../../storage/log/log.ts";
+import { neededVersions } from "../../storage/needed_versions.ts";
 import { openSnapshotObjects } from "../../storage/snapshots/object_files.ts";
 import type { SnapshotMeta } from "../../storage/snapshots/snapshot_format.ts";
 import type { SnapshotStore } from "../../storage/snapshots/snapshot_store.ts";
 import { checkFormatVersion, NoRoomError } from "../../storage/storage_errors.ts";
 import { checkNoGap, checkTerm, type RaftStorage } from "../../storage/stores.ts";
-import { type Configuration, type Format, FORMAT_MIN } from "../../types.ts";
+import {
+  type Configuration,
+  type Format,
+  FORMAT_MIN,
+  MACHINE_VERSION_MIN,
+  ONE_MACHINE_VERSION,
+} from "../../types.ts";
 import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
 import { deriveClusterId } from "../cluster/cluster_id.ts";
 import { removedError } from "../cluster/removed_error.ts";
@@ -67,6 +77,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     const configurations = meta === null ? inLog : [meta.configuration, ...inLog];
     checkOwner(directory, configurations);
     checkTerm(hardState.state, log, meta);
+    await checkMachine(options, { log, meta });
     await lowerFormat(directory, configurations);
     return { directory, log, hardState, snapshots };
   } catch (error) {
@@ -116,6 +127,17 @@ export async function closeStorage(
 /** Refuses a directory as an older program would, where this one is to act like one. */
 function checkFormat({ path, identity }: DataDirectory, formatMax: Format): void {
   checkFormatVersion(path, identity.formatVersion, formatMax);
+}
+
+/** Refuses a state machine that lacks a version which the log or the snapshot needs. */
+async function checkMachine(
+  { dataPath, stateMachine }: NodeOptions,
+  { log, meta }: { readonly log: Log; readonly meta: SnapshotMeta | null },
+): Promise<void> {
+  const own = versionsOf(stateMachine) ?? ONE_MACHINE_VERSION;
+  // Only one that has deleted rules has to know what the log begins with.
+  const needed = await neededVersions(log, meta, { isExact: own.oldest > MACHINE_VERSION_MIN });
+  if (needed !== null) checkVersions(`use "${dataPath}"`, { needed, own });
 }
 
 /**

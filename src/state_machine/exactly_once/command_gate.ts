@@ -19,11 +19,14 @@ import { describeValue, isBytes } from "../../checks.ts";
 import { BadDataError, InvalidRequestError, type RefusedError } from "../../errors.ts";
 import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from "../../limits.ts";
 import {
+  type Configuration,
   type Format,
   FORMAT_MAX,
   FORMAT_MIN,
   type Index,
   type LogTimeMs,
+  MACHINE_VERSION_MIN,
+  type MachineVersion,
   type Term,
 } from "../../types.ts";
 import { ByteSource } from "../byte_source.ts";
@@ -43,6 +46,7 @@ import {
   type StateHash,
   type StateMachine,
 } from "../state_machine.ts";
+import { VersionInForce } from "../version_in_force.ts";
 import {
   COMMAND_ID_BYTES,
   decodeOpenSession,
@@ -184,6 +188,8 @@ interface CommandGateOptions {
 }
 
 export class CommandGate {
+  /** Which rules the machine applies. */
+  readonly inForce: VersionInForce;
   readonly #machine: HookedStateMachine;
   #table: Deduplication;
   #sessions: SessionTable;
@@ -196,6 +202,7 @@ export class CommandGate {
   /** Guards `machine`, which nothing else may apply commands to. */
   constructor(machine: StateMachine, options: CommandGateOptions = {}) {
     this.#machine = machine;
+    this.inForce = new VersionInForce(machine);
     this.#appliesInParts = this.#machine.appliesInParts === true;
     this.#table = new Deduplication(options.limits);
     this.#sessions = new SessionTable(options.sessionLimits);
@@ -225,6 +232,13 @@ export class CommandGate {
   /** The format that a command needs; see {@linkcode HookedStateMachine.formatOf}. */
   formatOf(command: Uint8Array): Format {
     return this.#machine.formatOf?.(command) ?? FORMAT_MIN;
+  }
+
+  /** The version that a command needs; the first one for a word about a session. */
+  versionOf(id: Uint8Array, command: Uint8Array): MachineVersion {
+    const numbers = isSessionCommand(id) ? readSessionCommandId(id) : null;
+    if (numbers !== null && numbers.session * numbers.sequence === 0) return MACHINE_VERSION_MIN;
+    return this.inForce.neededBy(command);
   }
 
   /** Whether a query asks for what comes with a later format than the state has. */
@@ -289,6 +303,7 @@ export class CommandGate {
     start: number,
     end: number,
   ): ApplyOutcome | null {
+    if (this.inForce.isTold) context = this.inForce.ofEntry(context);
     if (end - start < COMMAND_ID_BYTES) return TOO_SHORT;
     if (isSessionCommand(bytes, start)) {
       return this.#applySession(bytes.subarray(start, end), context);
@@ -404,7 +419,7 @@ export class CommandGate {
   #refusalOf(command: Uint8Array): string | null {
     let refusal: unknown;
     try {
-      refusal = this.#machine.refusal!(command);
+      refusal = this.#machine.refusal!(command, ...this.inForce.told);
     } catch (error) {
       return `The state machine failed on the command: ${messageOf(error)}`;
     }
@@ -419,7 +434,8 @@ export class CommandGate {
    */
   #apply(command: Uint8Array, context: ApplyContext): Uint8Array {
     const { index, term, logTimeMs } = context;
-    const result: unknown = this.#machine.apply(command.slice(), { index, term, logTimeMs });
+    const own = this.inForce.isTold ? { ...context } : { index, term, logTimeMs };
+    const result: unknown = this.#machine.apply(command.slice(), own);
     if (isBytes(result)) return result.constructor === Uint8Array ? result : plainBytes(result);
     const found = ignored(result);
     throw new TypeError(`the state machine's apply returned ${found}, want a Uint8Array`);
@@ -427,6 +443,7 @@ export class CommandGate {
 
   /** The log time at which a session or something in the machine expires; null for never. */
   nextDeadlineMs(): LogTimeMs | null {
+    if (this.inForce.isTooOld) return null;
     const ofMachine = this.#machine.nextDeadlineMs?.() ?? null;
     if (ofMachine !== null && !(ofMachine >= 0)) {
       const found = describeValue(ofMachine);
@@ -439,6 +456,7 @@ export class CommandGate {
 
   /** Applies an entry of the kind tick: what is due by its log time expires. */
   tick(context: ApplyContext): void {
+    if (this.inForce.isTold) context = this.inForce.ofEntry(context);
     this.#sessions.expire(context.logTimeMs);
     this.#machine.tick?.(context);
   }
@@ -446,7 +464,7 @@ export class CommandGate {
   /** A hash of the tables and the machine as they are now. */
   stateHash(): GateHash {
     const tables = finishHash(hashInteger(this.#table.hash, this.#sessions.hash)) >>> 0;
-    return { tables, machine: this.#machine.stateHash?.() ?? null };
+    return { tables, machine: this.#machine.stateHash?.(...this.inForce.told) ?? null };
   }
 
   /**
@@ -457,7 +475,7 @@ export class CommandGate {
   query(query: Uint8Array, context: QueryContext = NO_TIME): Uint8Array {
     let result: unknown;
     try {
-      result = this.#machine.query(query, context);
+      result = this.#machine.query(query, this.inForce.ofQuery(context));
     } catch (cause) {
       throw queryError(cause);
     }
@@ -484,9 +502,10 @@ export class CommandGate {
    * is done with a chunk may give it back: its memory is used again.
    */
   takeSnapshot(): Iterator<Uint8Array, void> & { giveBack(chunk: Uint8Array): void } {
+    const told = this.inForce.ofSnapshot();
     const memory = this.#frameMemory;
     const parts = this.#machine.takeSnapshotInParts?.(memory);
-    const machine = parts?.main ?? beginSnapshot(this.#machine);
+    const machine = parts?.main ?? beginSnapshot(this.#machine, ...told);
     const sessions = encodeSessions(this.#sessions.view());
     const table = encodeDeduplication(this.#table.view(), parts?.apart, memory);
     // Not a generator: one that was never started would not pass `return` on.
@@ -520,16 +539,17 @@ export class CommandGate {
   /**
    * Replaces the tables and the state of the machine; see {@linkcode StateMachine.restoreSnapshot}.
    *
-   * @param format That of the cluster where the snapshot was taken.
+   * @param taken The format and the version of the cluster where the snapshot was taken.
    * @throws {BadDataError} If the bytes are not a snapshot of such a gate and machine.
    */
   async restoreSnapshot(
     chunks: AsyncIterable<Uint8Array>,
-    format: Format = FORMAT_MIN,
+    taken: Pick<Configuration, "format" | "machineVersion"> = { format: FORMAT_MIN },
   ): Promise<void> {
     const source = new ByteSource(chunks);
-    this.useFormat(format);
     try {
+      this.inForce.restore(taken.machineVersion ?? MACHINE_VERSION_MIN);
+      this.useFormat(taken.format);
       const sessions = await restoreSessions(source, this.#sessions.limits);
       const apart: Uint8Array[] = [];
       const table = await restoreDeduplication(source, this.#table.limits, (bytes) => {
@@ -547,7 +567,8 @@ export class CommandGate {
   /** Whatever the machine makes of chunks that cannot be read, it does not go on with a part. */
   async #restoreMachine(source: ByteSource, apart: readonly Uint8Array[]): Promise<void> {
     try {
-      await this.#machine.restoreSnapshot(apart.length === 0 ? source : inOne(source, apart));
+      const chunks = apart.length === 0 ? source : inOne(source, apart);
+      await this.#machine.restoreSnapshot(chunks, ...this.inForce.told);
       await source.finish();
     } catch (error) {
       await source.finish();

@@ -274,6 +274,13 @@ export function decodeSessionControl(command: Uint8Array): SessionControl | null
   return control === SessionControl.keepAlive || control === SessionControl.close ? control : null;
 }
 
+/** What an id tells of who sent its command, for people. */
+export function describeSender(id: Uint8Array): string {
+  if (!isSessionCommand(id)) return `request ${formatRequestId(id)}`;
+  const numbers = readSessionCommandId(id);
+  return `number ${numbers?.sequence} of session ${numbers?.session}`;
+}
+
 /** Random bytes are drawn for so many ids at once: the call costs more than the bytes. */
 const IDS_AT_ONCE = 256;
 

@@ -40,8 +40,10 @@ import {
   EntryKind,
   type Index,
   type LogTimeMs,
+  machineVersionOf,
   type NodeId,
   type Term,
+  withMachineVersion,
 } from "../../types.ts";
 import {
   decodeConfiguration,
@@ -243,11 +245,17 @@ async function apply(
   const known = memberOf(extent.configuration, nodeId) ??
     identity.members.find(({ id }) => id === nodeId);
   const self = { id: nodeId, address: known?.address ?? "", instanceId: target.instanceId };
-  const alone = configurationOf([self], extent.configuration.format);
+  const aloneAt = (before: Configuration): Configuration =>
+    withMachineVersion(
+      configurationOf([self], extent.configuration.format),
+      machineVersionOf(before),
+    );
   let kept = snapshot;
   if (snapshot !== null && snapshot.clusterId !== target.clusterId) {
     const { clusterId } = target;
-    kept = { ...snapshot, clusterId, configuration: alone, snapshotId: randomHexId(random) };
+    // It keeps the version of the state machine that it was written by.
+    const configuration = aloneAt(snapshot.configuration);
+    kept = { ...snapshot, clusterId, configuration, snapshotId: randomHexId(random) };
     const from = snapshotPath(path, snapshot, "snapshot");
     await copySnapshot(runtime, { from, path, meta: kept });
   }
@@ -259,7 +267,7 @@ async function apply(
     const newest = { ...kept, state: "snapshot" } as const;
     await removeOldSnapshots(files, { path: `${path}/snapshots`, newest, isNewCluster: true });
   }
-  await appendConfiguration(parts, extent, alone);
+  await appendConfiguration(parts, extent, aloneAt(extent.configuration));
   const former = [...identity.formerClusterIds, identity.clusterId];
   const recovered: Identity = {
     ...identity,

@@ -28,7 +28,9 @@ import {
   configurationOf,
   FORMAT_MAX,
   type Index,
+  machineVersionOf,
   type NodeId,
+  withMachineVersion,
 } from "../../types.ts";
 import {
   type KeptState,
@@ -129,13 +131,14 @@ async function make(
   await makeHardState(runtime, path, { currentTerm: from.lastIncludedTerm, votedFor: 0 });
   await createLog(runtime, { path, segmentBytes, firstIndex: revision });
   const { format } = from.configuration;
+  const version = machineVersionOf(from.configuration);
   const meta = {
     ...from,
     snapshotId: randomHexId(random),
     clusterId,
     lastIncludedIndex: revision - 1,
     configurationIndex: revision - 1,
-    configuration: configurationOf(members, format),
+    configuration: withMachineVersion(configurationOf(members, format), version),
   };
   await copySnapshot(runtime, {
     from: options.file,

@@ -36,9 +36,11 @@ import {
   structOf,
   text,
   texts,
+  uint16,
   uint32,
   unionOf,
 } from "../format/struct_codec.ts";
+import type { FormatWait, MachineStatus } from "./node_status.ts";
 import type {
   ChangeMembershipRequest,
   ClientMessage,
@@ -230,6 +232,17 @@ const ACTIVITY = structOf<NodeActivity>(layouts.clientActivityLayout, {
   },
 });
 
+const waits = (slot: number): Field<readonly FormatWait[]> =>
+  listOf(slot, layouts.clientFormatWaitLayout, { id: integer(0), reason: text(0) });
+
+const MACHINE = structOf<MachineStatus>(layouts.clientMachineStatusLayout, {
+  version: uint16(0),
+  oldest: uint16(2),
+  newest: uint16(4),
+  needed: uint16(6),
+  waits: waits(0),
+});
+
 const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
   layouts.clientStatusAnswerLayout,
   {
@@ -268,10 +281,11 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
       message: text(0),
     }),
     format: uint32(12),
-    formatWaits: listOf(8, layouts.clientFormatWaitLayout, { id: integer(0), reason: text(0) }),
+    formatWaits: waits(8),
     drained: integers(9, layouts.storageMemberIdLayout),
     activity: optional(nullable(10, ACTIVITY), null),
     wallTimeMs: optional(integer(112), 0),
+    machine: optional(nullable(11, MACHINE), null) as Field<MachineStatus | undefined>,
   },
 );
 

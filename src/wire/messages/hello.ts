@@ -10,6 +10,7 @@ import {
   FORMAT_MIN,
   type Index,
   type InstanceId,
+  type MachineVersions,
   type NodeId,
 } from "../../types.ts";
 
@@ -24,7 +25,7 @@ export const PROTOCOL_VERSION_MIN = 1;
  * The newest protocol version that this build speaks. A union member or an enum value that a node
  * does not know ends its connection: so nothing new is sent before both sides speak its version.
  */
-export const PROTOCOL_VERSION_MAX = 6;
+export const PROTOCOL_VERSION_MAX = 7;
 
 /** The protocol version from which on a leader lets a member rejoin on another data directory. */
 export const REJOIN_PROTOCOL = 2;
@@ -50,6 +51,17 @@ export const EVENTS_PROTOCOL = 5;
 /** The protocol version from which on a node tells what it is doing. */
 export const ACTIVITY_PROTOCOL = 6;
 
+/** The protocol version from which on a node tells its peers that it is stuck. */
+export const STUCK_PROTOCOL = 7;
+
+/** What a node says of its state machine when it greets. */
+export interface MachineWord {
+  /** The versions that it can act as; left out where it says none. */
+  readonly machineVersions?: MachineVersions | undefined;
+  /** The cluster is to keep the version that it has; left out where it is not. */
+  readonly holdsVersion?: boolean | undefined;
+}
+
 /**
  * What becomes of a client's commands, changes of members and transfers at a node that does not
  * lead: refused, with the leader's address; handed on, as the client `wanted` because it cannot
@@ -69,7 +81,7 @@ export interface Caller {
 }
 
 /** Who dials, and what it takes the other side for. */
-export interface Hello {
+export interface Hello extends MachineWord {
   readonly protocolMin: number;
   readonly protocolMax: number;
   /**
@@ -118,7 +130,7 @@ export type HelloRefusal =
   | "wrongCertificate";
 
 /** The answer to a hello: who answers, and whether it accepts. */
-export interface HelloReply {
+export interface HelloReply extends MachineWord {
   /** `none` where the connection is accepted. */
   readonly refusal: HelloRefusal;
   /** What is wrong and how to mend it, for people; empty where accepted. */

@@ -5,6 +5,7 @@
  */
 import { getUint32 } from "../../bytes.ts";
 import { ProtocolError } from "../../errors.ts";
+import type { MachineVersions } from "../../types.ts";
 import { rootOffset, sealFrame, verifyFrame } from "../format/frame.ts";
 import {
   clientClientMessageLayout,
@@ -18,6 +19,7 @@ import {
   formatMax,
   id,
   integer,
+  optional,
   structAt,
   structOf,
   text,
@@ -73,6 +75,18 @@ const caller: Field<Caller | undefined> = {
 };
 const callerRole = choice(44, CALLER_ROLES);
 
+/** Two numbers of 16 bits, from this byte on. */
+const machineVersions = (byte: number): Field<MachineVersions | undefined> => ({
+  read: (struct) => {
+    const oldest = struct.uint16(byte);
+    return oldest === 0 ? undefined : { oldest, newest: struct.uint16(byte + 2) };
+  },
+  write: (struct, value) => {
+    struct.uint16(byte, value?.oldest ?? 0);
+    struct.uint16(byte + 2, value?.newest ?? 0);
+  },
+});
+
 const HELLO = structOf<Hello>(peerHelloLayout, {
   protocolMin: uint16(8),
   protocolMax: uint16(10),
@@ -88,6 +102,8 @@ const HELLO = structOf<Hello>(peerHelloLayout, {
   holdsFormat: bool(320),
   forwarding: choice(42, FORWARDINGS),
   caller,
+  machineVersions: machineVersions(46),
+  holdsVersion: optional(bool(321), false),
 });
 
 const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {
@@ -108,6 +124,8 @@ const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {
     read: (struct) => struct.text(6) || undefined,
     write: (struct, value) => value !== undefined && struct.text(6, value),
   },
+  machineVersions: machineVersions(32),
+  holdsVersion: optional(bool(49), false),
 });
 
 /** Whoever dials says in place of a hello why it does not trust this node. */

@@ -4,7 +4,17 @@
  *
  * @module
  */
-import type { Address, ClusterId, Format, Index, LogTimeMs, NodeId, Term } from "../../types.ts";
+import type {
+  Address,
+  ClusterId,
+  Format,
+  Index,
+  LogTimeMs,
+  MachineVersion,
+  MachineVersions,
+  NodeId,
+  Term,
+} from "../../types.ts";
 import type { NodeActivity } from "./node_activity.ts";
 
 /** The leader that a node knows. */
@@ -71,6 +81,8 @@ export interface NodeStatus {
   readonly format: Format;
   /** At a leader: the members that keep the cluster from the next format that the leader reads. */
   readonly formatWaits: readonly FormatWait[];
+  /** The versions of its state machine; left out where no member is known to say any. */
+  readonly machine?: MachineStatus | undefined;
   /** The learners that gave their vote away for a while. */
   readonly drained: readonly NodeId[];
   /** What it is doing, where that was asked and the node is not of an older version; else null. */
@@ -142,7 +154,20 @@ export interface StatusMember {
   readonly version: string;
 }
 
-/** A member that keeps the cluster's format as it is. */
+/** The versions of a node's state machine: those that it can act as, and those of its cluster. */
+export interface MachineStatus extends MachineVersions {
+  /** The one in force at the last entry that the node has applied. */
+  readonly version: MachineVersion;
+  /**
+   * The oldest one that its snapshot or its log needs; its next snapshot makes that the one in
+   * force. Rules that no member needs may be deleted from the program.
+   */
+  readonly needed: MachineVersion;
+  /** The members that keep the cluster from the next version, where any member has that. */
+  readonly waits: readonly FormatWait[];
+}
+
+/** A member that keeps the cluster's format, or the version of its state machine, as it is. */
 export interface FormatWait {
   /** The member. */
   readonly id: NodeId;
@@ -150,11 +175,11 @@ export interface FormatWait {
   readonly reason: string;
 }
 
-/** A node whose state differs from that of others. */
+/** A node whose state differs from that of others, or which is stuck at an entry. */
 export interface Alarm {
-  /** The node that differs from a majority; null where no majority says which one is right. */
+  /** The node; null where states differ, and no majority says which one is right. */
   readonly node: NodeId | null;
-  /** The entry after which it was seen first. */
+  /** The entry after which it was seen first, or at which the node is stuck. */
   readonly index: Index;
   /** What is wrong and how to mend it, for people. */
   readonly message: string;

@@ -33,6 +33,7 @@ import {
   member,
   memberOf,
   structOf,
+  text,
   uint16,
   uint32,
   unionOf,
@@ -74,14 +75,24 @@ export interface StateHashMessage extends StateHashes {
   readonly deviatesSince: Index;
 }
 
+/** The sender's state machine has failed at an entry. No message of the core. */
+export interface StuckMessage {
+  readonly type: "stuck";
+  readonly term: Term;
+  readonly index: Index;
+  /** What the entry is, who sent it, and what the machine threw, for people. */
+  readonly reason: string;
+}
+
 /** What a node says to a peer: RPCs of the core, and what the driver adds. */
-export type PeerWord = Message | StateHashMessage;
+export type PeerWord = Message | StateHashMessage | StuckMessage;
 
 /** An RPC as it arrives: that of the core, but for records that were not verified yet. */
 export type PeerFrame =
   | Exclude<Message, AppendEntriesRequest>
   | AppendEntriesFrame
-  | StateHashMessage;
+  | StateHashMessage
+  | StuckMessage;
 
 const SNAPSHOT_STATUSES = ["receiving", "installed", "refused"] as const;
 
@@ -222,6 +233,7 @@ const MESSAGES = unionOf<PeerFrame, { term: number }>(layouts.peerPeerMessageLay
       machineVersion: uint32(20),
       deviatesSince: integer(24),
     }),
+    stuck: member(Which.STUCK, layouts.peerStuckLayout, { index: integer(0), reason: text(0) }),
   },
 });
 

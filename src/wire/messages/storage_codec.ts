@@ -22,6 +22,7 @@ import {
   type NodeId,
   type SnapshotId,
   type Term,
+  withMachineVersion,
 } from "../../types.ts";
 import {
   storageConfigurationLayout,
@@ -287,6 +288,7 @@ function writeConfiguration(struct: StructWriter, configuration: Configuration):
   writeIds(struct, 3, promotions);
   if (format > FORMAT_MIN) {
     struct.uint32(0, format);
+    struct.uint16(4, configuration.machineVersion ?? 0);
     writeIds(struct, 4, drained);
   }
 }
@@ -307,14 +309,14 @@ function readConfiguration(root: StructView): Configuration {
     if (learners.some((learner) => learner.id === id)) continue;
     throw new ProtocolError(`Cannot promote member ${id}: want the id of a learner`);
   }
-  return {
+  return withMachineVersion({
     voters: readMembers(root.structs(0)),
     votersOld: readMembers(root.structs(1)),
     learners,
     promotions,
     drained,
     format,
-  };
+  }, root.uint16(4));
 }
 
 function writeMembers(struct: StructWriter, slot: number, members: readonly Member[]): void {

@@ -160,7 +160,7 @@ function transportOf(sent: (message: Message) => void): Transport {
   return {
     setPeers: () => {},
     send: (_, message) => {
-      if (message.type !== "stateHash") sent(message);
+      if (message.type !== "stateHash" && message.type !== "stuck") sent(message);
     },
     flush: () => {},
     isConnected: () => true,

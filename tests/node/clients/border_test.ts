@@ -6,7 +6,6 @@ import {
   AnswerForgottenError,
   InvalidRequestError,
   LeadershipLostError,
-  StateMachineError,
   TooLargeError,
 } from "../../../src/errors.ts";
 import { ENTRY_BYTES_MAX, FRAME_BYTES_MAX } from "../../../src/limits.ts";
@@ -117,16 +116,15 @@ describe("a state machine of an application", () => {
       world.client.close();
     });
 
-    it(`stops the node and names the entry where apply ${how}`, async () => {
+    it(`has the node be stuck, and names the entry where apply ${how}`, async () => {
       const world = await new World().start();
       const { leader } = world;
       const last = leader.status().lastIndex;
       const proposed = leader.raft.propose(bytes(how));
       await assert.rejects(world.settle(proposed), LeadershipLostError);
-      const { error } = await world.settle(leader.stopped);
-      assert.ok(error instanceof StateMachineError, String(error));
-      assert.equal(error.index, last + 1);
-      assert.match(error.message, new RegExp(`^Cannot apply entry ${last + 1}: `));
+      const alarm = leader.status().alarms.find(({ node }) => node === leader.nodeId);
+      assert.equal(alarm?.index, last + 1);
+      assert.match(alarm.message, new RegExp(`is stuck. Cannot apply entry ${last + 1}: `));
       world.client.close();
     });
   }

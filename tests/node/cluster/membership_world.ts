@@ -37,6 +37,7 @@ export interface MemberStart {
   /** 1 for a node that speaks and reads as 0.1.0 does. */
   readonly formatMax?: number;
   readonly holdFormat?: boolean;
+  readonly holdVersion?: boolean;
   /** Where members may be as well. */
   readonly otherAddresses?: readonly { readonly id: NodeId; readonly address: Address }[];
   /** A counter unless given. */

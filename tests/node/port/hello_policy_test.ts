@@ -56,7 +56,7 @@ const client = plainHello;
 const accepted: readonly (readonly [string, Hello])[] = [
   ["a member under the data directory that it had", peer],
   ["a peer that was not met yet", { ...peer, nodeId: 3, instanceId: OTHER_INSTANCE }],
-  ["a peer that speaks newer versions too", { ...peer, protocolMax: 7 }],
+  ["a peer that speaks newer versions too", { ...peer, protocolMax: 8 }],
   ["a peer that does not care whom it reaches", { ...peer, targetNodeId: 0 }],
   ["a client that knows nothing", client],
   ["a client that wants this cluster", { ...client, clusterId: CLUSTER }],
@@ -71,9 +71,9 @@ const refused: readonly {
 }[] = [
   {
     name: "a dialer that is too new",
-    hello: { ...peer, protocolMin: 7, protocolMax: 8 },
+    hello: { ...peer, protocolMin: 8, protocolMax: 9 },
     refusal: "noCommonVersion",
-    reason: /Node 1 speaks protocol versions 1 to 6, the dialer 7 to 8: upgrade the older one/,
+    reason: /Node 1 speaks protocol versions 1 to 7, the dialer 8 to 9: upgrade the older one/,
   },
   {
     name: "a peer that is no member",
@@ -220,6 +220,6 @@ describe("judgeHello", () => {
 describe("commonProtocol", () => {
   it("is the newest version that both speak", () => {
     assert.equal(commonProtocol(peer), 1);
-    assert.equal(commonProtocol({ ...peer, protocolMax: 7 }), 6);
+    assert.equal(commonProtocol({ ...peer, protocolMax: 8 }), 7);
   });
 });

@@ -51,7 +51,7 @@ class World {
       yield* chunks;
     }
     const world = new World(machine);
-    await world.gate.restoreSnapshot(all(), this.gate.format);
+    await world.gate.restoreSnapshot(all(), { format: this.gate.format });
     world.index = this.index;
     return world;
   }

@@ -353,7 +353,7 @@ describe("the history of the key-value store", () => {
       for await (const _ of readSnapshotFrames(source, format));
     }
     assert.ok(await source.isAtEnd());
-    await new CommandGate(other).restoreSnapshot(each(chunks), FORMAT_MAX);
+    await new CommandGate(other).restoreSnapshot(each(chunks), { format: FORMAT_MAX });
     assert.equal(other.history.end, 3_999);
     assert.deepEqual(other.stateHash(), store.stateHash());
   });

@@ -114,7 +114,7 @@ describe("KeyValueStore.applyPart", () => {
       (async function* () {
         yield* snapshot;
       })(),
-      FORMAT_MAX,
+      { format: FORMAT_MAX },
     );
     assert.equal(parted.store.keyCount, store.keyCount);
     assert.deepEqual(parted.gate.stateHash(), gate.stateHash());

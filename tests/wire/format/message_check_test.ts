@@ -181,8 +181,8 @@ test("checkMessage refuses texts without an end, and texts that are not UTF-8", 
 test("checkMessage refuses union members, enum values and integers that are not ours", () => {
   const peer = (tag: number) =>
     refusal(segment(struct(0, 2, 1), [0, tag], [1, 0], [0, 0]), peerPeerMessageLayout);
-  assert.equal(peer(12), "accepted");
-  assert.match(peer(13), /"union" of "PeerMessage": its member is 13: want one below 13/);
+  assert.equal(peer(13), "accepted");
+  assert.match(peer(14), /"union" of "PeerMessage": its member is 14: want one below 14/);
   const role = segment(struct(0, 2, 1), [0, 0], [0, 0], struct(0, 2, 0), [0, 0], [0, 3]);
   assert.match(refusal(role, peerPeerMessageLayout), /"role" of "Hello": its value is 3/);
   const term = (low: number, high: number) =>

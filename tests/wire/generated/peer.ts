@@ -15,7 +15,8 @@ export enum PeerMessage_Which {
     INSTALL_SNAPSHOT_REQUEST = 9,
     INSTALL_SNAPSHOT_RESPONSE = 10,
     STATE_HASH = 11,
-    SIGN_OF_LIFE = 12
+    SIGN_OF_LIFE = 12,
+    STUCK = 13
 }
 export class PeerMessage extends __S {
     static readonly HELLO = PeerMessage_Which.HELLO;
@@ -31,6 +32,7 @@ export class PeerMessage extends __S {
     static readonly INSTALL_SNAPSHOT_RESPONSE = PeerMessage_Which.INSTALL_SNAPSHOT_RESPONSE;
     static readonly STATE_HASH = PeerMessage_Which.STATE_HASH;
     static readonly SIGN_OF_LIFE = PeerMessage_Which.SIGN_OF_LIFE;
+    static readonly STUCK = PeerMessage_Which.STUCK;
     static override readonly _capnp = { displayName: "PeerMessage", id: "cdae66700fefea60", size: new __O(16, 1) };
     getChecksum(): number { return __S.getUint32(0, this); }
     setChecksum(value: number): void { __S.setUint32(0, value, this); }
@@ -266,11 +268,30 @@ export class PeerMessage extends __S {
         __S.setUint16(4, 12, this);
         __S.copyFrom(value, __S.getPointer(0, this));
     }
+    adoptStuck(value: capnp.Orphan<Stuck>): void {
+        __S.setUint16(4, 13, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownStuck(): capnp.Orphan<Stuck> { return __S.disown(this.getStuck()); }
+    getStuck(): Stuck {
+        __S.testWhich("stuck", __S.getUint16(4, this), 13, this);
+        return __S.getStruct(0, Stuck, this);
+    }
+    hasStuck(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initStuck(): Stuck {
+        __S.setUint16(4, 13, this);
+        return __S.initStructAt(0, Stuck, this);
+    }
+    isStuck(): boolean { return __S.getUint16(4, this) === 13; }
+    setStuck(value: Stuck): void {
+        __S.setUint16(4, 13, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
     override toString(): string { return "PeerMessage_" + super.toString(); }
     which(): PeerMessage_Which { return __S.getUint16(4, this); }
 }
 export class Hello extends __S {
-    static override readonly _capnp = { displayName: "Hello", id: "f410c673ad597da2", size: new __O(48, 5) };
+    static override readonly _capnp = { displayName: "Hello", id: "f410c673ad597da2", size: new __O(56, 5) };
     getMagicFirst(): number { return __S.getUint32(0, this); }
     setMagicFirst(value: number): void { __S.setUint32(0, value, this); }
     getMagicSecond(): number { return __S.getUint32(4, this); }
@@ -313,6 +334,12 @@ export class Hello extends __S {
     setCaller(value: CallerRole): void { __S.setUint16(44, value, this); }
     getCallerName(): string { return __S.getText(4, this); }
     setCallerName(value: string): void { __S.setText(4, value, this); }
+    getMachineOldest(): number { return __S.getUint16(46, this); }
+    setMachineOldest(value: number): void { __S.setUint16(46, value, this); }
+    getMachineNewest(): number { return __S.getUint16(48, this); }
+    setMachineNewest(value: number): void { __S.setUint16(48, value, this); }
+    getHoldsVersion(): boolean { return __S.getBit(321, this); }
+    setHoldsVersion(value: boolean): void { __S.setBit(321, value, this); }
     override toString(): string { return "Hello_" + super.toString(); }
 }
 export enum CallerRole {
@@ -333,7 +360,7 @@ export enum Role {
     BULK
 }
 export class HelloReply extends __S {
-    static override readonly _capnp = { displayName: "HelloReply", id: "dc8aa73ce05efd0c", size: new __O(32, 7) };
+    static override readonly _capnp = { displayName: "HelloReply", id: "dc8aa73ce05efd0c", size: new __O(40, 7) };
     getRefusal(): Refusal { return __S.getUint16(0, this); }
     setRefusal(value: Refusal): void { __S.setUint16(0, value, this); }
     getProtocol(): number { return __S.getUint16(2, this); }
@@ -370,6 +397,12 @@ export class HelloReply extends __S {
     setHoldsFormat(value: boolean): void { __S.setBit(48, value, this); }
     getEtcdUrl(): string { return __S.getText(6, this); }
     setEtcdUrl(value: string): void { __S.setText(6, value, this); }
+    getMachineOldest(): number { return __S.getUint16(32, this); }
+    setMachineOldest(value: number): void { __S.setUint16(32, value, this); }
+    getMachineNewest(): number { return __S.getUint16(34, this); }
+    setMachineNewest(value: number): void { __S.setUint16(34, value, this); }
+    getHoldsVersion(): boolean { return __S.getBit(49, this); }
+    setHoldsVersion(value: boolean): void { __S.setBit(49, value, this); }
     override toString(): string { return "HelloReply_" + super.toString(); }
 }
 export enum Refusal {
@@ -584,6 +617,14 @@ export class StateHash extends __S {
     getDeviatesSince(): bigint { return __S.getUint64(24, this); }
     setDeviatesSince(value: bigint): void { __S.setUint64(24, value, this); }
     override toString(): string { return "StateHash_" + super.toString(); }
+}
+export class Stuck extends __S {
+    static override readonly _capnp = { displayName: "Stuck", id: "e881b6894953e9cf", size: new __O(8, 1) };
+    getIndex(): bigint { return __S.getUint64(0, this); }
+    setIndex(value: bigint): void { __S.setUint64(0, value, this); }
+    getReason(): string { return __S.getText(0, this); }
+    setReason(value: string): void { __S.setText(0, value, this); }
+    override toString(): string { return "Stuck_" + super.toString(); }
 }
 export class SignOfLife extends __S {
     static override readonly _capnp = { displayName: "SignOfLife", id: "d52c808df2972e58", size: new __O(16, 0) };

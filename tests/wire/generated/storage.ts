@@ -144,6 +144,8 @@ export class Configuration extends __S {
     hasDrained(): boolean { return !__S.isNull(__S.getPointer(4, this)); }
     initDrained(length: number): capnp.List<MemberId> { return __S.initList(4, Configuration._Drained, length, this); }
     setDrained(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(4, this)); }
+    getMachineVersion(): number { return __S.getUint16(4, this); }
+    setMachineVersion(value: number): void { __S.setUint16(4, value, this); }
     override toString(): string { return "Configuration_" + super.toString(); }
 }
 export class SnapshotHeader extends __S {

@@ -113,7 +113,7 @@ export const clientChangeMembershipLayout: StructLayout = {
 
 export const peerHelloLayout: StructLayout = {
   name: "Hello",
-  dataWords: 6,
+  dataWords: 7,
   pointers: 5,
   body: {
     tagByte: -1,
@@ -136,7 +136,7 @@ export const peerHelloLayout: StructLayout = {
 
 export const peerHelloReplyLayout: StructLayout = {
   name: "HelloReply",
-  dataWords: 4,
+  dataWords: 5,
   pointers: 7,
   body: {
     tagByte: -1,
@@ -260,10 +260,23 @@ export const clientFormatWaitLayout: StructLayout = {
   },
 };
 
+export const clientMachineStatusLayout: StructLayout = {
+  name: "MachineStatus",
+  dataWords: 1,
+  pointers: 1,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "structList", name: "waits", tag: -1, slot: 0, layout: clientFormatWaitLayout },
+    ],
+  },
+};
+
 export const clientStatusAnswerLayout: StructLayout = {
   name: "StatusAnswer",
   dataWords: 15,
-  pointers: 11,
+  pointers: 12,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -294,6 +307,7 @@ export const clientStatusAnswerLayout: StructLayout = {
       { kind: "structList", name: "drained", tag: -1, slot: 9, layout: storageMemberIdLayout },
       { kind: "struct", name: "activity", tag: -1, slot: 10, layout: clientActivityLayout },
       { kind: "integer", name: "wallTimeMs", tag: -1, byte: 112, signed: false },
+      { kind: "struct", name: "machine", tag: -1, slot: 11, layout: clientMachineStatusLayout },
     ],
   },
 };
@@ -1313,13 +1327,27 @@ export const peerSignOfLifeLayout: StructLayout = {
   },
 };
 
+export const peerStuckLayout: StructLayout = {
+  name: "Stuck",
+  dataWords: 1,
+  pointers: 1,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "index", tag: -1, byte: 0, signed: false },
+      { kind: "text", name: "reason", tag: -1, slot: 0 },
+    ],
+  },
+};
+
 export const peerPeerMessageLayout: StructLayout = {
   name: "PeerMessage",
   dataWords: 2,
   pointers: 1,
   body: {
     tagByte: 4,
-    tagCount: 13,
+    tagCount: 14,
     fields: [
       { kind: "integer", name: "term", tag: -1, byte: 8, signed: false },
       { kind: "struct", name: "hello", tag: 0, slot: 0, layout: peerHelloLayout },
@@ -1334,6 +1362,7 @@ export const peerPeerMessageLayout: StructLayout = {
       { kind: "struct", name: "installSnapshotResponse", tag: 10, slot: 0, layout: peerInstallSnapshotResponseLayout },
       { kind: "struct", name: "stateHash", tag: 11, slot: 0, layout: peerStateHashLayout },
       { kind: "struct", name: "signOfLife", tag: 12, slot: 0, layout: peerSignOfLifeLayout },
+      { kind: "struct", name: "stuck", tag: 13, slot: 0, layout: peerStuckLayout },
     ],
   },
 };

@@ -12,7 +12,8 @@ export enum PeerMessage_Which {
     INSTALL_SNAPSHOT_REQUEST = 9,
     INSTALL_SNAPSHOT_RESPONSE = 10,
     STATE_HASH = 11,
-    SIGN_OF_LIFE = 12
+    SIGN_OF_LIFE = 12,
+    STUCK = 13
 }
 export enum AppendEntriesResponse_Which {
     ACCEPTED = 0,

@@ -1,0 +1,100 @@
+/**
+ * The switch of a cluster to the next version of its state machine (types.ts).
+ *
+ * It goes as that of the format does (format_switch.ts), and where both are due by the same entry:
+ * once every member, learners too, has said that its machine has the version, and none holds the
+ * present one. Who is away is waited for, as it may come back with the code that it had.
+ *
+ * @module
+ */
+import { HOLDS_FORMAT, HOLDS_VERSION } from "../advice.ts";
+import {
+  type Format,
+  type Index,
+  type MachineVersion,
+  machineVersionOf,
+  ONE_MACHINE_VERSION,
+  VERSIONED_FORMAT,
+  withMachineVersion,
+} from "../types.ts";
+import {
+  type FormatWait,
+  isWithoutRoom,
+  nextFormat,
+  OLDER,
+  UNREACHED,
+  wordOf,
+} from "./format_switch.ts";
+import type { FormatWord } from "./input.ts";
+import { appendConfiguration } from "./own_entries.ts";
+import { allMembers } from "./quorum.ts";
+import type { ConsensusState } from "./state.ts";
+
+/**
+ * Appends the entry that raises format and version as far as every member is ready for.
+ *
+ * @returns Its index; null where neither can be raised.
+ */
+export function raise(state: ConsensusState): Index | null {
+  const present = state.membership.latest.configuration;
+  const format = nextFormat(state) ?? present.format;
+  const version = nextVersion(state, format);
+  if (format === present.format && version === null) return null;
+  const raised = withMachineVersion({ ...present, format }, version ?? machineVersionOf(present));
+  const index = appendConfiguration(state, raised);
+  // It changes nobody's part: to a model checker it is an entry like others.
+  state.tracing?.replicate(1);
+  return index;
+}
+
+/** The version that a cluster of this format can have now, if it is a later one; else null. */
+function nextVersion(state: ConsensusState, format: Format): MachineVersion | null {
+  const { configuration } = state.membership.latest;
+  const present = machineVersionOf(configuration);
+  let version = readyVersion(state.formatWord);
+  if (version <= present || format < VERSIONED_FORMAT || isWithoutRoom(state)) return null;
+  for (const member of allMembers(configuration)) {
+    const word = wordOf(state, member);
+    if (word === null) return null;
+    version = Math.min(version, readyVersion(word));
+  }
+  // Who leaves is sent entries until it knows that it does.
+  for (const [id, { leavingIndex }] of state.progress) {
+    const word = leavingIndex === null ? undefined : state.formatWords.get(id);
+    if (word !== undefined) version = Math.min(version, newestOf(word));
+  }
+  return version > present ? version : null;
+}
+
+/** Whom a later version waits for, as this node sees it; nobody where no member has it. */
+export function versionWaits(state: ConsensusState, next: MachineVersion): FormatWait[] {
+  const { configuration } = state.membership.latest;
+  const members = allMembers(configuration).map((member) => ({
+    id: member.id,
+    word: wordOf(state, member),
+  }));
+  if (!members.some(({ word }) => word !== null && newestOf(word) >= next)) return [];
+  return members.flatMap(({ id, word }): FormatWait[] => {
+    if (word === null) return [{ id, reason: UNREACHED }];
+    if (word.formatMax < VERSIONED_FORMAT) return [{ id, reason: OLDER }];
+    if (newestOf(word) < next) {
+      return [{
+        id,
+        reason: `its state machine has no version ${next}: start it with one that has`,
+      }];
+    }
+    if (readyVersion(word) < next) return [{ id, reason: HOLDS_VERSION }];
+    const isHeld = word.holdsFormat && configuration.format < VERSIONED_FORMAT;
+    return isHeld ? [{ id, reason: HOLDS_FORMAT }] : [];
+  });
+}
+
+function newestOf({ machineVersions = ONE_MACHINE_VERSION }: FormatWord): MachineVersion {
+  return machineVersions.newest;
+}
+
+/** The last version that a member agrees to. It holds none that it lacks. */
+export function readyVersion(word: Omit<FormatWord, "instanceId">): MachineVersion {
+  const { oldest, newest } = word.machineVersions ?? ONE_MACHINE_VERSION;
+  return word.holdsVersion === true ? oldest : newest;
+}
