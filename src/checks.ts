@@ -100,7 +100,7 @@ export interface KnownOptions {
 /**
  * Tells of options that a call does not take, such as misspelt ones.
  *
- * @throws {InvalidRequestError} If they are no object, or to pass over one would do harm.
+ * @throws {InvalidRequestError} If they are no object, or one must not be passed over.
  */
 export function checkNames(options: object, known: KnownOptions): void {
   checkObject("the options", options);

@@ -2,9 +2,10 @@
  * The options that the calls of the library take, and what becomes of others: plain JavaScript has
  * no compiler that finds a misspelt one.
  *
- * A program that worked must go on working, so an unknown option is passed over with one warning.
- * It is refused only where it asks for a guard, an end or an amount of a write, which without it
- * would overwrite, delete, or keep for ever what it was meant not to.
+ * A program that worked must go on working, and may well hand the options of its lock to a put. So
+ * an unknown option is passed over with one warning, which says the harm where the option seems to
+ * ask for a guard, an end or an amount of a write. Only a misspelt `dryRun: true` is refused: no
+ * such call has ever done what it was meant to.
  *
  * @module
  */
@@ -13,36 +14,36 @@ import { nearestMatch } from "../config/nearest_match.ts";
 import { InvalidRequestError } from "../errors.ts";
 import { OPTION_WARNINGS_MAX } from "../limits.ts";
 
-/** A wish that a write must not pass over. */
+/** A wish that may do harm where a write passes over it. */
 interface Wish {
   /** What people call it, here or in other stores. */
   readonly words: RegExp;
   /** The options that say it, where a call has them. */
   readonly options: readonly string[];
-  /** What a call without it would do. */
+  /** What a call does without it. */
   readonly harm: string;
 }
 
 const LIFETIME: Wish = {
   words: /^(ttl|expir|lease|life_?time|time_?to_?live|[ep]x$)/i,
   options: ["lifetime"],
-  harm: "the key would never expire",
+  harm: "the key never expires",
 };
 const CONDITION: Wish = {
   words: /^(if|only_?if|unless|cond|compar|expect|prev_?[ver]|(when|revision|cas|nx|xx)$)/i,
   options: ["ifUnchanged", "condition", "compare"],
-  harm: "it would write whatever is there",
+  harm: "it writes whatever is there",
 };
-const DRY_RUN: Wish = { words: /^dry/i, options: ["dryRun"], harm: "it would really write" };
+const DRY_RUN: Wish = { words: /^dry/i, options: ["dryRun"], harm: "it really writes" };
 const AMOUNT: Wish = {
   words: /^(by|delta|step|amount|increment)$/i,
   options: ["amount"],
-  harm: "it would add 1",
+  harm: "it adds 1",
 };
 const RELATION: Wish = {
   words: /^(op|operator|relation|result)$/i,
   options: ["is"],
-  harm: 'it would compare by "="',
+  harm: 'it compares by "="',
 };
 
 /** How some options are written. */
@@ -63,7 +64,7 @@ export function warnOnce(subject: string, message: () => string): void {
  * The options of a call.
  *
  * @param call How messages name it.
- * @param takes Its options, and the wishes that it refuses to pass over.
+ * @param takes Its options, and the wishes whose harm it tells.
  */
 export function knownOptions(
   call: string,
@@ -74,21 +75,32 @@ export function knownOptions(
     const near = nearestMatch(name, names);
     return near === undefined ? `want one of ${names.join(", ")}` : `did you mean ${near}?`;
   };
+  /** Names that were told of: a program may pass one with each of its calls. */
+  const told = new Set<string>();
   const tell: KnownOptions["tell"] = (name, given) => {
-    if (given[name] === undefined) return;
-    for (const { words, options, harm } of given[name] === false ? [] : wishes) {
+    const value = given[name];
+    if (value === undefined) return;
+    if (value && /^dry[-_]?run$/i.test(name) && names.includes("dryRun") && !given.dryRun) {
+      throw new InvalidRequestError(
+        `Cannot use "${name}" in ${call}: there is no such option, and it would really delete; ` +
+          "want dryRun",
+      );
+    }
+    if (told.has(name) || told.size >= OPTION_WARNINGS_MAX) return;
+    told.add(name);
+    const ignored = `The option "${name}" of ${call} is unknown and ignored`;
+    for (const { words, options, harm } of value === false ? [] : wishes) {
       if (!words.test(name) && !isMisspelt(name, options)) continue;
       const own = options.filter((option) => names.includes(option));
       // The program says it the right way too.
       if (own.some((option) => given[option] !== undefined)) continue;
-      const way = own.map((option) => FORMS[option] ?? option).join(" or ");
-      throw new InvalidRequestError(
-        `Cannot use "${name}" in ${call}: there is no such option, and ${harm}; ` +
-          (way === "" ? `want one of ${names.join(", ")}` : `want ${way}`),
-      );
+      const way = own.map((option) => FORMS[option] ?? option).join(" or ") ||
+        `one of ${names.join(", ")}`;
+      warnOnce(`${name} ${harm}`, () => `${ignored}, so ${harm}: want ${way}`);
+      return void warned.add(name);
     }
     // By the name alone, for one call hands its options on to the next.
-    warnOnce(name, () => `The option "${name}" of ${call} is unknown and ignored: ${wanted(name)}`);
+    warnOnce(name, () => `${ignored}: ${wanted(name)}`);
   };
   return { names: new Set(names), tell };
 }

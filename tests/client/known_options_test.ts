@@ -1,68 +1,90 @@
-/** What plain JavaScript gets wrong is told: refused where it does harm, else by one warning. */
+/** What plain JavaScript gets wrong is told by one warning, and does what it did before. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { campaign } from "../../src/client/recipes/election.ts";
 import { acquireLock, lockPlaces, tryLock } from "../../src/client/recipes/lock.ts";
 import { runOnce } from "../../src/client/recipes/once.ts";
+import { warningsOf } from "./warnings.ts";
 
 const SENT = /was sent/;
-const send = (): Promise<never> => Promise.reject(new Error("It was sent"));
+let sent: Uint8Array = new Uint8Array(0);
+function send(bytes: Uint8Array): Promise<never> {
+  sent = bytes;
+  return Promise.reject(new Error("It was sent"));
+}
 const store = new KeyValueClient({ propose: send, query: send });
 
 /** What the compiler would refuse. */
 const js = (value: unknown): never => value as never;
 
+/** Makes each call twice: it goes out, and the first time with this warning. */
+async function assertWarnedOnce(cases: readonly [() => Promise<unknown>, RegExp][]): Promise<void> {
+  for (const [call, message] of cases) {
+    const warnings = await warningsOf(async () => {
+      await assert.rejects(call, SENT);
+      await assert.rejects(call, SENT);
+    });
+    assert.equal(warnings.length, 1, `${message}: ${warnings}`);
+    assert.match(warnings[0]!, message);
+  }
+}
+
 describe("knownOptions", () => {
-  it("refuses what a write would pass over to its harm", async () => {
+  it("says what harm it may do that a write passes over an option", async () => {
     const step = { put: "a", value: "b" };
-    const cases: [() => Promise<unknown>, RegExp][] = [
-      [() => store.put("a", "b", js({ ttl: 5 })), /"ttl" in put.*never expire; want lifetime/],
-      [() => store.put("a", "b", js({ lifetme: {} })), /never expire/],
+    await assertWarnedOnce([
+      [() => store.getItem("a", js({ ttl: 5 })), /"ttl" of a read/],
+      [() => store.put("a", "b", js({ ttl: 5 })), /"ttl" of put.*never expires: want lifetime/],
+      [() => store.put("a", "b", js({ lifetme: {} })), /never expires/],
       [() => store.put("a", "b", js({ ifUnchaged: null })), /want ifUnchanged or condition/],
-      [() => store.put("a", "b", js({ ifUnchanged: undefined })), /ifUnchanged undefined/],
-      [() => store.delete("a", js({ ifUnchanged: undefined })), /ifUnchanged undefined/],
-      [() => store.delete("a", js({ dryRun: true })), /would really write/],
-      [() => store.deletePrefix("a", js({ dryrun: true })), /want dryRun/],
+      [() => store.delete("a", js({ dryRun: true })), /really writes/],
       [() => store.increment("a", js({ by: 5 })), /want amount/],
       [() => store.transaction(js({ if: [], then: [step] })), /want compare/],
-      [() => store.transaction(js({ then: [{ ...step, ttlMs: 5 }] })), /never expire/],
+      [() => store.transaction(js({ then: [{ ...step, ttlMs: 5 }] })), /never expires/],
       [() => store.transaction(js({ compare: [{ key: "a", version: 1, op: ">" }] })), /want is/],
-    ];
-    for (const [call, message] of cases) await assert.rejects(call, message);
+    ]);
+  });
+
+  it("takes ifUnchanged: undefined for no condition, and says so", async () => {
+    await assertWarnedOnce([
+      [() => store.put("a", "b", js({ ifUnchanged: undefined })), /ifUnchanged is undefined/],
+    ]);
+    await assert.rejects(store.delete("a", js({ ifUnchanged: undefined })), SENT);
+    const withUndefined = sent;
+    await assert.rejects(store.delete("a"), SENT);
+    assert.deepEqual(withUndefined, sent);
+  });
+
+  it("refuses a misspelt dry run, which would delete", async () => {
+    await warningsOf(() => assert.rejects(store.deletePrefix("a", js({ dryrun: false })), SENT));
+    await assert.rejects(store.deletePrefix("a", js({ dryrun: true })), /want dryRun/);
+    await assert.rejects(store.deletePrefix("a", js({ dry_run: true })), /want dryRun/);
   });
 
   it("warns once of any other, and goes on", async () => {
-    const { warn } = console;
-    const warnings: string[] = [];
-    console.warn = (text: string) => void warnings.push(text);
-    try {
+    const warnings = await warningsOf(async () => {
       await assert.rejects(store.getItem("a", js({ consistancy: "stale" })), SENT);
       await assert.rejects(store.list("a", js({ consistancy: "stale" })), SENT);
       const lifetime = { type: "ttl", ttlMs: 5_000 };
       await assert.rejects(store.put("a", "b", js({ ttlSeconds: 5, lifetime })), SENT);
-      await assert.rejects(store.put("a", "b", js({ ttl: undefined })), SENT);
-    } finally {
-      console.warn = warn;
-    }
+      await assert.rejects(store.put("a", "b", js({ expires: undefined })), SENT);
+    });
     assert.equal(warnings.length, 2);
     assert.match(warnings[0]!, /"consistancy" .* did you mean consistency\?/);
-    assert.match(warnings[1]!, /"ttlSeconds" of put is unknown and ignored/);
+    assert.match(warnings[1]!, /"ttlSeconds" of put is unknown and ignored: want one of/);
   });
 });
 
 describe("checkLockName", () => {
-  it("refuses a lock without a name, and takes a number for one", async () => {
-    for (const name of [js(undefined), js(null), js({ ttlMs: 5 })]) {
-      const calls = [
-        () => acquireLock(store, name),
-        () => tryLock(store, name),
-        () => lockPlaces(store, name),
-        () => campaign(store, name, "me"),
-        () => runOnce(store, name, { withinMs: 1 }, () => {}),
-      ];
-      for (const call of calls) await assert.rejects(call, /Cannot use the name/);
-    }
-    await assert.rejects(lockPlaces(store, js(42)), SENT);
+  it("warns of a lock without a name, and takes a number for one", async () => {
+    await assertWarnedOnce([
+      [() => acquireLock(store, js(undefined)), /has no name, and is called "undefined"/],
+      [() => tryLock(store, js(null)), /called "null"/],
+      [() => lockPlaces(store, js({ ttlMs: 5 })), /called "\[object Object\]"/],
+      [() => campaign(store, js(NaN), "me"), /called "NaN"/],
+      [() => runOnce(store, "", { withinMs: 1 }, () => {}), /called ""/],
+    ]);
+    assert.deepEqual(await warningsOf(() => assert.rejects(lockPlaces(store, js(42)), SENT)), []);
   });
 });

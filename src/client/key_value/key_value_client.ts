@@ -50,7 +50,7 @@ import {
 } from "../../wire/messages/kv_messages.ts";
 import type { FirstCommand, LaterCommand } from "../../wire/messages/kv_tables.ts";
 import { isWriting } from "../../wire/messages/kv_transaction_codec.ts";
-import { OPTIONS } from "../known_options.ts";
+import { OPTIONS, warnOnce } from "../known_options.ts";
 import {
   clusterOf,
   handOver,
@@ -112,7 +112,7 @@ export interface AnsweredQuery {
 export interface ConditionOptions extends ProposeOptions {
   /**
    * What {@linkcode KeyValueClient.getItem} said of the key: it must not have been written since.
-   * With null it must still not exist. Undefined is refused: leave it out for no condition.
+   * With null it must still not exist. Undefined is no condition, and is warned of once.
    */
   readonly ifUnchanged?: Pick<KvItem, "revision"> | null;
   /** Any other condition, in place of `ifUnchanged`. */
@@ -921,6 +921,10 @@ export function explainNewerCommand(error: unknown): never {
   throw olderNodeError("the leader runs an older raft");
 }
 
+const UNDEFINED_CONDITION = "The option ifUnchanged is undefined, so whatever is there is " +
+  "overwritten or deleted: want what getItem returned, or null for a key that must not exist; " +
+  "leave it out for no condition";
+
 /** The one condition that the options name. */
 function conditionOf(options: ConditionOptions): KvCondition {
   const { ifUnchanged, condition } = options;
@@ -929,11 +933,9 @@ function conditionOf(options: ConditionOptions): KvCondition {
       checkCondition(condition);
       return condition;
     }
-    if (!("ifUnchanged" in options)) return NO_CONDITION;
-    // Such as what a Map has for a key that was never read: to write would overwrite anybody's.
-    const wanted = "what getItem returned, or null for a key that must not exist; leave it out " +
-      "to write whatever is there";
-    throw invalid("ifUnchanged", ifUnchanged, wanted);
+    // A wrapper may hand on what it was not given; or a Map had nothing for a key never read.
+    if ("ifUnchanged" in options) warnOnce("ifUnchanged undefined", () => UNDEFINED_CONDITION);
+    return NO_CONDITION;
   }
   if (condition !== undefined) {
     throw new InvalidRequestError("Cannot use both ifUnchanged and condition: want one of them");

@@ -11,7 +11,7 @@
  *
  * @module
  */
-import { checkNames, invalid } from "../../checks.ts";
+import { checkNames } from "../../checks.ts";
 import { AbortedError, RevisionCompactedError } from "../../errors.ts";
 import type { Clock, Runtime } from "../../runtime/runtime.ts";
 import type { Bytes, BytesOrText, Index } from "../../types.ts";
@@ -69,16 +69,19 @@ export interface LockPlace {
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
- * Refuses what would give all who make the same mistake one lock, such as "undefined". A number,
+ * Warns of what gives all who make the same mistake one lock, such as "undefined". A number,
  * and whatever else has a text of its own, names a lock by that text.
  *
  * @ignore
  */
 export function checkLockName(name: unknown): void {
-  const isNameless = name === undefined || name === null || Number.isNaN(name) ||
-    typeof name === "function" || (typeof name === "object" && `${name}`.startsWith("[object "));
-  if (isNameless) throw invalid("the name", name, 'a string that says what is locked, as "backup"');
-  if (name === "") warnOnce("", () => "The name of a lock is empty: all such locks are one");
+  const text = String(name);
+  const isNameless = name === undefined || name === null || name === "" || Number.isNaN(name) ||
+    typeof name === "function" || (typeof name === "object" && text.startsWith("[object "));
+  if (!isNameless) return;
+  const message = `A lock has no name, and is called "${text}" like all such locks: want a ` +
+    'string that says what is locked, as "backup"';
+  warnOnce(`lock ${text}`, () => message);
 }
 
 /** The key by which a lease has a place in the queue for a lock, as it is read again. */
