@@ -251,13 +251,13 @@ export class PeerConnection {
   /** Sends what was written, and closes; the owner hears nothing more. */
   close(): void {
     this.#isOver = true;
-    if (this.isReached) this.#dial.abandon("close");
+    this.#dial.abandon("close");
   }
 
   /** Closes at once; the owner hears nothing more. */
   abandon(): void {
     this.#isOver = true;
-    if (this.isReached) this.#dial.abandon();
+    this.#dial.abandon();
   }
 
   #takeOver({ stream, reply, decoder, handOver }: AnsweredConnection): void {

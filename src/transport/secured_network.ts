@@ -42,7 +42,12 @@ export async function connectSecured(
   credentials: Credentials,
   options: ConnectOptions,
 ): Promise<ByteStream> {
-  return await network.connect({ ...options, tls: await credentials.latest() });
+  const tls = await credentials.latest();
+  // Whoever has stopped meanwhile must not have the modules of TLS loaded for it.
+  if (options.signal?.aborted === true) {
+    throw new NetworkError("ECANCELED", "The dial was given up");
+  }
+  return await network.connect({ ...options, tls });
 }
 
 /** What a dial ends with where nobody is there, or nobody who can be trusted. */

@@ -472,6 +472,18 @@ describe("PeerLink", () => {
     assert.equal(world.peer.ends.length, 1, "a link that stands is left alone");
   });
 
+  it("calls off the dials that have reached nobody yet when it is closed", async () => {
+    const world = new LinkWorld("called off");
+    const signals: (AbortSignal | undefined)[] = [];
+    // As with a peer that takes the connection and is silent in the handshake of TLS.
+    world.node.network.connect = ({ signal }) => new Promise(() => signals.push(signal));
+    const link = world.link();
+    await world.result(new Promise<void>((resolve) => world.node.clock.setTimer(resolve, 1_000)));
+    link.hurry();
+    link.close();
+    assert.deepEqual(signals.map((signal) => signal?.aborted), [true, true]);
+  });
+
   it("dials no more when it is closed: connected, in a pause, or while dialing", async () => {
     const world = new LinkWorld("close");
     const pausing = world.link();
