@@ -15,6 +15,7 @@ import { WATCH_PROTOCOL } from "../../wire/messages/hello.ts";
 import type { Unnumbered } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
 import type { ProcessHold } from "../pending/process_hold.ts";
+import { formatSpan } from "../pending/request_report.ts";
 import type { OpenWatch, WatchReader } from "../watch_opener.ts";
 import type { OperationOptions } from "./operation.ts";
 import { ReadOperation, type ReadRoute } from "./read_operation.ts";
@@ -30,6 +31,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   readonly #reader: WatchReader;
   readonly #turns: WatchTurns;
   readonly #patienceMs: number;
+  readonly #timeoutMs: number;
   #isServed = false;
   #hasWaitedForTurn = false;
   /** The round in which a node was chosen that is not connected yet; null while there is none. */
@@ -51,6 +53,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     this.#reader = reader;
     this.#turns = options.turns;
     this.#patienceMs = options.patienceMs;
+    this.#timeoutMs = options.timeoutMs;
     this.message = { type: "watch", requestId: 0, consistency, maxAgeMs, watch: NOTHING };
   }
 
@@ -152,12 +155,19 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   }
 
   protected giveUpError(): RaftError {
-    // Where nothing is answered, that is the reason.
+    const busyMs = this.#turns.busyMs(this);
+    const wasBusy = busyMs > this.#timeoutMs / 2;
+    // Where nothing is answered although there was time for it, that is the reason.
     const isLate = this.#hasWaitedForTurn && this.#turns.answeredMs >= this.startedMs;
-    if (!isLate || this.refusal !== null) return this.notAppliedError("the watch was not begun");
-    const message = `The watch was not begun within ${this.elapsed}, as a client begins ` +
-      `${CLIENT_WATCHES_BEGINNING_MAX} at a time and others were ahead: give it more time, or ` +
-      "watch a prefix in place of many keys";
+    if (!(isLate || wasBusy) || this.refusal !== null) {
+      return this.notAppliedError("the watch was not begun");
+    }
+    const turns = `a client begins ${CLIENT_WATCHES_BEGINNING_MAX} at a time`;
+    const why = wasBusy
+      ? `this program was busy for ${formatSpan(busyMs)} when it opened many, and ${turns}`
+      : `${turns} and others were ahead`;
+    const message = `The watch was not begun within ${this.elapsed}, as ${why}: give it more ` +
+      "time, or watch a prefix in place of many keys";
     return new OverloadedError(message, this.causedBy());
   }
 }

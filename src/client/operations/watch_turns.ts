@@ -17,10 +17,14 @@ export class WatchTurns {
   answeredMs = -Infinity;
   readonly #beginning = new Set<Operation>();
   readonly #queue: RequestQueue;
+  readonly #clock: Clock;
   #isAdmitting = false;
+  /** The last stretch in which a program had watches wait; it has no end while that goes on. */
+  #opening: { readonly sinceMs: number; endMs: number | null } | null = null;
 
   /** Nobody has a turn yet. */
   constructor(clock: Clock) {
+    this.#clock = clock;
     this.#queue = new RequestQueue(clock, (late) => late.retry());
   }
 
@@ -28,8 +32,22 @@ export class WatchTurns {
   enter(watch: Operation): boolean {
     if (this.#beginning.size < CLIENT_WATCHES_BEGINNING_MAX) this.#beginning.add(watch);
     if (this.#beginning.has(watch)) return true;
+    if (this.#queue.isEmpty) this.#timeOpening();
     this.#queue.add(watch);
     return false;
+  }
+
+  /** For how long the program went on after one had to wait, if that ended in a watch's time. */
+  busyMs({ startedMs }: Operation): number {
+    if (this.#opening === null) return 0;
+    const endMs = this.#opening.endMs ?? this.#clock.nowMs();
+    return endMs < startedMs ? 0 : endMs - this.#opening.sinceMs;
+  }
+
+  /** Nothing is sent or heard before timers run again. */
+  #timeOpening(): void {
+    const opening = this.#opening = { sinceMs: this.#clock.nowMs(), endMs: null as number | null };
+    this.#clock.setTimer(() => opening.endMs = this.#clock.nowMs(), 0);
   }
 
   /** A watch is served, or has ended. One that ends at once in its turn makes room for the next. */

@@ -104,6 +104,23 @@ describe("KeyValueClient.watch", () => {
     client.close();
   });
 
+  for (const isBusy of [true, false]) {
+    it(`blames ${isBusy ? "the opening of many" : "a silent cluster"} for its time`, async () => {
+      const { cluster, client, store } = await WatchedWorld.start(1);
+      const open = () => store.watch("key", { timeoutMs: 500 }).ready().catch((error) => error);
+      const opened = Array.from({ length: CLIENT_WATCHES_BEGINNING_MAX + 1 }, open);
+      const { clock } = cluster.runtime;
+      const nowMs = clock.nowMs.bind(clock);
+      // The loop that opens them takes its time, in which nothing is sent or heard.
+      if (isBusy) clock.nowMs = () => nowMs() + 600;
+      for (const error of await cluster.settle(Promise.all([opened[0], opened.at(-1)]))) {
+        assert.match(error.message, isBusy ? /busy for 6\d\dms.*2048/ : /^No leader or no quorum/);
+        assert.equal(error instanceof OverloadedError, isBusy);
+      }
+      client.close();
+    });
+  }
+
   it("goes on at another node, in the middle of a revision if need be", async () => {
     const world = await WatchedWorld.start();
     const watch = world.store.watch("key", { from: 5 });
