@@ -74,12 +74,14 @@ export const clusterClient: unique symbol = Symbol.for("raft.clusterClient");
 /**
  * Where a client is told that nobody changes the bytes of the next request before its outcome, so
  * that it needs no copy of them. The request itself goes through `propose` or `query`, which a
- * program may have wrapped.
+ * program may have wrapped. It is no method, as a wrapper that inherits one is not the client.
  */
 export const handOver: unique symbol = Symbol.for("raft.handOver");
 
 /** A proposer that may do without copies. */
-export type TakingProposer = Proposer & { [handOver]?(bytes: Uint8Array): void };
+export type TakingProposer = Proposer & {
+  readonly [handOver]?: { handOver(bytes: Uint8Array): void };
+};
 
 /** Whom to ask for the whole cluster: a node is asked for its client, for it may not lead. */
 export function clusterOf(proposer: Proposer & { readonly [clusterClient]?: Proposer }): Proposer {

@@ -219,6 +219,12 @@ export class RaftClient {
   readonly #timeoutMs: number;
   readonly #runtime: DialingRuntime;
   readonly #sessions = new Set<Session>();
+  /**
+   * Takes the bytes of the next request as they are, from who has encoded them itself.
+   *
+   * @ignore
+   */
+  readonly [handOver]: { handOver(bytes: Uint8Array): void };
   /** By what they ask for: those that no node can serve must not hold up others. */
   readonly #watchTurns = new Map<string, WatchTurns>();
   #turn = 0;
@@ -265,6 +271,8 @@ export class RaftClient {
       clusterName,
       isNameRequired: options.isNameRequired ?? false,
     });
+    const { slab } = this.#scheduler;
+    this[handOver] = { handOver: (bytes) => slab.handOver(bytes) };
   }
 
   /**
@@ -406,15 +414,6 @@ export class RaftClient {
       });
       this.#scheduler.start(operation);
     });
-  }
-
-  /**
-   * Takes the bytes of the next request as they are, for who has encoded them itself.
-   *
-   * @ignore
-   */
-  [handOver](bytes: Uint8Array): void {
-    this.#scheduler.slab.handOver(bytes);
   }
 
   /**

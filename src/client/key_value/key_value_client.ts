@@ -863,14 +863,14 @@ export class KeyValueClient {
 
   #query(query: KvQuery, options: QueryOptions): Promise<QueryOutcome<Uint8Array>> {
     const bytes = encodeKvQuery(query);
-    this.#client[handOver]?.(bytes);
+    this.#client[handOver]?.handOver(bytes);
     return this.#client.query(bytes, options);
   }
 
   /** (Results are put together field by field: spreading costs microseconds on Node 20.) */
   #propose(command: FirstCommand, options: ProposeOptions): Promise<ProposeOutcome> {
     const bytes = encodeKvCommand(command);
-    this.#client[handOver]?.(bytes);
+    this.#client[handOver]?.handOver(bytes);
     // Whoever implements a Proposer may say Uint8Array, and has no shared memory either.
     return this.#client.propose(bytes, options) as Promise<ProposeOutcome>;
   }
@@ -878,7 +878,7 @@ export class KeyValueClient {
   /** The same for a command that an older leader does not know. */
   #proposeLater(command: LaterCommand, options: ProposeOptions): Promise<ProposeOutcome> {
     const bytes = encodeKvCommand(command);
-    this.#client[handOver]?.(bytes);
+    this.#client[handOver]?.handOver(bytes);
     const outcome = this.#client.propose(bytes, options);
     return outcome.catch(explainNewerCommand) as Promise<ProposeOutcome>;
   }

@@ -133,7 +133,7 @@ export class BenchTarget {
   /** The client of a slot, which is handed the request as by a store's client. */
   #clientFor({ number }: LoadSlot, request: Uint8Array): RaftClient {
     const client = this.#clients[number % this.#clients.length]!;
-    client[handOver](request);
+    client[handOver].handOver(request);
     return client;
   }
 }

@@ -1,0 +1,22 @@
+/** A store on a client that a program has wrapped, for traces or retries. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
+import { ShutdownError } from "../../../src/errors.ts";
+
+describe("KeyValueClient on a wrapped client", () => {
+  it("calls no method of it but propose and query", async () => {
+    const client = new RaftClient({ endpoints: ["127.0.0.1:1"] });
+    client.close();
+    const own = { propose: client.propose.bind(client), query: client.query.bind(client) };
+    const heir = Object.assign(Object.create(client), own);
+    const proxy = new Proxy(client, {
+      get: (target, name) => Reflect.get(name in own ? own : target, name),
+    });
+    for (const wrapped of [heir, proxy]) {
+      await assert.rejects(new KeyValueClient(wrapped).put("a", "b"), ShutdownError);
+      await assert.rejects(new KeyValueClient(wrapped).getItem("a"), ShutdownError);
+    }
+  });
+});
