@@ -92,6 +92,8 @@ export function checkObject(name: string, value: unknown, wanted: string = "an o
 
 /** The options that a call takes: client/known_options.ts has them. */
 export interface KnownOptions {
+  /** How messages name the call. */
+  readonly call: string;
   readonly names: ReadonlySet<string>;
   /** Tells of an option that is none of them: by a warning, or by throwing. */
   tell(name: string, options: Readonly<Record<string, unknown>>): void;

@@ -9,7 +9,7 @@
  *
  * @module
  */
-import type { KnownOptions } from "../checks.ts";
+import { checkNames, type KnownOptions } from "../checks.ts";
 import { nearestMatch } from "../config/nearest_match.ts";
 import { InvalidRequestError } from "../errors.ts";
 import { OPTION_WARNINGS_MAX } from "../limits.ts";
@@ -102,7 +102,19 @@ export function knownOptions(
     // By the name alone, for one call hands its options on to the next.
     warnOnce(name, () => `${ignored}: ${wanted(name)}`);
   };
-  return { names: new Set(names), tell };
+  return { call, names: new Set(names), tell };
+}
+
+/** Tells of the options of a call that has always passed over what is no object. */
+export function tellOfOptions(options: unknown, known: KnownOptions): void {
+  if (typeof options === "object") return checkNames(options ?? {}, known);
+  const message = () => `The options of ${known.call} are no object, and ignored`;
+  warnOnce(`options of ${known.call}`, message);
+}
+
+/** Tells of unknown names in the option `tls`, which is an object. */
+export function tellOfTls(tls: object): void {
+  checkNames(tls, "ca" in tls ? OPTIONS.tlsTexts : OPTIONS.tlsFiles);
 }
 
 /** Whether a name is nearly one of some long ones; short words are near to too many. */
@@ -139,6 +151,8 @@ function handedOn(known: KnownOptions): KnownOptions {
 /** The options of each call. */
 export const OPTIONS = {
   client: taking("RaftClient", CLIENT, ["isNameRequired"]),
+  tlsTexts: taking("tls", ["ca", "certificate", "key", "serverName"]),
+  tlsFiles: taking("tls", ["directory", "caFile", "certificateFile", "keyFile"]),
   propose: handedOn(taking("propose", PROPOSE)),
   query: handedOn(taking("query", QUERY)),
   request: taking("this call", REQUEST),

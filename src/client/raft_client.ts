@@ -52,7 +52,7 @@ import {
 import { openSnapshot } from "./administration/open_snapshot.ts";
 import type { SnapshotDownload } from "./administration/snapshot_download.ts";
 import { securedRuntime } from "./connections/secured_runtime.ts";
-import { OPTIONS } from "./known_options.ts";
+import { OPTIONS, tellOfTls } from "./known_options.ts";
 import type { Leader } from "./operations/leader_operation.ts";
 import {
   EventsOperation,
@@ -262,7 +262,10 @@ export class RaftClient {
     const clusterId = options.clusterId ?? "";
     checkText("clusterName", clusterName);
     checkText("clusterId", clusterId);
-    if (tls !== undefined) checkTlsSource(tls);
+    if (tls !== undefined) {
+      checkTlsSource(tls);
+      tellOfTls(tls);
+    }
     this.#runtime = securedRuntime(runtime ?? detectDialingRuntime(), tls);
     this.#scheduler = new RequestScheduler(this.#runtime, {
       endpoints,

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { checkNames, checkOptions, takeBytes } from "../checks.ts";
+import { checkOptions, takeBytes } from "../checks.ts";
 import {
   AbortedError,
   InvalidRequestError,
@@ -21,7 +21,7 @@ import type { Clock, TimerHandle } from "../runtime/runtime.ts";
 import { makeSessionCommandId, SessionControl } from "../state_machine/exactly_once/command_id.ts";
 import type { Index } from "../types.ts";
 import type { QueryOutcome } from "../wire/messages/client_messages.ts";
-import { OPTIONS } from "./known_options.ts";
+import { OPTIONS, tellOfOptions } from "./known_options.ts";
 import type { Abortable, AbortWatch } from "./pending/abort_watch.ts";
 import { Fifo } from "../collections/fifo.ts";
 import { formatSpan } from "./pending/request_report.ts";
@@ -217,7 +217,7 @@ export class Session implements Proposer {
    * expires by itself.
    */
   async close(options: RequestOptions = {}): Promise<void> {
-    checkNames(options, OPTIONS.request);
+    tellOfOptions(options, OPTIONS.request);
     if (this.#end !== null) return;
     this.stop();
     await this.#control(SessionControl.close, options).catch(() => {});

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { checkNames, checkObject, checkOptions, isBytes, takeBytes } from "../checks.ts";
+import { checkObject, checkOptions, isBytes, takeBytes } from "../checks.ts";
 import type { MembershipOutcome, TransferOutcome } from "../client/administration/membership.ts";
-import { OPTIONS } from "../client/known_options.ts";
+import { OPTIONS, tellOfOptions } from "../client/known_options.ts";
 import {
   clusterClient,
   type ProposeOptions,
@@ -272,7 +272,7 @@ export class Raft extends EventTarget implements Proposer {
    */
   ready(readiness: Readiness = "leader", options: WaitOptions = {}): Promise<void> {
     // What is no object is refused by the promise.
-    checkNames(Object(options), OPTIONS.request);
+    if (typeof options === "object") tellOfOptions(options, OPTIONS.request);
     return this.#node.ready(readiness, options);
   }
 
@@ -450,7 +450,7 @@ export class Raft extends EventTarget implements Proposer {
    * ```
    */
   status(options: Pick<StatusOptions, "activity"> = {}): NodeStatus {
-    checkNames(options, OPTIONS.status);
+    tellOfOptions(options, OPTIONS.status);
     const { activity = false } = options;
     const status = this.#node.status();
     return nodeStatusOf(activity ? { ...status, activity: this.#node.activity() } : status);
@@ -482,7 +482,7 @@ export class Raft extends EventTarget implements Proposer {
    * ```
    */
   stop(options: StopOptions = {}): Promise<void> {
-    checkNames(options ?? {}, OPTIONS.stop);
+    tellOfOptions(options, OPTIONS.stop);
     return this.#node.stop(options);
   }
 

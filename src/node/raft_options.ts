@@ -16,9 +16,10 @@ import {
   checkText,
   checkWord,
   invalid,
+  type KnownOptions,
   type NumberRange,
 } from "../checks.ts";
-import { knownOptions } from "../client/known_options.ts";
+import { knownOptions, tellOfTls } from "../client/known_options.ts";
 import type { Tracer } from "../consensus/tracing.ts";
 import type { NodeSettings } from "../driver/driver_options.ts";
 import { InvalidRequestError } from "../errors.ts";
@@ -397,6 +398,14 @@ const ETCD = knownOptions("etcd", {
     "usage",
   ] satisfies (keyof EtcdOptions)[],
 });
+const LISTEN = knownOptions("listen", { names: ["host", "port"] });
+const PEER = knownOptions("a peer", { names: ["id", "address"] });
+const FORMATIONS: Readonly<Record<ClusterFormation["kind"], KnownOptions>> = {
+  bootstrap: knownOptions('formation "bootstrap"', { names: ["kind"] }),
+  peers: knownOptions('formation "peers"', { names: ["kind", "peers"] }),
+  join: knownOptions('formation "join"', { names: ["kind", "endpoints", "learner"] }),
+  existing: knownOptions('formation "existing"', { names: ["kind"] }),
+};
 
 /**
  * Warns of options that a program gives and no node takes.
@@ -425,12 +434,17 @@ export function checkNodeOptions(options: NodeOptions): void {
   if (advertise !== undefined && !isChosen) checkAddress("advertise", advertise);
   if (clusterName !== undefined) checkText("clusterName", clusterName);
   if (version !== undefined) checkText("version", version);
-  if (options.tls !== undefined) checkTlsSource(options.tls);
+  checkNames(listen, LISTEN);
+  if (options.tls !== undefined) {
+    checkTlsSource(options.tls);
+    tellOfTls(options.tls);
+  }
   if (options.etcd !== undefined) checkEtcd(options);
   checkFormation(options.formation);
   checkNumbers(options);
   for (const other of options.otherAddresses ?? []) {
     checkObject("otherAddresses", other, 'objects such as { address: "10.0.0.1:7238" }');
+    checkNames(other, PEER);
     const { id = 1, address } = other;
     checkNumber("an id of otherAddresses", id, { min: 1, isInteger: true });
     checkAddress("an address of otherAddresses", address);
@@ -460,6 +474,7 @@ function checkEtcd({ etcd, stateMachine }: NodeOptions): void {
 function checkFormation(formation: ClusterFormation): void {
   checkObject("formation", formation, 'an object such as { kind: "bootstrap" }');
   checkWord("formation.kind", formation.kind, ["bootstrap", "peers", "join", "existing"]);
+  checkNames(formation, FORMATIONS[formation.kind]);
   if (formation.kind === "join") {
     checkList("formation.endpoints", formation.endpoints);
     for (const endpoint of formation.endpoints) checkAddress("formation.endpoints", endpoint);
@@ -469,6 +484,7 @@ function checkFormation(formation: ClusterFormation): void {
   checkList("formation.peers", peers);
   for (const peer of peers) {
     checkObject("a peer", peer, 'an object such as { id: 1, address: "10.0.0.1:7238" }');
+    checkNames(peer, PEER);
     const { id, address } = peer;
     checkNumber("the id of a peer", id, { min: 1, isInteger: true });
     checkAddress("the address of a peer", address);

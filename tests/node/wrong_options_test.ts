@@ -4,7 +4,8 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { KeyValueClient, Raft, RaftClient, RaftError } from "../../mod.ts";
+import { acquireLock, keepLease, KeyValueClient, Raft, RaftClient, RaftError } from "../../mod.ts";
+import { warningsOf } from "../client/warnings.ts";
 
 const parent = await mkdtemp(join(tmpdir(), "raft-options-"));
 const good = {
@@ -87,6 +88,43 @@ describe("wrong options", () => {
     for (const [wrong, expected] of options) {
       assert.match(await told(() => Raft.start({ ...good, ...wrong } as Anything)), expected);
     }
+  });
+
+  it("inside of tls, formation and listen are warned of", async () => {
+    const peers = [{ id: 1, address: "a:1", voter: false }];
+    const cases: readonly (readonly [Anything, RegExp])[] = [
+      [{ listen: { ...good.listen, hots: "a" } }, /"hots" of listen .* did you mean host/],
+      [{ formation: { kind: "join", endpoints: ["a:1"], lerner: true } }, /mean learner/],
+      [{ formation: { kind: "bootstrap", peers } }, /"peers" of formation "bootstrap"/],
+      [{ formation: { kind: "peers", peers } }, /"voter" of a peer/],
+      [{ tls: { directory: "a", certFile: "b" } }, /"certFile" of tls/],
+      [{ tls: { ca: "", certificate: "", key: "", servername: "a" } }, /mean serverName/],
+    ];
+    for (const [given, expected] of cases) {
+      const start = () => Raft.start({ ...good, ...given, segmentBytes: 1 });
+      assert.match(`${await warningsOf(() => told(start))}`, expected);
+    }
+    const tls: Anything = { directory: "a", cafile: "b" };
+    const warnings = await warningsOf(() => new RaftClient({ endpoints: ["a:1"], tls }).close());
+    assert.match(`${warnings}`, /"cafile" of tls .* did you mean caFile/);
+  });
+
+  it("that are no object are passed over where they always were", async () => {
+    const raft: Anything = await Raft.start({ ...good, dataPath: join(parent, "3") } as Anything);
+    const warnings = await warningsOf(async () => {
+      try {
+        await raft.ready("leader");
+        const store = new KeyValueClient(raft);
+        await (await acquireLock(store, "a", null as Anything)).release();
+        await (await keepLease(store, 5_000 as Anything)).release();
+        assert.equal(raft.status(0).role, "leader");
+        // As in process.on("SIGTERM", raft.stop.bind(raft)).
+        await raft.stop("SIGTERM");
+      } finally {
+        await raft.stop();
+      }
+    });
+    assert.match(warnings[0]!, /options of keepLease are no object/);
   });
 
   it("of a running node say who is in the way", async () => {

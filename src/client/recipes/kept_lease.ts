@@ -7,7 +7,6 @@
  *
  * @module
  */
-import { checkNames } from "../../checks.ts";
 import { NoQuorumError, RaftError, UnknownOutcomeError } from "../../errors.ts";
 import { detectRuntime } from "../../runtime/detect.ts";
 import type { Clock, Runtime, TimerHandle } from "../../runtime/runtime.ts";
@@ -15,7 +14,7 @@ import type { Index } from "../../types.ts";
 import type { KvLease } from "../../wire/messages/kv_messages.ts";
 import { LeaseNotFoundError } from "../key_value/key_value_answer.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
-import { OPTIONS } from "../known_options.ts";
+import { OPTIONS, tellOfOptions } from "../known_options.ts";
 import type { ProposeOptions } from "../proposer.ts";
 
 /** How long a lease lives without a renewal unless the user says otherwise, in milliseconds. */
@@ -286,7 +285,7 @@ export async function keepLease(
   store: LeaseStore,
   options: KeepLeaseOptions = {},
 ): Promise<KeptLease> {
-  checkNames(options, OPTIONS.keepLease);
+  tellOfOptions(options, OPTIONS.keepLease);
   const { clock } = options.runtime ?? await detectRuntime();
   const { leaseId, ttlMs = TTL_MS, signal, timeoutMs } = options;
   const send = { signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };

@@ -11,14 +11,13 @@
  *
  * @module
  */
-import { checkNames } from "../../checks.ts";
 import { AbortedError, RevisionCompactedError } from "../../errors.ts";
 import type { Clock, Runtime } from "../../runtime/runtime.ts";
 import type { Bytes, BytesOrText, Index } from "../../types.ts";
 import type { KvEntry } from "../../wire/messages/kv_messages.ts";
 import { ConditionFailedError, LeaseNotFoundError } from "../key_value/key_value_answer.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
-import { OPTIONS, warnOnce } from "../known_options.ts";
+import { OPTIONS, tellOfOptions, warnOnce } from "../known_options.ts";
 import type { QueryOptions, RequestOptions } from "../proposer.ts";
 import { keepLease, type KeptLease, type LeaseStore, revokeReleased } from "./kept_lease.ts";
 
@@ -415,7 +414,7 @@ export async function acquireLock(
   options: LockOptions = {},
 ): Promise<HeldLock> {
   checkLockName(name);
-  checkNames(options, OPTIONS.lock);
+  tellOfOptions(options, OPTIONS.lock);
   return (await take(store, name, { ...options, isPatient: true }))!;
 }
 
@@ -437,7 +436,7 @@ export async function tryLock(
   options: LockOptions = {},
 ): Promise<HeldLock | null> {
   checkLockName(name);
-  checkNames(options, OPTIONS.lock);
+  tellOfOptions(options, OPTIONS.lock);
   const { signal } = options;
   await revokeReleased(store, { signal });
   // Where many try at once, most need not write for that.
