@@ -1,0 +1,39 @@
+/**
+ * The first release of a state machine that counts what is in stock, with a mistake: it hands out
+ * what is not there. second.ts mends that while the cluster runs.
+ *
+ * Usage: raft start --id 1 --bootstrap --state-machine first.ts
+ *
+ * In another terminal: raft propose "add 5", raft propose "take 7" and raft query all.
+ */
+import { joinChunks, type StateMachine } from "raft";
+
+const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
+const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
+
+export default class Stock implements StateMachine {
+  #state = { count: 0 };
+
+  /** What it does not know stays out of the log: the commands of later releases too. */
+  refusal(command: Uint8Array): string | null {
+    return /^(add|take) \d+$/.test(decode(command)) ? null : "want: add N, or take N";
+  }
+
+  apply(command: Uint8Array): Uint8Array {
+    const [verb, amount] = decode(command).split(" ");
+    this.#state.count += verb === "add" ? Number(amount) : -Number(amount);
+    return this.query();
+  }
+
+  query(): Uint8Array {
+    return encode(this.#state);
+  }
+
+  *takeSnapshot(): Generator<Uint8Array, void> {
+    yield encode(this.#state);
+  }
+
+  async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    this.#state = JSON.parse(decode(await joinChunks(chunks)));
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * The second release of first.ts. As version 1 it does all that the first did, the mistake too; as
+ * version 2 it hands out only what is there, and takes the new command "reserve".
+ *
+ * Usage: raft start --id 1 --bootstrap --state-machine second.ts
+ *
+ * Start it on the data of first.ts, node by node: docs/VERSIONS.md tells the steps.
+ */
+import { type ApplyContext, joinChunks, type Versioned, type VersionedStateMachine } from "raft";
+
+const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
+const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
+
+export default class Stock implements VersionedStateMachine {
+  readonly machineVersions = { oldest: 1, newest: 2 };
+  #state: { count: number; reserved?: number } = { count: 0 };
+
+  versionOf(command: Uint8Array): number {
+    return decode(command).startsWith("reserve ") ? 2 : 1;
+  }
+
+  /** Until then answers and snapshots are those of the first release, without the new field. */
+  upgrade(): void {
+    this.#state.reserved = 0;
+  }
+
+  refusal(command: Uint8Array): string | null {
+    return /^(add|take|reserve) \d+$/.test(decode(command)) ? null : "want: add, take or reserve N";
+  }
+
+  apply(command: Uint8Array, { version }: Versioned<ApplyContext>): Uint8Array {
+    const [verb, text] = decode(command).split(" ");
+    const amount = Number(text);
+    const state = this.#state;
+    if (version >= 2 && verb !== "add" && amount > state.count) return encode("not enough");
+    state.count += verb === "add" ? amount : -amount;
+    if (verb === "reserve") state.reserved! += amount;
+    return this.query();
+  }
+
+  query(): Uint8Array {
+    return encode(this.#state);
+  }
+
+  *takeSnapshot(): Generator<Uint8Array, void> {
+    yield encode(this.#state);
+  }
+
+  async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    this.#state = JSON.parse(decode(await joinChunks(chunks)));
+  }
+}
