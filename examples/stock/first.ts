@@ -11,6 +11,7 @@ import { joinChunks, type StateMachine } from "raft";
 const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
+/** A command is `add N` or `take N`. */
 export default class Stock implements StateMachine {
   #state = { count: 0 };
 

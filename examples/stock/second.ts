@@ -11,6 +11,7 @@ import { type ApplyContext, joinChunks, type Versioned, type VersionedStateMachi
 const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
+/** A command is `add N`, `take N` or `reserve N`. */
 export default class Stock implements VersionedStateMachine {
   readonly machineVersions = { oldest: 1, newest: 2 };
   #state: { count: number; reserved?: number } = { count: 0 };
