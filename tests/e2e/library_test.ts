@@ -301,7 +301,11 @@ describe("Raft with a state machine of the application", () => {
         await raft.ready("leader");
         await assert.rejects(raft.propose(bytes("x")), { applied: "unknown" });
         const { error } = await raft.stopped;
-        assert.equal(error?.message, "Cannot apply entry 3: The journal is full");
+        assert.ok(error !== null);
+        assert.match(
+          error.message,
+          /^Cannot apply entry 3: The journal is full \(a command of 1 byte, request raft-\w+\)$/,
+        );
         assert.equal((error.cause as Error).message, "The journal is full");
         await assert.rejects(raft.propose(bytes("y")), { code: "shutdown", cause: error });
         const message = `The client was closed: its node failed: ${error.message}`;
