@@ -117,6 +117,7 @@ export type { ClientBounds } from "./src/driver/requests/client_shares.ts";
 export type { ConnectionBounds } from "./src/node/port/connection_limits.ts";
 export type { StopOptions, StopReason } from "./src/node/raft_node.ts";
 export type {
+  AlarmEvent,
   AppliedEvent,
   LeaderEvent,
   ListenerOptions,
@@ -171,6 +172,7 @@ export type {
   NodeStatus,
   RaftStatus,
   StatusMember,
+  StuckNode,
 } from "./src/wire/messages/node_status.ts";
 export type {
   NodeActivity,

@@ -289,6 +289,31 @@ struct StatusAnswer {
 
   machine @28 :MachineStatus;
   # The versions of the state machine; null where neither this node's nor that of a peer says any.
+
+  stuck @29 :List(StuckNode);
+  # What is known of the nodes that are stuck; each has an alarm as well.
+
+  code @30 :Text;
+  # As in the hello.
+
+  warnings @31 :List(Text);
+  # Notes that take nothing from the health of the cluster; older builds count every note against it.
+}
+
+struct StuckNode {
+  # A node whose state machine has failed at an entry.
+
+  nodeId @0 :UInt64;
+  # The node.
+
+  index @1 :UInt64;
+  # The entry.
+
+  reason @2 :Text;
+  # What the entry is, who sent it, and what the machine threw, for people.
+
+  passed @3 :List(Storage.MemberId);
+  # The members that are known to have applied the entry.
 }
 
 struct MachineStatus {
@@ -418,7 +443,7 @@ enum NodeRole {
 }
 
 struct Alarm {
-  # A node whose state differs from that of others.
+  # A node whose state differs from that of others, or which is stuck.
 
   nodeId @0 :UInt64;
   # The node that differs from a majority; 0 where no majority says which one is right.

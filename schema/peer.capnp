@@ -120,6 +120,10 @@ struct Hello {
 
   holdsVersion @19 :Bool;
   # True while the version in force is to stay as it is, for the dialer's sake.
+
+  code @20 :Text;
+  # Of a node with a state machine of the application's: what tells its code from other code, as
+  # "WAY SUM NAME". Sums are compared only where they were made in the same way.
 }
 
 enum CallerRole {
@@ -204,6 +208,7 @@ struct HelloReply {
   machineOldest @14 :UInt16;
   machineNewest @15 :UInt16;
   holdsVersion @16 :Bool;
+  code @17 :Text;
   # As in the hello.
 }
 

@@ -80,6 +80,19 @@ struct Identity {
   renumberTo @18 :UInt64;
   # Not 0 from when the directory was made the start of a new cluster until the node has started: the
   # index that the last entry gets then, so that no revision of the old cluster is given out again.
+
+  codes @19 :List(CodeRun);
+  # The code that has written the log, ascending, where the state machine says no versions.
+}
+
+struct CodeRun {
+  # A stretch of the log that one code of the application has written.
+
+  firstIndex @0 :UInt64;
+  # Its first entry; it ends where the next one begins.
+
+  code @1 :Text;
+  # As in the hello of peer.capnp.
 }
 
 struct Member {

@@ -14,6 +14,7 @@
 import { hostOf } from "./address.ts";
 import { counted } from "./counted.ts";
 import type { Address, ClusterId, Index, NodeId } from "./types.ts";
+import { isOrAre, namedNodes } from "./counted.ts";
 
 /**
  * What people are told: the same to all, or to who writes a program (options, methods) other words
@@ -191,7 +192,8 @@ export const NO_REVISIONS_FIX =
 export const RECOVERING_FIX = "run raft recover apply again";
 
 /** For a sound directory that is to forget what its node has promised. */
-export const REJOIN_UNNEEDED_FIX = "start the node as it is, or do it anyway: --force";
+export const REJOIN_UNNEEDED_FIX = "start the node as it is, or do it anyway: --force; for one " +
+  "that is stuck at an entry which others have applied: --force --keep-nothing";
 
 /** For a directory that has no room beside it for a copy of what is good. */
 export const REJOIN_ROOM_FIX: readonly string[] = [
@@ -656,8 +658,12 @@ export function holdsFormatFix(id: NodeId): Words {
   };
 }
 
+/** Why a member that is away keeps the cluster from the next format or version. */
+export const UNREACHED = "it is not connected: start it; remove it only if it is gone for good";
+
 /** Why a member keeps the cluster from the next version of its state machine. */
-export const HOLDS_VERSION = "it was started to hold the version: start it without that";
+export const HOLDS_VERSION =
+  "it was started with --hold-version (holdVersion in a program): start it without";
 
 /** For a program that lacks a version which is in force. */
 export const NEWER_MACHINE_FIX: readonly Words[] = [
@@ -687,15 +693,44 @@ export interface PastEntry {
 
 /** Whether any node has got past the entry at which one is stuck, and what follows from that. */
 export function stuckAdvice({ passed, unknown }: PastEntry): string {
+  const have = (ids: readonly NodeId[]): string => ids.length === 1 ? "has" : "have";
   if (passed.length > 0) {
-    return `Node ${passed.join(", ")} has got past that entry, and may have answered it: start ` +
-      "this node with code that applies it in the same way; if it runs that code, have it rejoin";
+    return `${namedNodes(passed, "Node")} ${have(passed)} got past that entry, and may have ` +
+      "answered it: start each stuck node with code that applies it in the same way. If it stays " +
+      "stuck with that code, stop it and have it rejoin; with the command line: raft recover " +
+      "rejoin --force --keep-nothing --data DIR";
   }
   if (unknown.length > 0) {
-    return `Whether node ${unknown.join(", ")} has got past that entry is not known: find out ` +
-      "before you change what the entry does";
+    return `Whether ${namedNodes(unknown)} ${have(unknown)} got past that entry is not known: ` +
+      "find out before you change what the entry does";
   }
   return "No node has got past that entry: start one node after another with code that takes it";
+}
+
+/** The alarm about nodes that are stuck at one entry. */
+export function stuckMessage(
+  ids: readonly NodeId[],
+  { reason, ...past }: PastEntry & { readonly reason: string },
+): string {
+  return `${namedNodes(ids, "Node")} ${isOrAre(ids.length)} stuck. ${reason}. ${stuckAdvice(past)}`;
+}
+
+/** The parts of the alarm about one stuck node, wherever a text ends with it; else null. */
+export function parseStuckMessage(text: string): { reason: string; advice: string } | null {
+  const [, reason, advice] =
+    /Node \d+ is stuck\. ([^]*)\. ((?:No node|Whether nodes?|Nodes?) [^.]*got past that entry.*)$/
+      .exec(text) ?? [];
+  return reason === undefined || advice === undefined ? null : { reason, advice };
+}
+
+/** For a node whose state machine says no versions, and meets other code than its own. */
+export const OTHER_CODE_FIX =
+  "if the rules have changed, go back and make the change a new version of machineVersions; if " +
+  'not, machineVersions = { oldest: 1, newest: 1 } says so; "raft rehearse" tells which it is';
+
+/** The command that ends the need of a member's log and snapshot for older rules. */
+export function endNeedFix(ids: readonly NodeId[]): string {
+  return ids.map((id) => `raft snapshot trigger ${id}`).join("; ");
 }
 
 /** For a disk without room for more of the log. */
@@ -794,8 +829,10 @@ export const SEE_STATUS_FIX: Words = {
 };
 
 /** For a node whose state differs from that of a majority since the entry `index`. */
-export function deviationMessage(id: NodeId, index: Index): string {
-  return `${deviation(id, index)}. Stop it, run "raft recover rejoin --data DIR" on its data ` +
+export function deviationMessage(id: NodeId, index: Index, whatRuns = ""): string {
+  return `${
+    deviation(id, index)
+  }${whatRuns}. Stop it, run "raft recover rejoin --data DIR" on its data ` +
     "directory, and start it again";
 }
 

@@ -12,3 +12,8 @@ export function wordFor(count: number, what: string): string {
 export function isOrAre(count: number): string {
   return count === 1 ? "is" : "are";
 }
+
+/** Nodes by their ids: `node 1`, `nodes 1, 2`; `word` begins a sentence as `Node`. */
+export function namedNodes(ids: readonly number[], word = "node"): string {
+  return `${wordFor(ids.length, word)} ${ids.join(", ")}`;
+}

@@ -453,3 +453,11 @@ export class StorageError extends RaftError {
   /** Nothing took effect. */
   override readonly applied = "no";
 }
+
+/** Where something was thrown: the first lines of its stack. */
+export function placesOf(thrown: unknown): string[] {
+  const stack = (thrown as Partial<Error> | null)?.stack;
+  if (typeof stack !== "string") return [];
+  return stack.split("\n").map((line) => line.trim()).filter((line) => line.startsWith("at "))
+    .slice(0, 3);
+}

@@ -400,6 +400,12 @@ export const MACHINE_VERSION_MAX = 65_535;
 /** How much a node tells the others of why it is stuck, in characters. */
 export const STUCK_REASON_LENGTH_MAX = 1_000;
 
+/** How many stretches of its log a data directory remembers the code of. */
+export const CODE_RUNS_KEPT = 8;
+
+/** How much is told and kept of the name of a code, in characters. */
+export const CODE_NAME_LENGTH_MAX = 100;
+
 /** Of how many entries a node remembers what it and the others found. */
 export const STATE_HASHES_KEPT = 16;
 

@@ -203,3 +203,9 @@ export interface JsonObject {
 
 /** The largest index, term or id that may appear in a message or a file. */
 export const INTEGER_MAX = Number.MAX_SAFE_INTEGER;
+
+/**
+ * What tells the code of an application's state machine from other code: `WAY SUM NAME`. Sums say
+ * something only of those that were made in the same way; the name is for people.
+ */
+export type Code = string;

@@ -67,6 +67,8 @@ type InCommandsOnly =
   | "ETCD_LEFT_OUT"
   | "ETCD_WAY_IN"
   | "HOLDS_FORMAT"
+  | "HOLDS_VERSION"
+  | "parseStuckMessage"
   | "movedFix"
   | "NO_DIRECTORY_FIX"
   | "NO_REVISIONS_FIX"
@@ -126,12 +128,15 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   foreignLinksFix: advice.foreignLinksFix(7),
   FORMATION_FIX: advice.FORMATION_FIX,
   holdsFormatFix: [advice.holdsFormatFix(3)],
-  HOLDS_VERSION: [advice.HOLDS_VERSION],
+  UNREACHED: [advice.UNREACHED],
   NEWER_MACHINE_FIX: advice.NEWER_MACHINE_FIX,
   olderRulesFix: advice.olderRulesFix("every node"),
   stuckAdvice: [[[], []], [[], [2]], [[2], [2]]].map(([passed, unknown]) =>
     advice.stuckAdvice({ passed: passed!, unknown: unknown! })
   ),
+  stuckMessage: [advice.stuckMessage([1, 2], { reason: "Why", passed: [], unknown: [] })],
+  OTHER_CODE_FIX: [advice.OTHER_CODE_FIX],
+  endNeedFix: [advice.endNeedFix([1, 2])],
   FORMER_CLUSTER_FIX: [advice.FORMER_CLUSTER_FIX],
   idInUse: holders.map((holder) => advice.idInUse(holder)),
   idInUseFix: holders.flatMap((holder) => advice.idInUseFix(holder, { member: "a:1", start })),

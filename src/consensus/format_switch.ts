@@ -12,7 +12,7 @@
  *
  * @module
  */
-import { HOLDS_FORMAT } from "../advice.ts";
+import { HOLDS_FORMAT, UNREACHED } from "../advice.ts";
 import { type Format, FORMAT_MIN, type Member, type NodeId } from "../types.ts";
 import type { FormatWord } from "./input.ts";
 import { allMembers } from "./quorum.ts";
@@ -24,9 +24,6 @@ export interface FormatWait {
   /** Why, and what ends that, for people. */
   readonly reason: string;
 }
-
-/** Why a member is waited for of which nothing is heard. */
-export const UNREACHED = "it is not connected: start it; remove it only if it is gone for good";
 
 /** Why one is that does not read what it takes. */
 export const OLDER = "it runs an older raft: upgrade it";

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { HOLDS_FORMAT, HOLDS_VERSION } from "../advice.ts";
+import { HOLDS_FORMAT, HOLDS_VERSION, UNREACHED } from "../advice.ts";
 import {
   type Format,
   type Index,
@@ -17,14 +17,7 @@ import {
   VERSIONED_FORMAT,
   withMachineVersion,
 } from "../types.ts";
-import {
-  type FormatWait,
-  isWithoutRoom,
-  nextFormat,
-  OLDER,
-  UNREACHED,
-  wordOf,
-} from "./format_switch.ts";
+import { type FormatWait, isWithoutRoom, nextFormat, OLDER, wordOf } from "./format_switch.ts";
 import type { FormatWord } from "./input.ts";
 import { appendConfiguration } from "./own_entries.ts";
 import { allMembers } from "./quorum.ts";

@@ -97,6 +97,8 @@ export interface DriverNode {
   saveFormat(format: Format): Promise<void>;
   /** Notes that the state here differs from that of the others since this entry. */
   deviates(index: Index): void;
+  /** There is another alarm by the end of this turn. */
+  alarmed?(): void;
   /** The driver has ended, as it could not go on; called once. */
   failed(error: Error): void;
 }

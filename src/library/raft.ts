@@ -230,8 +230,8 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Listens to what happens in this node: who leads, who belongs to the cluster, what is applied.
-   * Nothing is told of what was so before: see {@linkcode Raft.leader} and {@linkcode Raft.status}.
+   * Listens to what happens in this node: who leads, who belongs to the cluster, what is applied,
+   * and alarms. But for those nothing is told of what was so before: see {@linkcode Raft.status}.
    * What a listener throws is logged, and harms nothing.
    *
    * @example
@@ -239,6 +239,8 @@ export class Raft extends EventTarget implements Proposer {
    * raft.addEventListener("leader", ({ leader, isOwn }) => {
    *   console.log(isOwn ? "this node leads" : `${leader?.id ?? "nobody"} leads`);
    * });
+   * // A program that is to end where its state machine fails; the others lose its vote then.
+   * raft.addEventListener("alarm", ({ isOwn, isStuck }) => isOwn && isStuck && raft.stop());
    * ```
    */
   override addEventListener<Name extends RaftEventName>(

@@ -46,7 +46,15 @@ import type { StateMachine } from "../state_machine/state_machine.ts";
 import type { SnapshotReader, StoredSnapshot } from "../storage/snapshots/snapshot_store.ts";
 import type { RaftStorage } from "../storage/stores.ts";
 import type { GreetedConnection } from "../transport/transport.ts";
-import type { Address, Index, LogTimeMs, MemberChangeRequest, NodeId } from "../types.ts";
+import {
+  type Address,
+  type Index,
+  type LogTimeMs,
+  MACHINE_VERSION_MIN,
+  machineVersionOf,
+  type MemberChangeRequest,
+  type NodeId,
+} from "../types.ts";
 import type { Consistency, QueryFreshness, ToldEvent } from "../wire/messages/client_messages.ts";
 import type { Hello, HelloReply } from "../wire/messages/hello.ts";
 import type { NodeActivity } from "../wire/messages/node_activity.ts";
@@ -134,6 +142,8 @@ export class RaftNode implements ServedNode {
   #resolveStopped: (reason: StopReason) => void = () => {};
   /** The journal lacks the latest members. */
   #areMembersUntold = true;
+  /** The version of the state machine that is no news. */
+  #toldVersion = MACHINE_VERSION_MIN;
   /** Answers clients of etcd; null where nobody is to. */
   #etcd: Gateway | null = null;
   /** Lets another node have the state machine. */
@@ -197,6 +207,7 @@ export class RaftNode implements ServedNode {
       node.#endService = await beginService(node.#stateMachine);
       const parts = { gate: node.#gate, logger: node.#node.logger };
       node.#startPosition = await restoreState(runtime, storage, parts);
+      await node.#peers.code.begin();
       await options.observer?.opened(nodeStart(storage));
       await port.listen((hello) => node.helloReply(hello));
       await chooseAddress(node.#node);
@@ -382,13 +393,11 @@ export class RaftNode implements ServedNode {
 
   /** How things stand, as this node sees them. */
   status(): RaftStatus {
-    return this.#running === null
-      ? formingStatus(this.#node, this.#birth)
-      : runningStatus(this.#node, this.#running, [
-        ...this.#members.notes,
-        ...this.#named.notes,
-        ...this.#storeRoom?.notes ?? [],
-      ]);
+    if (this.#running === null) return formingStatus(this.#node, this.#birth);
+    return runningStatus(this.#node, this.#running, {
+      notes: [...this.#members.notes, ...this.#named.notes, ...this.#storeRoom?.notes ?? []],
+      warnings: this.#peers.code.notes,
+    });
   }
 
   /**
@@ -621,10 +630,12 @@ export class RaftNode implements ServedNode {
         },
         saveFormat: (format) => this.#members.saveFormat(format),
         deviates: (index) => this.#members.deviates(index),
+        alarmed: () => this.news?.changed("alarm"),
         failed: (error) => void this.#end(error),
       },
     });
     this.#node.running = { consensus, driver, gate: this.#gate };
+    this.#toldVersion = this.#members.inForce.machineVersion;
     this.#members.follow();
     driver.start();
     const { stopped } = this;
@@ -657,6 +668,11 @@ export class RaftNode implements ServedNode {
       return { id, address, voter: isVoter(configuration, id) };
     });
     this.#node.logger.note("members", "The members are known", { index, members, drained, format });
+    const machineVersion = machineVersionOf(configuration);
+    if (machineVersion <= this.#toldVersion) return;
+    this.#toldVersion = machineVersion;
+    const fields = { event: "machine_version", machineVersion, index };
+    this.#node.logger.info("The version of the state machine is raised", fields);
   }
 
   #isReady(readiness: Readiness): boolean {

@@ -46,7 +46,14 @@ import type { Log } from "../storage/log/log.ts";
 import type { ObjectStore } from "../storage/snapshots/object_store.ts";
 import { checkTlsSource, type TlsSource } from "../transport/credentials.ts";
 import type { GreetedConnection } from "../transport/transport.ts";
-import { type Address, type Format, FORMAT_MAX, FORMAT_MIN, type NodeId } from "../types.ts";
+import {
+  type Address,
+  type Code,
+  type Format,
+  FORMAT_MAX,
+  FORMAT_MIN,
+  type NodeId,
+} from "../types.ts";
 import type { Hello, MachineWord } from "../wire/messages/hello.ts";
 import type { ConnectionBounds } from "./port/connection_limits.ts";
 
@@ -206,12 +213,22 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds {
   /** Brings the place of the snapshots; the same holds as for `openLog`. */
   readonly openSnapshots?: (directory: DataDirectory) => Promise<ObjectStore>;
   /**
-   * Takes log lines. Unless given there are none, and the console is told what ends the node, and
-   * what a listener throws.
+   * Takes log lines. Unless given there are none, and the console is told what ends the node, what
+   * a listener throws, the first alarm, and the first warning of other code.
    */
   readonly logger?: Logger;
-  /** The version that the node tells its peers and clients. */
+  /**
+   * The version that the node tells its peers and clients. With a state machine that says no
+   * `machineVersions` it stands for the code: the node warns where another one has written its log,
+   * or runs on a peer.
+   */
   readonly version?: string;
+  /**
+   * What stands for the code in place of `version`.
+   *
+   * @ignore
+   */
+  readonly code?: Code;
   /**
    * What `raft start` was told: the nodes that it names, also where `formation` has none as there
    * is a cluster already, and the flags that the same node would need in any other cluster.
@@ -379,6 +396,7 @@ const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> =
   openSnapshots: true,
   logger: true,
   version: true,
+  code: true,
   commandLine: true,
   serveClient: true,
   tracer: true,

@@ -9,7 +9,6 @@ import type { Consensus } from "../consensus/consensus.ts";
 import type { DriverLoop } from "../driver/driver_loop.ts";
 import type { LeaderHint } from "../driver/requests/requests.ts";
 import { Journal } from "../observability/journal.ts";
-import { silentLogger } from "../observability/logger.ts";
 import type { Clock, Runtime } from "../runtime/runtime.ts";
 import type { CommandGate } from "../state_machine/exactly_once/command_gate.ts";
 import type { DataDirectory } from "../storage/directory/data_directory.ts";
@@ -61,7 +60,7 @@ export class ThisNode {
     this.storage = parts.storage;
     this.port = parts.port;
     this.owner = parts.owner;
-    this.logger = new Journal(parts.options.logger ?? silentLogger, this.clock);
+    this.logger = new Journal(parts.options.logger, this.clock);
     this.port.limitReports.logger = this.logger;
     this.timing = timingOf(parts.options);
     this.#startedAtMs = this.clock.nowMs();

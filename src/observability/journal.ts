@@ -10,10 +10,13 @@
 import { EVENT_CHARACTERS_MAX, EVENTS_KEPT } from "../limits.ts";
 import type { Clock } from "../runtime/runtime.ts";
 import type { ToldEvent } from "../wire/messages/client_messages.ts";
-import type { LogFields, Logger } from "./logger.ts";
+import { type LogFields, type Logger, silentLogger } from "./logger.ts";
 
 /** An event as it is kept. */
 type KeptEvent = Omit<ToldEvent, "ageMs"> & { readonly atMs: number };
+
+/** The events that the console is told of where a program wants no log lines. */
+const URGENT_EVENTS = ["alarm", "other_code"];
 
 /** A logger that remembers events, and hands every line on. */
 export class Journal implements Logger {
@@ -21,12 +24,15 @@ export class Journal implements Logger {
   readonly #clock: Clock;
   #events: KeptEvent[] = [];
   #last = 0;
+  /** What the console is yet to hear of, once. */
+  readonly #urgent: Set<string>;
   /** Those who wait for an event. */
   readonly #waiters = new Set<() => void>();
 
   /** Creates a journal that remembers nothing yet. */
-  constructor(logger: Logger, clock: Clock) {
-    this.#logger = logger;
+  constructor(logger: Logger | undefined, clock: Clock) {
+    this.#logger = logger ?? silentLogger;
+    this.#urgent = new Set(logger === undefined ? URGENT_EVENTS : []);
     this.#clock = clock;
   }
 
@@ -101,6 +107,7 @@ export class Journal implements Logger {
     const { event, ...rest } = fields;
     if (typeof event !== "string") return fields;
     this.note(event, message, rest);
+    if (this.#urgent.delete(event)) console.error(`${message}:`, rest);
     return rest;
   }
 }

@@ -13,6 +13,7 @@ import type {
   NodeReadings,
   RaftReadings,
 } from "./node_readings.ts";
+import { isStuckAlarm } from "../wire/messages/node_status.ts";
 
 /** What is read for one answer. */
 export interface MetricReadings extends NodeReadings {
@@ -69,8 +70,13 @@ export interface Alarm {
 export const alarms: readonly Alarm[] = [
   {
     name: "state_divergence",
-    help: "states differ that should be equal; every node says it, of any other",
-    isRaised: ({ status }) => status.alarms.length > 0,
+    help: "states differ; every node says it, of any other",
+    isRaised: ({ status }) => status.alarms.some((alarm) => !isStuckAlarm(status, alarm)),
+  },
+  {
+    name: "stuck",
+    help: "this node cannot apply an entry",
+    isRaised: (_, { isStuck }) => isStuck,
   },
   {
     name: "deviates",
@@ -79,7 +85,7 @@ export const alarms: readonly Alarm[] = [
   },
   {
     name: "disk_full",
-    help: "there is no room for more of the log: this node takes no commands",
+    help: "there is no room for the log: this node takes no commands",
     isRaised: (_, { isFull }) => isFull,
   },
   {
@@ -94,7 +100,7 @@ export const alarms: readonly Alarm[] = [
   },
   {
     name: "store_full",
-    help: "the store has reached its quota: it refuses writes until keys are deleted",
+    help: "the store has reached its quota: it refuses writes",
     isRaised: ({ quota }) => quota?.fullness === 2,
   },
   {
@@ -104,7 +110,7 @@ export const alarms: readonly Alarm[] = [
   },
   {
     name: "snapshot_unusable",
-    help: "within the last hour a snapshot could not be read or had rotted; it was replaced",
+    help: "a bad snapshot was replaced within the last hour",
     isRaised: (_, { snapshots }) => snapshots.recentlyUnusable,
   },
   {
@@ -114,12 +120,12 @@ export const alarms: readonly Alarm[] = [
   },
   {
     name: "snapshot_not_received",
-    help: "a snapshot of the leader could not be stored within the last minute",
+    help: "a snapshot of the leader was not stored within the last minute",
     isRaised: (_, { snapshots }) => snapshots.notReceived,
   },
   {
     name: "certificate_due",
-    help: "the certificate or its authority ends soon, or the new one cannot be used",
+    help: "the certificate or its authority ends soon, or the new one is bad",
     isRaised: ({ certificate }) => certificate?.isDue ?? false,
   },
 ];
@@ -237,7 +243,12 @@ export const metricCatalogue: readonly Metric[] = [
   gauge("raft_notes", {
     help: "Notes of the node for people; raft status shows them",
     worry: "not 0 for long",
-    value: ({ status }) => status.notes.length,
+    value: ({ status }) => status.notes.length + (status.warnings?.length ?? 0),
+  }),
+  gauge("raft_machine_version", {
+    help: "The version in force",
+    worry: "it stays after a release",
+    value: ({ status }) => status.machine?.version ?? null,
   }),
   {
     type: "gauge",

@@ -8,18 +8,19 @@
  *
  * `/readyz` and `/livez` are for what starts and restarts nodes, and ask for no leader: who starts
  * the second node only when the first is ready would wait for ever, and a restart brings no quorum
- * back. A node is ready while it takes connections, and alive from before it reads its disk,
- * however long that takes, until it has stopped.
+ * back. A node is ready while it takes connections and is not stuck, and alive from before it reads
+ * its disk, however long that takes, until it has stopped.
  *
  * @module
  */
+import { alarmMessages } from "../client/administration/cluster_alarms.ts";
 import { type HttpAnswer, JSON_TYPE, TEXT_TYPE } from "../gateways/http/calls.ts";
 import { MetricsPage } from "../gateways/metrics_page.ts";
 import type { NodeReadings } from "../observability/node_readings.ts";
 import type { ProcessUsage } from "../runtime/process.ts";
 import type { Address, NodeId } from "../types.ts";
 import type { ToldEvent } from "../wire/messages/client_messages.ts";
-import type { StatusMember } from "../wire/messages/node_status.ts";
+import { isStuckAlarm, type StatusMember } from "../wire/messages/node_status.ts";
 import { PageGuard } from "./page_guard.ts";
 import type { PageRequest } from "./page_server.ts";
 
@@ -72,7 +73,7 @@ export class NodePages {
       case "/health":
         return this.#healthPage();
       case "/readyz":
-        return this.#probePage(this.#options.readings() === null ? this.#starting : null);
+        return this.#probePage(this.#unready);
       case "/livez":
         return this.#probePage(null);
       case "/status":
@@ -91,6 +92,12 @@ export class NodePages {
 
   get #starting(): string {
     return this.#options.waiting?.() ?? STARTING;
+  }
+
+  get #unready(): string | null {
+    const readings = this.#options.readings();
+    if (readings === null) return this.#starting;
+    return readings.raft?.isStuck ? "the node is stuck at an entry: see /health" : null;
   }
 
   async #metricsPage(): Promise<HttpAnswer> {
@@ -139,7 +146,7 @@ function json(status: number, document: unknown): HttpAnswer {
 
 /** How a node is, as far as it can say alone. */
 function judgeNode({ status, raft }: NodeReadings): NodeHealth {
-  const reasons = [...status.alarms.map(({ message }) => message), ...status.notes];
+  const reasons = [...alarmMessages([status]), ...status.notes];
   if (raft === null) return { status: "no_quorum", reasons, serves: false };
   if (status.leaderId === 0) {
     return { status: "no_quorum", reasons: ["no leader is known", ...reasons], serves: false };
@@ -152,6 +159,7 @@ function judgeNode({ status, raft }: NodeReadings): NodeHealth {
 /** The status of one node in the form of `raft status -o json`, which asks all of them. */
 function statusDocument(status: NodeReadings["status"]): Readonly<Record<string, unknown>> {
   const { nodeId, clusterName, clusterId, leaderId, leaderAddress, term, commitIndex } = status;
+  const { machine } = status;
   return {
     cluster: clusterName,
     clusterId,
@@ -164,12 +172,14 @@ function statusDocument(status: NodeReadings["status"]): Readonly<Record<string,
     configurationIndex: status.configurationIndex,
     joint: status.joint,
     transferTarget: status.transferTarget === 0 ? null : status.transferTarget,
-    notes: status.notes.map((note) => `node ${nodeId}: ${note}`),
-    alarms: status.alarms.map(({ nodeId: node, index, message }) => ({
-      node: node === 0 ? null : node,
-      index,
-      message,
+    notes: [...status.notes, ...status.warnings ?? []].map((note) => `node ${nodeId}: ${note}`),
+    alarms: status.alarms.map((alarm) => ({
+      node: alarm.nodeId || null,
+      index: alarm.index,
+      message: alarm.message,
+      ...(isStuckAlarm(status, alarm) && { stuck: true }),
     })),
+    ...(machine && { machine: { version: machine.version, waits: machine.waits } }),
     format: status.format,
     formatWaits: status.formatWaits,
     drained: status.drained,

@@ -244,6 +244,13 @@ export interface UserModuleOptions {
   readonly library: () => Promise<object>;
 }
 
+/** The checksum of a module's code. */
+export interface ModuleSum {
+  /** How it was made, in one word: sums of different ways say nothing of each other. */
+  readonly way: string;
+  readonly sum: number;
+}
+
 /** The room in a file system. */
 export interface DiskSpace {
   readonly freeBytes: number;
@@ -322,6 +329,8 @@ export interface HostProcess {
   onExit(callback: () => void): () => void;
   /** Imports a module; rejects with what it throws, or what the runtime says of its text. */
   importModule(options: UserModuleOptions): Promise<Readonly<Record<string, unknown>>>;
+  /** Sums up the code of a module that could be imported, with what it imports. */
+  sumModule(options: UserModuleOptions): Promise<ModuleSum>;
   /** Starts a child. */
   spawn(options: SpawnOptions): ChildProcess;
   /**

@@ -5,9 +5,11 @@
  */
 import { APPEND_BYTES_MAX } from "../limits.ts";
 import {
+  type Configuration,
   EntryKind,
   type Index,
   MACHINE_VERSION_MIN,
+  type MachineVersion,
   machineVersionOf,
   type MachineVersions,
 } from "../types.ts";
@@ -16,9 +18,37 @@ import type { Log } from "./log/log.ts";
 import { recordEnd, recordKind } from "./log/record.ts";
 import type { SnapshotMeta } from "./snapshots/snapshot_format.ts";
 
+/** What decides it of a log. */
+interface LogOutline {
+  readonly configurations: readonly { index: Index; configuration: Configuration }[];
+  /** The index of the first command or tick; null where there is none. */
+  readonly firstForMachine: Index | null;
+}
+
 /**
  * From the version of the snapshot, or without one from that of the first entry for the machine, to
  * the last one in the log; null where any machine will do.
+ */
+export function versionsNeededBy(
+  { configurations, firstForMachine: first }: LogOutline,
+  snapshot: SnapshotMeta | null,
+): MachineVersions | null {
+  const versionBefore = (end: Index): MachineVersion => {
+    const found = configurations.findLast(({ index }) => index < end);
+    return found === undefined ? MACHINE_VERSION_MIN : machineVersionOf(found.configuration);
+  };
+  const last = versionBefore(Infinity);
+  if (snapshot !== null) {
+    const oldest = machineVersionOf(snapshot.configuration);
+    return { oldest, newest: Math.max(oldest, last) };
+  }
+  // A cluster that has formed from a list has the first version until its leader raises it.
+  if (first === null) return last === MACHINE_VERSION_MIN ? null : { oldest: last, newest: last };
+  return { oldest: versionBefore(first), newest: last };
+}
+
+/**
+ * The same of a log that a node has opened.
  *
  * @param log As it was opened; unless `isExact` no entry is read, and the first may be any.
  */
@@ -27,32 +57,27 @@ export async function neededVersions(
   snapshot: SnapshotMeta | null,
   { isExact }: { readonly isExact: boolean },
 ): Promise<MachineVersions | null> {
-  const raises = log.recovery.configurations
+  const configurations = log.recovery.configurations
     .filter(({ index }) => index <= log.lastIndex)
-    .map(({ index, payload }) => ({
-      index,
-      version: machineVersionOf(decodeConfiguration(payload)),
-    }));
-  const last = raises.at(-1)?.version ?? MACHINE_VERSION_MIN;
-  if (snapshot !== null) {
-    const oldest = machineVersionOf(snapshot.configuration);
-    return { oldest, newest: Math.max(oldest, last) };
-  }
-  const first = isExact ? await firstForMachine(log) : log.firstIndex;
-  // A cluster that has formed from a list has the first version until its leader raises it.
-  if (first === null) return last === MACHINE_VERSION_MIN ? null : { oldest: last, newest: last };
-  const oldest = raises.findLast(({ index }) => index < first)?.version ?? MACHINE_VERSION_MIN;
-  return { oldest, newest: last };
+    .map(({ index, payload }) => ({ index, configuration: decodeConfiguration(payload) }));
+  const first = isExact && snapshot === null ? await firstForMachine(log, log) : log.firstIndex;
+  return versionsNeededBy({ configurations, firstForMachine: first }, snapshot);
 }
 
-/** The index of the first command or tick; null where there is none. */
-async function firstForMachine(log: Log): Promise<Index | null> {
-  const { lastIndex } = log;
-  for (let index = log.firstIndex; index <= lastIndex;) {
+/** Whether an entry of this kind is given to the state machine. */
+export function isForMachine(kind: EntryKind): boolean {
+  return kind === EntryKind.command || kind === EntryKind.tick;
+}
+
+/** The index of the first command or tick in a stretch of the log; null where there is none. */
+export async function firstForMachine(
+  log: Log,
+  { firstIndex, lastIndex }: Pick<Log, "firstIndex" | "lastIndex">,
+): Promise<Index | null> {
+  for (let index = firstIndex; index <= lastIndex;) {
     const { bytes } = await log.read({ firstIndex: index, lastIndex, bytesMax: APPEND_BYTES_MAX });
     for (let offset = 0; offset < bytes.length; offset = recordEnd(bytes, offset), index += 1) {
-      const kind = recordKind(bytes, offset);
-      if (kind === EntryKind.command || kind === EntryKind.tick) return index;
+      if (isForMachine(recordKind(bytes, offset))) return index;
     }
   }
   return null;

@@ -9,6 +9,7 @@ import type {
   LineEditorOptions,
   LinePipe,
   MachineFacts,
+  ModuleSum,
   OutputStream,
   Partner,
   PartnerLine,
@@ -204,6 +205,10 @@ export class FakeHost implements HostProcess {
 
   importModule({ path }: UserModuleOptions): Promise<Readonly<Record<string, unknown>>> {
     return this.modules.get(path)!();
+  }
+
+  sumModule(): Promise<ModuleSum> {
+    return Promise.resolve({ way: "fake", sum: 0x3b8ba7c7 });
   }
 
   spawn(): ChildProcess {

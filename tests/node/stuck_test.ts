@@ -35,10 +35,29 @@ describe("a node that cannot apply an entry", () => {
       ),
     );
     assert.deepEqual(alarmsAt(world, 3).map(({ node }) => node), IDS);
-    assert.match(world.node(3).text, /"stack":"Error: no such command: double/);
+    assert.match(world.node(3).text, /"thrown":"at [^"]*release_world\.ts:\d+/);
     world.kill(3);
     await world.pass(5_000);
     assert.match(ownAlarm(world, 1), /Whether node 3 has got past that entry is not known/);
+  });
+
+  it("tells each listener of each alarm once, one that comes late too", async () => {
+    const world = await ReleaseWorld.founded("listens", () => silentRelease(1));
+    const listen = (): string[] => {
+      const heard: string[] = [];
+      world.node(2).raft!.addEventListener("alarm", ({ alarm, isOwn, isStuck }) => {
+        heard.push(`${alarm.node} ${isOwn} ${isStuck}`);
+      });
+      return heard;
+    };
+    const early = listen();
+    await assert.rejects(world.send("double"));
+    await world.pass(1_000);
+    const all = ["1 false true", "2 true true", "3 false true"];
+    assert.deepEqual(early.toSorted((a, b) => a.localeCompare(b)), all);
+    const late = listen();
+    await world.pass(1_000);
+    assert.deepEqual([early.toSorted((a, b) => a.localeCompare(b)), late], [all, all]);
   });
 
   it("serves no read, command or snapshot", async () => {

@@ -98,7 +98,7 @@ describe("the version of a state machine", () => {
     const world = await ReleaseWorld.founded("held", () => silentRelease(1));
     for (const id of IDS) await world.deploy(id, release(1, 2), { holdVersion: id === 1 });
     await world.send(50);
-    assert.match(String(waitsAt(world, 2)), /^1: it was started to hold the version/);
+    assert.match(String(waitsAt(world, 2)), /^1: it was started with --hold-version \(holdVersion/);
     for (const id of IDS) await world.result(world.node(id).raft!.triggerSnapshot());
     for (const id of [3, 2, 1]) await world.deploy(id, silentRelease(1));
     assert.equal(await world.send(50), 100);

@@ -149,7 +149,10 @@ describe("wrong options", () => {
       await refuseNull(raft, ["propose", "query", "changeMembership", "triggerSnapshot", "ready"]);
       const listen = (type: Anything, listener: Anything = () => {}) => () =>
         raft.addEventListener(type, listener);
-      assert.match(await told(listen("leaders")), /event "leaders": want "leader", "members" or/);
+      assert.match(
+        await told(listen("leaders")),
+        /"leaders": want "leader", "members", "applied" or/,
+      );
       assert.match(await told(listen("leader", "log")), /the listener "log": want a function/);
     } finally {
       await raft.stop();

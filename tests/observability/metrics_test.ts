@@ -32,7 +32,8 @@ function withSnapshots(fields: Partial<SnapshotReadings>): NodeReadings {
 
 describe("loadPrometheusMetrics", () => {
   it("writes every metric of the catalogue with its type and help", async () => {
-    const parsed = parsePrometheusText(await textOf(nodeReadings()));
+    const machine = { version: 2, oldest: 1, newest: 2, needed: 1, waits: [] };
+    const parsed = parsePrometheusText(await textOf(nodeReadings({ status: { machine } })));
     assert.deepEqual(
       [...parsed].map(([name, { type, help }]) => ({ name, type, help })),
       metricCatalogue.map(({ name, type, help }) => ({ name, type, help })),
@@ -101,6 +102,16 @@ describe("loadPrometheusMetrics", () => {
       [
         "state_divergence",
         nodeReadings({ status: { alarms: [{ nodeId: 2, index: 7, message: "states differ" }] } }),
+      ],
+      [
+        "stuck",
+        nodeReadings({
+          status: {
+            alarms: [{ nodeId: 1, index: 7, message: "is stuck" }],
+            stuck: [{ nodeId: 1, index: 7, reason: "", passed: [] }],
+          },
+          raft: raftReadings({ isStuck: true }),
+        }),
       ],
       ["deviates", nodeReadings({ raft: raftReadings({ deviates: true }) })],
       ["disk_full", nodeReadings({ raft: raftReadings({ isFull: true }) })],

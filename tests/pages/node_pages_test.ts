@@ -43,6 +43,8 @@ describe("NodePages", () => {
     const forming = nodeReadings({ status: { leaderId: 0 }, raft: null });
     assert.deepEqual(await probe(pagesOf(null)), [503, 200]);
     assert.deepEqual(await probe(pagesOf(forming)), [200, 200]);
+    const stuck = nodeReadings({ raft: raftReadings({ isStuck: true }) });
+    assert.deepEqual(await probe(pagesOf(stuck)), [503, 200]);
     const stopped = { readings: () => forming, usage: () => null, hasStopped: () => true };
     assert.deepEqual(await probe(new NodePages(stopped)), [503, 503]);
   });

@@ -8,7 +8,13 @@ import { isOfTwoClusters, TWO_CLUSTERS_FIX } from "../../advice.ts";
 import type { MemberStatus } from "../../client/administration/ask_every_member.ts";
 import type { StatusOfAllOptions } from "../../client/raft_client.ts";
 import { DeniedError, InvalidRequestError, RaftError } from "../../errors.ts";
-import { type ClusterView, drainedNote, viewCluster } from "./cluster_view.ts";
+import {
+  type ClusterView,
+  drainedNote,
+  isStuck,
+  type MemberView,
+  viewCluster,
+} from "./cluster_view.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { surveyTimes } from "./survey_times.ts";
@@ -58,7 +64,7 @@ export function votersText({ reachable, count, needed }: ClusterView["voters"]):
  */
 export function judgeHealth(view: ClusterView): Health {
   const { voters, leader, leaderContactAgeMs } = view;
-  const alarms = view.alarms.map(({ message }) => message);
+  const alarms = view.alarmMessages;
   const drained = view.drained.map(drainedNote);
   // A flag that names another cluster takes nothing from this one: scripts that wait for it go on.
   const others = view.notes.filter(isOfTwoClusters).filter((one) =>
@@ -74,10 +80,18 @@ export function judgeHealth(view: ClusterView): Health {
     const age = `leader ${leader.id} heard from no majority for ${leaderContactAgeMs}ms`;
     return { status: "no_quorum", reasons: [age, ...reasons] };
   }
+  if (isAllStuck(view)) return { status: "no_quorum", reasons: [ALL_STUCK, ...reasons] };
   return { status: troubles.length === 0 ? "healthy" : "degraded", reasons };
 }
 
 const NO_LEADER = "no leader";
+const ALL_STUCK = "every voter that answers is stuck: nobody can write";
+
+/** Whether no voter is left that could serve. */
+export function isAllStuck(view: ClusterView): boolean {
+  const able = ({ id, voter, reachable }: MemberView) => voter && reachable && !isStuck(view, id);
+  return view.stuck.length > 0 && !view.members.some(able);
+}
 
 /** The exit codes of `raft health`. */
 export const HEALTH_EXITS: Readonly<Record<Health["status"], ExitCode>> = {
@@ -128,7 +142,9 @@ export async function checkHealth(
     if (error instanceof InvalidRequestError || error instanceof DeniedError) {
       return { ...health, view };
     }
-    const reasons = [`a linearizable read failed: ${error.message}`, ...health.reasons];
+    // The error would repeat the alarm.
+    const why = view.stuck.length > 0 ? "" : `: ${error.message}`;
+    const reasons = [`a linearizable read failed${why}`, ...health.reasons];
     return { status: "no_quorum", reasons, view };
   }
   return { ...health, view };

@@ -3,18 +3,28 @@
  *
  * @module
  */
+import { OTHER_CODE_FIX, stuckMessage } from "../../advice.ts";
 import type { MemberStatus } from "../../client/administration/ask_every_member.ts";
+import {
+  alarmMessages,
+  differenceAlarms,
+  stuckEntries,
+  type StuckEntry,
+} from "../../client/administration/cluster_alarms.ts";
+import { namedNodes } from "../../counted.ts";
 import { DeniedError } from "../../errors.ts";
 import { type Address, FORMAT_MIN, type NodeId } from "../../types.ts";
-import type {
-  Alarm,
-  FormatWait,
-  NodeStatus,
-  StatusMember,
+import {
+  type Alarm,
+  alarmOf,
+  type FormatWait,
+  type NodeStatus,
+  type StatusMember,
 } from "../../wire/messages/node_status.ts";
 import { denialAdvice } from "../errors/denial_advice.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { unanswered } from "../errors/unanswered.ts";
+import { type MachineView, viewMachine } from "./machine_view.ts";
 
 /** What a member does, as far as anybody knows. */
 export type MemberRole = NodeStatus["role"] | "unknown";
@@ -62,6 +72,14 @@ export interface ClusterView {
   readonly notes: readonly string[];
   /** What somebody must act upon: each once, whoever raises it. */
   readonly alarms: readonly Alarm[];
+  /** The same for people, with one for each entry of `stuck` at the end. */
+  readonly alarmMessages: readonly string[];
+  /** The entries at which nodes are stuck. */
+  readonly stuck: readonly StuckEntry[];
+  /** What takes nothing from the health: each once, with the nodes that say it. */
+  readonly warnings: readonly string[];
+  /** The versions of the state machine; null where it says none. */
+  readonly machine: MachineView | null;
   /** How many voters there are, and how many of them answered and have a vote. */
   readonly voters: { readonly count: number; readonly reachable: number; readonly needed: number };
   /** How long ago a majority confirmed the leader, in milliseconds; null without a leader. */
@@ -204,12 +222,16 @@ export function viewCluster(statuses: readonly MemberStatus[]): ClusterView {
     notes: [
       // Somebody is there who is not meant, be it in the place of a member.
       ...statuses.flatMap(({ error }) => error instanceof DeniedError ? [error.message] : []),
-      ...answers.flatMap(({ nodeId, notes }) => notes.map((note) => `node ${nodeId}: ${note}`)),
+      ...answers.flatMap(({ nodeId, notes, warnings = [] }) =>
+        notes.filter((note) => !warnings.includes(note)).map((note) => `node ${nodeId}: ${note}`)
+      ),
       ...silentLeader(chosen, answers),
       ...deadLinks(chosen, answers),
       ...otherMachines(chosen, answers),
     ],
-    alarms: uniqueAlarms(answers),
+    ...viewAlarms(answers),
+    warnings: uniqueWarnings(answers),
+    machine: viewMachine(chosen, answers),
     // A node of an older program says nothing of formats, and has the first one.
     format: chosen.configurationIndex === 0 ? 0 : Math.max(chosen.format, FORMAT_MIN),
     formatWaits: chosen.formatWaits,
@@ -236,6 +258,10 @@ function otherMachines(chosen: NodeStatus, answers: readonly NodeStatus[]): stri
     const { program, name } = machineOf(answer);
     // Programs that use the library name their versions as they like.
     if (program !== right.program || name === right.name) return [];
+    // Nodes that tell their code compare it themselves, and older ones sum it up in another way.
+    const told = [answer, chosen].filter(({ code }) => code !== undefined).length;
+    const fileOf = (name: string): string => name.replace(/\.[0-9a-f]{8}$/, "");
+    if (told === 2 || told === 1 && fileOf(name) === fileOf(right.name)) return [];
     return `node ${answer.nodeId} runs ${name}, and node ${chosen.nodeId} ${right.name}: their ` +
       "states differ unless both do the same; start all with the same --state-machine";
   });
@@ -270,14 +296,33 @@ function misses(from: NodeStatus, to: NodeStatus): boolean {
   return from.members.some(({ id, reachable }) => id === to.nodeId && !reachable);
 }
 
-/** Each alarm once, with the first entry that anybody saw it at. */
-function uniqueAlarms(answers: readonly NodeStatus[]): Alarm[] {
-  const byNode = new Map<NodeId, Alarm>();
-  for (const alarm of answers.flatMap(({ alarms }) => alarms)) {
-    const known = byNode.get(alarm.nodeId);
-    if (known === undefined || alarm.index < known.index) byNode.set(alarm.nodeId, alarm);
-  }
-  return [...byNode.values()].sort((a, b) => a.nodeId - b.nodeId);
+/** Each alarm once, with all that anybody knows of it. */
+function viewAlarms(
+  answers: readonly NodeStatus[],
+): Pick<ClusterView, "alarms" | "alarmMessages" | "stuck"> {
+  const stuck = stuckEntries(answers);
+  const ofStuck = stuck.flatMap(({ nodes, index, ...entry }) =>
+    nodes.map((nodeId) => ({ nodeId, index, message: stuckMessage([nodeId], entry) }))
+  );
+  const alarms = [...differenceAlarms(answers), ...ofStuck].map(alarmOf);
+  return { alarms, alarmMessages: alarmMessages(answers), stuck };
+}
+
+/** The way out that several warnings end with is told once, behind them. */
+function uniqueWarnings(answers: readonly NodeStatus[]): string[] {
+  const sorted = [...answers].sort((a, b) => a.nodeId - b.nodeId);
+  const all = [...new Set(sorted.flatMap(({ warnings = [] }) => warnings))];
+  const ending = `; ${OTHER_CODE_FIX}`;
+  const told = all.map((warning) => {
+    const tellers = sorted.filter(({ warnings }) => warnings?.includes(warning));
+    return `${namedNodes(tellers.map(({ nodeId }) => nodeId))}: ${warning.replace(ending, "")}`;
+  });
+  return all.some((warning) => warning.endsWith(ending)) ? [...told, OTHER_CODE_FIX] : told;
+}
+
+/** Whether a node is stuck at an entry. */
+export function isStuck({ stuck }: Pick<ClusterView, "stuck">, id: NodeId): boolean {
+  return stuck.some(({ nodes }) => nodes.includes(id));
 }
 
 /** Whether a member votes, in a word: `soon` for one that will once it has caught up or come in. */

@@ -11,12 +11,20 @@ import { checkHealth, type Health, HEALTH_EXITS } from "../cluster/cluster_healt
 import {
   changesUnderWay,
   type ClusterView,
+  isStuck,
   type MemberView,
   viewCluster,
   voteOf,
 } from "../cluster/cluster_view.ts";
+import {
+  type MachineView,
+  type MemberMachine,
+  needNotes,
+  waitNotes,
+} from "../cluster/machine_view.ts";
 import { repeatTimes, surveyTimes } from "../cluster/survey_times.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
+import type { JsonObject } from "../output/json.ts";
 import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
 import { alignColumns, type Style } from "../output/style.ts";
 import { tlsFilesOf } from "../tls_flags.ts";
@@ -33,12 +41,30 @@ const COLUMNS = [
   "version",
 ];
 
-function rowOf(member: MemberView): string[] {
+/** What the state machine of a member can act as, and what its data need. */
+function machineCells(machine: MemberMachine | undefined): string[] {
+  if (machine === undefined) return ["?", "?"];
+  const { oldest, newest, needed } = machine;
+  return [oldest === newest ? `${oldest}` : `${oldest}-${newest}`, `${needed}`];
+}
+
+function tableOf(view: ClusterView): { columns: string[]; rows: string[][] } {
+  const { machine, members } = view;
+  return {
+    columns: [...COLUMNS, ...machine === null ? [] : ["machine", "needs"]],
+    rows: members.map((member) => [
+      ...rowOf(member, view),
+      ...machine === null ? [] : machineCells(machine.members.get(member.id)),
+    ]),
+  };
+}
+
+function rowOf(member: MemberView, view: ClusterView): string[] {
   const { id, address, role, reachable, matchIndex, lag, snapshotIndex, version } = member;
   return [
     String(id),
     address,
-    role,
+    isStuck(view, id) ? `${role} (STUCK)` : role,
     voteOf(member),
     reachable ? "yes" : "NO",
     String(matchIndex ?? "-"),
@@ -49,26 +75,31 @@ function rowOf(member: MemberView): string[] {
 }
 
 /** A member with the fields of the contract first. */
-function documentOf(member: MemberView) {
+function documentOf(member: MemberView, { machine }: ClusterView) {
   const { id, address, role, voter, reachable, matchIndex, lag, version } = member;
   const { promotion, snapshotIndex } = member;
   const contract = { id, address, role, voter, reachable, matchIndex, lag, version };
-  return { ...contract, promotion, snapshotIndex };
+  const own = machine?.members.get(id);
+  const versions = machine && { machine: own === undefined ? null : { ...own } };
+  return { ...contract, promotion, snapshotIndex, ...versions };
 }
 
 /** The page for people: the cluster in one line, then a line a member. */
 function pageOf(view: ClusterView, style: Style): string[] {
-  const { cluster, clusterId, leader, term, commitIndex, members } = view;
-  const notes = [...view.notes, ...changesUnderWay(view)];
+  const { cluster, clusterId, leader, term, commitIndex, machine } = view;
+  const notes = [...view.notes, ...view.warnings, ...changesUnderWay(view)];
+  if (machine !== null) notes.push(...waitNotes(machine), ...needNotes(machine));
   const leads = leader === null
     ? style.red("no leader")
     : `leader ${style.green(`${leader.id}`)} at ${leader.address}`;
   const data = view.formatWaits.length === 0 ? "" : `, format ${view.format}`;
-  const table = alignColumns([COLUMNS.map((name) => name.toUpperCase()), ...members.map(rowOf)]);
-  const alarms = view.alarms.map(({ message }) => style.red(`ALARM: ${message}`));
+  const inForce = machine === null ? "" : `, state machine version ${machine.version}`;
+  const { columns, rows } = tableOf(view);
+  const table = alignColumns([columns.map((name) => name.toUpperCase()), ...rows]);
+  const alarms = view.alarmMessages.map((message) => style.red(`ALARM: ${message}`));
   return [
     `cluster ${style.bold(cluster || "(no name)")} ${style.dim(clusterId)}`,
-    `${leads}, term ${term}, commit index ${commitIndex}${data}`,
+    `${leads}, term ${term}, commit index ${commitIndex}${data}${inForce}`,
     "",
     table,
     ...alarms,
@@ -83,7 +114,8 @@ export const status = declareCommand({
   description:
     "Asks every member; one that does not answer, or that the leader has no connection to, is " +
     "shown as not reachable. What is said about other members comes from the leader of the " +
-    "highest term.",
+    "highest term.\n\nWhere the state machine says its versions, MACHINE is those that a node " +
+    "has, and NEEDS the oldest one that its log or snapshot still needs.",
   examples: {
     "raft status": "the cluster at a glance",
     "raft status --watch": "again each second, until Ctrl-C",
@@ -112,17 +144,31 @@ export const status = declareCommand({
 async function lookAtStatus(context: CommandContext, times: StatusOfAllOptions) {
   const cluster = await context.cluster();
   const view = viewCluster(await cluster.statusOfAll(times));
-  const { voters: _voters, leaderContactAgeMs: _age, ...document } = view;
+  const { voters: _voters, leaderContactAgeMs: _age, alarmMessages: _messages, ...rest } = view;
+  const { stuck, warnings, machine, ...document } = rest;
   return {
     document: {
       ...document,
-      members: view.members.map(documentOf),
-      alarms: view.alarms.map(({ node, index, message }) => ({ node, index, message })),
+      members: view.members.map((member) => documentOf(member, view)),
+      notes: [...view.notes, ...warnings],
+      alarms: view.alarms.map(({ node, index, message }) => ({
+        node,
+        index,
+        message,
+        ...(stuck.some((one) => one.index === index && one.nodes.includes(node!)) &&
+          { stuck: true }),
+      })),
       formatWaits: view.formatWaits.map((wait) => ({ ...wait })),
+      ...(stuck.length > 0 && { stuck: stuck.map((entry) => ({ ...entry })) }),
+      ...(machine && { machine: machineFields(machine) }),
     },
     text: pageOf(view, context.style),
-    table: { columns: COLUMNS, rows: view.members.map(rowOf) },
+    table: tableOf(view),
   };
+}
+
+function machineFields({ members: _, waits, ...versions }: MachineView): JsonObject {
+  return { ...versions, waits: waits.map((wait) => ({ ...wait })) };
 }
 
 function colored(status: Health["status"], style: Style): string {
@@ -144,8 +190,8 @@ export const health = declareCommand({
   summary: "Is the cluster healthy? The exit code says so too",
   description: "healthy (exit 0): a majority confirms the leader, and every member answers and " +
     "follows it.\ndegraded (exit 4): it works, but a member is missing, far behind, or not " +
-    "reached by the leader or from here.\nno_quorum (exit 6): no leader, or no majority: writes " +
-    "are refused.\nunknown (exit 5): nobody answers.",
+    "reached by the leader or from here.\nno_quorum (exit 6): no leader, no majority, or " +
+    "every voter is stuck: writes are refused.\nunknown (exit 5): nobody answers.",
   examples: {
     "raft health && echo fine": "for scripts",
     "raft health -o json": "with the reasons",

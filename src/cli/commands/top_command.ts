@@ -81,7 +81,7 @@ class Observer {
     const leads = leader === null ? style.red("no leader") : `leader ${leader.id}, term ${term}`;
     const rows = members.map(rowOf);
     const table = alignColumns([COLUMNS.map((name) => name.toUpperCase()), ...rows]);
-    const alarms = view.alarms.map(({ message }) => style.red(`ALARM: ${message}`));
+    const alarms = view.alarmMessages.map((message) => style.red(`ALARM: ${message}`));
     return {
       document: {
         time,

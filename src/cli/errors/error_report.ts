@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { commandWords } from "../../advice.ts";
+import { commandWords, parseStuckMessage } from "../../advice.ts";
 import { AssertionError } from "../../assert.ts";
 import {
   type EndpointObservation,
@@ -175,15 +175,35 @@ function noQuorum(error: Error, { isWrite }: FailedCommand): Told {
 function unknownOutcome(error: Error): Told {
   const report = requestReportOf(error);
   const requestId = report?.commandId ? formatRequestId(report.commandId) : undefined;
+  const stuck = parseStuckMessage(error.message);
   return {
     exit: ExitCode.unknownOutcome,
-    message: "the answer was lost: your write may have been applied",
-    why: [error.message, ...lines(report)],
-    fix: requestId === undefined
-      ? ["read the key and decide"]
-      : [`repeat the same command with --request-id ${requestId}: it is never applied twice`],
+    message: stuck === null
+      ? "the answer was lost: your write may have been applied"
+      : "the nodes are stuck: your write may be applied once they are mended",
+    why: stuck === null ? [error.message, ...lines(report)] : [stuck.reason],
+    fix: [
+      ...(stuck === null ? [] : [stuck.advice]),
+      requestId === undefined
+        ? "read the key and decide"
+        : `repeat the same command with --request-id ${requestId}: it is never applied twice`,
+    ],
     retryable: requestId !== undefined,
     ...(requestId === undefined ? {} : { requestId }),
+  };
+}
+
+/** Stuck nodes have nothing against the request: to a script it is as if they were down. */
+function refused(error: Error, { isWrite }: FailedCommand): Told {
+  const stuck = parseStuckMessage(error.message);
+  const seeStatus = "see how things are: raft status";
+  if (stuck === null) return { exit: ExitCode.refused, fix: [seeStatus] };
+  return {
+    exit: ExitCode.noQuorum,
+    message: `the nodes are stuck: ${isWrite ? "your write was not applied" : "nobody can answer"}`,
+    why: [stuck.reason],
+    fix: [stuck.advice, seeStatus],
+    retryable: true,
   };
 }
 
@@ -239,7 +259,7 @@ const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Tol
     fix: ["allow older data: --consistency stale:MAX_AGE", "see who lost contact: raft status"],
     retryable: true,
   }],
-  [RefusedError, { exit: ExitCode.refused, fix: ["see how things are: raft status"] }],
+  [RefusedError, refused],
   [ChangeInProgressError, (error) => ({
     exit: ExitCode.condition,
     message: "another change of the members is under way: this one was not made",

@@ -6,7 +6,15 @@
  * @module
  */
 import { formatSize } from "../../config/units.ts";
-import type { Address, Format, Index, JsonObject, NodeId, Term } from "../../types.ts";
+import type {
+  Address,
+  Format,
+  Index,
+  JsonObject,
+  MachineVersion,
+  NodeId,
+  Term,
+} from "../../types.ts";
 import type { EventsAnswer, ToldEvent } from "../../wire/messages/client_messages.ts";
 
 /** Something that happened, as it is printed. */
@@ -38,6 +46,8 @@ interface Details extends JsonObject {
   readonly version?: string;
   readonly bytes?: number;
   readonly index?: Index;
+  readonly stuck?: boolean;
+  readonly machineVersion?: MachineVersion;
 }
 
 /** The members as they were from an entry on. */
@@ -63,6 +73,7 @@ type Told = Omit<ClusterEvent, "timeMs">;
 export class EventMerger {
   #waiting: NodeEvent[] = [];
   #term: Term = 0;
+  #machineVersion: MachineVersion = 0;
   #members: KnownMembers | null = null;
   /** The nodes that know no leader, those that others lost, and the alarms that were told. */
   readonly #leaderless = new Set<NodeId>();
@@ -113,15 +124,30 @@ export class EventMerger {
         const peer = details.peer!;
         return this.#lost.delete(peer) ? [ofNode(event, `reaches node ${peer} again`)] : [];
       }
-      case "alarm": {
-        const key = `${details.node} ${details.index}`;
-        if (this.#alarms.has(key)) return [];
-        this.#alarms.add(key);
-        return [{ event: name, message: `ALARM: ${details.reason}`, fields: details }];
+      case "alarm":
+        return this.#tellAlarm(details);
+      case "machine_version": {
+        const { machineVersion = 0 } = details;
+        if (machineVersion <= this.#machineVersion) return [];
+        this.#machineVersion = machineVersion;
+        const message = `version ${machineVersion} of the state machine is in force from here on`;
+        return [{ event: name, message, fields: details }];
       }
       default:
         return [ofNode(event, describe(event))];
     }
+  }
+
+  #tellAlarm(fields: Details): Told[] {
+    const { node, index, reason, stuck = false } = fields;
+    const isNew = (key: string): boolean => !this.#alarms.has(key) && !!this.#alarms.add(key);
+    if (!isNew(`${node} ${index}`)) return [];
+    const what = !stuck
+      ? reason
+      : isNew(`stuck ${index}`)
+      ? `node ${node} is stuck. ${reason}`
+      : `node ${node} is stuck at entry ${index} too`;
+    return [{ event: "alarm", message: `ALARM: ${what}`, fields }];
   }
 
   /** There is one leader a term (§5.2): whoever speaks of it first is believed. */

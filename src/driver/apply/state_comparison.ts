@@ -33,6 +33,7 @@ import type { StateHashes, StateHashMessage } from "../../wire/messages/peer_cod
 import type { DriverNode, DriverOptions } from "../driver_options.ts";
 import type { Facts, Inbox } from "../inbox.ts";
 import type { Reads } from "../requests/reads.ts";
+import { namedNodes } from "../../counted.ts";
 
 /** How the hash of the tables is made: command_gate.ts. */
 const TABLES_VERSION = 1;
@@ -46,7 +47,9 @@ type StateComparisonOptions =
     readonly transport: Pick<Transport, "send" | "peerReply" | "isConnected" | "flush">;
     readonly consensus: Pick<Consensus, "nodeId" | "configuration">;
     readonly gate: Pick<CommandGate, "stateHash">;
-    readonly node: Pick<DriverNode, "deviates">;
+    readonly node: Pick<DriverNode, "deviates" | "alarmed">;
+    /** What this node tells of its program. */
+    readonly version?: string;
   };
 
 interface RaisedAlarm extends ToldAlarm {
@@ -263,7 +266,7 @@ export class StateComparison {
     return {
       nodeId: id,
       index,
-      message: deviationMessage(id, index),
+      message: deviationMessage(id, index, this.#whatRuns),
       nodes: new Map([[id, this.#instanceOf(id)]]),
     };
   }
@@ -275,7 +278,7 @@ export class StateComparison {
       nodeId: NOBODY,
       index,
       message: `The states of nodes ${nodes.join(", ")} differ since entry ${index}, and no ` +
-        `majority of the voters has the same: ${UNDECIDED_DEVIATION_FIX}`,
+        `majority of the voters has the same${this.#whatRuns}: ${UNDECIDED_DEVIATION_FIX}`,
       nodes: new Map(nodes.map((id) => [id, this.#instanceOf(id)])),
     });
   }
@@ -286,6 +289,21 @@ export class StateComparison {
     const fields = { event: "alarm", node: nodeId, index, reason: message };
     this.#options.logger.error("States differ", fields);
     this.#options.observer?.alarmed?.({ nodeId, index, message });
+    this.#options.node.alarmed?.();
+  }
+
+  /** Which program runs where, as far as it is known now; empty where no other node has said it. */
+  get #whatRuns(): string {
+    const { transport, version: own } = this.#options;
+    const runners = new Map<string, NodeId[]>();
+    for (const id of this.#instances.keys()) {
+      const version = id === this.#nodeId ? own : transport.peerReply(id)?.version;
+      if (version) runners.set(version, [...runners.get(version) ?? [], id]);
+    }
+    if ([...runners.values()].flat().length < 2) return "";
+    return ` (${
+      [...runners].map(([name, ids]) => `${name} runs on ${namedNodes(ids)}`).join("; ")
+    })`;
   }
 
   #noteInstances(): void {

@@ -13,10 +13,11 @@
  *
  * @module
  */
-import { type PastEntry, stuckAdvice } from "../../advice.ts";
+import { type PastEntry, stuckAdvice, stuckMessage } from "../../advice.ts";
 import { allMembers } from "../../consensus/quorum.ts";
 import {
   NoQuorumError,
+  placesOf,
   type RaftError,
   RefusedError,
   type StateMachineError,
@@ -25,7 +26,7 @@ import { STUCK_REASON_LENGTH_MAX } from "../../limits.ts";
 import type { TimerHandle } from "../../runtime/runtime.ts";
 import type { Index, NodeId } from "../../types.ts";
 import { STUCK_PROTOCOL } from "../../wire/messages/hello.ts";
-import type { ToldAlarm } from "../../wire/messages/node_status.ts";
+import type { StuckNode, ToldAlarm } from "../../wire/messages/node_status.ts";
 import type { StuckMessage } from "../../wire/messages/peer_codec.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { Facts } from "../inbox.ts";
@@ -38,7 +39,7 @@ const BELIEVED_TIMEOUTS = 3;
 
 type StuckNodesOptions = Pick<
   DriverOptions,
-  "clock" | "logger" | "observer" | "consensus" | "transport" | "electionTimeoutMs"
+  "clock" | "logger" | "observer" | "consensus" | "transport" | "electionTimeoutMs" | "node"
 >;
 
 /** What it needs of the driver. */
@@ -74,26 +75,40 @@ export class StuckNodes {
     return this.#own !== null;
   }
 
-  /** An alarm for each member that is. */
-  get alarms(): ToldAlarm[] {
-    return this.#memberIds.flatMap((id) => {
-      const stuck = this.#stuckOf(id);
-      return stuck === null ? [] : [this.#alarmAbout(id, stuck)];
+  /** Each member that is. */
+  get all(): StuckNode[] {
+    return this.#memberIds.flatMap((nodeId) => {
+      const stuck = this.#stuckOf(nodeId);
+      if (stuck === null) return [];
+      const { index, reason } = stuck;
+      return [{ nodeId, index, reason, passed: this.#past(nodeId, index).passed }];
     });
+  }
+
+  /** An alarm for each of them. */
+  get alarms(): ToldAlarm[] {
+    return this.all.map((stuck) => this.#alarmAbout(stuck.nodeId, stuck));
   }
 
   /** The state machine of this node has failed. */
   begin({ index, message, cause }: StateMachineError): void {
     this.#own = { index, reason: message.slice(0, STUCK_REASON_LENGTH_MAX) };
-    const stack = cause instanceof Error ? cause.stack ?? "" : "";
-    const fields = { event: "stuck", index, reason: message, stack };
-    this.#options.logger.error("The state machine has failed: this node serves no more", fields);
+    const { consensus, logger, node } = this.#options;
+    logger.error("This node is stuck: its state machine has failed", {
+      event: "alarm",
+      node: consensus.nodeId,
+      ...this.#own,
+      stuck: true,
+      thrown: placesOf(cause).join(", ").slice(0, STUCK_REASON_LENGTH_MAX),
+    });
     this.#tell(this.#own);
+    node.alarmed?.();
   }
 
   /** A peer says that it is stuck. */
   heard(from: NodeId, { index, reason }: Stuck): void {
     if (!this.#memberIds.includes(from)) return;
+    if (this.#stuckOf(from)?.index !== index) this.#options.node.alarmed?.();
     this.#peers.set(from, { index, reason, heardMs: this.#options.clock.nowMs() });
     this.applied(from, index - 1);
   }
@@ -137,8 +152,8 @@ export class StuckNodes {
     this.#driver.refuseRequests(error);
     if (message !== this.#logged) {
       this.#logged = message;
-      const fields = { event: "alarm", node: alarm.nodeId, index: own.index, reason: message };
-      logger.error("A node is stuck", fields);
+      const fix = stuckAdvice(this.#past(consensus.nodeId, own.index));
+      logger.warn("This node votes and stores, and serves nobody", { index: own.index, fix });
       observer?.alarmed?.(alarm);
     }
     const heir = consensus.configuration.voters.find(({ id }) =>
@@ -153,12 +168,16 @@ export class StuckNodes {
   }
 
   #alarmAbout(nodeId: NodeId, { index, reason }: Stuck): ToldAlarm {
+    const message = stuckMessage([nodeId], { reason, ...this.#past(nodeId, index) });
+    return { nodeId, index, message };
+  }
+
+  #past(nodeId: NodeId, index: Index): PastEntry {
     const others = this.#memberIds.filter((id) => id !== nodeId);
-    const past: PastEntry = {
+    return {
       passed: others.filter((id) => this.#appliedAt(id) >= index),
       unknown: others.filter((id) => this.#stuckOf(id) === null),
     };
-    return { nodeId, index, message: `Node ${nodeId} is stuck. ${reason}. ${stuckAdvice(past)}` };
   }
 
   #appliedAt(id: NodeId): Index {

@@ -29,11 +29,14 @@ import { programWordOf } from "../raft_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { commonProtocol, judgeHello } from "./hello_policy.ts";
 import type { ForeignConnection, Service } from "./port.ts";
+import { codeOf, CodeWarnings } from "../cluster/code_warnings.ts";
 
 /** Takes the connections of peers, and tells what comes on them to the parts that it concerns. */
 export class PeerService implements Service, TransportHandler {
   /** Hears what is answered where a peer is dialed, be it a refusal. */
   answered: (peer: NodeId, reply: HelloReply) => void = () => {};
+  /** Knows whether peers run other code. */
+  readonly code: CodeWarnings;
   readonly #node: ThisNode;
   readonly #members: Members;
   readonly #birth: Birth;
@@ -44,6 +47,7 @@ export class PeerService implements Service, TransportHandler {
 
   /** Creates the service, and the transport of the node; no peer is known yet. */
   constructor(node: ThisNode, members: Members, birth: Birth) {
+    this.code = new CodeWarnings(node);
     this.#node = node;
     this.#members = members;
     this.#birth = birth;
@@ -186,6 +190,7 @@ export class PeerService implements Service, TransportHandler {
     members.checkInstance(peer, reply.instanceId);
     members.checkProgram(peer, reply);
     members.connected(peer);
+    this.code.heard(peer, reply);
     this.answered(peer, reply);
     this.#node.logger.info("Connected to a peer", {
       event: "connected",
@@ -248,15 +253,18 @@ export class PeerService implements Service, TransportHandler {
   get #self() {
     const { identity, address, options } = this.#node;
     const { clusterId, clusterName, nodeId, instanceId } = identity;
+    const code = codeOf(options);
     return {
       ...{ clusterId, clusterName, nodeId, instanceId, address },
       ...programWordOf(options),
+      ...(code !== undefined && { code }),
     };
   }
 
   #accept(connection: GreetedConnection, reply: HelloReply): void {
     const { nodeId } = connection.hello;
     this.#failures.delete(nodeId);
+    this.code.heard(nodeId, connection.hello);
     this.#node.port.accepted(nodeId);
     this.#node.transport.accept(connection, reply);
   }

@@ -12,9 +12,13 @@ import type { Logger } from "../../observability/logger.ts";
 import type { Clock } from "../../runtime/runtime.ts";
 import type { Index, NodeId, Term } from "../../types.ts";
 import {
+  type Alarm,
+  alarmOf,
+  isStuckAlarm,
   type KnownLeader,
   knownLeader,
   type StatusMember,
+  type ToldStatus,
 } from "../../wire/messages/node_status.ts";
 
 /** Another node leads, or nobody is known to. */
@@ -59,6 +63,24 @@ export class AppliedEvent extends Event {
   }
 }
 
+/** Somebody must act: a node is stuck at an entry, or states differ. */
+export class AlarmEvent extends Event {
+  /** What is wrong where, and how to mend it. */
+  readonly alarm: Alarm;
+  /** Whether it is about the node that tells it, which serves nobody any more. */
+  readonly isOwn: boolean;
+  /** Whether a state machine has failed at an entry; else states differ. */
+  readonly isStuck: boolean;
+
+  /** Creates the event. */
+  constructor({ alarm, isOwn, isStuck }: Pick<AlarmEvent, "alarm" | "isOwn" | "isStuck">) {
+    super("alarm");
+    this.alarm = alarm;
+    this.isOwn = isOwn;
+    this.isStuck = isStuck;
+  }
+}
+
 /** The events of a `Raft`, by name. */
 export interface RaftEvents {
   /** Who leads has changed. */
@@ -67,6 +89,8 @@ export interface RaftEvents {
   readonly members: MembersEvent;
   /** Entries were applied; at most one event a turn of the event loop. */
   readonly applied: AppliedEvent;
+  /** There is another alarm; a new listener hears of those that there are, too. */
+  readonly alarm: AlarmEvent;
 }
 
 /** The name of an event. */
@@ -78,12 +102,12 @@ export interface ToldNode {
   readonly leader: LeaderHint | null;
   readonly appliedIndex: Index;
   afterApplied(tell: () => void): void;
-  status(): { readonly term: Term; readonly members: readonly StatusMember[] };
+  status(): Pick<ToldStatus, "term" | "members" | "alarms" | "stuck">;
 }
 
 /** What an event tells, and what has to differ for it to be told again. */
 const views: {
-  readonly [Name in RaftEventName]: (
+  readonly [Name in Exclude<RaftEventName, "alarm">]: (
     node: ToldNode,
   ) => { readonly key: string | number; readonly event: () => RaftEvents[Name] };
 } = {
@@ -131,6 +155,8 @@ export class NodeNews {
   readonly #told = new Map<RaftEventName, string | number>();
   readonly #due = new Set<RaftEventName>();
   readonly #guards = new WeakMap<object, (event: Event) => void>();
+  /** The alarms that each listener knows of. */
+  readonly #alarmsHeard = new WeakMap<object, Set<string>>();
 
   /** Nobody listens yet; `tell` reaches those who will. */
   constructor(
@@ -149,7 +175,12 @@ export class NodeNews {
    * @throws {InvalidRequestError} If there is no such event.
    */
   watch(name: RaftEventName): void {
-    checkWord("the event", name, Object.keys(views));
+    checkWord("the event", name, [...Object.keys(views), "alarm"]);
+    if (name === "alarm") {
+      // A node may be stuck before its program listens, and stays so.
+      this.#told.set(name, "");
+      return this.changed(name);
+    }
     if (this.#told.has(name)) return;
     this.#told.set(name, views[name](this.#node).key);
     if (name === "applied") this.#node.afterApplied(() => this.changed(name));
@@ -173,6 +204,7 @@ export class NodeNews {
     let guard = this.#guards.get(listener);
     if (guard === undefined) {
       guard = async (event) => {
+        if (event instanceof AlarmEvent && !this.#isNews(listener, event.alarm)) return;
         try {
           const told = event as never;
           await (typeof listener === "function" ? listener(told) : listener.handleEvent(told));
@@ -188,10 +220,30 @@ export class NodeNews {
     return guard;
   }
 
+  #isNews(listener: object, { node, index }: Alarm): boolean {
+    const heard = this.#alarmsHeard.get(listener) ?? new Set();
+    const isNews = !heard.has(`${node} ${index}`);
+    this.#alarmsHeard.set(listener, heard.add(`${node} ${index}`));
+    return isNews;
+  }
+
+  #tellAlarms(): void {
+    const status = this.#node.status();
+    for (const told of status.alarms) {
+      const isOwn = told.nodeId === this.#node.nodeId;
+      const isStuck = isStuckAlarm(status, told);
+      this.#tell(new AlarmEvent({ alarm: alarmOf(told), isOwn, isStuck }));
+    }
+  }
+
   #tellDue(): void {
     const due = [...this.#due];
     this.#due.clear();
     for (const name of due) {
+      if (name === "alarm") {
+        this.#tellAlarms();
+        continue;
+      }
       const { key, event } = views[name](this.#node);
       if (this.#told.get(name) === key) continue;
       this.#told.set(name, key);

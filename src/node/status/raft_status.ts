@@ -10,6 +10,7 @@ import type { RaftReadings } from "../../observability/node_readings.ts";
 import type { NodeId } from "../../types.ts";
 import type { StatusMember } from "../../wire/messages/node_status.ts";
 import type { Birth } from "../cluster/birth.ts";
+import { codeOf } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 
@@ -17,10 +18,11 @@ import type { Running, ThisNode } from "../this_node.ts";
 export function runningStatus(
   node: ThisNode,
   running: Running,
-  notes: readonly string[],
+  { notes, warnings }: { readonly notes: readonly string[]; readonly warnings: readonly string[] },
 ): RaftStatus {
   const { consensus, driver } = running;
   const machine = machineStatus(node, running);
+  const stuck = driver.stuckNodes.all;
   const { log, snapshots } = node.storage;
   const { writer, trouble } = driver;
   const core = consensus.status();
@@ -50,6 +52,8 @@ export function runningStatus(
     format: core.configuration.format,
     formatWaits: core.formatWaits,
     ...(machine && { machine }),
+    ...(stuck.length > 0 && { stuck }),
+    ...(warnings.length > 0 && { warnings }),
     drained: core.configuration.drained,
     members: members.map((member) => ({
       id: member.id,
@@ -104,7 +108,9 @@ function certificateNotes({ port }: ThisNode): readonly string[] {
 function common({ identity, options, uptimeMs, clock }: ThisNode) {
   const { nodeId, clusterId, clusterName } = identity;
   const wallTimeMs = Math.floor(clock.wallMs());
-  return { nodeId, clusterId, clusterName, version: options.version ?? "", uptimeMs, wallTimeMs };
+  const code = codeOf(options);
+  const program = { version: options.version ?? "", ...(code !== undefined && { code }) };
+  return { nodeId, clusterId, clusterName, ...program, uptimeMs, wallTimeMs };
 }
 
 function roleName(core: ConsensusStatus): RaftStatus["role"] {

@@ -48,7 +48,6 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
   try {
     checkFormat(directory, formatMaxOf(options));
     await chooseCluster(runtime, directory, options);
-    await allowPromises(directory, timingOf(options), options.logger);
     const hardState = await openHardState(directory, options);
     opened.unshift(hardState);
     const log = options.openLog === undefined
@@ -78,6 +77,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     checkOwner(directory, configurations);
     checkTerm(hardState.state, log, meta);
     await checkMachine(options, { log, meta });
+    await allowPromises(directory, timingOf(options), options.logger);
     await lowerFormat(directory, configurations);
     return { directory, log, hardState, snapshots };
   } catch (error) {

@@ -10,6 +10,7 @@
  *
  * @module
  */
+import { alarmMessages } from "../../client/administration/cluster_alarms.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import type { Clock, TimerHandle } from "../../runtime/runtime.ts";
 import type { Address, NodeId } from "../../types.ts";
@@ -277,7 +278,7 @@ export class ClusterWatcher {
         ...this.#drawMember(member, nowMs),
         lag: leader === undefined ? null : lagOf(member.id, leader),
       })).sort((a, b) => a.id - b.id),
-      alarms: [...new Set(statuses.flatMap(({ alarms }) => alarms.map(({ message }) => message)))],
+      alarms: alarmMessages(statuses),
       notes: statuses.flatMap(({ nodeId, notes }) =>
         notes.map((note) => `node ${nodeId}: ${note}`)
       ),

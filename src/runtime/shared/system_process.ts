@@ -22,6 +22,7 @@ import type {
   LineEditorOptions,
   LinePipe,
   MachineFacts,
+  ModuleSum,
   OutputStream,
   Partner,
   PartnerLine,
@@ -136,6 +137,12 @@ export class SystemProcess implements HostProcess {
   async importModule(options: UserModuleOptions): Promise<Readonly<Record<string, unknown>>> {
     const { importUserModule } = await import("./user_module.ts");
     return await importUserModule(options);
+  }
+
+  /** Sums up its code. */
+  async sumModule(options: UserModuleOptions): Promise<ModuleSum> {
+    const { sumModule } = await import("./module_sum.ts");
+    return await sumModule(options);
   }
 
   /** Starts a child. */

@@ -14,6 +14,7 @@ import {
   type TermRun,
 } from "../../types.ts";
 import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
+import { isForMachine } from "../needed_versions.ts";
 import type { LogView, ViewedSegment } from "./log_view.ts";
 import {
   entriesOf,
@@ -68,6 +69,8 @@ export interface LogSummary {
   readonly configuration: StoredConfiguration | null;
   /** All of them, ascending. */
   readonly configurations: readonly StoredConfiguration[];
+  /** The index of the first command or tick; null where there is none. */
+  readonly firstForMachine: Index | null;
   readonly segments: readonly SegmentSummary[];
   /** The names of segments that a node would remove when it starts. */
   readonly obsolete: readonly string[];
@@ -120,6 +123,7 @@ class Summarizer {
   readonly #termRuns: TermRun[] = [];
   readonly #configurations: StoredConfiguration[] = [];
   #firstIndex: Index | null = null;
+  #firstForMachine: Index | null = null;
   #lastIndex: Index = 0;
   #lastTimestampMs: LogTimeMs = 0;
   #entries = 0;
@@ -143,6 +147,7 @@ class Summarizer {
     this.#entries += 1;
     this.#firstTerm ||= term;
     this.#lastTerm = term;
+    if (isForMachine(entry.kind)) this.#firstForMachine ??= index;
     if (entry.kind === EntryKind.configuration) this.#addConfiguration(entry);
   }
 
@@ -185,6 +190,7 @@ class Summarizer {
       termRuns: this.#termRuns,
       configuration: this.#configurations.at(-1) ?? null,
       configurations: this.#configurations,
+      firstForMachine: this.#firstForMachine,
       segments: this.#segments,
       problems: this.#problems,
     };

@@ -235,6 +235,9 @@ const ACTIVITY = structOf<NodeActivity>(layouts.clientActivityLayout, {
 const waits = (slot: number): Field<readonly FormatWait[]> =>
   listOf(slot, layouts.clientFormatWaitLayout, { id: integer(0), reason: text(0) });
 
+const unlessEmpty = <Value>(list: Field<readonly Value[]>): Field<readonly Value[] | undefined> =>
+  optional(list, [], ({ length }) => length === 0);
+
 const MACHINE = structOf<MachineStatus>(layouts.clientMachineStatusLayout, {
   version: uint16(0),
   oldest: uint16(2),
@@ -286,6 +289,14 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
     activity: optional(nullable(10, ACTIVITY), null),
     wallTimeMs: optional(integer(112), 0),
     machine: optional(nullable(11, MACHINE), null) as Field<MachineStatus | undefined>,
+    stuck: unlessEmpty(listOf(12, layouts.clientStuckNodeLayout, {
+      nodeId: integer(0),
+      index: integer(8),
+      reason: text(0),
+      passed: integers(1, layouts.storageMemberIdLayout),
+    })),
+    code: optional(text(13), ""),
+    warnings: unlessEmpty(texts(14)),
   },
 );
 

@@ -6,6 +6,7 @@
 import {
   type Address,
   type ClusterId,
+  type Code,
   type Format,
   FORMAT_MIN,
   type Index,
@@ -60,6 +61,8 @@ export interface MachineWord {
   readonly machineVersions?: MachineVersions | undefined;
   /** The cluster is to keep the version that it has; left out where it is not. */
   readonly holdsVersion?: boolean | undefined;
+  /** Its code; left out for the key-value store, and where nothing tells it. */
+  readonly code?: Code | undefined;
 }
 
 /**

@@ -104,6 +104,7 @@ const HELLO = structOf<Hello>(peerHelloLayout, {
   caller,
   machineVersions: machineVersions(46),
   holdsVersion: optional(bool(321), false),
+  code: optional(text(5), ""),
 });
 
 const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {
@@ -126,6 +127,7 @@ const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {
   },
   machineVersions: machineVersions(32),
   holdsVersion: optional(bool(49), false),
+  code: optional(text(7), ""),
 });
 
 /** Whoever dials says in place of a hello why it does not trust this node. */

@@ -7,6 +7,7 @@
 import type {
   Address,
   ClusterId,
+  Code,
   Format,
   Index,
   LogTimeMs,
@@ -83,6 +84,16 @@ export interface NodeStatus {
   readonly formatWaits: readonly FormatWait[];
   /** The versions of its state machine; left out where no member is known to say any. */
   readonly machine?: MachineStatus | undefined;
+  /** What is known of the members that are stuck, each of which has an alarm; left out for none. */
+  readonly stuck?: readonly StuckNode[] | undefined;
+  /** Those of its notes that take nothing from the health of the cluster; left out for none. */
+  readonly warnings?: readonly string[] | undefined;
+  /**
+   * The code of its state machine.
+   *
+   * @ignore
+   */
+  readonly code?: Code | undefined;
   /** The learners that gave their vote away for a while. */
   readonly drained: readonly NodeId[];
   /** What it is doing, where that was asked and the node is not of an older version; else null. */
@@ -192,6 +203,23 @@ export interface Alarm {
   readonly nodeId: NodeId;
 }
 
+/** A node whose state machine has failed at an entry: it votes and stores, and serves nobody. */
+export interface StuckNode {
+  /** The node. */
+  readonly nodeId: NodeId;
+  /** The entry. */
+  readonly index: Index;
+  /** What the entry is, who sent it, and what the machine threw, for people. */
+  readonly reason: string;
+  /** The members that are known to have applied the entry. */
+  readonly passed: readonly NodeId[];
+}
+
+/** Whether an alarm of this status is that of a stuck node, and none about states that differ. */
+export function isStuckAlarm({ stuck = [] }: Pick<NodeStatus, "stuck">, alarm: ToldAlarm): boolean {
+  return stuck.some(({ nodeId, index }) => nodeId === alarm.nodeId && index === alarm.index);
+}
+
 /** An alarm as nodes tell it. */
 export type ToldAlarm = Omit<Alarm, "node">;
 
@@ -222,6 +250,7 @@ export function nodeStatusOf(
     ...status,
     leader: knownLeader(leaderId === 0 ? null : { id: leaderId, address: leaderAddress }),
     cluster: clusterId === "" ? null : { id: clusterId, name: clusterName || null },
+    notes: [...status.notes, ...status.warnings ?? []],
     successor: transferTarget || null,
     alarms: alarms.map(alarmOf),
     activity: status.activity ?? null,

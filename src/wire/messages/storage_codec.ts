@@ -13,6 +13,7 @@ import { MEMBERS_MAX, PROMISE_MS_MAX } from "../../limits.ts";
 import {
   type Address,
   type ClusterId,
+  type Code,
   type Configuration,
   FORMAT_MIN,
   type Index,
@@ -25,6 +26,7 @@ import {
   withMachineVersion,
 } from "../../types.ts";
 import {
+  storageCodeRunLayout,
   storageConfigurationLayout,
   storageHardStateLayout,
   storageIdentityLayout,
@@ -88,6 +90,14 @@ export interface Identity {
    * give out revisions of the old one again; 0 where the entries keep their numbers.
    */
   readonly renumberTo: Index;
+  /** The code that has written the log, ascending; left out where none is known. */
+  readonly codes?: readonly CodeRun[];
+}
+
+/** A stretch of the log that one code has written: it ends where the next one begins. */
+export interface CodeRun {
+  readonly firstIndex: Index;
+  readonly code: Code;
 }
 
 /** The cluster that a node was a member of when it founded another one in an empty directory. */
@@ -128,7 +138,7 @@ interface HardState {
 
 /** Encodes an identity. */
 export function encodeIdentity(identity: Identity): Uint8Array {
-  const { recovery, promiseMs, earlierCluster } = identity;
+  const { recovery, promiseMs, earlierCluster, codes } = identity;
   assert(promiseMs === null || promiseMs <= PROMISE_MS_MAX, () => `${promiseMs} ms: 16 bits`);
   return buildFramed(storageIdentityLayout, (root) => {
     root.uint32(0, identity.formatVersion);
@@ -150,6 +160,12 @@ export function encodeIdentity(identity: Identity): Uint8Array {
     root.bool(34, promiseMs === 0);
     root.uint16(6, promiseMs ?? 0);
     root.integer(32, identity.renumberTo);
+    if (codes !== undefined) {
+      root.structs(10, { size: storageCodeRunLayout, values: codes }, (element, run) => {
+        element.integer(0, run.firstIndex);
+        element.text(0, run.code);
+      });
+    }
     if (earlierCluster === null) return;
     root.data(8, idToBytes(earlierCluster.clusterId));
     root.text(9, earlierCluster.member);
@@ -163,6 +179,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
  */
 export function decodeIdentity(bytes: Uint8Array): Identity {
   const root = viewFramed(wholeFrame(bytes), storageIdentityLayout);
+  const codes = root.structs(10).map((run) => ({ firstIndex: run.integer(0), code: run.text(0) }));
   return {
     formatVersion: root.uint32(0),
     clusterId: bytesToId(root.data(0)),
@@ -180,6 +197,7 @@ export function decodeIdentity(bytes: Uint8Array): Identity {
     promiseMs: readPromise(root),
     earlierCluster: readEarlierCluster(root),
     renumberTo: root.integer(32),
+    ...(codes.length > 0 && { codes }),
   };
 }
 

@@ -31,6 +31,23 @@ function members(index: number, ...list: readonly (readonly [id: number, voter: 
 }
 
 describe("the events of a cluster", () => {
+  it("tell a raise once, and once why nodes are stuck", () => {
+    const stuck = { index: 9, reason: "Why", stuck: true };
+    assert.deepEqual(
+      merged([
+        [1, 4, "machine_version", { machineVersion: 2 }],
+        [2, 3, "machine_version", { machineVersion: 2 }],
+        [1, 2, "alarm", { node: 1, ...stuck }],
+        [2, 1, "alarm", { node: 2, ...stuck }],
+      ]),
+      [
+        "-4 machine_version: version 2 of the state machine is in force from here on",
+        "-2 alarm: ALARM: node 1 is stuck. Why",
+        "-1 alarm: ALARM: node 2 is stuck at entry 9 too",
+      ],
+    );
+  });
+
   it("are told once and in order, whatever the clocks of its nodes say", () => {
     assert.deepEqual(
       merged([

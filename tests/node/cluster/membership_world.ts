@@ -38,6 +38,7 @@ export interface MemberStart {
   readonly formatMax?: number;
   readonly holdFormat?: boolean;
   readonly holdVersion?: boolean;
+  readonly version?: string;
   /** Where members may be as well. */
   readonly otherAddresses?: readonly { readonly id: NodeId; readonly address: Address }[];
   /** A counter unless given. */

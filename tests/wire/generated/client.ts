@@ -2,7 +2,7 @@
 import * as capnp from "capnp-ts";
 import { ObjectSize as __O, Struct as __S } from 'capnp-ts';
 import { PeerMessage, Hello, CallerRole, Forwarding, Role, HelloReply, Refusal, RequestVoteRequest, RequestVoteResponse, AppendEntriesRequest, AppendEntriesResponse, ReadIndexRequest, ReadIndexResponse, InstallSnapshotRequest, InstallSnapshotResponse, SnapshotStatus, StateHash, Stuck, SignOfLife } from "./peer.ts";
-import { Identity, Member, MemberId, HardState, Configuration, SnapshotHeader } from "./storage.ts";
+import { Identity, CodeRun, Member, MemberId, HardState, Configuration, SnapshotHeader } from "./storage.ts";
 export const _capnpFileId = "f4e8e61c1d0079ff";
 export enum ClientMessage_Which {
     HELLO = 0,
@@ -572,12 +572,13 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 12) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 15) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
     static _FormatWaits: capnp.ListCtor<FormatWait>;
     static _Drained: capnp.ListCtor<MemberId>;
+    static _Stuck: capnp.ListCtor<StuckNode>;
     getNodeId(): bigint { return __S.getUint64(0, this); }
     setNodeId(value: bigint): void { __S.setUint64(0, value, this); }
     getRole(): NodeRole { return __S.getUint16(8, this); }
@@ -672,7 +673,38 @@ export class StatusAnswer extends __S {
     hasMachine(): boolean { return !__S.isNull(__S.getPointer(11, this)); }
     initMachine(): MachineStatus { return __S.initStructAt(11, MachineStatus, this); }
     setMachine(value: MachineStatus): void { __S.copyFrom(value, __S.getPointer(11, this)); }
+    adoptStuck(value: capnp.Orphan<capnp.List<StuckNode>>): void { __S.adopt(value, __S.getPointer(12, this)); }
+    disownStuck(): capnp.Orphan<capnp.List<StuckNode>> { return __S.disown(this.getStuck()); }
+    getStuck(): capnp.List<StuckNode> { return __S.getList(12, StatusAnswer._Stuck, this); }
+    hasStuck(): boolean { return !__S.isNull(__S.getPointer(12, this)); }
+    initStuck(length: number): capnp.List<StuckNode> { return __S.initList(12, StatusAnswer._Stuck, length, this); }
+    setStuck(value: capnp.List<StuckNode>): void { __S.copyFrom(value, __S.getPointer(12, this)); }
+    getCode(): string { return __S.getText(13, this); }
+    setCode(value: string): void { __S.setText(13, value, this); }
+    adoptWarnings(value: capnp.Orphan<capnp.List<string>>): void { __S.adopt(value, __S.getPointer(14, this)); }
+    disownWarnings(): capnp.Orphan<capnp.List<string>> { return __S.disown(this.getWarnings()); }
+    getWarnings(): capnp.List<string> { return __S.getList(14, capnp.TextList, this); }
+    hasWarnings(): boolean { return !__S.isNull(__S.getPointer(14, this)); }
+    initWarnings(length: number): capnp.List<string> { return __S.initList(14, capnp.TextList, length, this); }
+    setWarnings(value: capnp.List<string>): void { __S.copyFrom(value, __S.getPointer(14, this)); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
+}
+export class StuckNode extends __S {
+    static override readonly _capnp = { displayName: "StuckNode", id: "a5636a09b411985d", size: new __O(16, 2) };
+    static _Passed: capnp.ListCtor<MemberId>;
+    getNodeId(): bigint { return __S.getUint64(0, this); }
+    setNodeId(value: bigint): void { __S.setUint64(0, value, this); }
+    getIndex(): bigint { return __S.getUint64(8, this); }
+    setIndex(value: bigint): void { __S.setUint64(8, value, this); }
+    getReason(): string { return __S.getText(0, this); }
+    setReason(value: string): void { __S.setText(0, value, this); }
+    adoptPassed(value: capnp.Orphan<capnp.List<MemberId>>): void { __S.adopt(value, __S.getPointer(1, this)); }
+    disownPassed(): capnp.Orphan<capnp.List<MemberId>> { return __S.disown(this.getPassed()); }
+    getPassed(): capnp.List<MemberId> { return __S.getList(1, StuckNode._Passed, this); }
+    hasPassed(): boolean { return !__S.isNull(__S.getPointer(1, this)); }
+    initPassed(length: number): capnp.List<MemberId> { return __S.initList(1, StuckNode._Passed, length, this); }
+    setPassed(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(1, this)); }
+    override toString(): string { return "StuckNode_" + super.toString(); }
 }
 export class MachineStatus extends __S {
     static override readonly _capnp = { displayName: "MachineStatus", id: "fa146399b5136296", size: new __O(8, 1) };
@@ -1036,6 +1068,8 @@ StatusAnswer._Promotions = capnp.CompositeList(MemberId);
 StatusAnswer._Alarms = capnp.CompositeList(Alarm);
 StatusAnswer._FormatWaits = capnp.CompositeList(FormatWait);
 StatusAnswer._Drained = capnp.CompositeList(MemberId);
+StatusAnswer._Stuck = capnp.CompositeList(StuckNode);
+StuckNode._Passed = capnp.CompositeList(MemberId);
 MachineStatus._Waits = capnp.CompositeList(FormatWait);
 Activity._TermRuns = capnp.CompositeList(TermRun);
 Activity._Messages = capnp.CompositeList(SentMessage);

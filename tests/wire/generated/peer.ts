@@ -291,7 +291,7 @@ export class PeerMessage extends __S {
     which(): PeerMessage_Which { return __S.getUint16(4, this); }
 }
 export class Hello extends __S {
-    static override readonly _capnp = { displayName: "Hello", id: "f410c673ad597da2", size: new __O(56, 5) };
+    static override readonly _capnp = { displayName: "Hello", id: "f410c673ad597da2", size: new __O(56, 6) };
     getMagicFirst(): number { return __S.getUint32(0, this); }
     setMagicFirst(value: number): void { __S.setUint32(0, value, this); }
     getMagicSecond(): number { return __S.getUint32(4, this); }
@@ -340,6 +340,8 @@ export class Hello extends __S {
     setMachineNewest(value: number): void { __S.setUint16(48, value, this); }
     getHoldsVersion(): boolean { return __S.getBit(321, this); }
     setHoldsVersion(value: boolean): void { __S.setBit(321, value, this); }
+    getCode(): string { return __S.getText(5, this); }
+    setCode(value: string): void { __S.setText(5, value, this); }
     override toString(): string { return "Hello_" + super.toString(); }
 }
 export enum CallerRole {
@@ -360,7 +362,7 @@ export enum Role {
     BULK
 }
 export class HelloReply extends __S {
-    static override readonly _capnp = { displayName: "HelloReply", id: "dc8aa73ce05efd0c", size: new __O(40, 7) };
+    static override readonly _capnp = { displayName: "HelloReply", id: "dc8aa73ce05efd0c", size: new __O(40, 8) };
     getRefusal(): Refusal { return __S.getUint16(0, this); }
     setRefusal(value: Refusal): void { __S.setUint16(0, value, this); }
     getProtocol(): number { return __S.getUint16(2, this); }
@@ -403,6 +405,8 @@ export class HelloReply extends __S {
     setMachineNewest(value: number): void { __S.setUint16(34, value, this); }
     getHoldsVersion(): boolean { return __S.getBit(49, this); }
     setHoldsVersion(value: boolean): void { __S.setBit(49, value, this); }
+    getCode(): string { return __S.getText(7, this); }
+    setCode(value: string): void { __S.setText(7, value, this); }
     override toString(): string { return "HelloReply_" + super.toString(); }
 }
 export enum Refusal {

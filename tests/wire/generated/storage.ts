@@ -3,8 +3,9 @@ import * as capnp from "capnp-ts";
 import { ObjectSize as __O, Struct as __S } from 'capnp-ts';
 export const _capnpFileId = "dc109562fa23b5d3";
 export class Identity extends __S {
-    static override readonly _capnp = { displayName: "Identity", id: "9af924219db33003", size: new __O(40, 10) };
+    static override readonly _capnp = { displayName: "Identity", id: "9af924219db33003", size: new __O(40, 11) };
     static _Members: capnp.ListCtor<Member>;
+    static _Codes: capnp.ListCtor<CodeRun>;
     getFormatVersion(): number { return __S.getUint32(0, this); }
     setFormatVersion(value: number): void { __S.setUint32(0, value, this); }
     adoptClusterId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
@@ -75,7 +76,21 @@ export class Identity extends __S {
     setEarlierMember(value: string): void { __S.setText(9, value, this); }
     getRenumberTo(): bigint { return __S.getUint64(32, this); }
     setRenumberTo(value: bigint): void { __S.setUint64(32, value, this); }
+    adoptCodes(value: capnp.Orphan<capnp.List<CodeRun>>): void { __S.adopt(value, __S.getPointer(10, this)); }
+    disownCodes(): capnp.Orphan<capnp.List<CodeRun>> { return __S.disown(this.getCodes()); }
+    getCodes(): capnp.List<CodeRun> { return __S.getList(10, Identity._Codes, this); }
+    hasCodes(): boolean { return !__S.isNull(__S.getPointer(10, this)); }
+    initCodes(length: number): capnp.List<CodeRun> { return __S.initList(10, Identity._Codes, length, this); }
+    setCodes(value: capnp.List<CodeRun>): void { __S.copyFrom(value, __S.getPointer(10, this)); }
     override toString(): string { return "Identity_" + super.toString(); }
+}
+export class CodeRun extends __S {
+    static override readonly _capnp = { displayName: "CodeRun", id: "e32e87fdb5b1a384", size: new __O(8, 1) };
+    getFirstIndex(): bigint { return __S.getUint64(0, this); }
+    setFirstIndex(value: bigint): void { __S.setUint64(0, value, this); }
+    getCode(): string { return __S.getText(0, this); }
+    setCode(value: string): void { __S.setText(0, value, this); }
+    override toString(): string { return "CodeRun_" + super.toString(); }
 }
 export class Member extends __S {
     static override readonly _capnp = { displayName: "Member", id: "9445dc8bbaa5f8d7", size: new __O(8, 2) };
@@ -181,6 +196,7 @@ export class SnapshotHeader extends __S {
     override toString(): string { return "SnapshotHeader_" + super.toString(); }
 }
 Identity._Members = capnp.CompositeList(Member);
+Identity._Codes = capnp.CompositeList(CodeRun);
 Configuration._Voters = capnp.CompositeList(Member);
 Configuration._VotersOld = capnp.CompositeList(Member);
 Configuration._Learners = capnp.CompositeList(Member);

@@ -4,13 +4,22 @@
  *
  * @module
  */
-import { TWO_CLUSTERS, TWO_CLUSTERS_FIX, TWO_CLUSTERS_PERHAPS } from "../../../advice.ts";
+import {
+  OTHER_CODE_FIX,
+  stuckAdvice,
+  TWO_CLUSTERS,
+  TWO_CLUSTERS_FIX,
+  TWO_CLUSTERS_PERHAPS,
+} from "../../../advice.ts";
 import type { MemberStatus } from "../../../client/administration/ask_every_member.ts";
 import { formatDuration } from "../../../config/units.ts";
+import { isOrAre, namedNodes } from "../../../counted.ts";
 import { DeniedError } from "../../../errors.ts";
+import { describeVersions } from "../../../state_machine/versioned_state_machine.ts";
 import type { NodeStatus } from "../../../wire/messages/node_status.ts";
-import { judgeHealth, votersText } from "../../cluster/cluster_health.ts";
+import { isAllStuck, judgeHealth, votersText } from "../../cluster/cluster_health.ts";
 import { type ClusterView, viewCluster } from "../../cluster/cluster_view.ts";
+import { needNotes, waitNotes } from "../../cluster/machine_view.ts";
 import { surveyTimes } from "../../cluster/survey_times.ts";
 import type { CommandContext } from "../../command.ts";
 import { denialAdvice } from "../../errors/denial_advice.ts";
@@ -73,6 +82,9 @@ export async function checkCluster(
     checkIdentity(answers, clusterId),
     ...answers.flatMap(checkNamedNodes),
     checkVersions(answers),
+    ...checkMachine(view),
+    ...checkCode(view),
+    ...checkStuck(view),
     checkLogTime(answers),
     ...checkClocks(answers),
     ...checkDrained(view),
@@ -179,6 +191,39 @@ function checkVersions(answers: readonly Answer[]): Check {
   ]);
 }
 
+/** The versions of the state machine, where it says any. */
+function checkMachine({ machine }: ClusterView): Check[] {
+  if (machine === null) return [];
+  const { version, members, waits, unknown } = machine;
+  const has = [...members].map(([id, own]) => `node ${id} has ${describeVersions(own)}`);
+  const text = `version ${version} is in force; ${has.join(", ")}`;
+  const needs = needNotes(machine).join("; ");
+  const name = "state machine";
+  return [
+    waits.length === 0 ? fine(name, text) : warning(name, text, waitNotes(machine)),
+    ...needs === "" ? [] : [
+      unknown.length === 0
+        ? fine("older rules", needs)
+        : warning("older rules", needs, ["keep them in the program until every member answers"]),
+    ],
+  ];
+}
+
+function checkCode({ warnings }: ClusterView): Check[] {
+  const found = warnings.filter((one) => one !== OTHER_CODE_FIX);
+  return found.map((message, at) =>
+    warning("code", message, at === found.length - 1 ? warnings.slice(found.length) : [])
+  );
+}
+
+function checkStuck(view: ClusterView): Check[] {
+  const exit = isAllStuck(view) ? ExitCode.noQuorum : ExitCode.condition;
+  return view.stuck.map(({ nodes, reason, ...past }) => {
+    const message = `${namedNodes(nodes)} ${isOrAre(nodes.length)} stuck. ${reason}`;
+    return problem("stuck", { message, fix: [stuckAdvice(past)], exit });
+  });
+}
+
 /**
  * The clock of the log runs at a leader, and stands at the last entry everywhere else: nodes whose
  * logs end alike have the same time, and a leader none that is before theirs.
@@ -230,7 +275,9 @@ function checkDrained({ drained }: ClusterView): Check[] {
 }
 
 function checkQuorum(view: ClusterView): Check {
-  const { status, reasons } = judgeHealth(view);
+  // Stuck nodes vote, and have a check of their own.
+  const alarmMessages = view.alarmMessages.slice(0, view.alarmMessages.length - view.stuck.length);
+  const { status, reasons } = judgeHealth({ ...view, alarmMessages, stuck: [] });
   const text = votersText(view.voters);
   if (status === "healthy") return fine("quorum", `${text}; leader ${view.leader?.id}`);
   const message = `${text}: ${reasons.filter((reason) => reason !== text).join("; ")}`;

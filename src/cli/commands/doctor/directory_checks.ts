@@ -4,9 +4,14 @@
  *
  * @module
  */
+import { endNeedFix } from "../../../advice.ts";
 import type { HostProcess } from "../../../runtime/process.ts";
+import { describeVersions } from "../../../state_machine/versioned_state_machine.ts";
 import { findUnusable } from "../../../storage/directory/foreign_files.ts";
+import { newestSnapshot } from "../../../storage/inspection/directory_contents.ts";
 import type { DirectoryReport } from "../../../storage/inspection/verify_directory.ts";
+import { versionsNeededBy } from "../../../storage/needed_versions.ts";
+import { MACHINE_VERSION_MIN } from "../../../types.ts";
 import type { CommandContext } from "../../command.ts";
 import { reportError } from "../../errors/error_report.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
@@ -50,6 +55,7 @@ export async function checkDirectory(
       checkUse(report, path),
       ...owners ?? await checkOwner(context.host, path),
       checkContents(report, path),
+      ...checkNeededVersions(report),
     ];
   const addresses = report.identity?.members.map(({ address }) => address) ?? [];
   return { checks, clusterId: report.identity?.clusterId || null, addresses, isThere: true };
@@ -119,4 +125,14 @@ function checkContents(report: DirectoryReport, path: string): Check {
   return warning("stored data", tailText(report), [
     "nothing to do: the node cuts it when it starts",
   ]);
+}
+
+/** Which program can run on it, once the version of the state machine was raised. */
+function checkNeededVersions({ log, snapshots, identity }: DirectoryReport): Check[] {
+  const needed = versionsNeededBy(log, newestSnapshot(snapshots)?.meta ?? null);
+  if (needed === null || needed.newest === MACHINE_VERSION_MIN) return [];
+  const end = needed.oldest === needed.newest || identity === null
+    ? ""
+    : `; to end the need of older rules, while the node runs: ${endNeedFix([identity.nodeId])}`;
+  return [fine("stored rules", `it needs ${describeVersions(needed)} of the state machine${end}`)];
 }

@@ -18,7 +18,13 @@ import {
   SessionControl,
 } from "../../../state_machine/exactly_once/command_id.ts";
 import type { StoredEntry } from "../../../storage/inspection/log_walk.ts";
-import { type Configuration, EntryKind, type Member } from "../../../types.ts";
+import {
+  type Configuration,
+  EntryKind,
+  MACHINE_VERSION_MIN,
+  machineVersionOf,
+  type Member,
+} from "../../../types.ts";
 import { formatEtcdId } from "../../../wire/messages/etcd_id.ts";
 import { decodeKvCommand } from "../../../wire/messages/kv_request_decoder.ts";
 import type {
@@ -63,7 +69,7 @@ export function decodeEntry(entry: StoredEntry, options: DecodeOptions): Decoded
       const configuration = decodeConfiguration(payload.slice());
       return {
         document: { configuration: configurationFields(configuration) },
-        text: configurationText(configuration),
+        text: configurationText(configuration) + machineVersionText(configuration),
       };
     }
     if (kind !== EntryKind.command || payload.length < COMMAND_ID_BYTES) return null;
@@ -81,6 +87,7 @@ export function decodeEntry(entry: StoredEntry, options: DecodeOptions): Decoded
 /** A configuration in a document. */
 export function configurationFields(configuration: Configuration): JsonObject {
   const { voters, votersOld, learners, promotions } = configuration;
+  const machineVersion = machineVersionOf(configuration);
   const list = (members: readonly Member[]): JsonObject[] =>
     members.map(({ id, address, instanceId }) => ({ id, address, instanceId }));
   return {
@@ -88,10 +95,23 @@ export function configurationFields(configuration: Configuration): JsonObject {
     ...(votersOld.length === 0 ? {} : { votersOld: list(votersOld) }),
     ...(learners.length === 0 ? {} : { learners: list(learners) }),
     ...(promotions.length === 0 ? {} : { promotions }),
+    ...(machineVersion === MACHINE_VERSION_MIN ? {} : { machineVersion }),
   };
 }
 
-/** A configuration in a line. */
+/** The version of the state machine behind a text; nothing before the first raise. */
+export function machineVersionText(configuration: Configuration): string {
+  const version = machineVersionOf(configuration);
+  return version === MACHINE_VERSION_MIN ? "" : `; state machine version ${version}`;
+}
+
+/** The same as a row with a label. */
+export function machineVersionRows(configuration: Configuration): (readonly [string, string])[] {
+  const version = machineVersionOf(configuration);
+  return version === MACHINE_VERSION_MIN ? [] : [["machine", `version ${version}`]];
+}
+
+/** The members of a configuration in a line. */
 export function configurationText(configuration: Configuration): string {
   const { voters, votersOld, learners } = configuration;
   const list = (members: readonly Member[]): string =>

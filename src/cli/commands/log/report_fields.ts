@@ -15,7 +15,7 @@ import type { DirectoryReport } from "../../../storage/inspection/verify_directo
 import type { JsonObject } from "../../output/json.ts";
 import { alignColumns } from "../../output/style.ts";
 import { problemFields, problemText, problemWord } from "./data_directory.ts";
-import { configurationFields, configurationText } from "./command_decoding.ts";
+import { configurationFields, configurationText, machineVersionRows } from "./command_decoding.ts";
 
 /** The bytes of the files of all segments, and how many of them hold something. */
 function logBytes(
@@ -120,6 +120,7 @@ export function infoRows(report: DirectoryReport): (readonly [string, string])[]
         ? "unknown: no configuration in log or snapshots"
         : `${configurationText(configuration.configuration)} (of index ${configuration.index})`,
     ],
+    ...(configuration === null ? [] : machineVersionRows(configuration.configuration)),
   ];
 }
 

@@ -20,13 +20,18 @@ import { restoreDirectory } from "../../../storage/repair/restore_directory.ts";
 import { readBackupEnds, verifyBackup } from "../../../storage/snapshots/snapshot_file.ts";
 import { SnapshotFault } from "../../../storage/snapshots/snapshot_format.ts";
 import { NewerFormatError } from "../../../storage/storage_errors.ts";
+import { type Configuration, machineVersionOf } from "../../../types.ts";
 import { givenRevisions } from "./given_revisions.ts";
 import { isDirectory, SavedFile } from "./saved_file.ts";
 import { verifySnapshot } from "./verified_state.ts";
 import { shellWord, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { configurationText } from "../log/command_decoding.ts";
+import {
+  configurationText,
+  machineVersionRows,
+  machineVersionText,
+} from "../log/command_decoding.ts";
 import {
   readContents,
   readSnapshotFile,
@@ -77,16 +82,25 @@ async function streamAt({ host }: CommandContext, path: string): Promise<Target>
   };
 }
 
-/** Takes the whole file, each byte verified as it comes; returns its SHA-256. */
+/** A file that was saved. */
+interface Saved {
+  /** Its SHA-256. */
+  readonly checksum: string;
+  readonly configuration: Configuration;
+}
+
+/** Takes the whole file, each byte verified as it comes. */
 async function save(
   context: CommandContext,
   { download, target }: { readonly download: SnapshotDownload; readonly target: Target },
-): Promise<string> {
+): Promise<Saved> {
   const { address, totalBytes } = download.source;
   const sum = new Sha256();
   let done = 0;
+  let configuration: Configuration | undefined;
   await withProgress(context, `saving the snapshot of ${address}`, async (progress) => {
-    for await (const { bytes } of verifySnapshot(download.chunks(), address)) {
+    for await (const { bytes, meta } of verifySnapshot(download.chunks(), address)) {
+      configuration = meta?.configuration;
       sum.update(bytes);
       await target.write(bytes);
       done += bytes.length;
@@ -94,14 +108,14 @@ async function save(
     }
   });
   await target.finish();
-  return sum.digest();
+  return { checksum: sum.digest(), configuration: configuration! };
 }
 
 /** Finds a node and saves its snapshot; a signal leaves nothing behind, whenever it comes. */
 async function take(
   context: CommandContext,
   target: Target,
-): Promise<{ readonly source: SnapshotSource; readonly checksum: string }> {
+): Promise<Saved & { readonly source: SnapshotSource }> {
   let download: SnapshotDownload | null = null;
   let interrupt!: (error: Error) => void;
   const interrupted = new Promise<never>((_, reject) => interrupt = reject);
@@ -110,7 +124,7 @@ async function take(
     try {
       download = await Promise.race([open(context), interrupted]);
       const { source } = download;
-      return { source, checksum: await save(context, { download, target }) };
+      return { source, ...await save(context, { download, target }) };
     } finally {
       download?.close();
       await target.discard();
@@ -182,11 +196,12 @@ export const snapshotSave = declareCommand({
       : await context.host.files.isStream(file)
       ? await streamAt(context, file)
       : await SavedFile.create(runtime, { path: file, overwrite });
-    const { source, checksum } = await take(context, target);
+    const { source, checksum, configuration } = await take(context, target);
     const { nodeId, index, term, totalBytes: bytes, clusterId } = source;
-    const document = { file, index, term, bytes, clusterId, checksum, nodeId };
+    const machineVersion = machineVersionOf(configuration);
+    const document = { file, index, term, bytes, clusterId, checksum, nodeId, machineVersion };
     const line = `saved ${formatSize(bytes)} up to index ${index}, term ${term}, of node ` +
-      `${nodeId}, cluster ${clusterId}`;
+      `${nodeId}, cluster ${clusterId}${machineVersionText(configuration)}`;
     if (!isStream) {
       return {
         document,
@@ -257,6 +272,9 @@ export const snapshotRestore = declareCommand({
     );
     const { from, revision, totalBytes, clusterId } = restored;
     const { lastIncludedIndex: index, lastIncludedTerm: term } = from;
+    const machineVersion = machineVersionOf(from.configuration);
+    const needs = machineVersionText(from.configuration);
+    const flag = needs === "" ? "" : " --state-machine FILE";
     return {
       document: {
         id,
@@ -268,14 +286,15 @@ export const snapshotRestore = declareCommand({
         revision,
         bytes: totalBytes,
         formerClusterId: from.clusterId,
+        machineVersion,
       },
       text: [
         `node ${id} of the new cluster ${clusterName} ${clusterId} is in ${data}: ` +
         `${formatSize(totalBytes)} up to index ${index}, term ${term}; ` +
-        `its newest revision is ${revision}`,
-        `next: raft start --id ${id} --data ${data} --listen HOST:PORT`,
+        `its newest revision is ${revision}${needs}`,
+        `next: raft start --id ${id} --data ${data} --listen HOST:PORT${flag}`,
         "then, on other machines, with empty directories: " +
-        `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT`,
+        `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT${flag}`,
       ],
       notes: await isRoots(runtime.files, data) ? [rootsDirectoryNote(data)] : [],
     };
@@ -319,6 +338,7 @@ export const snapshotInspect = declareCommand({
       ["log time", formatDuration(meta.logTimeMs)],
       ["size", formatSize(totalBytes)],
       ["holds", contentsText(contents)],
+      ...machineVersionRows(meta.configuration),
       ["cluster", meta.clusterId],
       ["snapshot", meta.snapshotId],
       ["members", `${members} (of index ${meta.configurationIndex})`],
@@ -393,7 +413,8 @@ export const snapshotVerify = declareCommand({
       return {
         document: { ok: true, ...snapshotFields(file, snapshot), problems: [] },
         text: `${file} is whole: ${formatSize(totalBytes)}, up to index ` +
-          `${meta.lastIncludedIndex} of term ${meta.lastIncludedTerm}`,
+          `${meta.lastIncludedIndex} of term ${meta.lastIncludedTerm}` +
+          machineVersionText(meta.configuration),
       };
     } catch (error) {
       if (error instanceof BadDataError) return badFile(file, error);

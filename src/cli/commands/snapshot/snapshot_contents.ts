@@ -24,6 +24,7 @@ import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { MAGIC_BYTES, refuseForeignBackup } from "../import/no_export.ts";
 import type { JsonObject } from "../../output/json.ts";
 import { onStopSignals, signalExitCode, standardInputOf } from "../../terminal.ts";
+import { machineVersionOf } from "../../../types.ts";
 import { configurationFields } from "../log/command_decoding.ts";
 
 /** What a snapshot holds, as far as its first frames tell. */
@@ -146,6 +147,7 @@ export function snapshotFields(path: string, { meta, totalBytes }: StoredSnapsho
     timestampMs: meta.logTimeMs,
     clusterId: meta.clusterId,
     snapshotId: meta.snapshotId,
+    machineVersion: machineVersionOf(meta.configuration),
     configurationIndex: meta.configurationIndex,
     configuration: configurationFields(meta.configuration),
   };

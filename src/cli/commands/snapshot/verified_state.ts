@@ -5,7 +5,14 @@
  */
 import { BadDataError } from "../../../errors.ts";
 import { SnapshotScanner } from "../../../storage/snapshots/snapshot_file.ts";
-import { SnapshotFault } from "../../../storage/snapshots/snapshot_format.ts";
+import { SnapshotFault, type SnapshotMeta } from "../../../storage/snapshots/snapshot_format.ts";
+
+interface VerifiedPiece {
+  readonly bytes: Uint8Array;
+  readonly state: readonly Uint8Array[];
+  /** What the snapshot covers, once its header has come. */
+  readonly meta: SnapshotMeta | null;
+}
 
 /**
  * Verifies the bytes of a snapshot and hands them on, with the chunks of the state that they
@@ -18,10 +25,12 @@ import { SnapshotFault } from "../../../storage/snapshots/snapshot_format.ts";
 export async function* verifySnapshot(
   bytes: AsyncIterable<Uint8Array>,
   origin: string,
-): AsyncGenerator<{ readonly bytes: Uint8Array; readonly state: readonly Uint8Array[] }, void> {
+): AsyncGenerator<VerifiedPiece, void> {
   const scanner = new SnapshotScanner();
   try {
-    for await (const piece of bytes) yield { bytes: piece, state: scanner.push(piece) };
+    for await (const piece of bytes) {
+      yield { bytes: piece, state: scanner.push(piece), meta: scanner.meta };
+    }
     if (!scanner.isComplete) throw new SnapshotFault(scanner.verifiedBytes, "no trailer follows");
   } catch (error) {
     if (!(error instanceof SnapshotFault)) throw error;

@@ -6,10 +6,11 @@
  */
 import { describeValue } from "../../../checks.ts";
 import { UsageError } from "../../../config/usage_error.ts";
-import { StateMachineError } from "../../../errors.ts";
-import { crc32 } from "../../../runtime/checksum.ts";
+import { placesOf, StateMachineError } from "../../../errors.ts";
+import { CODE_NAME_LENGTH_MAX } from "../../../limits.ts";
 import { KeyValueStore } from "../../../state_machine/key_value/key_value_store.ts";
 import type { StateMachine } from "../../../state_machine/state_machine.ts";
+import type { Code } from "../../../types.ts";
 import { decodeKvCommand } from "../../../wire/messages/kv_request_decoder.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -21,10 +22,11 @@ export const BUILT_IN = "kv";
 export interface UserMachine {
   readonly stateMachine: StateMachine;
   /**
-   * The version of the program, with the name of the file and the checksum of its text behind a
+   * The version of the program, with the name of the file and the checksum of its code behind a
    * `+`: so `raft status` shows which nodes run another one.
    */
   readonly version: string;
+  readonly code: Code;
 }
 
 const METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"] as const;
@@ -37,13 +39,6 @@ const FORM = "want `export default class { apply(command, context) … query(que
 /** What a runtime says of a text that it cannot read. */
 interface TextError extends Error {
   readonly position?: { readonly file: string; readonly line: number; readonly column: number };
-}
-
-/** Where in its file something was thrown: the first lines of its stack. */
-function placesOf(thrown: unknown): string[] {
-  const { stack = "" } = thrown as Partial<Error>;
-  return stack.split("\n").map((line) => line.trim()).filter((line) => line.startsWith("at "))
-    .slice(0, 3);
 }
 
 /** Why a module could not be imported: where in which file, or where it threw. */
@@ -109,8 +104,8 @@ async function makeMachine(path: string, exported: unknown): Promise<StateMachin
 }
 
 /**
- * Says what a machine of the user's own threw, where, and what to do: its command is in the log,
- * and comes again. Every other error is given back as it is.
+ * Says what a machine of the user's own threw at a lone node, where, and what to do: its command
+ * is in the log, and comes again. Every other error is given back as it is.
  *
  * @param path The file that the user named.
  * @param error What stopped the node.
@@ -121,8 +116,8 @@ export function explainMachineFailure(path: string, error: unknown): unknown {
     exit: ExitCode.failed,
     why: placesOf(error.cause),
     fix: [
-      "the entry is in the log of every node, and comes again at each start: mend apply so that " +
-      "it answers such a command, then start the nodes again",
+      "the entry is in the log, and comes again at each start: mend apply so that " +
+      "it answers such a command, then start the node again",
       "its function refusal(command) keeps others like it out of the log",
     ],
     cause: error,
@@ -149,7 +144,8 @@ function refuseKeyValueCommands(machine: StateMachine, path: string): void {
   const refusal = machine.refusal?.bind(machine);
   const reason = `this cluster runs the state machine ${path}, not the key-value store: use ` +
     "raft propose and raft query";
-  machine.refusal = (command) => isKeyValueCommand(command) ? reason : refusal?.(command) ?? null;
+  machine.refusal = (command, ...told) =>
+    isKeyValueCommand(command) ? reason : refusal?.(command, ...told) ?? null;
 }
 
 /** The file in a data directory that says whose state machine made the data. */
@@ -197,14 +193,17 @@ export async function openMachine(
  */
 export async function loadUserMachine(context: CommandContext, path: string): Promise<UserMachine> {
   const { host, program } = context;
-  const text = await host.files.read(path);
-  const { library } = program;
-  const module = await host.importModule({ path, libraryName: "raft", library }).catch((thrown) => {
+  // One that is not there, or is no file, is told as every other file is.
+  await host.files.read(path);
+  const options = { path, libraryName: "raft", library: program.library };
+  const module = await host.importModule(options).catch((thrown) => {
     throw explainImport(path, thrown);
   });
   const stateMachine = await makeMachine(path, module["default"]);
   refuseKeyValueCommands(stateMachine, path);
   const name = path.replace(/^.*[/\\]/, "").replace(/\.\w+$/, "").replace(/[^0-9A-Za-z-]+/g, "-");
-  const checksum = crc32(text).toString(16).padStart(8, "0");
-  return { stateMachine, version: `${program.version}+${name}.${checksum}` };
+  const { way, sum } = await host.sumModule(options);
+  const checksum = sum.toString(16).padStart(8, "0");
+  const code = `${way} ${checksum} ${name.slice(0, CODE_NAME_LENGTH_MAX)}.${checksum}`;
+  return { stateMachine, version: `${program.version}+${name}.${checksum}`, code };
 }

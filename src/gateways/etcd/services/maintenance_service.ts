@@ -28,6 +28,7 @@ import { administrationOf } from "../cluster/node_administration.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
 import { leftOut, leftOutStream } from "./left_out.ts";
+import { isStuckAlarm } from "../../../wire/messages/node_status.ts";
 
 /** The calls of the service. */
 export const MAINTENANCE_CALLS: EtcdCalls = {
@@ -100,6 +101,9 @@ function status(client: EtcdClient): Sendable<MessageValue<typeof StatusResponse
     errors: [
       ...(leaderId === 0 ? ["etcdserver: no leader"] : []),
       ...alarmsOf(readings).map(({ memberId, alarm }) => `memberID:${memberId} alarm:${alarm} `),
+      ...(readings.status.stuck ?? []).map(({ nodeId, index }) =>
+        `memberID:${nodeId} is stuck at entry ${index}`
+      ),
     ],
     isLearner: role === "learner",
   };
@@ -114,7 +118,10 @@ export function alarmsOf({ status, quota, raft }: NodeReadings): readonly Alarm[
   const own = BigInt(status.nodeId);
   return [
     ...(isFull ? [{ memberId: own, alarm: "NOSPACE" } as const] : []),
-    ...status.alarms.map(({ nodeId }) => ({ memberId: BigInt(nodeId), alarm: "CORRUPT" } as const)),
+    // It has no word for a stuck node, whose data are sound.
+    ...status.alarms.filter((alarm) => !isStuckAlarm(status, alarm)).map((
+      { nodeId },
+    ) => ({ memberId: BigInt(nodeId), alarm: "CORRUPT" } as const)),
   ];
 }
 

@@ -114,7 +114,7 @@ export const clientChangeMembershipLayout: StructLayout = {
 export const peerHelloLayout: StructLayout = {
   name: "Hello",
   dataWords: 7,
-  pointers: 5,
+  pointers: 6,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -130,6 +130,7 @@ export const peerHelloLayout: StructLayout = {
       { kind: "enum", name: "forwarding", tag: -1, byte: 42, count: 3 },
       { kind: "enum", name: "caller", tag: -1, byte: 44, count: 5 },
       { kind: "text", name: "callerName", tag: -1, slot: 4 },
+      { kind: "text", name: "code", tag: -1, slot: 5 },
     ],
   },
 };
@@ -137,7 +138,7 @@ export const peerHelloLayout: StructLayout = {
 export const peerHelloReplyLayout: StructLayout = {
   name: "HelloReply",
   dataWords: 5,
-  pointers: 7,
+  pointers: 8,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -153,6 +154,7 @@ export const peerHelloReplyLayout: StructLayout = {
       { kind: "text", name: "version", tag: -1, slot: 5 },
       { kind: "integer", name: "configurationIndex", tag: -1, byte: 24, signed: false },
       { kind: "text", name: "etcdUrl", tag: -1, slot: 6 },
+      { kind: "text", name: "code", tag: -1, slot: 7 },
     ],
   },
 };
@@ -273,10 +275,26 @@ export const clientMachineStatusLayout: StructLayout = {
   },
 };
 
+export const clientStuckNodeLayout: StructLayout = {
+  name: "StuckNode",
+  dataWords: 2,
+  pointers: 2,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "nodeId", tag: -1, byte: 0, signed: false },
+      { kind: "integer", name: "index", tag: -1, byte: 8, signed: false },
+      { kind: "text", name: "reason", tag: -1, slot: 0 },
+      { kind: "structList", name: "passed", tag: -1, slot: 1, layout: storageMemberIdLayout },
+    ],
+  },
+};
+
 export const clientStatusAnswerLayout: StructLayout = {
   name: "StatusAnswer",
   dataWords: 15,
-  pointers: 12,
+  pointers: 15,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -308,6 +326,9 @@ export const clientStatusAnswerLayout: StructLayout = {
       { kind: "struct", name: "activity", tag: -1, slot: 10, layout: clientActivityLayout },
       { kind: "integer", name: "wallTimeMs", tag: -1, byte: 112, signed: false },
       { kind: "struct", name: "machine", tag: -1, slot: 11, layout: clientMachineStatusLayout },
+      { kind: "structList", name: "stuck", tag: -1, slot: 12, layout: clientStuckNodeLayout },
+      { kind: "text", name: "code", tag: -1, slot: 13 },
+      { kind: "textList", name: "warnings", tag: -1, slot: 14 },
     ],
   },
 };
@@ -1367,6 +1388,20 @@ export const peerPeerMessageLayout: StructLayout = {
   },
 };
 
+export const storageCodeRunLayout: StructLayout = {
+  name: "CodeRun",
+  dataWords: 1,
+  pointers: 1,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "firstIndex", tag: -1, byte: 0, signed: false },
+      { kind: "text", name: "code", tag: -1, slot: 0 },
+    ],
+  },
+};
+
 export const storageMemberLayout: StructLayout = {
   name: "Member",
   dataWords: 1,
@@ -1416,7 +1451,7 @@ export const storageHardStateLayout: StructLayout = {
 export const storageIdentityLayout: StructLayout = {
   name: "Identity",
   dataWords: 5,
-  pointers: 10,
+  pointers: 11,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -1435,6 +1470,7 @@ export const storageIdentityLayout: StructLayout = {
       { kind: "data", name: "earlierClusterId", tag: -1, slot: 8 },
       { kind: "text", name: "earlierMember", tag: -1, slot: 9 },
       { kind: "integer", name: "renumberTo", tag: -1, byte: 32, signed: false },
+      { kind: "structList", name: "codes", tag: -1, slot: 10, layout: storageCodeRunLayout },
     ],
   },
 };

@@ -3,10 +3,17 @@ import assert from "node:assert/strict";
 import { readdir } from "node:fs/promises";
 import { describe, it } from "node:test";
 import { TWO_CLUSTERS, TWO_CLUSTERS_FIX } from "../../../../src/advice.ts";
+import { encodeConfiguration } from "../../../../src/wire/messages/storage_codec.ts";
 import { FakeCluster } from "../../fake_cluster.ts";
 import { FakeHost } from "../../fake_host.ts";
 import { memberOf, silentNode, statusOf } from "../../fake_status.ts";
-import { CLUSTER_ID, DataWorld, putEntry } from "../log/data_world.ts";
+import {
+  CLUSTER_ID,
+  configurationEntry,
+  configurationOf,
+  DataWorld,
+  putEntry,
+} from "../log/data_world.ts";
 import { runLine } from "../../run_line.ts";
 
 /** What `doctor -o json` says: the exit code, and the status of each check. */
@@ -48,6 +55,34 @@ describe("raft doctor", () => {
     const { exit, statuses, text } = await examine([], { cluster });
     assert.deepEqual([exit, statuses["two clusters"], statuses["quorum"]], [8, "problem", "ok"]);
     assert.match(text, /"a and b",\s*"fix":\s*\[\s*"leave it out"/);
+  });
+
+  it("says of a stopped directory which versions it needs, from its first command on", async () => {
+    const raise = {
+      ...configurationEntry(CLUSTER_ID),
+      payload: encodeConfiguration({
+        ...configurationOf(CLUSTER_ID),
+        format: 6,
+        machineVersion: 2,
+      }),
+    };
+    const put = putEntry("key", "value");
+    const cases = [
+      [[put, raise], /needs versions 1 to 2 .* raft snapshot trigger 1/],
+      [[raise, put], /needs version 2 of the state machine"/],
+    ] as const;
+    for (const [entries, says] of cases) {
+      const world = await DataWorld.create([entries]);
+      assert.match((await examine(["--data", world.path])).text, says);
+      await world.dispose();
+    }
+  });
+
+  it("names a stuck node once, as a problem", async () => {
+    const stuck = [{ nodeId: 1, index: 101, reason: "Rust", passed: [] }];
+    const cluster = clusterOf(statusOf({ nodeId: 1, role: "leader", stuck }));
+    const { exit, statuses, text } = await examine([], { cluster });
+    assert.deepEqual([exit, statuses["stuck"], text.split("Rust").length - 1], [6, "problem", 1]);
   });
 
   it("looks at a data directory and leaves nothing in it", async () => {

@@ -6,6 +6,7 @@ import {
   type UserMachine,
 } from "../../../../src/cli/commands/start/user_machine.ts";
 import type { StateMachine } from "../../../../src/state_machine/state_machine.ts";
+import type { VersionedStateMachine } from "../../../../mod.ts";
 import { encodeKvCommand } from "../../../../src/wire/messages/kv_codec.ts";
 import { NO_CONDITION } from "../../../../src/wire/messages/kv_messages.ts";
 import { FakeHost } from "../../fake_host.ts";
@@ -66,6 +67,15 @@ describe("a state machine of the user's own", () => {
     const message = "Cannot load the state machine lib/my.echo.ts: no licence";
     await assert.rejects(load(thrower), { name: "UsageError", message });
     await assert.rejects(loadBy(async () => thrower()), { name: "UsageError", message });
+  });
+
+  it("is told the version in force when it judges a command", async () => {
+    const refusal = (_: Uint8Array, context: unknown): string => JSON.stringify(context);
+    const { stateMachine } = await load(Object.assign(new Echo(), { refusal }));
+    const told = (stateMachine as VersionedStateMachine).refusal!(new Uint8Array(1), {
+      version: 2,
+    });
+    assert.equal(told, '{"version":2}');
   });
 
   it("is spared the commands of the key-value store, as one may throw on each node", async () => {
