@@ -79,6 +79,12 @@ struct ClientMessage {
     activity @26 :Void;
     # Asks for the status and for what the node is doing, which it notes while it is asked at least
     # every 5 s. The answer is a StatusAnswer.
+
+    # From the client, from protocol version 7 on, and the answers:
+    openRecording @27 :OpenRecording;
+    recordingOpened @28 :RecordingOpened;
+    readEntries @29 :ReadEntries;
+    entriesData @30 :EntriesData;
   }
 }
 
@@ -733,6 +739,50 @@ struct SnapshotData {
 
   data @1 :Data;
   # At most 128 KiB; fewer only at the end, none behind it.
+}
+
+struct OpenRecording {
+  # Opens for this connection the oldest snapshot of the node from which its log goes on, and the
+  # committed entries behind it; what was open before is closed. The node takes no snapshot for it.
+  # ReadSnapshot reads the one, ReadEntries the others.
+
+  version @0 :UInt64;
+  # The oldest version of the state machine that the client has rules for: no older snapshot is
+  # opened, unless it is the newest.
+}
+
+struct RecordingOpened {
+  # A snapshot and entries are open.
+
+  nodeId @0 :UInt64;
+  # The node that has them.
+
+  snapshotBytes @1 :UInt64;
+  # The length of the snapshot's file; 0 where the entries begin with the first of all.
+
+  firstIndex @2 :UInt64;
+  # The entry behind the snapshot.
+
+  lastIndex @3 :UInt64;
+  # The last one; less than the first where there is none.
+
+  logTimeMs @4 :UInt64;
+  # The log time of now, as the node knows it.
+}
+
+struct ReadEntries {
+  # Reads entries that are open, one request at a time. Those that the log has forgotten meanwhile
+  # are not found.
+
+  index @0 :UInt64;
+  # The first one.
+}
+
+struct EntriesData {
+  # Entries, from the one that was asked for on.
+
+  data @0 :Data;
+  # Whole records as the log has them: at most 1 MiB, or one that is larger.
 }
 
 struct Events {

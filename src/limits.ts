@@ -547,6 +547,21 @@ export const HTTP_AHEAD_BYTES_MAX = 64 * KIB;
  */
 export const CLIENTS_HELD_BYTES_MAX: number = 2 * ETCD_RANGE_BYTES_MAX;
 
+/** The most entries, and bytes of them, that a rehearsal holds; later ones it leaves out. */
+export const REHEARSAL_ENTRIES_MAX = 2_000_000;
+/** See {@linkcode REHEARSAL_ENTRIES_MAX}. */
+export const REHEARSAL_LOG_BYTES_MAX: number = 1024 * MIB;
+/** The most bytes of answers that one run of it keeps to show them; all are compared. */
+export const REHEARSAL_ANSWER_BYTES_MAX: number = 64 * MIB;
+/** At most so many times a run stops to look at the state, and fewer where that is large. */
+export const REHEARSAL_STOPS_MAX = 8;
+/** About how many bytes of snapshots one run keeps of its stops. */
+export const REHEARSAL_SNAPSHOT_BYTES_MAX: number = 128 * MIB;
+/** How often it begins to read from a node that forgets meanwhile what was to be read. */
+export const REHEARSAL_READS_MAX = 5;
+/** The most snapshots that a node keeps besides its newest, for rehearsals. */
+export const OLDER_SNAPSHOTS_MAX = 3;
+
 /**
  * The most frames of HTTP/2 that a client sends at once and that bring no call further: as many
  * calls as it may have may all be cancelled, and the next ones.

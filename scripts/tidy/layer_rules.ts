@@ -32,14 +32,16 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   // Hands a node the gateways that a program asks for.
   library: below(running, ["gateways"]),
   simulator: below(running, ["gateways", "library"]),
-  testing: below(floor, parts, ["simulator"]),
+  // Reads what a cluster has done, as its tools and its clients do.
+  rehearsal: below(floor, parts, ["client", "detection"]),
+  testing: below(floor, parts, ["simulator", "rehearsal"]),
   adapters: ["base", "runtime"],
   // Finds the runtime at hand, where a program hands none in.
   detection: ["base", "runtime", "adapters"],
   // Pages for browsers: they share words with the nodes that they show, and the core to learn from.
   browser: ["base", "consensus", "wire", "simulator"],
   // `raft simulate` ships the simulator, so the command line alone reaches into it.
-  cli: below(running, ["gateways", "pages", "library", "simulator", "adapters"]),
+  cli: below(running, ["gateways", "pages", "library", "simulator", "rehearsal", "adapters"]),
   entry: below(running, ["library", "adapters", "cli"]),
 };
 

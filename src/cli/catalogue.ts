@@ -64,6 +64,9 @@ export const catalogue: Catalogue = [
     "propose",
     "query",
   ]),
+  ...entries("ANY STATE MACHINE", () => import("./commands/rehearse/rehearse_command.ts"), [
+    "rehearse",
+  ]),
   ...entries("COORDINATION", () => import("./commands/lock/lock_command.ts"), [
     "lock",
     "lock ls",

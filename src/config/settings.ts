@@ -170,6 +170,12 @@ export function texts(metadata: SettingMetadata): Setting<readonly string[]> {
   return setting(schema, { ...metadata, isRest: true, isList: true });
 }
 
+/** A flag that may be given several times, or not at all: each value as it is. */
+export function repeated(metadata: SettingMetadata): Setting<readonly string[] | undefined> {
+  const schema: MakeSchema<readonly string[]> = () => z.array(z.string());
+  return optional(setting(schema, { ...metadata, isList: true, isVerbatim: true }));
+}
+
 /** A word for another program, which may be empty. */
 function parseProgramWord(value: string): string {
   if (value.isWellFormed()) return value;

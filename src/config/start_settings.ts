@@ -115,6 +115,12 @@ export const nodeSettings = {
     defaultText: formatSize(TRAILING_BYTES_DEFAULT),
     isConfigurable: true,
   }),
+  rehearsalBytes: size({
+    summary: "Keep up to this much of older snapshots and log, for raft rehearse",
+    min: 0,
+    defaultText: formatSize(0),
+    isConfigurable: true,
+  }),
   segmentBytes: size({
     summary: "Size that log files grow to",
     min: SEGMENT_BYTES_MIN,

@@ -38,6 +38,12 @@ export interface NodeSettings extends ClientBounds {
    */
   readonly trailingBytes?: number;
   /**
+   * The most bytes of older snapshots, and of the log behind them, that stay so that `rehearse` has
+   * more to try; none unless given. Where the disk runs short none stay, nor with a log that has no
+   * `firstIndexWithin`.
+   */
+  readonly rehearsalBytes?: number;
+  /**
    * The most bytes of entries in one message, or one entry that is larger; APPEND_BYTES_MAX unless
    * given. Small ones make catching up slower, and its steps visible to tests.
    *

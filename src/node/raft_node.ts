@@ -28,6 +28,7 @@ import type {
   ProposalSink,
   QuerySink,
   RaftStatus,
+  RecordingReader,
   TransferResult,
   WatchSink,
 } from "../driver/requests/requests.ts";
@@ -82,6 +83,7 @@ import { formingStatus, readRaft, runningStatus } from "./status/raft_status.ts"
 import { type Readiness, ReadinessWaiters } from "./status/readiness.ts";
 import { StoreRoom } from "./status/store_room.ts";
 import { watchDirectory } from "./storage/directory_watch.ts";
+import { openKeptRecording } from "./storage/kept_recording.ts";
 import { closeStorage, openStorage } from "./storage/open_storage.ts";
 import {
   isAloneFromBirth,
@@ -379,6 +381,13 @@ export class RaftNode implements ServedNode {
     if (this.#running === null) throw this.#birth.notFormed();
     if (consistency !== "stale") await awaitAnswer(this, READ_POINT, LINEARIZABLE);
     return await this.#running.driver.trouble.openNewest();
+  }
+
+  /** Opens what it keeps, for a rehearsal; see {@linkcode Requests}. */
+  async openRecording(version: number): Promise<RecordingReader> {
+    if (this.#running === null) throw this.#birth.notFormed();
+    const { commitIndex } = this.#running.driver;
+    return await openKeptRecording(this.#node.storage, { version, commitIndex });
   }
 
   /** What has happened; see {@linkcode Requests}. */

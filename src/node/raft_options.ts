@@ -365,6 +365,7 @@ const RANGES: Readonly<Record<NumberOption, NumberRange>> = {
   snapshotBytes: { min: 1 },
   trailingEntries: { min: 0 },
   trailingBytes: { min: 0 },
+  rehearsalBytes: { min: 0 },
   appendBytesMax: { min: 1 },
   tailCacheBytesMax: { min: 0 },
   unreceivedBytesMax: { min: 0 },

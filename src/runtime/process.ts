@@ -242,6 +242,8 @@ export interface UserModuleOptions {
   /** The name by which it may import what `library` loads, without having it installed. */
   readonly libraryName: string;
   readonly library: () => Promise<object>;
+  /** With another number the file is evaluated anew; not what it imports. */
+  readonly copy?: number;
 }
 
 /** The checksum of a module's code. */

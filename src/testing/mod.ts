@@ -102,3 +102,12 @@ export {
   type StateMachineSimulationReport,
 } from "../simulator/simulate_state_machine.ts";
 export type { ModelMachine } from "../simulator/machine_watch.ts";
+export { type RehearsalOptions, rehearse } from "../rehearsal/rehearse.ts";
+export type { RehearsedCluster } from "../rehearsal/cluster_recording.ts";
+export type { MachineMaker } from "../rehearsal/machine_code.ts";
+export type {
+  RehearsalCheck,
+  RehearsalFinding,
+  RehearsalReport,
+  RehearsedVersion,
+} from "../rehearsal/rehearsal_report.ts";

@@ -22,7 +22,8 @@ const nodeParts = new RegExp(
     "storage(?!/directory/etcd_directory)|transport(?!/(?:backoff|certificate_expiry|credentials|" +
     "dial|node_identity|pem_file|secured_network|tls_refusal)))/",
 );
-const loadsNodeParts = /\b(?:start|simulate|doctor|export|log|recover|snapshot)_command\.ts$/;
+const loadsNodeParts =
+  /\b(?:start|simulate|doctor|export|log|recover|rehearse|snapshot)_command\.ts$/;
 
 /** The files of the commands. */
 const files = readdirSync(join(root, "src/cli/commands"), { recursive: true, encoding: "utf8" })

@@ -5,6 +5,7 @@
  * @module
  */
 import { catalogue } from "../../src/cli/catalogue.ts";
+import type { Catalogue } from "../../src/cli/command.ts";
 import { doubtClock } from "../../src/cli/certificate_dates.ts";
 import { LineSession } from "../../src/cli/line_session.ts";
 import { detectRuntime } from "../../src/runtime/detect.ts";
@@ -26,6 +27,8 @@ export interface World {
   readonly host?: FakeHost;
   readonly cluster?: FakeCluster;
   readonly runtime?: Runtime;
+  /** The commands; all of them, each loaded when it is run, unless given. */
+  readonly catalogue?: Catalogue;
   /** How long it takes until the client is loaded, in milliseconds. */
   readonly loadMs?: number;
   /** Aborted where the line is stopped, as by Ctrl-C in a shell. */
@@ -39,7 +42,7 @@ export async function runLine(words: readonly string[], world: World = {}): Prom
   const session = new LineSession({
     doubtClock,
     host,
-    catalogue,
+    catalogue: world.catalogue ?? catalogue,
     program: { version: "1.2.3", commit: "abc", library: () => import("../../mod.ts") },
     detect: () => world.runtime === undefined ? detectRuntime() : Promise.resolve(world.runtime),
     connect: () => {

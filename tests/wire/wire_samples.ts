@@ -309,6 +309,18 @@ export const clientMessages: readonly ClientMessage[] = [
   { type: "snapshotAnswer", requestId: 6, index: 50 },
   { type: "openSnapshot", requestId: 7, consistency: "stale" },
   { type: "readSnapshot", requestId: 8, offset: 131_072 },
+  { type: "openRecording", requestId: 9, version: 2 },
+  {
+    type: "recordingOpened",
+    requestId: 9,
+    nodeId: 2,
+    snapshotBytes: 4_000,
+    firstIndex: 51,
+    lastIndex: 70,
+    logTimeMs: 9_000,
+  },
+  { type: "readEntries", requestId: 10, index: 51 },
+  { type: "entriesData", requestId: 10, data: new Uint8Array([1, 2, 3]) },
   {
     type: "snapshotOpened",
     requestId: 7,

@@ -82,7 +82,7 @@ export const exitCodeMeanings: readonly ExitCodeMeaning[] = [
     name: "condition",
     meaning: "A compare failed, the key exists, the cluster is degraded (health), " +
       "what was waited for did not happen in time (wait), " +
-      "or another change of the members is under way (member)",
+      "another change of the members is under way (member), or the new code has a fault (rehearse)",
     retry: "the caller decides",
     advice: [
       "read what is there now: raft get KEY -o json",

@@ -43,10 +43,13 @@ const versionSettings = settings({ version: toggle({ short: "V", summary: "Show 
 function wordParser(known: readonly SettingField[]): WordParser {
   const parser = new WordParser();
   parser.exitOverride().helpOption(false).configureOutput({ outputError: () => {} });
-  for (const { flag, short, isSwitch, isList } of known) {
+  for (const { flag, short, isSwitch, isList, isVerbatim } of known) {
     const names = short === undefined ? `--${flag}` : `-${short}, --${flag}`;
     const option = new Option(isSwitch ? names : `${names} <value>`);
-    if (isList) {
+    if (isList && isVerbatim) {
+      // A comma is a sign like others in such a value.
+      option.argParser((value: string, previous: string[] = []) => [...previous, value]);
+    } else if (isList) {
       option.argParser((value: string, previous: unknown) =>
         typeof previous === "string" ? `${previous},${value}` : value
       );

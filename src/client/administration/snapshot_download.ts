@@ -155,7 +155,9 @@ export class SnapshotDownload {
 }
 
 /** A connection for requests that are sent once. */
-class Link {
+export class Link {
+  /** The protocol that the node speaks; 0 before it has said so. */
+  protocol = 0;
   readonly #runtime: DialingRuntime;
   readonly #address: Address;
   readonly #connection: ClientConnection;
@@ -165,7 +167,8 @@ class Link {
   /** Why the connection ended. */
   #failure: SendFailure | null = null;
 
-  constructor(runtime: DialingRuntime, options: SnapshotDownloadOptions) {
+  /** Dials. */
+  constructor(runtime: DialingRuntime, options: Omit<SnapshotDownloadOptions, "consistency">) {
     const { address, clusterId, clusterName, isNameRequired = false, signal = null } = options;
     this.#runtime = runtime;
     this.#address = address;
@@ -179,8 +182,11 @@ class Link {
       clusterName,
       isNameRequired,
       owner: {
-        // A program that forgot to close it ends all the same.
-        connectionOpened: () => this.#connection.unref(),
+        connectionOpened: ({ protocol }) => {
+          this.protocol = protocol;
+          // A program that forgot to close it ends all the same.
+          this.#connection.unref();
+        },
         connectionDelayed: () => {},
         connectionClosed: (failure) => {
           this.#failure = failure;
@@ -214,6 +220,7 @@ class Link {
     return answered.finally(() => this.#hold.leave());
   }
 
+  /** Ends the connection. */
   close(): void {
     this.#connection.close();
   }

@@ -440,6 +440,8 @@ export class ClientConnection {
       case "snapshotAnswer":
       case "snapshotOpened":
       case "snapshotData":
+      case "recordingOpened":
+      case "entriesData":
       case "errorAnswer":
         this.#onAnswer(message);
         return;

@@ -136,6 +136,16 @@ export interface TransferResult {
   readonly term: Term;
 }
 
+/** A snapshot that a node has, and the committed entries behind it. */
+export interface RecordingReader {
+  /** Null where the entries begin with the first of all. */
+  readonly snapshot: SnapshotReader | null;
+  readonly firstIndex: Index;
+  readonly lastIndex: Index;
+  /** Whole records from this one on; a NotFoundError where the log has forgotten it. */
+  read(index: Index): Promise<Uint8Array>;
+}
+
 /** A status without the envelope of the wire. */
 export type RaftStatus = Omit<StatusAnswer, "type" | "requestId">;
 
@@ -185,6 +195,8 @@ export interface Requests {
    * that was acknowledged before, unless `consistency` is stale. The caller closes it.
    */
   openSnapshot(consistency: Consistency): Promise<SnapshotReader>;
+  /** Opens what it keeps, for a rehearsal of machines that lack the versions before this one. */
+  openRecording(version: number): Promise<RecordingReader>;
   /** What the node knows now of itself and the cluster. */
   status(): RaftStatus;
   /** What the node is doing, which it notes while it is asked. */

@@ -6,9 +6,9 @@
  * exactly one index. Taking the view costs next to nothing (copy on write); the store draws it in
  * short slices while commands go on being applied.
  *
- * Where the disk runs short, the log first forgets all that the newest durable snapshot covers, for
- * that needs no room; and the next snapshot is taken while it still fits. However fast the log
- * grows, it leaves the room for that: rather it takes nothing for a moment.
+ * Where the disk runs short, older snapshots go, and the log forgets all that the newest durable
+ * one covers, for that needs no room; and the next snapshot is taken while it still fits. However
+ * fast the log grows, it leaves the room for that: rather it takes nothing for a moment.
  *
  * A failure (a full disk, a state machine that throws) harms nothing: the log stays as it is, a
  * line says so, and the next try comes a while later.
@@ -29,6 +29,7 @@ import {
 } from "../../limits.ts";
 import type { SnapshotReadings } from "../../observability/node_readings.ts";
 import { randomHexId, type TimerHandle } from "../../runtime/runtime.ts";
+import { type KeptPast, pastWithin } from "../../storage/snapshots/older_snapshots.ts";
 import { openPassingSnapshot } from "../../storage/snapshots/passing_snapshot.ts";
 import type { SnapshotMeta } from "../../storage/snapshots/snapshot_format.ts";
 import type {
@@ -57,6 +58,7 @@ type SnapshotTakerOptions = Pick<
   DriverOptions,
   | ("clock" | "random" | "logger" | "log" | "gate" | "snapshots" | "clusterId")
   | ("appliedPosition" | "snapshotEvery" | "snapshotBytes" | "trailingEntries" | "trailingBytes")
+  | "rehearsalBytes"
 >;
 
 /**
@@ -96,6 +98,8 @@ export class SnapshotTaker {
   #isStopped = false;
   /** Why there is no state to take one of any more; null while there is. */
   #refusal: Error | null = null;
+  /** The last snapshot that was found to be of no use. */
+  #unusable: StoredSnapshot | null = null;
   /** What had been applied when the room on the disk was looked at last. */
   #lookedAtBytes = 0;
   #isMakingRoom = false;
@@ -180,6 +184,7 @@ export class SnapshotTaker {
    */
   replace(unusable: StoredSnapshot): Promise<StoredSnapshot> {
     if (this.#isStopped) return Promise.reject(stopping());
+    this.#unusable = unusable;
     const { latest } = this.#options.snapshots;
     if (latest !== null && latest !== unusable) return Promise.resolve(latest);
     return this.#wait();
@@ -249,6 +254,7 @@ export class SnapshotTaker {
     const latestIndex = store.latest?.meta.lastIncludedIndex ?? 0;
     // One that was just received may cover more than is applied here, which is still to be read.
     const covered = Math.min(latestIndex, this.#position.index, log.lastIndex);
+    if (store.older?.length && this.#isShort(await store.freeBytes())) await store.removeOlder?.();
     // What followers that keep up still need goes last: they would get a snapshot in its place.
     for (const index of [Math.min(covered, this.#driver.compactableIndex), covered]) {
       if (!this.#isShort(await store.freeBytes())) return;
@@ -390,9 +396,11 @@ export class SnapshotTaker {
     const begun = this.#since = { index, appliedBytes, stateBytes };
     const startMs = clock.nowMs();
     const meta = this.#metaOf(this.#position);
+    const past = this.#pastAt(index);
     let snapshot: StoredSnapshot;
     try {
-      snapshot = await store.write(meta, this.#inKeptRoom(gate.takeSnapshot(), stateBytes));
+      const chunks = this.#inKeptRoom(gate.takeSnapshot(), stateBytes);
+      snapshot = await store.write(meta, chunks, past?.snapshots);
     } catch (error) {
       // One of the leader's that came meanwhile covers more.
       const { latest } = store;
@@ -411,10 +419,17 @@ export class SnapshotTaker {
     this.#counts.lastFailed = false;
     const { totalBytes: bytes } = snapshot;
     logger.info("Took a snapshot", { event: "snapshot", index, bytes, durationMs });
-    await this.#compact(index);
+    await this.#compact(index, past);
     const unsent = lastUnsentIndex(meta);
     if (unsent > 0 && !this.#isStopped) this.#driver.push({ type: "compacted", index: unsent });
     return snapshot;
+  }
+
+  /** What stays for rehearsals with a snapshot of this index. */
+  #pastAt(index: Index): KeptPast | null {
+    const { log, snapshots: { older = [], latest }, rehearsalBytes: bytesMax = 0 } = this.#options;
+    const snapshots = [...older, ...latest === null ? [] : [latest]];
+    return pastWithin(snapshots.filter((one) => one !== this.#unusable), { log, index, bytesMax });
   }
 
   /** What a new snapshot of this position says of itself. */
@@ -433,8 +448,8 @@ export class SnapshotTaker {
     };
   }
 
-  /** Lets the log forget what is covered up to `index`, but for the trailing entries. */
-  async #compact(index: Index): Promise<void> {
+  /** Lets the log forget what is covered up to `index`, but for trailing entries and `past`. */
+  async #compact(index: Index, past: KeptPast | null): Promise<void> {
     const { log } = this.#options;
     /** The last index that is forgotten where so much is kept. */
     const behind = (entries: number, bytes: number): Index =>
@@ -444,7 +459,12 @@ export class SnapshotTaker {
       SLOW_FOLLOWER_SNAPSHOTS * this.#everyBytes,
     );
     const allowed = Math.max(this.#driver.compactableIndex, patience);
-    await this.#forget(Math.min(behind(this.#trailingEntries, this.#trailingBytes), allowed));
+    const needless = Math.min(behind(this.#trailingEntries, this.#trailingBytes), allowed);
+    await this.#forget(Math.min(needless, past?.index ?? needless));
+    if (past === null || past.index >= needless || this.#isStopped) return;
+    // Who lacks what stays for rehearsals alone gets the snapshot, as it would without them.
+    const unsent = (log.firstIndexWithin?.(needless + 1, 0) ?? 1) - 1;
+    if (unsent > 0) this.#driver.push({ type: "compacted", index: Math.min(unsent, needless) });
   }
 
   /** Lets the log forget the entries up to `index`, which a durable snapshot covers. */

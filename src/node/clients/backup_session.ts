@@ -1,26 +1,42 @@
 /**
  * The snapshot that one client saves elsewhere: open for as long as its connection, read in pieces
  * as the client asks for them. So neither side holds more than the pieces that are under way, and a
- * client that is slow slows nobody else.
+ * client that is slow slows nobody else. One that rehearses reads entries too.
  *
  * @module
  */
-import type { Requests } from "../../driver/requests/requests.ts";
-import { InvalidRequestError, NotFoundError, OverloadedError } from "../../errors.ts";
+import type { RecordingReader, Requests } from "../../driver/requests/requests.ts";
+import {
+  BadDataError,
+  InternalError,
+  InvalidRequestError,
+  NotFoundError,
+  OverloadedError,
+  RaftError,
+  StorageError,
+} from "../../errors.ts";
 import { BACKUP_READS_MAX, SNAPSHOT_SEND_BYTES_MAX } from "../../limits.ts";
 import type { SnapshotReader } from "../../storage/snapshots/snapshot_store.ts";
 import type {
+  EntriesDataAnswer,
+  OpenRecordingRequest,
   OpenSnapshotRequest,
+  ReadEntriesRequest,
   ReadSnapshotRequest,
+  RecordingOpenedAnswer,
   SnapshotDataAnswer,
   SnapshotOpenedAnswer,
 } from "../../wire/messages/client_messages.ts";
 import { snapshotError } from "./error_code.ts";
 
+type BackupNode = Pick<Requests, "nodeId" | "logTimeMs" | "openSnapshot" | "openRecording">;
+
 /** The backup of one connection. */
 export class BackupSession {
-  readonly #node: Pick<Requests, "nodeId" | "openSnapshot">;
+  readonly #node: BackupNode;
   #reader: SnapshotReader | null = null;
+  #recording: RecordingReader | null = null;
+  #isReadingEntries = false;
   /** Reads that were not answered, of any reader. */
   #readsCount = 0;
   /** Readers are closed once nothing is read from them any more. */
@@ -31,7 +47,7 @@ export class BackupSession {
   #isClosed = false;
 
   /** Creates it; nothing is open. */
-  constructor(node: Pick<Requests, "nodeId" | "openSnapshot">) {
+  constructor(node: BackupNode) {
     this.#node = node;
   }
 
@@ -70,6 +86,48 @@ export class BackupSession {
   }
 
   /**
+   * Opens a snapshot that the node has, and the entries behind it; what was open before is closed.
+   *
+   * @throws {RaftError} If the node cannot.
+   */
+  async openRecording(
+    { requestId, version }: OpenRecordingRequest,
+  ): Promise<RecordingOpenedAnswer> {
+    if (this.#isOpening) throw new OverloadedError("A snapshot is being opened on this connection");
+    this.#isOpening = true;
+    try {
+      const recording = await this.#node.openRecording(version).catch(rethrow);
+      const { snapshot, firstIndex, lastIndex } = recording;
+      this.#replace(snapshot);
+      this.#recording = recording;
+      const { nodeId } = this.#node;
+      const sizes = { snapshotBytes: snapshot?.snapshot.totalBytes ?? 0, firstIndex, lastIndex };
+      const logTimeMs = Math.floor(this.#node.logTimeMs);
+      return { type: "recordingOpened", requestId, nodeId, ...sizes, logTimeMs };
+    } finally {
+      this.#isOpening = false;
+    }
+  }
+
+  /**
+   * Reads some entries.
+   *
+   * @throws {NotFoundError} If they are not open, or not there any more.
+   * @throws {OverloadedError} If others are being read.
+   */
+  async readEntries({ requestId, index }: ReadEntriesRequest): Promise<EntriesDataAnswer> {
+    if (this.#recording === null) throw new NotFoundError("No entries are open on this connection");
+    if (this.#isReadingEntries) throw new OverloadedError("Entries are being read");
+    this.#isReadingEntries = true;
+    try {
+      const data = await this.#recording.read(index).catch(rethrow);
+      return { type: "entriesData", requestId, data };
+    } finally {
+      this.#isReadingEntries = false;
+    }
+  }
+
+  /**
    * Reads some bytes.
    *
    * @throws {NotFoundError} If no snapshot is open.
@@ -104,6 +162,7 @@ export class BackupSession {
 
   #replace(reader: SnapshotReader | null): void {
     const before = this.#reader;
+    this.#recording = null;
     this.#isAtEnd = false;
     this.#reader = this.#isClosed ? null : reader;
     if (before !== null) this.#closeIdle(before);
@@ -123,4 +182,13 @@ export class BackupSession {
       // Nothing was to be written: there is nothing to lose.
     });
   }
+}
+
+/** A file that cannot be read is no defect of the node, and no word of the protocol. */
+function rethrow(cause: unknown): never {
+  if (
+    cause instanceof RaftError && !(cause instanceof StorageError || cause instanceof BadDataError)
+  ) throw cause;
+  const reason = cause instanceof Error ? cause.message : String(cause);
+  throw new InternalError(`Cannot read what the node keeps: ${reason}`, "no", { cause });
 }

@@ -456,11 +456,21 @@ export class ClientServiceConnection
           () => this.#backup.open(message),
           this.judge?.snapshotError(),
         );
+      case "openRecording":
+        return this.#administer(
+          message.requestId,
+          () => this.#backup.openRecording(message),
+          this.judge?.snapshotError(),
+        );
+      case "readEntries":
       case "readSnapshot":
         // Again, as the rules may have changed since it was asked for.
         return this.#administer(
           message.requestId,
-          () => this.#backup.read(message),
+          () =>
+            message.type === "readEntries"
+              ? this.#backup.readEntries(message)
+              : this.#backup.read(message),
           this.judge?.snapshotError(),
         );
       default:

@@ -25,6 +25,7 @@ import type {
   ProposalSink,
   QuerySink,
   RaftStatus,
+  RecordingReader,
   Requests,
   TransferResult,
   WatchSink,
@@ -190,6 +191,11 @@ class Forwarder implements Requests {
   /** Opens a snapshot of this node. */
   openSnapshot(consistency: Consistency): Promise<SnapshotReader> {
     return this.#node.openSnapshot(consistency);
+  }
+
+  /** Opens what this node keeps. */
+  openRecording(version: number): Promise<RecordingReader> {
+    return this.#node.openRecording(version);
   }
 
   /** What this node knows. */

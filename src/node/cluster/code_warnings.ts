@@ -33,13 +33,14 @@ function codeOfVersion(version = ""): Code | undefined {
 }
 
 /** Whether two codes are known to differ. */
-function isOther(one: Code, other: Code): boolean {
+export function isOther(one: Code, other: Code): boolean {
   const [way, sum] = one.split(" ");
   const [otherWay, otherSum] = other.split(" ");
   return way === otherWay && sum !== otherSum;
 }
 
-function nameOf(code: Code): string {
+/** What people call it, in quotes. */
+export function nameOf(code: Code): string {
   return `"${code.split(" ").slice(2).join(" ")}"`;
 }
 

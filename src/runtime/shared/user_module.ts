@@ -26,7 +26,7 @@ interface BunPlugins {
  * @returns What it exports, by name.
  */
 export async function importUserModule(
-  { path, libraryName, library }: UserModuleOptions,
+  { path, libraryName, library, copy }: UserModuleOptions,
 ): Promise<Readonly<Record<string, unknown>>> {
   checkReachable(path);
   if ("Bun" in globalThis) {
@@ -34,5 +34,8 @@ export async function importUserModule(
     const load = async () => ({ exports: await library(), loader: "object" as const });
     Bun.plugin({ name: libraryName, setup: (build) => build.module(libraryName, load) });
   }
-  return await import(pathToFileURL(resolve(path)).href);
+  const { href } = pathToFileURL(resolve(path));
+  if (copy === undefined) return await import(href);
+  // Bun drops the query of a URL, and keeps that of a path.
+  return await import(`${"Bun" in globalThis ? resolve(path) : href}?copy=${copy}`);
 }

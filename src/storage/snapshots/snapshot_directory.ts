@@ -63,6 +63,7 @@ export class SnapshotDirectory implements SnapshotStore {
   readonly #runtime: SnapshotRuntime;
   readonly #path: string;
   #latest: StoredSnapshot | null = null;
+  #older: readonly StoredSnapshot[] = [];
   #receiver: SnapshotFileReceiver | null = null;
   /** What is written, or null. */
   #writing: Promise<unknown> | null = null;
@@ -96,6 +97,11 @@ export class SnapshotDirectory implements SnapshotStore {
       for (const name of found) if (name.state === "writing") await store.#remove(name);
       const newest = found.findLast(({ state }) => state === "snapshot");
       if (newest !== undefined) store.#latest = await store.#inspect(newest);
+      for (const name of found.filter((one) => one.state === "snapshot" && one !== newest)) {
+        // No start depends on one of these.
+        const older = await store.#inspect(name).catch(() => null);
+        if (older !== null) store.#older = [...store.#older, older];
+      }
       return store;
     } catch (error) {
       throw asStorageError(`Cannot open the snapshots in "${path}"`, error);
@@ -107,16 +113,34 @@ export class SnapshotDirectory implements SnapshotStore {
     return this.#latest;
   }
 
+  /** The complete ones before it, ascending. */
+  get older(): readonly StoredSnapshot[] {
+    return this.#older;
+  }
+
+  /** Removes those; one that stays goes with the next snapshot. */
+  async removeOlder(): Promise<void> {
+    const older = this.#older;
+    this.#older = [];
+    for (const { meta } of older) {
+      await this.#remove({ ...meta, state: "snapshot" }).catch(() => {});
+    }
+  }
+
   /** The room that the file system has for more. */
   freeBytes(): Promise<number | null> {
     return this.#runtime.files.freeBytes(this.#path).catch(() => null);
   }
 
   /** Writes a snapshot beside, and makes it the newest. */
-  async write(meta: SnapshotMeta, chunks: StateChunks): Promise<StoredSnapshot> {
+  async write(
+    meta: SnapshotMeta,
+    chunks: StateChunks,
+    kept: readonly StoredSnapshot[] = [],
+  ): Promise<StoredSnapshot> {
     assert(!this.#isClosed, () => `"${this.#path}" is closed`);
     assert(this.#writing === null, "a snapshot is being written");
-    const written = this.#write(meta, chunks);
+    const written = this.#write(meta, chunks, kept);
     this.#writing = written;
     try {
       return await written;
@@ -183,7 +207,11 @@ export class SnapshotDirectory implements SnapshotStore {
     await this.#runtime.files.close?.();
   }
 
-  async #write(meta: SnapshotMeta, chunks: StateChunks): Promise<StoredSnapshot> {
+  async #write(
+    meta: SnapshotMeta,
+    chunks: StateChunks,
+    kept: readonly StoredSnapshot[],
+  ): Promise<StoredSnapshot> {
     const { files, clock } = this.#runtime;
     const name: SnapshotName = { ...meta, state: "writing" };
     const open = () => files.open(this.#pathOf(name), "create");
@@ -197,7 +225,7 @@ export class SnapshotDirectory implements SnapshotStore {
       const isStopped = () => this.#isClosed;
       const totalBytes = await writeSnapshotFile({ file, clock, meta, chunks, isStopped })
         .finally(() => file.close());
-      return await this.#publish(name, { meta, totalBytes });
+      return await this.#publish(name, { meta, totalBytes }, kept);
     } catch (error) {
       // What stays is removed at the next start; the first error says more.
       await this.#remove(name).catch(() => {});
@@ -244,6 +272,8 @@ export class SnapshotDirectory implements SnapshotStore {
 
   /** Refuses what would fill the disk on its way: others need the room that there is. */
   async #checkRoom({ totalBytes, storedBytes }: SnapshotFileReceiver): Promise<void> {
+    // They go when it is complete anyway.
+    if (this.#older.length > 0) await this.removeOlder();
     const freeBytes = await this.freeBytes();
     const neededBytes = totalBytes - storedBytes;
     if (freeBytes === null || freeBytes >= neededBytes) return;
@@ -254,7 +284,11 @@ export class SnapshotDirectory implements SnapshotStore {
   }
 
   /** Gives a complete and synced file its name, durably: the commit point. */
-  async #publish(name: SnapshotName, snapshot: StoredSnapshot): Promise<StoredSnapshot> {
+  async #publish(
+    name: SnapshotName,
+    snapshot: StoredSnapshot,
+    wanted: readonly StoredSnapshot[] = [],
+  ): Promise<StoredSnapshot> {
     const { files } = this.#runtime;
     const { lastIncludedIndex } = snapshot.meta;
     const published: SnapshotName = { ...name, state: "snapshot" };
@@ -262,9 +296,11 @@ export class SnapshotDirectory implements SnapshotStore {
     await files.rename(this.#pathOf(name), this.#pathOf(published));
     await files.syncDirectory(this.#path);
     this.#checkNewest(lastIncludedIndex);
+    this.#older = wanted.filter((one) => one === this.#latest || this.#older.includes(one));
     this.#latest = snapshot;
+    const kept = this.#older.map(({ meta }): SnapshotName => ({ ...meta, state: "snapshot" }));
     try {
-      await removeOldSnapshots(files, { path: this.#path, newest: published });
+      await removeOldSnapshots(files, { path: this.#path, newest: published, kept });
     } catch (error) {
       // One that stays is no harm.
       if (!(error instanceof FileError)) throw error;
@@ -314,23 +350,25 @@ interface Replacement {
   readonly path: string;
   /** The one that replaces the others: complete, and durable under its name. */
   readonly newest: SnapshotName;
+  /** Older ones that stay all the same; none unless given. */
+  readonly kept?: readonly SnapshotName[];
   /** Whether the others are of a former cluster: nothing of that may stay, complete or not. */
   readonly isNewCluster?: boolean;
 }
 
 /**
- * Removes the snapshots that a newer one replaces, durably. Nothing else removes a complete one: it
- * is said here how many are kept, which is the newest alone. Older ones disturb nobody: a start
+ * Removes the snapshots that a newer one replaces, durably. Older ones disturb nobody: a start
  * takes the newest or fails, inspection checks all, and a repair falls back on them.
  *
  * @throws {FileError} If one stays.
  */
 export async function removeOldSnapshots(
   files: SnapshotFiles,
-  { path, newest, isNewCluster = false }: Replacement,
+  { path, newest, kept = [], isNewCluster = false }: Replacement,
 ): Promise<void> {
+  const staying = [newest, ...kept].map(snapshotName);
   const others = (await findSnapshots(files, path))
-    .filter((name) => snapshotName(name) !== snapshotName(newest));
+    .filter((name) => !staying.includes(snapshotName(name)));
   const old = isNewCluster ? others : others.filter(({ state }) => state === "snapshot");
   for (const name of old) await files.remove(`${path}/${snapshotName(name)}`);
   await files.syncDirectory(path);

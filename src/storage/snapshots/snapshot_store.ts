@@ -5,7 +5,8 @@
  *
  * A snapshot covers the log from its start to one entry, and is never changed. Only complete ones
  * are ever seen: what was not written or received to its end does not count, whatever happened. The
- * newest one is kept; those before it are removed once it is durable (snapshot_directory.ts).
+ * newest one is kept; those before it are removed once it is durable (snapshot_directory.ts),
+ * unless its writer wants them (older_snapshots.ts).
  *
  * One snapshot is written and one is received at a time. The caller is one node.
  *
@@ -80,15 +81,26 @@ export interface SnapshotStore {
   /** The newest complete one, or null. */
   readonly latest: StoredSnapshot | null;
 
+  /** The complete ones before it that are still there, ascending. */
+  readonly older?: readonly StoredSnapshot[];
+
+  /** Removes those, as far as it can: their room is needed. */
+  removeOlder?(): Promise<void>;
+
   /** How many bytes there is room for; null where the file system does not say. */
   freeBytes(): Promise<number | null>;
 
   /**
    * Writes a snapshot, drawing `chunks` in slices of a few milliseconds between which other events
-   * get their turn. When it resolves the snapshot is durable; older ones are removed. `chunks` is
-   * drawn to its end or told to return. What `chunks` throws it rejects with.
+   * get their turn. When it resolves the snapshot is durable; older ones are removed, but for
+   * those to be `kept`. `chunks` is drawn to its end or told to return. What `chunks` throws it
+   * rejects with.
    */
-  write(meta: SnapshotMeta, chunks: StateChunks): Promise<StoredSnapshot>;
+  write(
+    meta: SnapshotMeta,
+    chunks: StateChunks,
+    kept?: readonly StoredSnapshot[],
+  ): Promise<StoredSnapshot>;
 
   /** Opens a snapshot for reading, which stays possible when a newer one has replaced it. */
   openReader(snapshot: StoredSnapshot): Promise<SnapshotReader>;

@@ -301,11 +301,55 @@ export interface SnapshotDataAnswer {
   readonly data: Uint8Array;
 }
 
-/** What a backup asks for. */
-export type BackupRequest = OpenSnapshotRequest | ReadSnapshotRequest;
+/** Opens a snapshot that the node has anyway, and the committed entries behind it. */
+export interface OpenRecordingRequest {
+  readonly type: "openRecording";
+  readonly requestId: number;
+  /** The oldest version of the state machine that the client has rules for. */
+  readonly version: number;
+}
+
+/** A snapshot and entries are open. */
+export interface RecordingOpenedAnswer {
+  readonly type: "recordingOpened";
+  readonly requestId: number;
+  readonly nodeId: NodeId;
+  /** The length of the snapshot's file; 0 where the entries begin with the first of all. */
+  readonly snapshotBytes: number;
+  /** The entry behind the snapshot, and the last one. */
+  readonly firstIndex: Index;
+  readonly lastIndex: Index;
+  /** The log time of now. */
+  readonly logTimeMs: number;
+}
+
+/** Reads some of the entries that are open on this connection. */
+export interface ReadEntriesRequest {
+  readonly type: "readEntries";
+  readonly requestId: number;
+  readonly index: Index;
+}
+
+/** Whole records: APPEND_BYTES_MAX bytes at most, or one that is larger. */
+export interface EntriesDataAnswer {
+  readonly type: "entriesData";
+  readonly requestId: number;
+  readonly data: Uint8Array;
+}
+
+/** What a backup or a rehearsal asks for. */
+export type BackupRequest =
+  | OpenSnapshotRequest
+  | ReadSnapshotRequest
+  | OpenRecordingRequest
+  | ReadEntriesRequest;
 
 /** The answers to {@linkcode BackupRequest}. */
-export type BackupAnswer = SnapshotOpenedAnswer | SnapshotDataAnswer;
+export type BackupAnswer =
+  | SnapshotOpenedAnswer
+  | SnapshotDataAnswer
+  | RecordingOpenedAnswer
+  | EntriesDataAnswer;
 
 /** What operators ask for, beside the status. */
 export type AdminRequest =

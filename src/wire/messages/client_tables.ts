@@ -393,6 +393,22 @@ export const MESSAGES: Codec<Exclude<ClientMessage, Greeting>> = unionOf<
         term: integer(16),
         totalBytes: integer(24),
       }),
+      openRecording: member(Which.OPEN_RECORDING, layouts.clientOpenRecordingLayout, {
+        version: integer(0),
+      }),
+      recordingOpened: member(Which.RECORDING_OPENED, layouts.clientRecordingOpenedLayout, {
+        nodeId: integer(0),
+        snapshotBytes: integer(8),
+        firstIndex: integer(16),
+        lastIndex: integer(24),
+        logTimeMs: integer(32),
+      }),
+      readEntries: member(Which.READ_ENTRIES, layouts.clientReadEntriesLayout, {
+        index: integer(0),
+      }),
+      entriesData: member(Which.ENTRIES_DATA, layouts.clientEntriesDataLayout, {
+        data: data(0),
+      }),
       watch: member(Which.WATCH, layouts.clientWatchLayout, {
         consistency: choice(0, CONSISTENCIES),
         maxAgeMs: duration(8),

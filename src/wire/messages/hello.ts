@@ -55,6 +55,9 @@ export const ACTIVITY_PROTOCOL = 6;
 /** The protocol version from which on a node tells its peers that it is stuck. */
 export const STUCK_PROTOCOL = 7;
 
+/** The protocol version from which on a node hands out its entries, for a rehearsal. */
+export const RECORDING_PROTOCOL = 7;
+
 /** What a node says of its state machine when it greets. */
 export interface MachineWord {
   /** The versions that it can act as; left out where it says none. */

@@ -6,6 +6,7 @@ import { RaftClient } from "../../../src/client/raft_client.ts";
 import type { KeyValueWatch } from "../../../src/client/key_value/key_value_watch.ts";
 import { DeniedError, SessionExpiredError } from "../../../src/errors.ts";
 import { silentLogger } from "../../../src/observability/logger.ts";
+import { recordCluster } from "../../../src/rehearsal/cluster_recording.ts";
 import type { Clock, PeerCertificate } from "../../../src/runtime/runtime.ts";
 import { helloOfClient } from "../../../src/transport/dial.ts";
 import { AccessControl } from "../../../src/node/clients/access_control.ts";
@@ -110,6 +111,20 @@ function randomRequest(random: Prng): Asked {
 }
 
 describe("access rules", () => {
+  it("leave the entries of a rehearsal to whoever may save a backup", async () => {
+    const world = new AccessWorld(1, 1);
+    await world.until(() => world.cluster.leader !== null, "a leader");
+    const operator = new KeyValueClient(world.client("root", "operator"));
+    await world.setRules(operator, { name: "ann", may: "read", prefix: "a" });
+    const record = (name: string, role: Role | null) => {
+      world.world.network.certificates.set(name, certificate(name, role));
+      const runtime = world.world.addMachine(name).boot();
+      return recordCluster(runtime, { endpoints: world.cluster.addresses }, 1);
+    };
+    await world.denies(record("ann", null), /ann/);
+    assert.equal((await world.result(record("ops", "operator"))).lastIndex, world.lastIndex);
+  });
+
   it("are judged as a naive judge does, and what is denied leaves no trace", async () => {
     const world = new AccessWorld(1, 1);
     await world.until(() => world.cluster.leader !== null, "a leader");

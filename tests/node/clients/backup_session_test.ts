@@ -46,7 +46,9 @@ class HeldReader implements SnapshotReader {
 function sessionOf(readers: readonly (HeldReader | null)[]) {
   const asked: Consistency[] = [];
   const left = [...readers];
-  const node: Pick<Requests, "nodeId" | "openSnapshot"> = {
+  const node: Pick<Requests, "nodeId" | "logTimeMs" | "openSnapshot" | "openRecording"> = {
+    logTimeMs: 0,
+    openRecording: () => Promise.reject(new Error("Nothing is kept")),
     openSnapshot: async (consistency) => {
       asked.push(consistency);
       return left.shift() ?? Promise.reject(new NoQuorumError("nobody answers"));

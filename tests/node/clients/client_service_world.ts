@@ -162,6 +162,11 @@ export class ManualBackend implements Requests {
   /** The bytes of the snapshot. */
   snapshotBytes = new Uint8Array(300_000);
 
+  async openRecording(version: number): Promise<never> {
+    await this.#administer(["open", version], null);
+    throw new Error("Nothing is kept");
+  }
+
   async openSnapshot(consistency: Consistency): Promise<SnapshotReader> {
     await this.#administer(["open", consistency], null);
     const bytes = this.snapshotBytes;

@@ -39,6 +39,7 @@ export interface MemberStart {
   readonly holdFormat?: boolean;
   readonly holdVersion?: boolean;
   readonly version?: string;
+  readonly rehearsalBytes?: number;
   /** Where members may be as well. */
   readonly otherAddresses?: readonly { readonly id: NodeId; readonly address: Address }[];
   /** A counter unless given. */

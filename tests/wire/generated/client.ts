@@ -29,7 +29,11 @@ export enum ClientMessage_Which {
     WATCH_ANSWER = 21,
     EVENTS = 22,
     EVENTS_ANSWER = 23,
-    ACTIVITY = 24
+    ACTIVITY = 24,
+    OPEN_RECORDING = 25,
+    RECORDING_OPENED = 26,
+    READ_ENTRIES = 27,
+    ENTRIES_DATA = 28
 }
 export class ClientMessage extends __S {
     static readonly HELLO = ClientMessage_Which.HELLO;
@@ -57,6 +61,10 @@ export class ClientMessage extends __S {
     static readonly EVENTS = ClientMessage_Which.EVENTS;
     static readonly EVENTS_ANSWER = ClientMessage_Which.EVENTS_ANSWER;
     static readonly ACTIVITY = ClientMessage_Which.ACTIVITY;
+    static readonly OPEN_RECORDING = ClientMessage_Which.OPEN_RECORDING;
+    static readonly RECORDING_OPENED = ClientMessage_Which.RECORDING_OPENED;
+    static readonly READ_ENTRIES = ClientMessage_Which.READ_ENTRIES;
+    static readonly ENTRIES_DATA = ClientMessage_Which.ENTRIES_DATA;
     static override readonly _capnp = { displayName: "ClientMessage", id: "d7b8dbd934361d16", size: new __O(16, 1) };
     getChecksum(): number { return __S.getUint32(0, this); }
     setChecksum(value: number): void { __S.setUint32(0, value, this); }
@@ -469,6 +477,82 @@ export class ClientMessage extends __S {
     }
     isActivity(): boolean { return __S.getUint16(4, this) === 24; }
     setActivity(): void { __S.setUint16(4, 24, this); }
+    adoptOpenRecording(value: capnp.Orphan<OpenRecording>): void {
+        __S.setUint16(4, 25, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownOpenRecording(): capnp.Orphan<OpenRecording> { return __S.disown(this.getOpenRecording()); }
+    getOpenRecording(): OpenRecording {
+        __S.testWhich("openRecording", __S.getUint16(4, this), 25, this);
+        return __S.getStruct(0, OpenRecording, this);
+    }
+    hasOpenRecording(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initOpenRecording(): OpenRecording {
+        __S.setUint16(4, 25, this);
+        return __S.initStructAt(0, OpenRecording, this);
+    }
+    isOpenRecording(): boolean { return __S.getUint16(4, this) === 25; }
+    setOpenRecording(value: OpenRecording): void {
+        __S.setUint16(4, 25, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
+    adoptRecordingOpened(value: capnp.Orphan<RecordingOpened>): void {
+        __S.setUint16(4, 26, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownRecordingOpened(): capnp.Orphan<RecordingOpened> { return __S.disown(this.getRecordingOpened()); }
+    getRecordingOpened(): RecordingOpened {
+        __S.testWhich("recordingOpened", __S.getUint16(4, this), 26, this);
+        return __S.getStruct(0, RecordingOpened, this);
+    }
+    hasRecordingOpened(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initRecordingOpened(): RecordingOpened {
+        __S.setUint16(4, 26, this);
+        return __S.initStructAt(0, RecordingOpened, this);
+    }
+    isRecordingOpened(): boolean { return __S.getUint16(4, this) === 26; }
+    setRecordingOpened(value: RecordingOpened): void {
+        __S.setUint16(4, 26, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
+    adoptReadEntries(value: capnp.Orphan<ReadEntries>): void {
+        __S.setUint16(4, 27, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownReadEntries(): capnp.Orphan<ReadEntries> { return __S.disown(this.getReadEntries()); }
+    getReadEntries(): ReadEntries {
+        __S.testWhich("readEntries", __S.getUint16(4, this), 27, this);
+        return __S.getStruct(0, ReadEntries, this);
+    }
+    hasReadEntries(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initReadEntries(): ReadEntries {
+        __S.setUint16(4, 27, this);
+        return __S.initStructAt(0, ReadEntries, this);
+    }
+    isReadEntries(): boolean { return __S.getUint16(4, this) === 27; }
+    setReadEntries(value: ReadEntries): void {
+        __S.setUint16(4, 27, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
+    adoptEntriesData(value: capnp.Orphan<EntriesData>): void {
+        __S.setUint16(4, 28, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownEntriesData(): capnp.Orphan<EntriesData> { return __S.disown(this.getEntriesData()); }
+    getEntriesData(): EntriesData {
+        __S.testWhich("entriesData", __S.getUint16(4, this), 28, this);
+        return __S.getStruct(0, EntriesData, this);
+    }
+    hasEntriesData(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initEntriesData(): EntriesData {
+        __S.setUint16(4, 28, this);
+        return __S.initStructAt(0, EntriesData, this);
+    }
+    isEntriesData(): boolean { return __S.getUint16(4, this) === 28; }
+    setEntriesData(value: EntriesData): void {
+        __S.setUint16(4, 28, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
     override toString(): string { return "ClientMessage_" + super.toString(); }
     which(): ClientMessage_Which { return __S.getUint16(4, this); }
 }
@@ -1027,6 +1111,42 @@ export class SnapshotData extends __S {
     initData(length: number): capnp.Data { return __S.initData(0, length, this); }
     setData(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
     override toString(): string { return "SnapshotData_" + super.toString(); }
+}
+export class OpenRecording extends __S {
+    static override readonly _capnp = { displayName: "OpenRecording", id: "e82f3b5da6f5744b", size: new __O(8, 0) };
+    getVersion(): bigint { return __S.getUint64(0, this); }
+    setVersion(value: bigint): void { __S.setUint64(0, value, this); }
+    override toString(): string { return "OpenRecording_" + super.toString(); }
+}
+export class RecordingOpened extends __S {
+    static override readonly _capnp = { displayName: "RecordingOpened", id: "b3acf01a44a9f3c6", size: new __O(40, 0) };
+    getNodeId(): bigint { return __S.getUint64(0, this); }
+    setNodeId(value: bigint): void { __S.setUint64(0, value, this); }
+    getSnapshotBytes(): bigint { return __S.getUint64(8, this); }
+    setSnapshotBytes(value: bigint): void { __S.setUint64(8, value, this); }
+    getFirstIndex(): bigint { return __S.getUint64(16, this); }
+    setFirstIndex(value: bigint): void { __S.setUint64(16, value, this); }
+    getLastIndex(): bigint { return __S.getUint64(24, this); }
+    setLastIndex(value: bigint): void { __S.setUint64(24, value, this); }
+    getLogTimeMs(): bigint { return __S.getUint64(32, this); }
+    setLogTimeMs(value: bigint): void { __S.setUint64(32, value, this); }
+    override toString(): string { return "RecordingOpened_" + super.toString(); }
+}
+export class ReadEntries extends __S {
+    static override readonly _capnp = { displayName: "ReadEntries", id: "8807a9899c2c3041", size: new __O(8, 0) };
+    getIndex(): bigint { return __S.getUint64(0, this); }
+    setIndex(value: bigint): void { __S.setUint64(0, value, this); }
+    override toString(): string { return "ReadEntries_" + super.toString(); }
+}
+export class EntriesData extends __S {
+    static override readonly _capnp = { displayName: "EntriesData", id: "b878c443fddcfc55", size: new __O(0, 1) };
+    adoptData(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownData(): capnp.Orphan<capnp.Data> { return __S.disown(this.getData()); }
+    getData(): capnp.Data { return __S.getData(0, this); }
+    hasData(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initData(length: number): capnp.Data { return __S.initData(0, length, this); }
+    setData(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    override toString(): string { return "EntriesData_" + super.toString(); }
 }
 export class Events extends __S {
     static override readonly _capnp = { displayName: "Events", id: "bb9b9b434224194b", size: new __O(16, 0) };

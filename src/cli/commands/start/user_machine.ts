@@ -148,8 +148,36 @@ function refuseKeyValueCommands(machine: StateMachine, path: string): void {
     isKeyValueCommand(command) ? reason : refusal?.(command, ...told) ?? null;
 }
 
+/**
+ * What makes one machine of a file after the other, each of a module of its own: so none has what
+ * another one has left in a variable of that file.
+ */
+export function machineMaker(
+  { host, program: { library } }: CommandContext,
+  path: string,
+): () => Promise<StateMachine> {
+  let copy = 0;
+  return async () => {
+    copy += 1;
+    const options = { path, libraryName: "raft", library, copy };
+    const module = await host.importModule(options).catch((thrown) => {
+      throw explainImport(path, thrown);
+    });
+    return await makeMachine(path, module["default"]);
+  };
+}
+
 /** The file in a data directory that says whose state machine made the data. */
 const NOTE = "state-machine";
+
+/** The file that the node of a data directory was started with, as it was typed; null for none. */
+export async function notedMachine(
+  { host }: Pick<CommandContext, "host">,
+  dataPath: string,
+): Promise<string | null> {
+  const note = await host.files.read(`${dataPath}/${NOTE}`).catch(() => null);
+  return note && new TextDecoder().decode(note).trim();
+}
 
 /**
  * Refuses the key-value store for data of another machine: it would take each command for a wrong
@@ -157,10 +185,9 @@ const NOTE = "state-machine";
  *
  * @throws {UsageError} If the flag was forgotten.
  */
-async function checkBuiltIn({ host }: CommandContext, dataPath: string): Promise<void> {
-  const note = await host.files.read(`${dataPath}/${NOTE}`).catch(() => null);
-  if (note === null) return;
-  const made = new TextDecoder().decode(note).trim();
+async function checkBuiltIn(context: CommandContext, dataPath: string): Promise<void> {
+  const made = await notedMachine(context, dataPath);
+  if (made === null) return;
   throw new UsageError(`Cannot run the key-value store on ${dataPath}: it is the data of ${made}`, {
     fix: [`start the node as before: --state-machine ${made}`],
   });

@@ -541,13 +541,69 @@ export const clientEventsAnswerLayout: StructLayout = {
   },
 };
 
+export const clientOpenRecordingLayout: StructLayout = {
+  name: "OpenRecording",
+  dataWords: 1,
+  pointers: 0,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "version", tag: -1, byte: 0, signed: false },
+    ],
+  },
+};
+
+export const clientRecordingOpenedLayout: StructLayout = {
+  name: "RecordingOpened",
+  dataWords: 5,
+  pointers: 0,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "nodeId", tag: -1, byte: 0, signed: false },
+      { kind: "integer", name: "snapshotBytes", tag: -1, byte: 8, signed: false },
+      { kind: "integer", name: "firstIndex", tag: -1, byte: 16, signed: false },
+      { kind: "integer", name: "lastIndex", tag: -1, byte: 24, signed: false },
+      { kind: "integer", name: "logTimeMs", tag: -1, byte: 32, signed: false },
+    ],
+  },
+};
+
+export const clientReadEntriesLayout: StructLayout = {
+  name: "ReadEntries",
+  dataWords: 1,
+  pointers: 0,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "index", tag: -1, byte: 0, signed: false },
+    ],
+  },
+};
+
+export const clientEntriesDataLayout: StructLayout = {
+  name: "EntriesData",
+  dataWords: 0,
+  pointers: 1,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "data", name: "data", tag: -1, slot: 0 },
+    ],
+  },
+};
+
 export const clientClientMessageLayout: StructLayout = {
   name: "ClientMessage",
   dataWords: 2,
   pointers: 1,
   body: {
     tagByte: 4,
-    tagCount: 25,
+    tagCount: 29,
     fields: [
       { kind: "integer", name: "requestId", tag: -1, byte: 8, signed: false },
       { kind: "struct", name: "hello", tag: 0, slot: 0, layout: peerHelloLayout },
@@ -571,6 +627,10 @@ export const clientClientMessageLayout: StructLayout = {
       { kind: "struct", name: "watchAnswer", tag: 21, slot: 0, layout: clientWatchAnswerLayout },
       { kind: "struct", name: "events", tag: 22, slot: 0, layout: clientEventsLayout },
       { kind: "struct", name: "eventsAnswer", tag: 23, slot: 0, layout: clientEventsAnswerLayout },
+      { kind: "struct", name: "openRecording", tag: 25, slot: 0, layout: clientOpenRecordingLayout },
+      { kind: "struct", name: "recordingOpened", tag: 26, slot: 0, layout: clientRecordingOpenedLayout },
+      { kind: "struct", name: "readEntries", tag: 27, slot: 0, layout: clientReadEntriesLayout },
+      { kind: "struct", name: "entriesData", tag: 28, slot: 0, layout: clientEntriesDataLayout },
     ],
   },
 };

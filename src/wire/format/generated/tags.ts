@@ -48,7 +48,11 @@ export enum ClientMessage_Which {
     WATCH_ANSWER = 21,
     EVENTS = 22,
     EVENTS_ANSWER = 23,
-    ACTIVITY = 24
+    ACTIVITY = 24,
+    OPEN_RECORDING = 25,
+    RECORDING_OPENED = 26,
+    READ_ENTRIES = 27,
+    ENTRIES_DATA = 28
 }
 export enum Command_Which {
     PUT = 0,

@@ -1,0 +1,64 @@
+/**
+ * The check that the new code is fast enough: no entry takes as long as a heartbeat, during which a
+ * node would do nothing else, and neither one nor all of them far longer than they did.
+ *
+ * A machine stalls now and then, and collects garbage: so of each step the fastest run counts.
+ *
+ * @module
+ */
+import type { Findings } from "./findings.ts";
+import type { MachineRun } from "./machine_run.ts";
+
+/** How many times as long as before is a fault, and how many worth a warning. */
+const FAULT_FACTOR = 10;
+const WARNING_FACTOR = 2;
+
+const FIX = "a node does nothing else meanwhile: do less in one entry";
+
+/** The runs of the new code, and how long each of their steps took before, where that is known. */
+interface Timed {
+  readonly runs: readonly MachineRun[];
+  readonly before: ((position: number) => number) | null;
+  readonly heartbeatMs: number;
+}
+
+/** Notes what is too slow. */
+export function checkSpeed(findings: Findings, { runs, before, heartbeatMs }: Timed): void {
+  const { plan: { steps, from }, position: end } = runs[0]!;
+  const sum = { ms: 0, beforeMs: 0 };
+  let isFound = false;
+  for (let position = from?.position ?? 0; position < end; position += 1) {
+    let ms = Infinity;
+    for (const run of runs) if (position < run.position) ms = Math.min(ms, run.timesMs[position]!);
+    const beforeMs = before?.(position) ?? NaN;
+    if (steps[position]!.type !== "raise") {
+      sum.ms += ms;
+      sum.beforeMs += beforeMs;
+    }
+    const isSlower = ms >= heartbeatMs / FAULT_FACTOR && ms >= FAULT_FACTOR * beforeMs;
+    if (isFound || (ms < heartbeatMs && !isSlower)) continue;
+    const message = ms >= heartbeatMs
+      ? `The new code takes longer for one entry than a heartbeat of ${heartbeatMs} ms`
+      : `The new code takes more than ${FAULT_FACTOR} times as long for one entry`;
+    const place = findings.at(steps, position);
+    const finding = { check: "speed", message, ...place, ...times(ms, beforeMs) } as const;
+    isFound = !(ms < WARNING_FACTOR * beforeMs);
+    if (isFound) findings.fail({ ...finding, fix: FIX });
+    else findings.warn({ ...finding, message: `${message}, as the code in force does` });
+  }
+  if (steps.some(({ type }) => type !== "configuration")) findings.checks.add("speed");
+  const factor = sum.ms / sum.beforeMs;
+  if (isFound || !(factor >= WARNING_FACTOR) || sum.ms - sum.beforeMs < heartbeatMs) return;
+  const isFault = factor >= FAULT_FACTOR && sum.ms - sum.beforeMs >= FAULT_FACTOR * heartbeatMs;
+  const message = `The new code takes more than ${isFault ? FAULT_FACTOR : WARNING_FACTOR} times ` +
+    "as long for all entries";
+  const place = findings.behind(steps, end);
+  const finding = { check: "speed", message, ...place, ...times(sum.ms, sum.beforeMs) } as const;
+  if (isFault) findings.fail(finding);
+  else findings.warn(finding);
+}
+
+function times(ms: number, beforeMs: number): { expected?: string; found: string } {
+  const found = `${ms.toFixed(2)} ms`;
+  return Number.isNaN(beforeMs) ? { found } : { expected: `${beforeMs.toFixed(2)} ms`, found };
+}
