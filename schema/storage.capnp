@@ -153,6 +153,10 @@ struct Configuration {
   machineVersion @6 :UInt16;
   # From format 6 on: the version of the application's state machine by which what follows is applied,
   # and snapshots are written; 0 means 1. It only grows, once every member has the next one.
+
+  firstMachineVersion @7 :UInt16;
+  # From format 6 on: the version with whose state the machines of the cluster began; 0 means 1. It
+  # counts in the first configuration that has a later version than 1.
 }
 
 struct SnapshotHeader {

@@ -93,6 +93,11 @@ export interface Configuration {
   readonly format: Format;
   /** The version of its state machine from here on; left out for the first one. */
   readonly machineVersion?: MachineVersion;
+  /**
+   * Where the first version is left: that with whose state the machines began, if it is a later
+   * one. It takes that version to apply the log from its beginning.
+   */
+  readonly firstMachineVersion?: MachineVersion;
 }
 
 /** A configuration of these voters alone. */

@@ -9,8 +9,10 @@
  */
 import { HOLDS_FORMAT, HOLDS_VERSION, UNREACHED } from "../advice.ts";
 import {
+  type Configuration,
   type Format,
   type Index,
+  MACHINE_VERSION_MIN,
   type MachineVersion,
   machineVersionOf,
   ONE_MACHINE_VERSION,
@@ -33,11 +35,28 @@ export function raise(state: ConsensusState): Index | null {
   const format = nextFormat(state) ?? present.format;
   const version = nextVersion(state, format);
   if (format === present.format && version === null) return null;
-  const raised = withMachineVersion({ ...present, format }, version ?? machineVersionOf(present));
-  const index = appendConfiguration(state, raised);
+  const words = allMembers(present).flatMap((member) => wordOf(state, member) ?? []);
+  const raised = version === null ? present : raisedTo(present, { version, words });
+  const index = appendConfiguration(state, { ...raised, format });
   // It changes nobody's part: to a model checker it is an entry like others.
   state.tracing?.replicate(1);
   return index;
+}
+
+/** The configuration with a later version, for members that have said this. */
+export function raisedTo(
+  present: Configuration,
+  { version, words }: {
+    readonly version: MachineVersion;
+    readonly words: readonly Pick<FormatWord, "machineVersions">[];
+  },
+): Configuration {
+  const raised = withMachineVersion(present, version);
+  const first = Math.min(
+    ...words.map((word) => word.machineVersions?.oldest ?? MACHINE_VERSION_MIN),
+  );
+  const isBeginning = machineVersionOf(present) < first;
+  return isBeginning ? { ...raised, firstMachineVersion: first } : raised;
 }
 
 /** The version that a cluster of this format can have now, if it is a later one; else null. */

@@ -8,8 +8,10 @@ import { NEWER_MACHINE_FIX, olderRulesFix } from "../advice.ts";
 import { assert } from "../assert.ts";
 import { BadDataError } from "../errors.ts";
 import {
+  type Configuration,
   MACHINE_VERSION_MIN,
   type MachineVersion,
+  machineVersionOf,
   type MachineVersions,
   ONE_MACHINE_VERSION,
 } from "../types.ts";
@@ -29,7 +31,7 @@ export class VersionInForce {
   readonly versions: MachineVersions;
   readonly #machine: Partial<VersionedStateMachine>;
   #version: MachineVersion = MACHINE_VERSION_MIN;
-  #first: MachineVersion | null = null;
+  #first: MachineVersion = MACHINE_VERSION_MIN;
 
   /** Begins before the first entry. */
   constructor(machine: StateMachine) {
@@ -46,7 +48,7 @@ export class VersionInForce {
 
   /** The version that it takes to apply the log from its beginning. */
   get first(): MachineVersion {
-    return this.isTold ? this.#first ?? this.#version : MACHINE_VERSION_MIN;
+    return this.#first;
   }
 
   /**
@@ -75,7 +77,6 @@ export class VersionInForce {
   ofEntry({ index, term, logTimeMs }: ApplyContext): Versioned<ApplyContext> {
     const version = this.#version;
     if (this.isTooOld) this.#check(`apply entry ${index}`, version);
-    this.#first ??= version;
     return { index, term, logTimeMs, version };
   }
 
@@ -96,6 +97,21 @@ export class VersionInForce {
     } catch {
       return MACHINE_VERSION_MIN;
     }
+  }
+
+  /**
+   * An entry gives the cluster this configuration; see {@linkcode raise}. A machine that lacks the
+   * version which the others began with is refused, though no command came under it: what `upgrade`
+   * made of their state need not be the one that it is made with.
+   */
+  follow(configuration: Configuration, context: ApplyContext): void {
+    const version = machineVersionOf(configuration);
+    if (this.#version === MACHINE_VERSION_MIN && version > MACHINE_VERSION_MIN) {
+      this.#first = configuration.firstMachineVersion ?? MACHINE_VERSION_MIN;
+      const needed = { oldest: this.#first, newest: version };
+      checkVersions(`apply entry ${context.index}`, { needed, own: this.versions });
+    }
+    this.raise(version, context);
   }
 
   /**

@@ -9,7 +9,6 @@ import {
   EntryKind,
   type Index,
   MACHINE_VERSION_MIN,
-  type MachineVersion,
   machineVersionOf,
   type MachineVersions,
 } from "../types.ts";
@@ -26,25 +25,23 @@ interface LogOutline {
 }
 
 /**
- * From the version of the snapshot, or without one from that of the first entry for the machine, to
- * the last one in the log; null where any machine will do.
+ * From the version of the snapshot, or without one from that which the machines began with, to the
+ * last one in the log; null where any machine will do.
  */
 export function versionsNeededBy(
   { configurations, firstForMachine: first }: LogOutline,
   snapshot: SnapshotMeta | null,
 ): MachineVersions | null {
-  const versionBefore = (end: Index): MachineVersion => {
-    const found = configurations.findLast(({ index }) => index < end);
-    return found === undefined ? MACHINE_VERSION_MIN : machineVersionOf(found.configuration);
-  };
-  const last = versionBefore(Infinity);
+  const raised = configurations.map(({ configuration }) => configuration)
+    .filter((configuration) => machineVersionOf(configuration) > MACHINE_VERSION_MIN);
+  const last = raised.at(-1)?.machineVersion ?? MACHINE_VERSION_MIN;
   if (snapshot !== null) {
     const oldest = machineVersionOf(snapshot.configuration);
     return { oldest, newest: Math.max(oldest, last) };
   }
   // A cluster that has formed from a list has the first version until its leader raises it.
-  if (first === null) return last === MACHINE_VERSION_MIN ? null : { oldest: last, newest: last };
-  return { oldest: versionBefore(first), newest: last };
+  if (first === null && raised.length === 0) return null;
+  return { oldest: raised[0]?.firstMachineVersion ?? MACHINE_VERSION_MIN, newest: last };
 }
 
 /**

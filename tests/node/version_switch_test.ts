@@ -158,7 +158,17 @@ describe("the version of a state machine", () => {
     await world.deploy(4, release(3, 4));
     for (const id of [2, 4]) {
       assert.deepEqual(await world.read(id), { total: 10, upgrades: [4], version: 4 });
-      assert.equal(machineAt(world, id)?.needed, 4);
+      assert.equal(machineAt(world, id)?.needed, 3);
+    }
+  });
+
+  it("needs the version that a cluster began with, whose upgrade has made its state", async () => {
+    const world = await ReleaseWorld.founded("began", () => release(1, 2));
+    await world.send(50);
+    assert.equal(machineAt(world, 2)?.needed, 1);
+    for (const id of [2, 4]) {
+      await world.deploy(id, release(2, 2));
+      assert.match(world.node(id).failure, /takes versions 1 to 2/);
     }
   });
 

@@ -36,7 +36,7 @@ import {
   recordKind,
   recordPayload,
 } from "../../storage/log/record.ts";
-import { EntryKind, type Index, type LogTimeMs, machineVersionOf, type Term } from "../../types.ts";
+import { EntryKind, type Index, type LogTimeMs, type Term } from "../../types.ts";
 import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { AppliedPosition, Inbox } from "../inbox.ts";
@@ -343,7 +343,7 @@ export class ApplyLoop {
       const configuration = decodeConfiguration(recordPayload(bytes, offset).slice());
       this.#configuration = { index: header.index, configuration };
       this.#options.gate.useFormat(configuration.format);
-      this.#options.gate.inForce.raise(machineVersionOf(configuration), context);
+      this.#options.gate.inForce.follow(configuration, context);
     } else if (header.kind === EntryKind.command || header.kind === EntryKind.tick) {
       this.hasFedMachine = true;
       if (header.kind === EntryKind.tick) {

@@ -20,7 +20,7 @@
  * @module
  */
 import { assert } from "../../assert.ts";
-import { readyVersion } from "../../consensus/version_switch.ts";
+import { raisedTo, readyVersion } from "../../consensus/version_switch.ts";
 import type { LogContents } from "../../driver/log_contents.ts";
 import { encodeEntry } from "../../storage/log/record.ts";
 import type { PeerAddress } from "../../transport/transport.ts";
@@ -34,7 +34,6 @@ import {
   type Member,
   type NodeId,
   VERSIONED_FORMAT,
-  withMachineVersion,
 } from "../../types.ts";
 import { encodeConfiguration } from "../../wire/messages/storage_codec.ts";
 import { programWordOf } from "../raft_options.ts";
@@ -182,7 +181,8 @@ export class Formation {
     const word = programWordOf(this.#node.options);
     const format = voters.length === 1 && !word.holdsFormat ? word.formatMax : FORMAT_MIN;
     const first = configurationOf(voters, format);
-    return format < VERSIONED_FORMAT ? first : withMachineVersion(first, readyVersion(word));
+    if (format < VERSIONED_FORMAT) return first;
+    return raisedTo(first, { version: readyVersion(word), words: [word] });
   }
 
   #members(): Member[] {

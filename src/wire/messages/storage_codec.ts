@@ -307,6 +307,7 @@ function writeConfiguration(struct: StructWriter, configuration: Configuration):
   if (format > FORMAT_MIN) {
     struct.uint32(0, format);
     struct.uint16(4, configuration.machineVersion ?? 0);
+    struct.uint16(6, configuration.firstMachineVersion ?? 0);
     writeIds(struct, 4, drained);
   }
 }
@@ -327,7 +328,9 @@ function readConfiguration(root: StructView): Configuration {
     if (learners.some((learner) => learner.id === id)) continue;
     throw new ProtocolError(`Cannot promote member ${id}: want the id of a learner`);
   }
+  const firstMachineVersion = root.uint16(6);
   return withMachineVersion({
+    ...(firstMachineVersion > 0 && { firstMachineVersion }),
     voters: readMembers(root.structs(0)),
     votersOld: readMembers(root.structs(1)),
     learners,

@@ -161,6 +161,8 @@ export class Configuration extends __S {
     setDrained(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(4, this)); }
     getMachineVersion(): number { return __S.getUint16(4, this); }
     setMachineVersion(value: number): void { __S.setUint16(4, value, this); }
+    getFirstMachineVersion(): number { return __S.getUint16(6, this); }
+    setFirstMachineVersion(value: number): void { __S.setUint16(6, value, this); }
     override toString(): string { return "Configuration_" + super.toString(); }
 }
 export class SnapshotHeader extends __S {
