@@ -449,8 +449,8 @@ export class RaftNode implements ServedNode {
   get client(): RaftClient {
     if (this.#client?.isClosed === false) return this.#client;
     const gate = this.#gate;
-    const ready = (options: WaitOptions): Promise<void> => this.ready("leader", options);
-    const versioned = gate.inForce.isTold ? { gate, node: this.#node, ready } : undefined;
+    const { patience } = this;
+    const versioned = gate.inForce.isTold ? { gate, node: this.#node, patience } : undefined;
     this.#client = createEmbeddedClient(this.#node.runtime, this, { versioned });
     // It would find the others without this node, and nobody would close it.
     if (this.#ending !== null) this.#client.close(this.#endNote);

@@ -69,6 +69,30 @@ describe("the version of a state machine", () => {
     ]);
   });
 
+  it("keeps a new command at its node while all are ready, for one may yet go back", async () => {
+    const world = await ReleaseWorld.founded("ready", () => release(1, 1));
+    for (const id of [1, 3]) await world.deploy(id, release(1, 2));
+    await world.lead(1);
+    world.cut(1, [2]);
+    await world.deploy(2, release(1, 2));
+    assert.deepEqual([machineAt(world, 3)?.version, waitsAt(world, 3)], [1, []]);
+    const sent = world.node(3).raft!.client.propose(encode("double"));
+    for (const id of [1, 2]) world.start(id, { stateMachine: release(1, 1) });
+    world.cut(1, [2], true);
+    await assert.rejects(world.result(sent), { name: "RefusedError", applied: "no" });
+  });
+
+  it("tells of a new command that its node has stopped, as of any other", async () => {
+    const world = await ReleaseWorld.founded("stops", () => release(1, 1));
+    for (const id of [1, 2]) world.kill(id);
+    await world.deploy(3, release(1, 2));
+    const { client } = world.node(3).raft!;
+    const sent = client.propose(encode("double"));
+    world.node(3).machine.disk.failNextSync();
+    for (const id of [1, 2]) world.start(id, { stateMachine: release(1, 1) });
+    await assert.rejects(world.result(sent), { name: "ShutdownError", applied: "no" });
+  });
+
   it("waits for a learner, and for a member that is gone until it is removed", async () => {
     const world = await ReleaseWorld.founded("away", () => release(1, 1));
     const formation = { kind: "join", endpoints: [addressOf(1)], learner: true } as const;

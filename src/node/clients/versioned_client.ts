@@ -9,20 +9,25 @@ import { isBytes } from "../../checks.ts";
 import type { ProposeOptions, ProposeOutcome } from "../../client/proposer.ts";
 import { CLIENT_TIMEOUT_MS, RaftClient, type RaftClientOptions } from "../../client/raft_client.ts";
 import { versionError } from "../../driver/requests/admission.ts";
+import { NoQuorumError } from "../../errors.ts";
+import { sleep } from "../../runtime/next_turn.ts";
 import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
 import { COMMAND_ID_BYTES } from "../../state_machine/exactly_once/command_id.ts";
-import type { WaitOptions } from "../patience.ts";
+import type { MachineVersion } from "../../types.ts";
+import type { Patience } from "../patience.ts";
 import type { ThisNode } from "../this_node.ts";
 
 /** Stands for an id that the client is yet to make. */
 const NEW_ID = new Uint8Array(COMMAND_ID_BYTES);
 
+/** How often a command that waits for a raise looks for it, in milliseconds. */
+const LOOK_EVERY_MS = 10;
+
 /** What such a client needs of its node. */
 export interface VersionedNode {
   readonly gate: CommandGate;
-  readonly node: Pick<ThisNode, "running" | "leader">;
-  /** Resolves when the node knows its leader. */
-  readonly ready: (options: WaitOptions) => Promise<void>;
+  readonly node: Pick<ThisNode, "running" | "leader" | "clock">;
+  readonly patience: Patience;
 }
 
 export class VersionedClient extends RaftClient {
@@ -36,7 +41,7 @@ export class VersionedClient extends RaftClient {
 
   /** See {@linkcode RaftClient.propose}. */
   override propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
-    const { gate, node, ready } = this.#own;
+    const { gate, patience } = this.#own;
     // What is no command, and a client that is closed, have errors of their own.
     if (!isBytes(command) || this.isClosed) return super.propose(command, options);
     const commandId = options?.commandId;
@@ -44,14 +49,35 @@ export class VersionedClient extends RaftClient {
     // For the version that a new cluster begins with its leader lets a command wait.
     const { version, versions } = gate.inForce;
     if (needed <= Math.max(version, versions.oldest)) return super.propose(command, options);
-    const send = (bytes: Uint8Array): Promise<ProposeOutcome> => {
-      const error = versionError(node.running!.consensus, needed);
-      return error === null ? super.propose(bytes, options) : Promise.reject(error);
-    };
-    if (node.leader !== null) return send(command);
-    // Just after its start it has met nobody yet.
     const copy = new Uint8Array(command);
     const { timeoutMs = CLIENT_TIMEOUT_MS, signal } = options;
-    return ready({ timeoutMs, signal }).then(() => send(copy));
+    const wait = { isOver: false };
+    return patience.within({ timeoutMs, signal }, {
+      // What needs more than the machine has is for the leader to refuse.
+      begin: () => this.#reach(Math.min(needed, versions.newest), wait),
+      applied: "no",
+      expired: () =>
+        new NoQuorumError(
+          `Cannot send the command after ${timeoutMs} ms: it needs version ${needed} of the ` +
+            `state machine, and no leader has raised that from ${gate.inForce.version}`,
+        ),
+      end: () => void (wait.isOver = true),
+    }).then(() => super.propose(copy, options));
+  }
+
+  /**
+   * Resolves once this node has applied the raise. That all members are ready is not enough: one
+   * may go back and lead, or have joined without this node's knowing.
+   *
+   * @throws {RefusedError} If a member keeps the cluster from that version.
+   */
+  async #reach(needed: MachineVersion, wait: { readonly isOver: boolean }): Promise<void> {
+    const { gate, node } = this.#own;
+    while (gate.inForce.version < needed && !this.isClosed && !wait.isOver) {
+      // Just after its start it has met nobody yet.
+      const error = node.leader === null ? null : versionError(node.running!.consensus, needed);
+      if (error !== null) throw error;
+      await sleep(node.clock, LOOK_EVERY_MS);
+    }
   }
 }
