@@ -8,7 +8,8 @@ import { plainBytes } from "../bytes.ts";
 import { checkBytes, checkMethods, describeValue, invalid, isBytes } from "../checks.ts";
 import type { StateMachine } from "../state_machine/state_machine.ts";
 
-const METHODS: readonly (keyof StateMachine)[] = [
+/** What every machine has. */
+export const MACHINE_METHODS: readonly (keyof StateMachine)[] = [
   ...["apply", "query", "takeSnapshot", "restoreSnapshot"] as const,
 ];
 
@@ -30,7 +31,7 @@ export function checkTrial(
   },
 ): void {
   checkMethods("the options", options, ["createMachine", "createCommand"]);
-  checkMethods("what createMachine returned", options.createMachine(), METHODS);
+  checkMethods("what createMachine returned", options.createMachine(), MACHINE_METHODS);
   if (!Array.isArray(options.queries)) throw invalid("queries", options.queries, "an array");
   for (const query of options.queries) checkBytes("a query", query);
 }

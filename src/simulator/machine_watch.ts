@@ -4,174 +4,371 @@
  * queries show it, and what a snapshot restores must be a state that there was. With what the
  * simulator checks of the log and of reads, that is linearizability, without a search.
  *
+ * Of several releases the earliest one that has a version says what its rules are. Where only such
+ * have it as cannot begin with the first entry, the first node that comes to an entry does.
+ *
  * @module
  */
 import { isSameBytes } from "../bytes.ts";
 import { beginSnapshot } from "../state_machine/machine_snapshot.ts";
-import type { ApplyContext, StateMachine } from "../state_machine/state_machine.ts";
-import type { Index, NodeId } from "../types.ts";
+import type { ApplyContext, StateMachine, VersionContext } from "../state_machine/state_machine.ts";
+import { VersionInForce } from "../state_machine/version_in_force.ts";
+import {
+  type VersionedStateMachine,
+  versionsOf,
+} from "../state_machine/versioned_state_machine.ts";
+import { type Index, MACHINE_VERSION_MIN, type MachineVersion, type NodeId } from "../types.ts";
 import { PropertyViolation } from "./checkers/raft_properties.ts";
 import { describeBytes } from "./describe_bytes.ts";
 import { answerBytes } from "./machine_checks.ts";
+import type { Release } from "./releases.ts";
 
 /** What {@linkcode MachineWatch} works with. */
-export interface MachineWatchOptions<Machine extends StateMachine> {
-  readonly createMachine: () => Machine;
-  /** Makes the machine that the others are compared with. */
-  readonly createModel: () => ModelMachine;
+export interface MachineWatchOptions {
+  /** Oldest first; the last one is that which is tried. */
+  readonly releases: readonly Release[];
+  /** Makes the machine that the others are compared with, in the place of those of the releases. */
+  readonly createModel: (() => ModelMachine) | undefined;
   readonly queries: readonly Uint8Array[];
-  /** Throws where something is wrong with a state. */
-  readonly check: (machine: Machine) => void;
+  /** Throws where something is wrong with a state of the last release. */
+  readonly check: (machine: StateMachine) => void;
+  /** Whether earlier releases may throw at an entry. */
+  readonly mendsThrows: boolean;
+  /** The version in force at an entry, by the log of a node; null where that does not tell. */
+  readonly versionAt: (node: NodeId, index: Index) => MachineVersion | null;
   /** Takes what was found. */
   readonly found: (error: unknown) => void;
 }
 
-/** What a model needs to have: it is never crashed, and takes no snapshots. */
+/**
+ * What a model needs to have: it is never crashed, and takes no snapshots. One that says its
+ * `machineVersions` is told the version in force, as a `VersionedStateMachine` is.
+ */
 export type ModelMachine = Pick<StateMachine, "apply" | "query" | "tick">;
 
-/** What a machine answered at an entry, and then to the queries. */
-type Answers = readonly Uint8Array[];
+/** What a machine answered at an entry, and then to the queries; null for a query it lacks. */
+type Answers = readonly (Uint8Array | null)[];
 
 /** An entry as a machine gets it. */
 interface Entry {
-  readonly context: ApplyContext;
-  /** Null for a tick. */
-  readonly command: Uint8Array | null;
+  readonly context: ApplyContext & Partial<VersionContext>;
+  readonly command: Uint8Array | "tick" | "upgrade";
+}
+
+/** A machine, and what is known of it. */
+interface Replica {
+  readonly machine: StateMachine & Partial<VersionedStateMachine>;
+  /** Null for a model that was given. */
+  readonly release: Release | null;
+  /** The version of its state. */
+  version: MachineVersion;
+}
+
+/** That of a node, from one start to its end. */
+interface Life extends Replica {
+  readonly node: NodeId;
+  readonly release: Release;
+  hasRestored: boolean;
+  /** The entry at which it has thrown; 0 for none. */
+  stuckIndex: Index;
+}
+
+/** What is right after an entry, and which release says so. */
+interface Known extends VersionContext {
+  readonly answers: Answers;
+  readonly release: Release | null;
 }
 
 /** Queries are asked at no time of their own. */
 const AT_LAST_ENTRY = { logTimeMs: 0 };
 const NO_ANSWER = new Uint8Array(0);
 
-export class MachineWatch<Machine extends StateMachine> {
+export class MachineWatch {
   /** The entries that were applied, a line each. */
   readonly lines: string[] = [];
-  readonly #options: MachineWatchOptions<Machine>;
-  readonly #model: ModelMachine;
-  /** What the model answered, by the index of the entry; the first state at 0. */
-  readonly #answers = new Map<Index, Answers>();
+  /** Whether an earlier release has thrown that may. */
+  hasThrown = false;
+  /** The latest version that any node has applied. */
+  version: MachineVersion;
+  readonly #options: MachineWatchOptions;
+  readonly #last: Release;
+  /** Those that have come as far as any node. */
+  readonly #models = new Set<Replica & { readonly inForce: VersionInForce }>();
+  /** By the index of the entry and the version: one entry may raise several. */
+  readonly #known = new Map<string, Known>();
 
   /** Begins with the first state. */
-  constructor(options: MachineWatchOptions<Machine>) {
+  constructor(options: MachineWatchOptions) {
     this.#options = options;
-    this.#model = options.createModel();
-    this.#answers.set(0, [NO_ANSWER, ...this.#ask(this.#model)]);
+    const { releases, createModel } = options;
+    this.#last = releases.at(-1)!;
+    const version = this.version = releases[0]!.oldest;
+    const able = createModel ? [null] : releases.filter(({ oldest }) => oldest <= version);
+    for (const release of able) {
+      const machine = (release?.create ?? createModel!)() as StateMachine;
+      this.#models.add({ machine, release, version, inForce: new VersionInForce(machine) });
+    }
+    const [first] = this.#models;
+    const answers = [NO_ANSWER, ...this.#ask(first!)];
+    this.#known.set("first", { answers, version, release: first!.release });
   }
 
   /** Makes the machine of a node, which is watched from its first state on. */
-  create(node: NodeId): StateMachine {
-    const machine = this.#options.createMachine();
-    let life = `Node ${node} has applied it too`;
-    const applied = (entry: Entry, answer: Uint8Array): Uint8Array => {
-      this.#compare(entry, [answer, ...this.#ask(machine)], { node, life });
-      this.#check(machine, `node ${node}, entry ${entry.context.index}`);
-      return answer;
-    };
+  create(node: NodeId, release: Release): StateMachine {
+    const machine: Replica["machine"] = release.create();
+    const version = release.oldest;
+    const life: Life = { machine, release, version, node, hasRestored: false, stuckIndex: 0 };
     const watched: StateMachine = {
-      apply: (command, context) => {
-        const what = () => `apply failed on ${describeBytes(command)}`;
-        const call = () => answerBytes("apply", machine.apply(command, context));
-        return applied({ command, context }, this.#call(what, call));
+      apply: (command, context) => this.#apply(life, { command, context }),
+      tick: (context) => void this.#apply(life, { command: "tick", context }),
+      query: (query, context) => {
+        this.#checkCall(life, "answers a query", context);
+        return machine.query(query, context);
       },
-      tick: (context) => {
-        this.#call(() => "tick threw", () => machine.tick?.(context));
-        applied({ command: null, context }, NO_ANSWER);
-      },
-      query: (query, context) => machine.query(query, context),
-      takeSnapshot: () => {
+      takeSnapshot: (...told) => {
+        this.#checkCall(life, "takes a snapshot", told[0]);
         // A node that cannot take one goes on with a longer log, so nothing else would tell.
         const what = () => "no snapshot can be taken";
-        const chunks = this.#call(what, () => beginSnapshot(machine));
+        const chunks = this.#call(what, () => beginSnapshot(machine, ...told as []));
         return {
           next: () => this.#call(what, () => chunks.next()),
           return: () => chunks.return!(),
         };
       },
-      restoreSnapshot: async (chunks) => {
-        await machine.restoreSnapshot(chunks);
-        life = `Node ${node} has restored a snapshot before`;
-        this.#recognize(machine, node);
-        this.#check(machine, `node ${node}, which has restored a snapshot`);
+      restoreSnapshot: async (chunks, ...told) => {
+        life.version = told[0]?.version ?? MACHINE_VERSION_MIN;
+        this.#checkCall(life, "restores a snapshot", told[0]);
+        await this.#restore(life, chunks);
+        life.hasRestored = true;
+        this.#recognize(life);
+        this.#check(life, "which has restored a snapshot");
       },
     };
-    const { refusal, nextDeadlineMs, stateHash } = machine;
+    const { refusal, nextDeadlineMs, stateHash, versionOf } = machine;
     if (refusal !== undefined) watched.refusal = refusal.bind(machine);
     if (nextDeadlineMs !== undefined) watched.nextDeadlineMs = nextDeadlineMs.bind(machine);
     if (stateHash !== undefined) watched.stateHash = stateHash.bind(machine);
-    return watched;
+    const machineVersions = versionsOf(machine);
+    return machineVersions === null ? watched : Object.assign(watched, {
+      machineVersions,
+      versionOf: versionOf?.bind(machine),
+      upgrade: (context: ApplyContext) => void this.#apply(life, { command: "upgrade", context }),
+    });
   }
 
-  #compare(
-    entry: Entry,
-    found: Answers,
-    who: { readonly node: NodeId; readonly life: string },
-  ): void {
-    const wanted = this.#answersAt(entry);
-    const at = found.findIndex((answer, place) => !isSameBytes(answer, wanted[place]!));
+  #apply(life: Life, entry: Entry): Uint8Array {
+    const { command, context: { index, version = MACHINE_VERSION_MIN } } = entry;
+    if (command === "upgrade") life.version = version;
+    else this.#checkVersion(life, entry);
+    this.#checkCall(life, `applies entry ${index}`, entry.context);
+    this.version = Math.max(this.version, version);
+    let answer: Uint8Array;
+    try {
+      answer = feed(life.machine, entry);
+    } catch (cause) {
+      const what = typeof command === "string"
+        ? `${command} threw`
+        : `apply failed on ${describeBytes(command)}`;
+      if (this.#mayThrow(life)) this.hasThrown = true;
+      else this.#failed(what + this.#within(life.release), cause);
+      life.stuckIndex = index;
+      throw cause;
+    }
+    this.#compare(life, entry, [answer, ...this.#ask(life)]);
+    this.#check(life, `entry ${index}`);
+    return answer;
+  }
+
+  /** An entry is applied by the version that the log gives it, which has to know its command. */
+  #checkVersion(life: Life, { command, context: { index } }: Entry): void {
+    const version = this.#options.versionAt(life.node, index) ?? life.version;
+    if (version !== life.version) {
+      const told = `${this.#nameOf(life)} applies entry ${index} by version ${life.version}`;
+      this.#found(`${told}, where ${version} is in force`);
+    }
+    if (typeof command === "string" || this.#last.neededBy(command) <= version) return;
+    this.#found(
+      `entry ${index}, ${describeBytes(command)}, needs version ${this.#last.neededBy(command)} ` +
+        `and was taken while ${version} is in force`,
+    );
+  }
+
+  /** A machine is told the version of its state, and nothing at all once it has thrown. */
+  #checkCall(life: Life, does: string, context: object | undefined): void {
+    const { version = MACHINE_VERSION_MIN } = (context ?? {}) as Partial<VersionContext>;
+    if (life.stuckIndex > 0) {
+      this.#found(`${this.#nameOf(life)} ${does}, though it is stuck at entry ${life.stuckIndex}`);
+    } else if (version !== life.version) {
+      const state = `its state has version ${life.version}`;
+      this.#found(`${this.#nameOf(life)} ${does} as version ${version}, though ${state}`);
+    }
+  }
+
+  /** A machine must read every snapshot of a version that it has, unless the disk fails. */
+  async #restore(life: Life, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    let isRead = true;
+    const read = async function* (): AsyncGenerator<Uint8Array> {
+      try {
+        yield* chunks;
+      } catch (error) {
+        isRead = false;
+        throw error;
+      }
+    };
+    const { machine, version } = life;
+    try {
+      await machine.restoreSnapshot(read(), ...versionsOf(machine) ? [{ version }] : []);
+    } catch (cause) {
+      const hint = this.#options.releases.length === 1 ? "" : ` of version ${version}, which ` +
+        "every release with that version has to write in the same form";
+      if (isRead) this.#failed(`${this.#nameOf(life)} cannot read a snapshot${hint}`, cause);
+      throw cause;
+    }
+  }
+
+  #compare(life: Life, entry: Entry, found: Answers): void {
+    const { answers: wanted, release } = this.#knownAt(entry, { ...life, answers: found });
+    const at = found.findIndex((answer, place) => !agrees(answer, wanted[place]!));
     if (at < 0) return;
     const { command, context } = entry;
-    const what = command === null ? "a tick" : describeBytes(command);
+    const what = command === "tick" ? "a tick" : describeEntry(entry);
     const query = this.#options.queries[at - 1];
     const asked = query === undefined
       ? "answered"
       : `answers the query ${describeBytes(query)} with`;
+    const past = life.hasRestored ? "has restored a snapshot before" : "has applied it too";
+    const hint = release === null || release === life.release ? "" : `. Version ${life.version} ` +
+      `is what ${release.name} does: whatever changes an answer or the state needs a new version`;
     this.#found(
-      `node ${who.node} has gone its own way at entry ${context.index}, ${what}: it ${asked} ` +
-        `${describeBytes(found[at]!)}, where ${describeBytes(wanted[at]!)} is right for a ` +
-        `machine that has applied the whole log. ${who.life}`,
+      `${this.#nameOf(life)} has gone its own way at entry ${context.index}, ${what}: it ` +
+        `${asked} ${describeBytes(found[at]!)}, where ${describeBytes(wanted[at]!)} is right for ` +
+        `a machine that has applied the whole log. Node ${life.node} ${past}${hint}`,
     );
   }
 
-  /** What the model answers: the first node that comes to an entry takes the model along. */
-  #answersAt({ context, command }: Entry): Answers {
-    const known = this.#answers.get(context.index);
-    if (known !== undefined) return known;
-    if (command === null) this.#model.tick?.(context);
-    const answer = command === null
-      ? NO_ANSWER
-      : answerBytes("apply", this.#model.apply(command.slice(), context)).slice();
-    const answers = [answer, ...this.#ask(this.#model)];
-    this.#answers.set(context.index, answers);
-    const what = command === null ? "tick" : `${describeBytes(command)} → ${describeBytes(answer)}`;
-    this.lines.push(`entry ${context.index}  ${what}`);
-    return answers;
+  /** What is right: the first node that comes to an entry takes the models along. */
+  #knownAt(entry: Entry, own: Known): Known {
+    const { version } = own;
+    const key = `${entry.context.index} ${version}`;
+    const before = this.#known.get(key);
+    if (before !== undefined) return before;
+    let known: Known | undefined;
+    for (const model of this.#models) {
+      const answer = this.#feedModel(model, entry, version);
+      if (answer === null) this.#models.delete(model);
+      else known ??= { answers: [answer, ...this.#ask(model)], version, release: model.release };
+    }
+    known ??= { ...own, answers: own.answers.map((answer) => answer?.slice() ?? null) };
+    this.#known.set(key, known);
+    const answer = typeof entry.command === "string"
+      ? ""
+      : ` → ${describeBytes(known.answers[0]!)}`;
+    this.lines.push(`entry ${entry.context.index}  ${describeEntry(entry)}${answer}`);
+    return known;
+  }
+
+  /** Its answer; null where it comes no further. */
+  #feedModel(
+    model: Replica & { readonly inForce: VersionInForce },
+    { command, context: { index, term, logTimeMs } }: Entry,
+    version: MachineVersion,
+  ): Uint8Array | null {
+    const { machine, inForce, release } = model;
+    if (version > (release?.newest ?? Infinity)) return null;
+    const context = { index, term, logTimeMs };
+    model.version = version;
+    try {
+      if (inForce.isTold) inForce.raise(version, context);
+      if (command === "upgrade") return NO_ANSWER;
+      const own = typeof command === "string" ? command : command.slice();
+      return feed(machine, { command: own, context: { ...context, ...inForce.told[0] } }).slice();
+    } catch (cause) {
+      const who = release === null ? "the model" : release.name;
+      if (!this.#mayThrow(model)) this.#failed(`${who} threw at entry ${index}`, cause);
+      return null;
+    }
   }
 
   /** A state that comes of a snapshot must be one that there was. */
-  #recognize(machine: Machine, node: NodeId): void {
-    const found = this.#ask(machine);
-    for (const [, ...state] of this.#answers.values()) {
-      if (state.every((answer, place) => isSameBytes(answer, found[place]!))) return;
+  #recognize(life: Life): void {
+    const found = this.#ask(life);
+    for (const { answers: [, ...state], version } of this.#known.values()) {
+      const isSame = state.every((answer, place) => agrees(answer, found[place]!));
+      if (isSame && version === life.version) return;
     }
-    const [, ...last] = [...this.#answers.values()].at(-1)!;
+    const [, ...last] = [...this.#known.values()].at(-1)!.answers;
+    const describe = (answers: Answers) => answers.map((one) => one ? describeBytes(one) : "none");
     this.#found(
-      `node ${node} has restored a snapshot to a state that the cluster never had: it answers ` +
-        `the queries with ${found.map(describeBytes)}, and after the last entry the answers were ` +
-        `${last.map(describeBytes)}`,
+      `${this.#nameOf(life)} has restored a snapshot to a state that the cluster never had: it ` +
+        `answers the queries with ${describe(found)}, and after the last entry the answers were ` +
+        `${describe(last)}`,
     );
   }
 
-  #check(machine: Machine, where: string): void {
-    this.#call(() => `the check failed at ${where}`, () => this.#options.check(machine));
+  #check({ machine, release, node }: Life, where: string): void {
+    if (release !== this.#last) return;
+    const what = () => `the check failed at node ${node}, ${where}`;
+    this.#call(what, () => this.#options.check(machine));
   }
 
-  #ask(machine: ModelMachine): Uint8Array[] {
-    return this.#options.queries.map((query) =>
-      answerBytes("query", machine.query(query, AT_LAST_ENTRY)).slice()
-    );
+  #ask({ machine, release, version }: Replica): Answers {
+    const context = versionsOf(machine) ? { ...AT_LAST_ENTRY, version } : AT_LAST_ENTRY;
+    return this.#options.queries.map((query) => {
+      try {
+        return answerBytes("query", machine.query(query, context)).slice();
+      } catch (cause) {
+        // The query may be newer than the release, or than the version.
+        const isEarlier = (release ?? this.#last) !== this.#last || version < this.#last.newest;
+        if (isEarlier) return null;
+        this.#failed(`query failed on ${describeBytes(query)}`, cause);
+        throw cause;
+      }
+    });
+  }
+
+  #mayThrow({ release }: Replica): boolean {
+    return this.#options.mendsThrows && release !== null && release !== this.#last;
+  }
+
+  #nameOf({ node, release }: Life): string {
+    return `node ${node}${this.#within(release)}`;
+  }
+
+  #within({ name }: Release): string {
+    return this.#options.releases.length === 1 ? "" : ` (${name})`;
   }
 
   #call<Result>(what: () => string, call: () => Result): Result {
     try {
       return call();
     } catch (cause) {
-      this.#found(`${what()}: ${cause instanceof Error ? cause.message : cause}`, cause);
+      this.#failed(what(), cause);
       throw cause;
     }
+  }
+
+  #failed(what: string, cause: unknown): void {
+    this.#found(`${what}: ${cause instanceof Error ? cause.message : cause}`, cause);
   }
 
   #found(message: string, cause?: unknown): void {
     const violation = new PropertyViolation("State machine", message);
     this.#options.found(Object.assign(violation, { cause }));
   }
+}
+
+/** Hands a machine an entry, and returns its answer. */
+function feed(machine: Replica["machine"], { command, context }: Entry): Uint8Array {
+  if (typeof command !== "string") return answerBytes("apply", machine.apply(command, context));
+  machine[command]?.(context as ApplyContext & VersionContext);
+  return NO_ANSWER;
+}
+
+function describeEntry({ command, context }: Entry): string {
+  if (command === "upgrade") return `the upgrade to version ${context.version}`;
+  return command === "tick" ? command : describeBytes(command);
+}
+
+function agrees(one: Uint8Array | null, other: Uint8Array | null): boolean {
+  return one === null || other === null || isSameBytes(one, other);
 }

@@ -4,23 +4,15 @@
  *
  * @module
  */
-import { checkBytes, checkNumber } from "../checks.ts";
+import { checkNumber } from "../checks.ts";
 import { detectMicrotaskDrain } from "../runtime/detect.ts";
 import type { StateMachine } from "../state_machine/state_machine.ts";
-import {
-  hire,
-  pause,
-  proposeUntilKnown,
-  type SimulationSubject,
-  type Worker,
-  type Workload,
-  type WorkloadOptions,
-} from "./clients/workload.ts";
-import { isExpected } from "./expected_error.ts";
 import type { FaultKind } from "./faults/fault_table.ts";
 import { checkTrial } from "./machine_checks.ts";
-import { MachineWatch, type ModelMachine } from "./machine_watch.ts";
+import { LINES_SHOWN, machineSubject, type MachineTrial } from "./machine_subject.ts";
+import type { ModelMachine } from "./machine_watch.ts";
 import type { Prng } from "./prng.ts";
+import { releasesOf } from "./releases.ts";
 import type { SimulationFailure, SimulationOptions } from "./simulation_report.ts";
 import { runSeed, summarize } from "./simulation_series.ts";
 
@@ -28,34 +20,49 @@ const SEEDS_DEFAULT = 10;
 const DURATION_MS_DEFAULT = 10_000;
 const CLIENTS_DEFAULT = 3;
 const SHRINK_RUNS_MAX = 20;
-const PAUSE_MS_MAX = 100;
-const RETRIES_MAX = 2;
-const QUERY_CHANCE = 0.2;
-const LINES_SHOWN = 20;
 
 /** What {@linkcode simulateStateMachine} is given: the same as `stateMachineContract`, and more. */
 export interface StateMachineSimulationOptions<Machine extends StateMachine = StateMachine> {
   /** Makes a machine in its first state. */
   readonly createMachine: () => Machine;
-  /** Makes a command that a client may send, by what it draws from `prng` and nothing else. */
+  /**
+   * Makes the machines of the releases before that of `createMachine`, oldest first. Each cluster
+   * begins with the first and gets the others node by node, amid the faults: straight up, with the
+   * version held and then back or on, and without older rules once no member needs them.
+   */
+  readonly earlierReleases?: readonly (() => StateMachine)[];
+  /**
+   * The new release mends a throw: where an earlier one throws at an entry, its node is stuck until
+   * it gets one that does not. Every throw is a fault unless given.
+   */
+  readonly mendsThrows?: boolean;
+  /**
+   * Makes a command that a client may send, by what it draws from `prng` and nothing else. One that
+   * needs a later version is sent before its time too: by the `client` of a node whose release has
+   * that version, and from outside where the earlier releases refuse it.
+   */
   readonly createCommand: (prng: Prng) => Uint8Array;
   /** Queries whose answers together show the state. */
   readonly queries: readonly Uint8Array[];
   /**
-   * Throws where a state may not be as it is: an invariant. Called with the machines of all nodes,
-   * after each entry and each snapshot that they restore.
+   * Throws where a state may not be as it is: an invariant. Called with the machines of
+   * `createMachine` at all nodes, after each entry and each snapshot that they restore.
    */
   readonly check?: (machine: Machine) => void;
   /**
    * Makes what says how the answers have to be: another machine that does the same in a way that is
-   * easily seen to be right. A machine of `createMachine` that is never crashed unless given.
+   * easily seen to be right. Unless given it is a machine that is never crashed, of the earliest
+   * release that has the version in force.
    */
   readonly createModel?: () => ModelMachine;
   /** The first seed, 1 unless given: everything that happens follows from it. */
   readonly seed?: number;
   /** How many seeds are run, one after the other; 10 unless given. */
   readonly seeds?: number;
-  /** The virtual milliseconds with clients and faults in each run; 10,000 unless given. */
+  /**
+   * The virtual milliseconds with clients and faults in each run; unless given 10,000, and that for
+   * each of `earlierReleases` where there are several. What is left to deploy then meets no faults.
+   */
   readonly durationMs?: number;
   /** How many nodes a cluster has; drawn from the seed unless given. */
   readonly nodeCount?: number;
@@ -75,6 +82,11 @@ export interface StateMachineSimulationReport {
   readonly operations: number;
   /** How often each kind of fault happened. */
   readonly faults: Readonly<Record<string, number>>;
+  /**
+   * With `earlierReleases`: how often each thing happened on the way through them, such as
+   * `straight_up`, `held_and_back`, `held_and_released`, `back_too_late` and `rules_deleted`.
+   */
+  readonly rollouts?: Readonly<Record<string, number>>;
 }
 
 /**
@@ -103,9 +115,11 @@ export interface StateMachineSimulationReport {
 export async function simulateStateMachine<Machine extends StateMachine>(
   options: StateMachineSimulationOptions<Machine>,
 ): Promise<StateMachineSimulationReport> {
-  const { seed: first = 1, seeds = SEEDS_DEFAULT, durationMs = DURATION_MS_DEFAULT } = options;
+  const { seed: first = 1, seeds = SEEDS_DEFAULT } = options;
   const { clientCount = CLIENTS_DEFAULT, nodeCount, kinds, faults } = options;
   checkTrial(options);
+  const releases = releasesOf(options);
+  const { durationMs = DURATION_MS_DEFAULT * Math.max(1, releases.length - 1) } = options;
   checkNumber("seed", first, { min: 0, isInteger: true });
   checkNumber("seeds", seeds, { min: 1, isInteger: true });
   const given = Object.entries({ nodeCount, kinds, faults }).filter(([, value]) =>
@@ -113,9 +127,17 @@ export async function simulateStateMachine<Machine extends StateMachine>(
   );
   const drain = await detectMicrotaskDrain();
   const results = [];
+  const rollouts: Record<string, number> = {};
+  const count = (what: string): void => void (rollouts[what] = (rollouts[what] ?? 0) + 1);
+  const trial: MachineTrial = {
+    ...{ releases, count, queries: options.queries, mendsThrows: options.mendsThrows === true },
+    createCommand: (prng) => options.createCommand(prng),
+    createModel: options.createModel,
+    check: (machine) => options.check?.(machine as Machine),
+  };
   for (let seed = first; seed < first + seeds; seed += 1) {
     const run = { seed, durationMs, clientCount, ...Object.fromEntries(given) };
-    const subject = (found: (error: unknown) => void) => new MachineSubject(options, found);
+    const subject = (found: (error: unknown) => void) => machineSubject(trial, found);
     const outcome = await runSeed({
       options: run,
       hooks: { subject, drain },
@@ -127,7 +149,8 @@ export async function simulateStateMachine<Machine extends StateMachine>(
     results.push(result);
   }
   const summary = summarize(results);
-  return { seeds: summary.seeds, operations: summary.operations, faults: summary.faults };
+  const report = { seeds: summary.seeds, operations: summary.operations, faults: summary.faults };
+  return releases.length === 1 ? report : { ...report, rollouts };
 }
 
 /** A state machine did something in a simulated cluster that it may not. */
@@ -159,102 +182,5 @@ export class StateMachineSimulationError extends Error {
     ];
     super(lines.join("\n"), { cause: fields.cause });
     this.replay = replay;
-  }
-}
-
-/** One run: machines that are watched, and clients that know nothing of what they send. */
-class MachineSubject<Machine extends StateMachine> implements SimulationSubject {
-  readonly createMachine: SimulationSubject["createMachine"];
-  readonly hire: SimulationSubject["hire"];
-
-  constructor(
-    options: StateMachineSimulationOptions<Machine>,
-    found: (error: unknown) => void,
-  ) {
-    const { createMachine, createModel = createMachine, check = () => {}, queries } = options;
-    const watch = new MachineWatch({ createMachine, createModel, check, queries, found });
-    this.createMachine = (id) => watch.create(id);
-    this.hire = (workload) => new MachineClients(options, workload, watch.lines);
-  }
-}
-
-type Operations = Pick<StateMachineSimulationOptions, "createCommand" | "queries">;
-
-/** Clients that send commands and queries. What they are answered the nodes are watched for. */
-class MachineClients implements Workload {
-  calledCount = 0;
-  answeredCount = 0;
-  stopping = false;
-  readonly #operations: Operations;
-  readonly #options: WorkloadOptions;
-  readonly #lines: readonly string[];
-  #working: number;
-
-  constructor(operations: Operations, options: WorkloadOptions, lines: readonly string[]) {
-    this.#operations = operations;
-    this.#options = options;
-    this.#lines = lines;
-    this.#working = options.clientCount;
-    for (let number = 1; number <= options.clientCount; number += 1) {
-      this.#work(hire(`client-${number}`, options)).catch(options.found);
-    }
-  }
-
-  get idle(): boolean {
-    return this.#working === 0;
-  }
-
-  probe(served: () => void): void {
-    const worker = hire("client-probe", this.#options);
-    const write = async (): Promise<void> => {
-      while (!await this.#propose(worker));
-      served();
-      worker.client.close();
-    };
-    write().catch(this.#options.found);
-  }
-
-  check(): number {
-    return 0;
-  }
-
-  lastOperations(): string[] {
-    return this.#lines.slice(-LINES_SHOWN);
-  }
-
-  async #work(worker: Worker): Promise<void> {
-    while (!this.stopping) {
-      if (worker.prng.chance(QUERY_CHANCE)) await this.#query(worker);
-      else await this.#propose(worker);
-      await pause(worker, PAUSE_MS_MAX);
-    }
-    worker.client.close();
-    this.#working -= 1;
-  }
-
-  async #propose(worker: Worker): Promise<boolean> {
-    this.calledCount += 1;
-    const command = this.#operations.createCommand(worker.prng);
-    checkBytes("a command of createCommand", command);
-    const retries = worker.prng.range(0, RETRIES_MAX);
-    const { observations } = this.#options;
-    const outcome = await proposeUntilKnown(worker, command, {
-      ...{ retries, observations, label: "a command" },
-    });
-    if (typeof outcome === "string") return false;
-    this.answeredCount += 1;
-    return true;
-  }
-
-  async #query({ prng, client }: Worker): Promise<void> {
-    const { queries } = this.#operations;
-    if (queries.length === 0) return;
-    this.calledCount += 1;
-    try {
-      await client.query(prng.pick(queries));
-      this.answeredCount += 1;
-    } catch (error) {
-      if (!isExpected(error)) throw error;
-    }
   }
 }

@@ -36,6 +36,8 @@ const SERVE_ELECTION_TIMEOUTS_MAX = 20;
 const RECONNECT_MS_MAX = 4_000;
 /** How long a cluster without faults may take until every node has applied everything. */
 const REST_MS_MAX = 60_000;
+/** How long the rest of a change of releases may take then: a failed snapshot costs a minute. */
+const FINISH_MS_MAX = 300_000;
 
 /**
  * Runs one seed.
@@ -78,6 +80,7 @@ class Simulation {
   readonly #cluster: SimulatedCluster;
   readonly #clients: Workload;
   readonly #faults: SimulatedFaults;
+  readonly #unfinished: () => string | null;
   #servedAtMs: number | null = null;
 
   constructor(options: SimulationOptions, hooks: SimulationHooks) {
@@ -98,16 +101,18 @@ class Simulation {
     const subject = hooks.subject?.((error) => this.#found(error)) ??
       (plan.parties === null ? undefined : keyValueParties({ ...plan.parties, clocksAgree }));
     const own = subject === undefined ? {} : { ...subject, mustAgree: true };
-    const ownPorts = { answersEtcd: (plan.parties?.etcdWatcherCount ?? 0) > 0 };
+    // Only the key-value store answers etcd's API.
+    const answersEtcd = hooks.subject === undefined && (plan.parties?.etcdWatcherCount ?? 0) > 0;
     const cluster = new SimulatedCluster({
       ...plan,
       ...own,
-      ...ownPorts,
-      ...{ world, timeline, tracer },
+      ...{ answersEtcd, world, timeline, tracer },
     });
     this.#cluster = cluster;
     const only = options.faults === undefined ? null : new Set(options.faults);
     this.#faults = new SimulatedFaults({ ...plan.faults, world, cluster, timeline, only });
+    this.#unfinished = subject?.unfinished ?? (() => null);
+    subject?.begin?.({ world, cluster, timeline, isCalm: () => this.#faults.isStopped });
     cluster.startAll();
     const workload = {
       ...plan.workload,
@@ -123,6 +128,7 @@ class Simulation {
     try {
       await this.#pass({ untilMs: this.#options.durationMs, until: () => false });
       this.#faults.stop();
+      if (this.#unfinished() !== null) await this.#finish();
       this.#clients.stopping = true;
       const stoppedAtMs = this.#world.scheduler.nowMs;
       await this.#serve(stoppedAtMs);
@@ -160,6 +166,17 @@ class Simulation {
       if (why === "until" || scheduler.nowMs >= end.untilMs) return;
       if (await this.#hooks.breathe?.() === true) throw new SimulationStopped();
     }
+  }
+
+  /** Clients go on while the subject does what is left. */
+  async #finish(): Promise<void> {
+    const untilMs = this.#world.scheduler.nowMs + FINISH_MS_MAX;
+    await this.#pass({ untilMs, until: () => this.#unfinished() === null });
+    if (this.#unfinished() === null) return;
+    throw new PropertyViolation(
+      "Liveness",
+      `${FINISH_MS_MAX} ms after the faults ended ${this.#unfinished()}; ${this.#describeNodes()}`,
+    );
   }
 
   /** A write must be done soon. */

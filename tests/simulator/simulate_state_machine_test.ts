@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { InvalidRequestError, joinChunks, type StateMachine } from "../../mod.ts";
+import { drawPlan } from "../../src/simulator/simulation_plan.ts";
 import {
   simulateStateMachine,
   StateMachineSimulationError,
@@ -92,6 +93,26 @@ describe("simulateStateMachine", () => {
       const createMachine = () => Object.assign(new Counter(), broken);
       assert.match((await findFault({ seeds: 1, createMachine })).message, found);
     }
+  });
+
+  it("tells what a machine has thrown, whose node is stuck or stops", async () => {
+    const thrown = new RangeError("no such seat");
+    for (const nodeCount of [1, 3]) {
+      const apply = () => {
+        throw thrown;
+      };
+      const createMachine = () => Object.assign(new Counter(), { apply });
+      const found = await findFault({ seeds: 1, faults: [], nodeCount, createMachine });
+      assert.match(found.message, /apply failed on "\\"up\\"": no such seat/);
+      assert.equal((found.cause as Error).cause, thrown);
+    }
+  });
+
+  it("runs a seed that would give the key-value store clients of etcd", async () => {
+    let seed = 1;
+    while ((drawPlan(seed).parties?.etcdWatcherCount ?? 0) === 0) seed += 1;
+    const createMachine = () => new Counter();
+    await simulateStateMachine({ ...short, seed, seeds: 1, durationMs: 0, createMachine });
   });
 
   it("refuses options by which it would try nothing, or never end", async () => {

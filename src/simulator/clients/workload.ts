@@ -14,6 +14,8 @@ import { type Address, EntryKind, type Index, type NodeId } from "../../types.ts
 import type { KeyValueChronicle } from "../checkers/key_value_chronicle.ts";
 import type { SafetyCheckers } from "../checkers/safety_checkers.ts";
 import { payloadHash } from "../cluster/node_watch.ts";
+import type { SimulatedCluster, SimulatedClusterOptions } from "../cluster/simulated_cluster.ts";
+import type { Timeline } from "../cluster/timeline.ts";
 import { isExpected } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
 import type { PartyPlan, WorkloadPlan } from "../simulation_plan.ts";
@@ -58,8 +60,22 @@ export interface Workload {
   lastOperations(violation: string): string[];
 }
 
+/** Where a run takes place. */
+export interface SubjectScene {
+  readonly world: SimulatedWorld;
+  readonly cluster: SimulatedCluster;
+  readonly timeline: Timeline;
+  /** Whether the time of faults is over. */
+  readonly isCalm: () => boolean;
+}
+
 /** What a run is about. */
-export interface SimulationSubject {
+export interface SimulationSubject
+  extends Pick<SimulatedClusterOptions, "holdsVersion" | "explains" | "olderChance"> {
+  /** Called before the first node starts. */
+  readonly begin?: (scene: SubjectScene) => void;
+  /** What has to be done, faults or not, before the cluster may come to rest; null for nothing. */
+  readonly unfinished?: () => string | null;
   /** Makes the state machine of a node, at each of its starts. */
   readonly createMachine: (id: NodeId) => StateMachine;
   /** Sets clients to work that know what to ask it. */

@@ -102,6 +102,11 @@ export class NodeWatch implements RaftObserver {
     return this.#configurations.at(-1)?.configuration ?? null;
   }
 
+  /** The configurations of the log, with that of the snapshot, ascending. */
+  get configurations(): readonly ConfigurationAt[] {
+    return this.#configurations;
+  }
+
   /** The configurations of the log, and the one that was in effect before this event. */
   configurationsIn(event: number): LeaderConfigurations {
     const latest = this.#configurations.at(-1) ?? null;

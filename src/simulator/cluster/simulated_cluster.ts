@@ -69,6 +69,18 @@ export interface SimulatedClusterOptions {
   readonly answersEtcd?: boolean;
   /** Makes the state machine of a node; the key-value store unless told otherwise. */
   readonly createMachine?: (id: NodeId) => StateMachine;
+  /**
+   * Whether a node holds the version back, asked behind `createMachine`; none does unless given.
+   *
+   * @ignore
+   */
+  readonly holdsVersion?: (id: NodeId) => boolean;
+  /**
+   * Whether it is meant that a node stops with this error, or is stuck; nothing is unless given.
+   *
+   * @ignore
+   */
+  readonly explains?: (id: NodeId, what: Error | "stuck") => boolean;
   /** States that differ are a defect also where the nodes have state machines of their own. */
   readonly mustAgree?: boolean;
   /**
@@ -325,6 +337,7 @@ export class SimulatedCluster {
       ...(unreceivedBytesMax === undefined ? {} : { unreceivedBytesMax }),
       ...(leaseReads === undefined ? {} : { leaseReads }),
       ...(createMachine === undefined ? {} : { stateMachine: createMachine(node.id) }),
+      holdVersion: this.#options.holdsVersion?.(node.id) ?? false,
       ...(answersEtcd ? { etcd: etcdOptions(node.id) } : {}),
       formatMax,
     }).then((running) => {
@@ -421,13 +434,16 @@ export class SimulatedCluster {
     });
   }
 
-  /** States differ, which only a machine that was made to can explain. */
+  /** States differ, or a machine has thrown: only one that was made to can explain that. */
   #alarmed(node: SimulatedNode, alarm: ToldAlarm): void {
     this.#note(`node ${node.id} raises an alarm: ${alarm.message}`);
     this.alarms.push(alarmOf(alarm));
-    const { createMachine, mustAgree } = this.#options;
+    const { createMachine, mustAgree, explains } = this.#options;
     if (createMachine !== undefined && mustAgree !== true) return;
-    this.defects.push(new PropertyViolation("State comparison", alarm.message));
+    const isStuck = alarm.message.startsWith(`Node ${node.id} is stuck`);
+    if (isStuck && explains?.(node.id, "stuck") === true) return;
+    const property = isStuck ? "State machine" : "State comparison";
+    this.defects.push(new PropertyViolation(property, alarm.message));
   }
 
   /** The operator upgrades an older node, at the latest when the others speak with it no more. */
@@ -444,8 +460,9 @@ export class SimulatedCluster {
     }, UPGRADE_PAUSE_MS);
   }
 
-  #stopped(node: SimulatedNode, error: Error | null): void {
-    this.#note(`node ${node.id} stops: ${error?.message ?? "asked to"}`);
+  #stopped(node: SimulatedNode, why: Error | null): void {
+    this.#note(`node ${node.id} stops: ${why?.message ?? "asked to"}`);
+    const error = why !== null && this.#options.explains?.(node.id, why) === true ? null : why;
     if (isDefect(error)) this.defects.push(error);
     const isTooOld = !node.isUpgraded && isOfNewerFormat(error);
     if (isTooOld) node.isUpgraded = true;

@@ -78,6 +78,17 @@ export class SimulatedMembers {
     this.#watch();
   }
 
+  /** Takes the next step to replace a node that is gone for good; true with the last one. */
+  replace(id: NodeId): boolean {
+    const status = this.#host.leader?.running?.status();
+    if (status === undefined || !hasSettled(status)) return false;
+    this.lose(id);
+    const isOut = !status.members.some((member) => member.id === id);
+    if (isOut) this.#host.startAnew(id);
+    else this.#change([id], "remove");
+    return isOut;
+  }
+
   /** Has nodes back, in a while. */
   takeBack(ids: readonly NodeId[]): void {
     for (const id of ids) this.#away.delete(id);

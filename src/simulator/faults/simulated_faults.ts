@@ -61,6 +61,11 @@ export class SimulatedFaults {
     if (kinds.length > 0) this.#plan(1);
   }
 
+  /** Whether the time of faults is over. */
+  get isStopped(): boolean {
+    return this.#stopped;
+  }
+
   /** Mends everything, and does no more harm. */
   stop(): void {
     this.#stopped = true;
