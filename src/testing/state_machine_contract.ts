@@ -17,9 +17,12 @@ import type {
   QueryContext,
   StateMachine,
 } from "../state_machine/state_machine.ts";
+import { versionsOf } from "../state_machine/versioned_state_machine.ts";
 import { describeBytes } from "../simulator/describe_bytes.ts";
 import { answerBytes, checkTrial } from "../simulator/machine_checks.ts";
 import { Prng } from "../simulator/prng.ts";
+import type { MachineVersion } from "../types.ts";
+import { asVersion, type MachineAsVersion } from "./_as_version.ts";
 
 export type { Prng };
 
@@ -36,10 +39,11 @@ const AT_START: QueryContext = { logTimeMs: 0 };
 export interface StateMachineContractOptions {
   /** Starts the names of the tests. */
   readonly name: string;
-  /** Makes a machine in its first state. */
+  /** Makes a machine in its first state. One that says its versions is tested as each of them. */
   readonly createMachine: () => StateMachine;
   /**
    * Makes a command that the machine understands, by what it draws from `prng` and nothing else.
+   * Under a version those are left out that need a later one.
    */
   readonly createCommand: (prng: Prng) => Uint8Array;
   /** Queries whose answers together show the state. */
@@ -78,19 +82,34 @@ export interface StateMachineCheck {
 
 /** The tests themselves, for another test runner than `node:test`. */
 export function stateMachineChecks(options: StateMachineContractOptions): StateMachineCheck[] {
-  const world = new World(options);
-  return checks.map(([name, body]) => ({
-    name,
-    run: async () => {
-      checkTrial(options);
-      await body(world);
-    },
-  }));
+  return versionsToTest(options).flatMap((version, at) => {
+    const world = new World(options, version);
+    return [...checks, ...at === 0 ? [] : upgradeChecks].map(([name, body]) => ({
+      name: version === null ? name : `as version ${version} ${name}`,
+      run: async () => {
+        checkTrial(options);
+        await body(world);
+      },
+    }));
+  });
+}
+
+/** The versions that a machine says; null alone where it says none. */
+function versionsToTest(options: StateMachineContractOptions): (MachineVersion | null)[] {
+  try {
+    const versions = versionsOf(options.createMachine());
+    if (versions === null) return [null];
+    const { oldest, newest } = versions;
+    return Array.from({ length: newest - oldest + 1 }, (_, at) => oldest + at);
+  } catch {
+    // Each test tells what is wrong, unless its file has made something ready by then.
+    return [null];
+  }
 }
 
 /** A machine and where it stands in its log. */
 interface Replica {
-  readonly machine: StateMachine;
+  readonly machine: MachineAsVersion;
   index: number;
 }
 
@@ -98,23 +117,47 @@ interface Replica {
 class World {
   readonly options: StateMachineContractOptions;
 
-  constructor(options: StateMachineContractOptions) {
+  /** The version in force; null for the newest, or where the machine says none. */
+  readonly version: MachineVersion | null;
+
+  constructor(options: StateMachineContractOptions, version: MachineVersion | null) {
     this.options = options;
+    this.version = version;
+  }
+
+  /** The same under the version before. */
+  get before(): World {
+    return new World(this.options, this.version! - 1);
   }
 
   /** A fresh replica. */
   create(): Replica {
-    return { machine: this.options.createMachine(), index: 0 };
+    return { machine: asVersion(this.options.createMachine(), this.version), index: 0 };
   }
 
-  /** `count` commands, the same for the same seed. */
+  /** Gives a replica of the version before this one, by an entry. */
+  upgrade(replica: Replica): Replica {
+    replica.index += 1;
+    try {
+      replica.machine.raise!(this.version!, contextAt(replica.index));
+    } catch (error) {
+      fail(
+        `upgrade threw ${error}: every node is stuck at the entry that raises the version`,
+        error,
+      );
+    }
+    return replica;
+  }
+
+  /** `count` commands, but for those that are too early: the same for the same seed. */
   commands(seed: string, count = COMMAND_COUNT): Uint8Array[] {
     const prng = new Prng(seed);
+    const { machine } = this.create();
     return Array.from({ length: count }, () => {
       const command = this.options.createCommand(prng);
       checkBytes("a command of createCommand", command);
       return command;
-    });
+    }).filter((command) => machine.isTooEarly?.(command) !== true);
   }
 
   /** Applies a command at the next index and returns its answer. */
@@ -194,7 +237,7 @@ function answered(name: "apply" | "query", input: Uint8Array, call: () => unknow
     fail(
       `${name} threw ${error} on ${describeBytes(input)}. ` +
         (name === "apply"
-          ? "A node stops there, and whenever it is started again, for the command is in the " +
+          ? "A node is stuck there, also when it is started again, for the command is in the " +
             "log: answer what is wrong with a command, or say so in refusal(command)"
           : "Answer what is wrong with a query"),
       error,
@@ -307,7 +350,8 @@ function checkDeadline(machine: StateMachine, command: Uint8Array): void {
 }
 
 /** Whether a leader keeps a command out of the log: also where the machine throws. */
-function isRefused(machine: StateMachine, command: Uint8Array): boolean {
+function isRefused(machine: MachineAsVersion, command: Uint8Array): boolean {
+  if (machine.isTooEarly?.(command) === true) return true;
   try {
     return (machine.refusal?.(command) ?? null) !== null;
   } catch {
@@ -567,5 +611,44 @@ const checks: readonly Check[] = [
         "with nonsense; throw there, as JSON.parse does";
       same(snapshotOf(replica), snapshot, why);
     }
+  }],
+];
+
+/** For each version but the oldest. */
+const upgradeChecks: readonly Check[] = [
+  ["upgrades every replica alike, also one that restored a snapshot", async (world) => {
+    const { before } = world;
+    const one = before.replay(before.commands("before"));
+    const other = before.replay(before.commands("before"));
+    const restored = await before.restore([snapshotOf(one)], one.index);
+    world.upgrade(one);
+    laterOn(() => world.upgrade(other));
+    world.upgrade(restored);
+    world.compare(other, one, `Replicas differ after upgrade. ${DETERMINISM}`);
+    const why = "upgrade makes another state where a snapshot was restored: it may use only what " +
+      "the snapshots of the version before carry";
+    for (const command of world.commands("after")) {
+      same(world.apply(restored, command), world.apply(one, command), why);
+    }
+    world.compare(restored, one, why);
+    const lost = "What upgrade made is not in the snapshot";
+    world.compare(await world.restore([snapshotOf(one)], one.index), one, lost);
+  }],
+  ["hides an upgrade from a snapshot under way", (world) => {
+    const replica = world.before.replay(world.before.commands("before"));
+    const want = snapshotOf(replica);
+    const chunks = beginSnapshot(replica.machine);
+    world.upgrade(replica);
+    const why = "upgrade changed a snapshot that was begun before it: make all chunks of a copy";
+    same(joinBytes(drawAll(chunks)), want, why);
+  }],
+  ["restores a snapshot over a state of the version before", async (world) => {
+    const source = world.replay(world.commands("source"));
+    const { machine, index } = world.before.replay(world.before.commands("other"));
+    machine.skipTo!(world.version!);
+    await restoreInto({ machine, index }, [snapshotOf(source)]);
+    const why = "restoreSnapshot left something of the version before: a node that has fallen " +
+      "behind restores the leader's snapshot, and upgrade is not called then";
+    world.compare({ machine, index }, source, why);
   }],
 ];

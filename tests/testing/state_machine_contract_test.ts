@@ -4,12 +4,19 @@
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { type ApplyContext, joinChunks, type StateMachine } from "../../mod.ts";
+import {
+  type ApplyContext,
+  joinChunks,
+  type StateMachine,
+  type Versioned,
+  type VersionedStateMachine,
+} from "../../mod.ts";
 import type { Prng } from "../../src/simulator/prng.ts";
 import {
   stateMachineChecks,
   stateMachineContract,
 } from "../../src/testing/state_machine_contract.ts";
+import { through, till } from "../simulator/release_trials.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
@@ -244,7 +251,35 @@ const mistakes: Record<string, [machine: () => StateMachine, found: RegExp]> = {
   ],
 };
 
+stateMachineContract({ ...through(() => till(1, 3)), name: "a till of three versions, the" });
+
 describe("stateMachineChecks", () => {
+  it("finds what is wrong with one version, or with the upgrade to it", async () => {
+    const failures = async (mistake: (good: VersionedStateMachine) => object) => {
+      const createMachine = () => {
+        const good = till(1, 2);
+        return { ...good, ...mistake(good) };
+      };
+      const names: string[] = [];
+      for (const { name, run } of stateMachineChecks({ ...through(createMachine), name: "" })) {
+        await run().catch(() => names.push(name));
+      }
+      return names;
+    };
+    const ofFirst = await failures((good) => ({
+      takeSnapshot: () => good.takeSnapshot({ version: 2 }),
+    }));
+    assert.ok(ofFirst.includes("as version 1 restores a snapshot that is cut at any place"));
+    assert.ok(!ofFirst.includes("as version 2 restores a snapshot that is cut at any place"));
+    const ofUpgrade = await failures((good) => ({
+      upgrade: (context: Versioned<ApplyContext>) =>
+        good.upgrade!({ ...context, index: context.index && Date.now() }),
+    }));
+    assert.deepEqual(ofUpgrade, [
+      "as version 2 upgrades every replica alike, also one that restored a snapshot",
+    ]);
+  });
+
   for (const [mistake, [createMachine, found]] of Object.entries(mistakes)) {
     it(`finds ${mistake}`, async () => {
       const isQueue = createMachine() instanceof Jobs;
