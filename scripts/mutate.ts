@@ -5,10 +5,11 @@
  *     bun scripts/mutate.ts [--only NAME,…] [--gates 10] [--slice FIRST]
  *                           [--as-drawn] [--stop-at-first] [--timeout SECONDS] [--table]
  *
- * A mutation names what it is tried under: whole clusters, bare cores, or the inputs of decoders.
- * Each has the seeds that so many gates in a row have, from the slice of this commit on or from the
- * one that is named. Some name the kinds of faults as well, in place of what a seed draws, unless
- * `--as-drawn` is given. A seed that takes longer than the timeout hangs, which counts as caught.
+ * A mutation names what it is tried under: whole clusters, such as change releases, bare cores, or
+ * the inputs of decoders. Each has the seeds that so many gates in a row have, from the slice of
+ * this commit on or from the one that is named. Some name the kinds of faults as well, in place of
+ * what a seed draws, unless `--as-drawn` is given. A seed that takes longer than the timeout hangs,
+ * which counts as caught.
  *
  * With `--table` it prints a table of them at the end: the number of the trap in tests/traps.ts,
  * what is wrong, how many seeds it took, by which checker it was caught; with the commit and the
@@ -23,7 +24,13 @@ import { spawnSync } from "node:child_process";
 import { dirname } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { CLUSTER_MS, CLUSTER_SEEDS, CORE_SEEDS, DECODER_INPUTS } from "../tests/slice.ts";
+import {
+  CLUSTER_MS,
+  CLUSTER_SEEDS,
+  CORE_SEEDS,
+  DECODER_INPUTS,
+  RELEASE_SEEDS,
+} from "../tests/slice.ts";
 import {
   readOptionalNumber,
   readOptions,
@@ -57,6 +64,7 @@ const seedsOf = (count: number): SeedRange => ({ first: slice * count + 1, count
 const run: MutantRun = {
   seeds: {
     clusters: seedsOf(CLUSTER_SEEDS.slice),
+    releases: seedsOf(RELEASE_SEEDS.slice),
     cores: seedsOf(CORE_SEEDS.slice),
     decoders: seedsOf(1),
   },
@@ -102,7 +110,7 @@ function tableOf(found: readonly (readonly [Mutation, readonly SeedResult[]])[])
 /** The property that a failure names: `Seed 2 failed: Vote rule: node 2, …`. */
 function finderOf(result: SeedResult | undefined): string {
   if (result === undefined) return "";
-  const text = result.fault!.replace(/^Seed \d+ failed: /, "");
+  const text = result.fault!.replace(/^Seed \d+(?: failed)?: /, "");
   // The checker of bare cores asserts as well, and names its property.
   const ofCores = /^Seed .*Assertion failed: ([a-z][a-z -]{3,40}):/.exec(text)?.[1];
   if (ofCores !== undefined) return `${ofCores[0]!.toUpperCase()}${ofCores.slice(1)}`;

@@ -8,11 +8,13 @@ import { decoderMutations } from "./decoder_mutations.ts";
 import type { Mutation } from "./mutation.ts";
 import { nodeMutations } from "./node_mutations.ts";
 import { storeMutations } from "./store_mutations.ts";
+import { versionMutations } from "./version_mutations.ts";
 
 /** All mutations, in the order of the report. */
 export const catalogue: readonly Mutation[] = [
   ...consensusMutations,
   ...nodeMutations,
   ...storeMutations,
+  ...versionMutations,
   ...decoderMutations,
 ];

@@ -62,6 +62,7 @@ function wordsOf(mutation: Mutation | null, run: MutantRun): string[] {
   const { simulator = "clusters", kinds = [], cores = {} } = mutation ?? {};
   const words: Record<Simulator, () => readonly unknown[]> = {
     clusters: () => [run.seconds, ...kinds],
+    releases: () => kinds,
     cores: () => [JSON.stringify(cores)],
     decoders: () => [run.inputs],
   };

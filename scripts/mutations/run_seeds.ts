@@ -3,6 +3,7 @@
  * file's copy, and prints a JSON object a seed.
  *
  *     bun run_seeds.ts clusters FIRST COUNT SECONDS [KIND…]
+ *     bun run_seeds.ts releases FIRST COUNT [KIND…]
  *     bun run_seeds.ts cores FIRST COUNT [JSON]
  *     bun run_seeds.ts decoders FIRST COUNT INPUTS
  *
@@ -13,11 +14,16 @@
  */
 import { detectMicrotaskDrain } from "../../src/runtime/detect.ts";
 import type { FaultKind } from "../../src/simulator/faults/fault_table.ts";
+import { simulateStateMachine } from "../../src/simulator/simulate_state_machine.ts";
 import { simulate } from "../../src/simulator/simulation.ts";
 import { type CorePlanOverrides, drawCorePlan } from "../../tests/kit/core_plan.ts";
 import { runCores } from "../../tests/kit/core_run.ts";
 import { fuzz } from "../../tests/fuzz/fuzzer.ts";
+import { trialOf } from "../../tests/simulator/release_trials.ts";
 import type { Simulator } from "./mutation.ts";
+
+/** More than a run has. */
+const FAULTS_MAX = 1_000;
 
 const [simulator, first, count, ...rest] = process.argv.slice(2);
 
@@ -31,6 +37,14 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
     return async (seed) => {
       await simulate({ seed, durationMs, ...only }, { drain });
     };
+  },
+  releases: () => {
+    const only = rest.length === 0 ? {} : { kinds: rest as FaultKind[] };
+    // With its faults named a run that fails is not made smaller.
+    const faults = Array.from({ length: FAULTS_MAX }, (_, at) => at + 1);
+    return Promise.resolve(async (seed) => {
+      await simulateStateMachine({ ...trialOf(seed), ...only, faults });
+    });
   },
   decoders: async () => {
     // Loaded for them alone, as it is much.

@@ -1,0 +1,86 @@
+/**
+ * Wrong changes to how a cluster goes from one release of its state machine to the next.
+ *
+ * @module
+ */
+import type { Mutation } from "./mutation.ts";
+
+const mutations: readonly Mutation[] = [
+  {
+    name: "raised_without_member",
+    fault: "the version is raised while a member is missing",
+    file: "src/consensus/version_switch.ts",
+    find: "    if (word === null) return null;\n",
+    replace: "    if (word === null) continue;\n",
+  },
+  {
+    name: "raised_while_held",
+    fault: "the version is raised while a member holds it",
+    file: "src/consensus/version_switch.ts",
+    find: "return word.holdsVersion === true ? oldest : newest;",
+    replace: "return newest;",
+  },
+  {
+    name: "older_entries_by_newer_rules",
+    fault: "entries before the raise are applied by the newest rules",
+    file: "src/state_machine/version_in_force.ts",
+    find: "return { index, term, logTimeMs, version };",
+    replace: "return { index, term, logTimeMs, version: this.versions.newest };",
+  },
+  {
+    name: "snapshot_of_newest_version",
+    fault: "a snapshot is written by the newest version, not by that in force",
+    file: "src/state_machine/version_in_force.ts",
+    find: "    return this.told;\n",
+    replace: "    return this.isTold ? [{ version: this.versions.newest }] : [];\n",
+  },
+  {
+    name: "snapshot_read_as_first_version",
+    fault: "a snapshot is read as one of the first version",
+    file: "src/state_machine/exactly_once/command_gate.ts",
+    find: "taken.machineVersion ?? MACHINE_VERSION_MIN",
+    replace: "this.inForce.versions.oldest",
+  },
+  {
+    name: "first_version_unneeded",
+    fault: "a program may lack the version that the cluster began with, and so its upgrade",
+    file: "src/consensus/version_switch.ts",
+    find: "return isBeginning ? { ...raised, firstMachineVersion: first } : raised;",
+    replace: "return { ...raised, firstMachineVersion: version };",
+  },
+  {
+    name: "entries_of_deleted_rules_sent",
+    fault: "who joins is sent entries of a version that no member needs any more",
+    kinds: ["member_removal", "damaged_rejoin"],
+    file: "src/driver/log_contents.ts",
+    find: "> MACHINE_VERSION_MIN ? configurationIndex : 0;",
+    replace: "> MACHINE_VERSION_MIN ? 0 : 0;",
+  },
+  {
+    name: "early_command_sent",
+    fault: "the client of a node sends a command of the next version to an older leader",
+    file: "src/node/clients/versioned_client.ts",
+    find: "if (needed <= Math.max(version, versions.oldest))",
+    replace: "if (needed <= versions.newest)",
+  },
+  {
+    name: "early_command_taken",
+    fault: "a leader takes a command of the next version",
+    file: "src/driver/requests/admission.ts",
+    find: "    if (needed <= version) return null;\n",
+    replace: "    if (needed <= versions.newest) return null;\n",
+  },
+  {
+    name: "stuck_node_serves",
+    fault: "a node whose machine has thrown answers reads from what is left of its state",
+    file: "src/driver/apply/apply_loop.ts",
+    find: "    this.#isWithin = true;\n    this.#stopped = true;\n",
+    replace: "    this.#isWithin = false;\n    this.#stopped = true;\n    if (index > 0) return;\n",
+  },
+];
+
+/** All of them, tried in clusters that change releases. */
+export const versionMutations: readonly Mutation[] = mutations.map((mutation) => ({
+  ...mutation,
+  simulator: "releases",
+}));
