@@ -455,6 +455,9 @@ struct Stuck {
 
   reason @1 :Text;
   # What the entry is, who sent it, and what the machine threw, for people.
+
+  passedBy @2 :UInt64;
+  # A node that is known to have applied that entry once, whatever became of it; 0 for none.
 }
 
 struct SignOfLife {

@@ -121,6 +121,13 @@ describe("a node that cannot apply an entry", () => {
     assert.deepEqual(await world.read(3), { total: 2_011, upgrades: [], version: 2 });
   });
 
+  it("knows that the entry was applied, where a release that throws has reached all", async () => {
+    const world = await ReleaseWorld.founded("forgets", () => silentRelease(2));
+    await world.send("double");
+    for (const id of [...IDS, ...IDS]) await world.deploy(id, silentRelease(1));
+    for (const id of IDS) assert.match(ownAlarm(world, id), /and may have answered it/);
+  });
+
   it("is stuck at a raise whose upgrade throws", async () => {
     const world = await ReleaseWorld.founded("upgrade", () => release(1, 1));
     const upgrade = () => assert.fail("no such field");

@@ -9,7 +9,8 @@
  *
  * How to mend it depends on whether any node has got past that entry, for that one may have
  * answered a client. So who is stuck says that again and again, and the others answer by a hash of
- * a later state (state_comparison.ts), as those of older programs do in their own time.
+ * a later state (state_comparison.ts), as those of older programs do in their own time. Those who
+ * are stuck pass that on, for a node forgets at its next start what it has applied.
  *
  * @module
  */
@@ -58,6 +59,8 @@ export class StuckNodes {
   readonly #peers = new Map<NodeId, Stuck & { readonly heardMs: number }>();
   /** The last entry that each peer is known to have applied, whatever became of it since. */
   readonly #applied = new Map<NodeId, Index>();
+  /** The last entry that a stuck peer knows any node to have applied, and that node. */
+  #hearsay: { readonly id: NodeId; readonly index: Index } = { id: 0, index: 0 };
   #own: Stuck | null = null;
   /** The last alarm about this node that was logged. */
   #logged = "";
@@ -106,9 +109,10 @@ export class StuckNodes {
   }
 
   /** A peer says that it is stuck. */
-  heard(from: NodeId, { index, reason }: Stuck): void {
+  heard(from: NodeId, { index, reason, passedBy }: StuckMessage): void {
     if (!this.#memberIds.includes(from)) return;
     if (this.#stuckOf(from)?.index !== index) this.#options.node.alarmed?.();
+    if (passedBy > 0 && index > this.#hearsay.index) this.#hearsay = { id: passedBy, index };
     this.#peers.set(from, { index, reason, heardMs: this.#options.clock.nowMs() });
     this.applied(from, index - 1);
   }
@@ -130,10 +134,11 @@ export class StuckNodes {
   #tell(own: Stuck): void {
     const { clock, electionTimeoutMs, transport } = this.#options;
     this.#timer = clock.setTimer(() => this.#tell(own), electionTimeoutMs / TELLS_PER_TIMEOUT);
+    const [passedBy = 0] = this.#passed(this.#options.consensus.nodeId, own.index);
     for (const id of this.#memberIds) {
       const isUnderstood = (transport.peerReply(id)?.protocol ?? 0) >= STUCK_PROTOCOL;
       if (!isUnderstood || !transport.isConnected(id)) continue;
-      transport.send(id, { type: "stuck", term: this.#driver.term, ...own }, []);
+      transport.send(id, { type: "stuck", term: this.#driver.term, ...own, passedBy }, []);
     }
     transport.flush();
     this.#act(own);
@@ -175,9 +180,15 @@ export class StuckNodes {
   #past(nodeId: NodeId, index: Index): PastEntry {
     const others = this.#memberIds.filter((id) => id !== nodeId);
     return {
-      passed: others.filter((id) => this.#appliedAt(id) >= index),
+      passed: this.#passed(nodeId, index),
       unknown: others.filter((id) => this.#stuckOf(id) === null),
     };
+  }
+
+  /** Who has applied the entry at which a node is stuck: perhaps itself, in an earlier life. */
+  #passed(nodeId: NodeId, index: Index): NodeId[] {
+    const seen = this.#memberIds.filter((id) => id !== nodeId && this.#appliedAt(id) >= index);
+    return seen.length === 0 && this.#hearsay.index >= index ? [this.#hearsay.id] : seen;
   }
 
   #appliedAt(id: NodeId): Index {

@@ -82,6 +82,8 @@ export interface StuckMessage {
   readonly index: Index;
   /** What the entry is, who sent it, and what the machine threw, for people. */
   readonly reason: string;
+  /** A node that is known to have applied that entry once; 0 for none. */
+  readonly passedBy: number;
 }
 
 /** What a node says to a peer: RPCs of the core, and what the driver adds. */
@@ -233,7 +235,11 @@ const MESSAGES = unionOf<PeerFrame, { term: number }>(layouts.peerPeerMessageLay
       machineVersion: uint32(20),
       deviatesSince: integer(24),
     }),
-    stuck: member(Which.STUCK, layouts.peerStuckLayout, { index: integer(0), reason: text(0) }),
+    stuck: member(Which.STUCK, layouts.peerStuckLayout, {
+      index: integer(0),
+      reason: text(0),
+      passedBy: integer(8),
+    }),
   },
 });
 

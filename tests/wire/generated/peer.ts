@@ -623,11 +623,13 @@ export class StateHash extends __S {
     override toString(): string { return "StateHash_" + super.toString(); }
 }
 export class Stuck extends __S {
-    static override readonly _capnp = { displayName: "Stuck", id: "e881b6894953e9cf", size: new __O(8, 1) };
+    static override readonly _capnp = { displayName: "Stuck", id: "e881b6894953e9cf", size: new __O(16, 1) };
     getIndex(): bigint { return __S.getUint64(0, this); }
     setIndex(value: bigint): void { __S.setUint64(0, value, this); }
     getReason(): string { return __S.getText(0, this); }
     setReason(value: string): void { __S.setText(0, value, this); }
+    getPassedBy(): bigint { return __S.getUint64(8, this); }
+    setPassedBy(value: bigint): void { __S.setUint64(8, value, this); }
     override toString(): string { return "Stuck_" + super.toString(); }
 }
 export class SignOfLife extends __S {

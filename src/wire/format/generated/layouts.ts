@@ -1410,7 +1410,7 @@ export const peerSignOfLifeLayout: StructLayout = {
 
 export const peerStuckLayout: StructLayout = {
   name: "Stuck",
-  dataWords: 1,
+  dataWords: 2,
   pointers: 1,
   body: {
     tagByte: -1,
@@ -1418,6 +1418,7 @@ export const peerStuckLayout: StructLayout = {
     fields: [
       { kind: "integer", name: "index", tag: -1, byte: 0, signed: false },
       { kind: "text", name: "reason", tag: -1, slot: 0 },
+      { kind: "integer", name: "passedBy", tag: -1, byte: 8, signed: false },
     ],
   },
 };
