@@ -25,7 +25,10 @@ for (let seed = first; seed < first + seeds; seed += 1) {
   try {
     const { operations, faults, rollouts = {} } = await simulateStateMachine(trialOf(seed));
     add("operations", operations);
-    for (const count of Object.values(faults)) add("faults", count);
+    for (const [kind, count] of Object.entries(faults)) {
+      add("faults", count);
+      if (/^member_|rejoin$/.test(kind)) add(`faults: ${kind}`, count);
+    }
     for (const [what, count] of Object.entries(rollouts)) add(what, count);
   } catch (error) {
     if (!(error instanceof StateMachineSimulationError)) throw error;

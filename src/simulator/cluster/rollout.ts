@@ -9,6 +9,7 @@
  * @module
  */
 import { allMembers } from "../../consensus/quorum.ts";
+import { DeniedError } from "../../errors.ts";
 import { type MachineVersion, machineVersionOf, type NodeId } from "../../types.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import type { SubjectScene } from "../clients/workload.ts";
@@ -98,7 +99,7 @@ export class Rollout {
   /** Whether a node has stopped as it was given a release that may not fit, and does not. */
   explains(id: NodeId, error: Error): boolean {
     const isRefused = this.programAt(id)?.isRisky === true && LACKS_VERSION.test(error.message);
-    if (isRefused) this.#count("refused_starts");
+    if (isRefused) this.#count(error instanceof DeniedError ? "refused_joins" : "refused_starts");
     return isRefused;
   }
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { SimulatedCluster } from "../../../src/simulator/cluster/simulated_cluster.ts";
 import { SimulatedWorld } from "../../../src/simulator/world/simulated_runtime.ts";
+import { till } from "../release_trials.ts";
 
 const WAIT_MS_MAX = 30_000;
 
@@ -31,4 +32,14 @@ it("takes a removed node back although a bit of its old data has rotted", async 
   await waitUntil(() => cluster.members.missingCount === 0, "node 3 votes again");
   assert.ok(node.running !== null);
   assert.equal(cluster.spareCount, 1);
+});
+
+it("takes a stuck node for a defect, and tells what its machine threw", async () => {
+  const world = new SimulatedWorld({ seed: 1 });
+  const upgrade = () => assert.fail("no such field");
+  const createMachine = () => ({ ...till(1, 2), upgrade });
+  const cluster = new SimulatedCluster({ world, nodeCount: 3, createMachine, mustAgree: true });
+  cluster.startAll();
+  await world.scheduler.run({ untilMs: WAIT_MS_MAX, until: () => cluster.defects.length > 0 });
+  assert.match(String(cluster.defects[0]), /State machine: Node \d is stuck.*no such field/);
 });
