@@ -18,6 +18,7 @@ import {
   type WorkloadOptions,
 } from "./clients/workload.ts";
 import { Rollout } from "./cluster/rollout.ts";
+import type { SimulatedNode } from "./cluster/simulated_cluster.ts";
 import { isExpected } from "./expected_error.ts";
 import { MachineWatch, type MachineWatchOptions } from "./machine_watch.ts";
 import type { Prng } from "./prng.ts";
@@ -30,7 +31,7 @@ const RETRIES_MAX = 2;
 const QUERY_CHANCE = 0.2;
 
 /** What is tried. */
-export interface MachineTrial extends Omit<MachineWatchOptions, "versionAt" | "found"> {
+export interface MachineTrial extends Omit<MachineWatchOptions, "threw" | "versionAt" | "found"> {
   readonly createCommand: (prng: Prng) => Uint8Array;
   /** Is told what happens on the way through the releases. */
   readonly count: (what: string) => void;
@@ -51,9 +52,14 @@ export function machineSubject(
   const { releases, count } = trial;
   const first = releases[0]!;
   let run: Run;
+  let hasThrown = false;
   const watch = new MachineWatch({
     ...trial,
     found,
+    threw: (id) => {
+      hasThrown = true;
+      askStuck(run.cluster.nodes[id - 1]!);
+    },
     versionAt: (id, index) => {
       const { configurations } = run.cluster.nodes[id - 1]!.watch;
       const last = configurations.findLast((one) => one.index <= index);
@@ -75,11 +81,20 @@ export function machineSubject(
         return run.rollout?.explains(id, what) ?? false;
       }
       // The watch has found every other throw.
-      if (watch.hasThrown) count(what === "stuck" ? "stuck_alarms" : "stuck_alone");
-      return watch.hasThrown;
+      if (hasThrown) count(what === "stuck" ? "stuck_alarms" : "stuck_alone");
+      return hasThrown;
     },
     hire: (options) => new MachineClients(run, options),
   };
+}
+
+/** Asks a node that has just thrown for its state: the watch finds it out where it tells. */
+function askStuck(node: SimulatedNode): void {
+  node.machine.runtime?.process.schedule(() => {
+    const raft = node.running?.raft;
+    raft?.query(new Uint8Array(0), { consistency: "stale", maxAgeMs: 0 }).catch(() => {});
+    raft?.triggerSnapshot().catch(() => {});
+  }, 1);
 }
 
 /** Clients that send commands and queries. What they are answered the nodes are watched for. */
@@ -174,12 +189,8 @@ class MachineClients implements Workload {
     const { queries } = this.#run.trial;
     if (queries.length === 0) return;
     this.calledCount += 1;
-    // Any node is asked for its state as it is: one that is stuck must not tell.
-    const way = this.#run.rollout !== null && prng.chance(0.5)
-      ? { endpoint: prng.pick(this.#options.endpoints), consistency: "stale" as const }
-      : {};
     try {
-      await client.query(prng.pick(queries), way);
+      await client.query(prng.pick(queries));
       this.answeredCount += 1;
     } catch (error) {
       if (!isExpected(error)) throw error;

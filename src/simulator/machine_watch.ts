@@ -34,6 +34,8 @@ export interface MachineWatchOptions {
   readonly check: (machine: StateMachine) => void;
   /** Whether earlier releases may throw at an entry. */
   readonly mendsThrows: boolean;
+  /** Is told where one has. */
+  readonly threw: (node: NodeId) => void;
   /** The version in force at an entry, by the log of a node; null where that does not tell. */
   readonly versionAt: (node: NodeId, index: Index) => MachineVersion | null;
   /** Takes what was found. */
@@ -86,8 +88,6 @@ const NO_ANSWER = new Uint8Array(0);
 export class MachineWatch {
   /** The entries that were applied, a line each. */
   readonly lines: string[] = [];
-  /** Whether an earlier release has thrown that may. */
-  hasThrown = false;
   /** The latest version that any node has applied. */
   version: MachineVersion;
   readonly #options: MachineWatchOptions;
@@ -169,7 +169,7 @@ export class MachineWatch {
       const what = typeof command === "string"
         ? `${command} threw`
         : `apply failed on ${describeBytes(command)}`;
-      if (this.#mayThrow(life)) this.hasThrown = true;
+      if (this.#mayThrow(life)) this.#options.threw(life.node);
       else this.#failed(what + this.#within(life.release), cause);
       life.stuckIndex = index;
       throw cause;
