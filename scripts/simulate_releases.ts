@@ -35,6 +35,7 @@ for (let seed = first; seed < first + seeds; seed += 1) {
     console.log(`${error.message}\n`);
     add("violations", 1);
   }
+  if (seed % 100 === 0) console.error(`  seed ${seed} is done`);
 }
 for (const what of [...counts.keys()].sort((a, b) => a < b ? -1 : 1)) {
   console.log(`${what} ${counts.get(what)}`);
