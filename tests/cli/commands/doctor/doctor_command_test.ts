@@ -57,19 +57,21 @@ describe("raft doctor", () => {
     assert.match(text, /"a and b",\s*"fix":\s*\[\s*"leave it out"/);
   });
 
-  it("says of a stopped directory which versions it needs, from its first command on", async () => {
-    const raise = {
+  it("says of a stopped directory which versions it needs, from the one it began with", async () => {
+    const raise = (firstMachineVersion: number) => ({
       ...configurationEntry(CLUSTER_ID),
       payload: encodeConfiguration({
         ...configurationOf(CLUSTER_ID),
         format: 6,
         machineVersion: 2,
+        firstMachineVersion,
       }),
-    };
+    });
     const put = putEntry("key", "value");
     const cases = [
-      [[put, raise], /needs versions 1 to 2 .* raft snapshot trigger 1/],
-      [[raise, put], /needs version 2 of the state machine"/],
+      [[put, raise(1)], /needs versions 1 to 2 .* raft snapshot trigger 1/],
+      [[raise(1), put], /needs versions 1 to 2 /],
+      [[raise(2), put], /needs version 2 of the state machine"/],
     ] as const;
     for (const [entries, says] of cases) {
       const world = await DataWorld.create([entries]);
