@@ -4,6 +4,8 @@
  *
  *     bun scripts/simulate_releases.ts [--seed 1] [--seeds 1000]
  *
+ * A process that simulates becomes slower with its age, so a long run is done sooner in parts.
+ *
  * @module
  */
 import process from "node:process";

@@ -146,7 +146,9 @@ export class Rollout {
     const node = nodes.find(({ removed }) => removed) ?? this.#prng.pick(nodes);
     const right = this.#programs.get(node.id)!;
     this.#count(what);
-    yield* this.#deploy({ ...programOf(release), isRisky: true }, [node]);
+    // One that is taken after all must not close the way back.
+    const holdVersion = release.newest > right.release.newest;
+    yield* this.#deploy({ release, holdVersion, isRisky: true }, [node]);
     yield this.#prng.range(0, STAY_MS_MAX);
     yield* this.#deploy(right, [node]);
   }
@@ -178,6 +180,9 @@ export class Rollout {
       const status = leader?.running?.status();
       const waits = status?.machine?.waits.map(({ id, reason }) => ` (node ${id}: ${reason})`);
       this.unfinished = `version ${version} is not in force${waits?.join("") ?? ""}`;
+      // An only member that throws stops as soon as it leads.
+      const alone = cluster.nodes.length === 1 ? cluster.nodes[0]!.watch.configuration : null;
+      if (alone !== null && machineVersionOf(alone) >= version) return;
       if (status === undefined || status.configurationIndex > status.commitIndex) continue;
       if (machineVersionOf(leader!.watch.configuration!) >= version) return;
       this.#replaceGone();
