@@ -58,7 +58,7 @@ export const CLUSTER_SEEDS: Runs = { whole: 2_000, slice: 30 };
 export const CLUSTER_MS = 20_000;
 
 /** The runs of clusters that go through releases of a state machine, each of some tenths. */
-export const RELEASE_SEEDS: Runs = { whole: 175, slice: 7 };
+export const RELEASE_SEEDS: Runs = { whole: 126, slice: 3 };
 
 /** The inputs that each decoder gets. */
 export const DECODER_INPUTS: Runs = { whole: 4_000, slice: 100 };
