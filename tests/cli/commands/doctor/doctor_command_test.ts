@@ -57,7 +57,7 @@ describe("raft doctor", () => {
     assert.match(text, /"a and b",\s*"fix":\s*\[\s*"leave it out"/);
   });
 
-  it("says of a stopped directory which versions it needs, from the one it began with", async () => {
+  it("says of a stopped directory which versions it needs, from its first one on", async () => {
     const raise = (firstMachineVersion: number) => ({
       ...configurationEntry(CLUSTER_ID),
       payload: encodeConfiguration({
