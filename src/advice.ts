@@ -704,7 +704,9 @@ export function stuckAdvice({ passed, unknown }: PastEntry): string {
     return `Whether ${namedNodes(unknown)} ${have(unknown)} got past that entry is not known: ` +
       "find out before you change what the entry does";
   }
-  return "No node has got past that entry: start one node after another with code that takes it";
+  // Nodes forget at a start what they had applied.
+  return "No node has got past that entry: unless an earlier release has applied it, start one " +
+    "node after another with code that takes it";
 }
 
 /** The alarm about nodes that are stuck at one entry. */

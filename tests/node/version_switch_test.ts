@@ -93,6 +93,15 @@ describe("the version of a state machine", () => {
     await assert.rejects(world.result(sent), { name: "ShutdownError", applied: "no" });
   });
 
+  it("names who is not ready where an older leader refuses what it does not know", async () => {
+    const older = () => ({ ...silentRelease(1), refusal: () => "Unknown" });
+    const world = await ReleaseWorld.founded("unknown", older);
+    await assert.rejects(world.send("double"), { message: "Unknown" });
+    await world.deploy(3, release(1, 2));
+    await world.lead(1);
+    await assert.rejects(world.send("double"), { message: /^Unknown \(.* waits for node 1: / });
+  });
+
   it("waits for a learner, and for a member that is gone until it is removed", async () => {
     const world = await ReleaseWorld.founded("away", () => release(1, 1));
     const formation = { kind: "join", endpoints: [addressOf(1)], learner: true } as const;

@@ -115,10 +115,14 @@ export class Admission {
   /** The error for what the state machine refuses, which its next version may take. */
   #refusedError(refusal: string): RaftError {
     const { gate: { inForce }, consensus } = this.#options;
-    if (inForce.version >= inForce.versions.newest) return new InvalidRequestError(refusal);
-    const waits = versionError(consensus, inForce.version + 1)?.why.join("; ");
-    return waits === undefined ? new OverloadedError(RAISING) : new InvalidRequestError(
-      `${refusal} (version ${inForce.version} is in force, and the next one waits for ${waits})`,
+    const { version, versions } = inForce;
+    const waits = versionError(consensus, version + 1)?.why.join("; ");
+    if (waits === undefined) {
+      const isRaising = version < versions.newest;
+      return isRaising ? new OverloadedError(RAISING) : new InvalidRequestError(refusal);
+    }
+    return new InvalidRequestError(
+      `${refusal} (version ${version} is in force, and the next one waits for ${waits})`,
     );
   }
 
