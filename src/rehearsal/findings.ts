@@ -150,7 +150,8 @@ export class Findings {
     // Who has put the time into a state has hardly put it into the hash.
     const { hasReadClock, hasReadChance } = found.surroundings;
     const trustsHash = isSameCode && (!!found.plan.restarts || !(hasReadClock || hasReadChance));
-    const kinship = { code, isSameCode, trustsHash, queries: this.#stage.queries };
+    const isRepeated = isSameCode && !found.plan.restarts;
+    const kinship = { code, isSameCode, isRepeated, trustsHash, queries: this.#stage.queries };
     let excused: Parting | null = null;
     let alikeAt = -1;
     for (const [position, state] of found.states) {

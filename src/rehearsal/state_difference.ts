@@ -30,6 +30,8 @@ export interface Kinship {
   /** That of the state that is expected. */
   readonly code: MachineCode;
   readonly isSameCode: boolean;
+  /** Whether one code has done the same twice: then nothing explains another order. */
+  readonly isRepeated: boolean;
   /** Whether a hash that is equal shows that snapshots mean the same. */
   readonly trustsHash: boolean;
   readonly queries: readonly Uint8Array[];
@@ -53,7 +55,7 @@ export async function stateDifference(
   if (seen !== undefined) return seen;
   const snapshots = differs("snapshot", [one.snapshot.bytes, other.snapshot.bytes]);
   if (snapshots === null) return null;
-  if (isReordered(one.snapshot.bytes, other.snapshot.bytes)) {
+  if (!kinship.isRepeated && isReordered(one.snapshot.bytes, other.snapshot.bytes)) {
     return { ...snapshots, excuse: "it has the same in another order" };
   }
   if (hasHashes && kinship.trustsHash) return { ...snapshots, excuse: "stateHash is the same" };

@@ -89,6 +89,15 @@ describe("rehearse", () => {
     assert.deepEqual((await world.rehearse()).warnings, []);
   });
 
+  it("takes an order that chance has made for a fault", async () => {
+    const world = await tradedShop();
+    const audit: Release["audit"] = (state) => {
+      if (Math.random() < 0.5) state.items = new Map([...state.items].reverse());
+    };
+    const { faults } = await world.rehearse({ ...of({ audit }), createOldMachine: undefined });
+    assert.deepEqual(faults.map(({ check }) => check), ["deterministic"]);
+  });
+
   it("takes one machine for all runs, and leaves Date and Math.random as they were", async () => {
     const before = [Date, Date.now, Math.random, performance.now, new Date().constructor];
     const machine = shop();
