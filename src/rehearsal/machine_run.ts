@@ -240,7 +240,12 @@ export class MachineRun {
       return drawAll(begun);
     });
     this.#raised = raised;
-    return await this.#restore(code, { chunks, taken });
+    const earlier = [...this.states.values()].at(-1);
+    if (earlier === undefined) return await this.#restore(code, { chunks, taken });
+    // A node that lags gets a snapshot too, in place of an earlier state of which nothing may stay.
+    const lagging = await code.makeFrom(earlier.snapshot);
+    await lagging.gate.restoreSnapshot(copiesOf(chunks), taken);
+    return lagging;
   }
 
   #look(replica: Replica): Replica {

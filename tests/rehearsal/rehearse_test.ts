@@ -98,6 +98,18 @@ describe("rehearse", () => {
     assert.deepEqual(faults.map(({ check }) => check), ["deterministic"]);
   });
 
+  it("finds a restoreSnapshot that keeps some of the state which it is to replace", async () => {
+    const world = await tradedShop();
+    const createMachine = () => {
+      let kept = 0;
+      return shop({
+        read: (saved) => ({ items: new Map(saved.items), orders: kept += saved.orders }),
+      });
+    };
+    const { faults } = await world.rehearse({ createMachine });
+    assert.deepEqual([...new Set(faults.map(({ check }) => check))], ["round_trip"]);
+  });
+
   it("takes one machine for all runs, and leaves Date and Math.random as they were", async () => {
     const before = [Date, Date.now, Math.random, performance.now, new Date().constructor];
     const machine = shop();
