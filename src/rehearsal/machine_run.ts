@@ -47,6 +47,8 @@ export interface RunPlan {
   readonly from?: SavedState | undefined;
   /** The stops at which it saves the state, for other runs to begin with. */
   readonly saves?: readonly number[];
+  /** Whether it asks of each command if the machine would let it into the log. */
+  readonly asksRefusal?: boolean;
   /** The stops at which a new machine goes on from a snapshot, and its code. */
   readonly restarts?: { readonly at: readonly number[]; readonly code: MachineCode };
 }
@@ -101,6 +103,8 @@ export class MachineRun {
   /** How far it came. */
   position: number;
   failure: RunFailure | null = null;
+  /** The first command that the machine would not have let into the log, if it was asked. */
+  refused: { readonly position: number; readonly reason: string } | null = null;
   readonly #stage: Stage;
   readonly #answers: Answer[] = [];
   #answerBytes = 0;
@@ -184,13 +188,27 @@ export class MachineRun {
     const end = Math.min(stop, this.position + SLICE_STEPS);
     let beforeMs = clock.nowMs();
     for (const endMs = beforeMs + SLICE_MS; this.position < end && beforeMs < endMs;) {
-      const answer = this.#apply(replica, this.plan.steps[this.position]!);
+      const step = this.plan.steps[this.position]!;
+      if (this.plan.asksRefusal && this.refused === null && step.type === "command") {
+        this.#askRefusal(replica, step.payload);
+        beforeMs = clock.nowMs();
+      }
+      const answer = this.#apply(replica, step);
       this.#note(answer);
       const afterMs = clock.nowMs();
       this.timesMs[this.position] = afterMs - beforeMs;
       beforeMs = afterMs;
       this.position += 1;
     }
+  }
+
+  #askRefusal({ gate }: Replica, payload: Uint8Array): void {
+    const [id, command] = [payload.subarray(0, COMMAND_ID_BYTES), payload.slice(COMMAND_ID_BYTES)];
+    const needed = gate.versionOf(id, command);
+    const reason = needed > gate.inForce.version
+      ? `it needs version ${needed}, by versionOf`
+      : gate.refusal(id, command);
+    if (reason !== null) this.refused = { position: this.position, reason };
   }
 
   #note(answer: Answer): void {

@@ -91,9 +91,15 @@ export class Rehearsal {
     const hasNext = code.versions.newest > this.version;
     const stops = this.#stops(0, steps.length);
     const saves = hasNext ? [stops[stops.length >> 1]!, steps.length] : [];
-    const run = await this.#run({ code, steps, saves });
+    const run = await this.#run({ code, steps, saves, asksRefusal: true });
     if (snapshot !== null && old === null) findings.checks.add("old_snapshot");
     if (!this.#checkThrows(run)) return;
+    if (run.refused !== null) {
+      const message = "The new code would refuse a command that the cluster has taken";
+      const { position, reason } = run.refused;
+      const place = findings.at(steps, position);
+      findings.warn({ check: "throws", message, ...place, found: shown(reason) });
+    }
     const isSame = old !== null && await this.#checkSameRules(old, run);
     const { runs, isSound } = await this.#checkAlone(run);
     if (isSame && isSound) await this.#checkHandovers(old, run);

@@ -110,6 +110,21 @@ describe("rehearse", () => {
     assert.deepEqual([...new Set(faults.map(({ check }) => check))], ["round_trip"]);
   });
 
+  it("warns where the new code would not let in what the cluster has taken", async () => {
+    const world = await tradedShop();
+    const isDraw = (command: Uint8Array) => String(command) === String(encode("draw"));
+    const ways = [
+      { refusal: (command: Uint8Array) => isDraw(command) ? "No more" : null },
+      { versionOf: (command: Uint8Array) => isDraw(command) ? 2 : 1 },
+    ];
+    for (const way of ways) {
+      const createMachine = () => ({ ...shop({ newest: 2 }), ...way });
+      const { ok, warnings: [warning] } = await world.rehearse({ createMachine });
+      assert.deepEqual([ok, warning?.command], [true, "draw"]);
+      assert.match(warning!.message, /would refuse a command that the cluster has taken/);
+    }
+  });
+
   it("takes one machine for all runs, and leaves Date and Math.random as they were", async () => {
     const before = [Date, Date.now, Math.random, performance.now, new Date().constructor];
     const machine = shop();
