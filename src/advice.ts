@@ -695,10 +695,12 @@ export interface PastEntry {
 export function stuckAdvice({ passed, unknown }: PastEntry): string {
   const have = (ids: readonly NodeId[]): string => ids.length === 1 ? "has" : "have";
   if (passed.length > 0) {
-    return `${namedNodes(passed, "Node")} ${have(passed)} got past that entry, and may have ` +
-      "answered it: start each stuck node with code that applies it in the same way. If it stays " +
-      "stuck with that code, stop it and have it rejoin; with the command line: raft recover " +
-      "rejoin --force --keep-nothing --data DIR";
+    const advice = `${namedNodes(passed, "Node")} ${have(passed)} got past that entry, and may ` +
+      "have answered it: start each stuck node with code that applies it in the same way";
+    // Where those are stuck by now as well, nobody has a state to hand to one that rejoins.
+    if (!passed.some((id) => unknown.includes(id))) return advice;
+    return `${advice}. If it stays stuck with that code, stop it and have it rejoin; with the ` +
+      "command line: raft recover rejoin --force --keep-nothing --data DIR";
   }
   if (unknown.length > 0) {
     return `Whether ${namedNodes(unknown)} ${have(unknown)} got past that entry is not known: ` +

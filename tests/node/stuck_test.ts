@@ -137,6 +137,16 @@ describe("a node that cannot apply an entry", () => {
     assert.deepEqual(await world.read(2), { total: 0, upgrades: [2], version: 2 });
   });
 
+  it("is not told to rejoin where those who got past the entry are stuck by now", async () => {
+    const world = await ReleaseWorld.founded("all replay", () => silentRelease(2));
+    await world.send("double");
+    await world.pass(5_000);
+    await world.deploy(1, silentRelease(1));
+    assert.match(ownAlarm(world, 1), /have got past that entry.*rejoin/);
+    for (const id of [2, 3]) await world.deploy(id, silentRelease(1));
+    assert.match(ownAlarm(world, 1), /have got past that entry.*in the same way$/);
+  });
+
   it("stops where it is the only member", async () => {
     const world = new ReleaseWorld("alone");
     await world.deploy(1, silentRelease(1), { formation: { kind: "bootstrap" } });
