@@ -706,9 +706,9 @@ export function stuckAdvice({ passed, unknown }: PastEntry): string {
     return `Whether ${namedNodes(unknown)} ${have(unknown)} got past that entry is not known: ` +
       "find out before you change what the entry does";
   }
-  // Nodes forget at a start what they had applied.
-  return "No node has got past that entry: unless an earlier release has applied it, start one " +
-    "node after another with code that takes it";
+  // What a node had applied before its last start is stored nowhere.
+  return "No node has got past that entry: start one node after another with code that takes it. " +
+    "If an earlier release has applied it, that code must do so in the same way";
 }
 
 /** The alarm about nodes that are stuck at one entry. */

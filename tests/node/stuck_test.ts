@@ -147,6 +147,14 @@ describe("a node that cannot apply an entry", () => {
     assert.match(ownAlarm(world, 1), /have got past that entry.*in the same way$/);
   });
 
+  it("does not call any code safe where an earlier release may have answered", async () => {
+    const world = await ReleaseWorld.founded("forgotten", () => silentRelease(2));
+    await world.send("double");
+    for (const id of IDS) world.kill(id);
+    for (const id of IDS) await world.deploy(id, silentRelease(1));
+    assert.match(ownAlarm(world, 1), /If an earlier release has applied it, .* in the same way/);
+  });
+
   it("stops where it is the only member", async () => {
     const world = new ReleaseWorld("alone");
     await world.deploy(1, silentRelease(1), { formation: { kind: "bootstrap" } });
