@@ -7,7 +7,7 @@
 import { isSameBytes, joinBytes } from "../bytes.ts";
 import { checkMethods } from "../checks.ts";
 import { CommandGate } from "../state_machine/exactly_once/command_gate.ts";
-import { beginSnapshot } from "../state_machine/machine_snapshot.ts";
+import { beginSnapshot, type ToldMachine } from "../state_machine/machine_snapshot.ts";
 import type { StateMachine } from "../state_machine/state_machine.ts";
 import type { Format, MachineVersion, MachineVersions } from "../types.ts";
 import { Surroundings } from "./surroundings.ts";
@@ -17,7 +17,7 @@ export type MachineMaker = () => StateMachine | Promise<StateMachine>;
 
 /** A machine behind its gate. */
 export interface Replica {
-  readonly machine: StateMachine;
+  readonly machine: ToldMachine;
   readonly gate: CommandGate;
 }
 

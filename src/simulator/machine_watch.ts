@@ -10,7 +10,7 @@
  * @module
  */
 import { isSameBytes } from "../bytes.ts";
-import { beginSnapshot } from "../state_machine/machine_snapshot.ts";
+import { beginSnapshot, type ToldMachine } from "../state_machine/machine_snapshot.ts";
 import type { ApplyContext, StateMachine, VersionContext } from "../state_machine/state_machine.ts";
 import { VersionInForce } from "../state_machine/version_in_force.ts";
 import {
@@ -59,7 +59,7 @@ interface Entry {
 
 /** A machine, and what is known of it. */
 interface Replica {
-  readonly machine: StateMachine & Partial<VersionedStateMachine>;
+  readonly machine: ToldMachine & Partial<VersionedStateMachine>;
   /** Null for a model that was given. */
   readonly release: Release | null;
   /** The version of its state. */
@@ -118,7 +118,7 @@ export class MachineWatch {
     const machine: Replica["machine"] = release.create();
     const version = release.oldest;
     const life: Life = { machine, release, version, node, hasRestored: false, stuckIndex: 0 };
-    const watched: StateMachine = {
+    const watched: ToldMachine = {
       apply: (command, context) => this.#apply(life, { command, context }),
       tick: (context) => void this.#apply(life, { command: "tick", context }),
       query: (query, context) => {

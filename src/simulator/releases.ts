@@ -5,6 +5,7 @@
  */
 import { checkMethods, invalid } from "../checks.ts";
 import { InvalidRequestError } from "../errors.ts";
+import type { ToldMachine } from "../state_machine/machine_snapshot.ts";
 import type { StateMachine } from "../state_machine/state_machine.ts";
 import { VersionInForce } from "../state_machine/version_in_force.ts";
 import { describeVersions } from "../state_machine/versioned_state_machine.ts";
@@ -19,7 +20,7 @@ export class Release implements MachineVersions {
   readonly oldest: MachineVersion;
   readonly newest: MachineVersion;
   /** A machine that applies nothing: it is asked about commands. */
-  readonly #machine: StateMachine;
+  readonly #machine: ToldMachine;
   readonly #inForce: VersionInForce;
 
   /** Makes one machine, to learn what it has. */

@@ -10,9 +10,10 @@ import type { Format, Index } from "../types.ts";
 import type { LeaseIds } from "./lease_ids.ts";
 import type { LongWork } from "./long_work.ts";
 import type { MachineAccess } from "./machine_access.ts";
+import type { ToldMachine } from "./machine_snapshot.ts";
 import type { MachineWatches } from "./machine_watches.ts";
 import type { SnapshotFrameMemory } from "./snapshot_frames.ts";
-import type { ApplyContext, CommandsAhead, QueryContext, StateMachine } from "./state_machine.ts";
+import type { ApplyContext, CommandsAhead, QueryContext } from "./state_machine.ts";
 
 /** The most commands that {@linkcode HookedStateMachine.prepare} is told of at once. */
 export const COMMANDS_AHEAD_MAX = 32;
@@ -29,7 +30,7 @@ export interface SnapshotParts {
  *
  * @ignore
  */
-export interface HookedStateMachine extends StateMachine {
+export interface HookedStateMachine extends ToldMachine {
   /**
    * Applies a command that lies in `bytes` from `start` to `end`, as `apply` does with a view of
    * it: an object less for each command. One `context` serves every call. Where a machine has this

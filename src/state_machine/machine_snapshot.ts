@@ -7,7 +7,7 @@
 import { joinBytes, plainBytes } from "../bytes.ts";
 import { describeValue, isBytes } from "../checks.ts";
 import { SNAPSHOT_FRAME_BYTES_MAX } from "./snapshot_frames.ts";
-import type { StateMachine, VersionContext } from "./state_machine.ts";
+import type { StateHash, StateMachine, VersionContext } from "./state_machine.ts";
 
 /**
  * Puts the chunks of a snapshot together, for a machine whose state fits into one piece of memory.
@@ -43,6 +43,14 @@ export async function joinChunks(
 /** The last argument of a call of a machine that says its versions; none for any other. */
 export type ToldVersion = readonly [] | readonly [VersionContext];
 
+/** A machine as it is called: with its version, where it says any. */
+export interface ToldMachine extends StateMachine {
+  takeSnapshot(context?: VersionContext): Iterator<Uint8Array, void>;
+  restoreSnapshot(chunks: AsyncIterable<Uint8Array>, context?: VersionContext): Promise<void>;
+  refusal?(command: Uint8Array, context?: VersionContext): string | null;
+  stateHash?(context?: VersionContext): StateHash;
+}
+
 /**
  * Begins a snapshot of the state as it is now. The first chunk is drawn and copied here, before
  * another command can change the state: a generator runs only when it is drawn from, and a chunk
@@ -51,7 +59,7 @@ export type ToldVersion = readonly [] | readonly [VersionContext];
  * @throws {TypeError} If the machine returns something else, here or from `next`.
  */
 export function beginSnapshot(
-  machine: StateMachine,
+  machine: ToldMachine,
   ...told: ToldVersion
 ): Iterator<Uint8Array, void> {
   const chunks = machine.takeSnapshot(...told);

@@ -66,7 +66,8 @@ export interface CommandsAhead {
  * Four functions are enough, and nothing runs beside them: each call ends before the next begins.
  * Commands and answers are bytes, in whatever form you like. `raft/testing/state_machine_contract`
  * has the tests that a machine must pass, and `simulateStateMachine` of `raft/testing` tries it in
- * clusters whose nodes crash. Before you change what it does, make it a `VersionedStateMachine`.
+ * clusters whose nodes crash. Before you change what it does, make it a `VersionedStateMachine`;
+ * only such a one is given `more`.
  */
 export interface StateMachine {
   /**
@@ -97,14 +98,14 @@ export interface StateMachine {
    * Commands are applied before the next one is drawn, and must not show in it: a machine with
    * several chunks makes them of a copy, or copies what a command is about to change.
    */
-  takeSnapshot(context?: VersionContext): Iterator<Uint8Array, void>;
+  takeSnapshot(...more: never[]): Iterator<Uint8Array, void>;
 
   /**
    * Replaces the whole state by the one that a snapshot carries: the bytes of
    * {@linkcode StateMachine.takeSnapshot}, verified, but cut at other places.
    * {@linkcode joinChunks} puts them together. Throws where they are no snapshot of such a machine.
    */
-  restoreSnapshot(chunks: AsyncIterable<Uint8Array>, context?: VersionContext): Promise<void>;
+  restoreSnapshot(chunks: AsyncIterable<Uint8Array>, ...more: never[]): Promise<void>;
 
   /**
    * Says why a command must not enter the log, or null where it may; its caller gets an
@@ -112,7 +113,7 @@ export interface StateMachine {
    * a newer version of your program, while `apply` must go on taking what is in the log. A machine
    * without this function takes every command.
    */
-  refusal?(command: Uint8Array, context?: VersionContext): string | null;
+  refusal?(command: Uint8Array, ...more: never[]): string | null;
 
   /**
    * The log time at which the next thing expires, or null where nothing will. A leader appends a
@@ -135,7 +136,7 @@ export interface StateMachine {
    * Machines without this function are compared by the answers that they gave, as far as those are
    * remembered.
    */
-  stateHash?(context?: VersionContext): StateHash;
+  stateHash?(...more: never[]): StateHash;
 
   /**
    * @deprecated A hook of the built-in store: a machine that has it gets its commands by it alone.

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { ToldMachine } from "../state_machine/machine_snapshot.ts";
 import type { ApplyContext, StateMachine } from "../state_machine/state_machine.ts";
 import { VersionInForce } from "../state_machine/version_in_force.ts";
 import type { MachineVersion } from "../types.ts";
@@ -22,7 +23,7 @@ export interface MachineAsVersion extends StateMachine {
 const FIRST_ENTRY: ApplyContext = { index: 0, term: 1, logTimeMs: 0 };
 
 /** The machine under a version, its newest for null; one that says none as it is. */
-export function asVersion(machine: StateMachine, given: MachineVersion | null): MachineAsVersion {
+export function asVersion(machine: ToldMachine, given: MachineVersion | null): MachineAsVersion {
   const inForce = new VersionInForce(machine);
   if (!inForce.isTold) return machine;
   let version = given ?? inForce.versions.newest;
