@@ -50,7 +50,8 @@ const ROUND_TRIP: Subject = {
   check: "round_trip",
   who: "Restored from its own snapshot, the new code",
   fix: "a snapshot must carry all that later answers depend on, the order of keys too, and " +
-    "nothing of the commands that come while it is drawn; restoreSnapshot must replace it all",
+    "nothing of the commands that come while it is drawn; restoreSnapshot must replace it all. " +
+    "Where equal states have other bytes, a stateHash says that they are equal",
 };
 const MENDED =
   "that is safe only if no node has got past this entry, as the alarm of a stuck one says";
