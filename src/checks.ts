@@ -164,9 +164,24 @@ export function checkBytes(name: string, value: unknown): void {
  * @throws {InvalidRequestError} If it is none.
  */
 export function toBytes(value: BytesOrText): Uint8Array {
-  if (typeof value === "string") return encoder.encode(value);
+  if (typeof value === "string") return shortAscii(value) ?? encoder.encode(value);
   if (isBytes(value)) return value;
   throw invalid("a key or a value", value, "a string or a Uint8Array");
+}
+
+/** V8 makes an array of up to so many bytes in a tenth of the time that its encoder takes. */
+const SHORT_TEXT_BYTES_MAX = 64;
+
+/** The bytes of a text as most keys are; null for any other. */
+function shortAscii(text: string): Uint8Array | null {
+  if (text.length > SHORT_TEXT_BYTES_MAX) return null;
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at += 1) {
+    const code = text.charCodeAt(at);
+    if (code > 0x7f) return null;
+    bytes[at] = code;
+  }
+  return bytes;
 }
 
 /**

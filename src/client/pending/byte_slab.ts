@@ -16,6 +16,19 @@ const SMALL_BYTES = 1024;
 const EMPTY = new Uint8Array(0);
 
 /**
+ * A chunk that has arrived, with about so many answers, in the pieces that it is read in. Where
+ * they are many and small, it is copied a slab at a time, so that none needs a copy of its own.
+ */
+export function piecesOf(chunk: Uint8Array, answerCount: number): Uint8Array[] {
+  if (chunk.length <= SLAB_BYTES || chunk.length > answerCount * SMALL_BYTES) return [chunk];
+  const pieces: Uint8Array[] = [];
+  for (let start = 0; start < chunk.length; start += SLAB_BYTES) {
+    pieces.push(new Uint8Array(chunk.subarray(start, start + SLAB_BYTES)));
+  }
+  return pieces;
+}
+
+/**
  * Detaches what a caller may keep from the chunk that it arrived in, which would stay in memory as
  * long. An allocation for each copy costs half a microsecond on some runtimes, so they share some.
  */

@@ -23,7 +23,7 @@ import { getUint32, joinBytes, putUint32 } from "../../bytes.ts";
 import { counted } from "../../counted.ts";
 import { ProtocolError } from "../../errors.ts";
 import { FRAME_BYTES_MAX } from "../../limits.ts";
-import { crc32 } from "../../runtime/checksum.ts";
+import { crc32, crc32OfWords } from "../../runtime/checksum.ts";
 
 /** The bytes in front of the segment. */
 export const FRAME_HEADER_BYTES = 8;
@@ -244,6 +244,11 @@ export const CHECKSUM_OFFSET = FRAME_HEADER_BYTES + 8;
 /** Computes and writes the checksum of a frame of ours, whose checksum field is still zero. */
 export function sealFrame(frame: Uint8Array): void {
   putUint32(frame, CHECKSUM_OFFSET, crc32(frame));
+}
+
+/** The same for a frame that lies among other bytes. */
+export function sealFrameAt(bytes: Uint8Array, offset: number, frameBytes: number): void {
+  putUint32(bytes, offset + CHECKSUM_OFFSET, crc32OfWords(bytes, offset, offset + frameBytes));
 }
 
 /** The same for a frame in parts, of which the first holds the checksum field. */

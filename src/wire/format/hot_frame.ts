@@ -29,6 +29,9 @@ import { FRAME_HEADER_BYTES } from "./frame.ts";
 /** Where the struct of the union member starts. */
 export const MEMBER_OFFSET = 40;
 
+/** Where the tag of the root's union is, with its low byte first. */
+export const TAG_OFFSET = 20;
+
 const ROOT_POINTER_HIGH = 2 | (1 << 16);
 
 /** The high half of a pointer to a struct of these sizes. */
@@ -72,7 +75,7 @@ export function putEnvelope(
 ): void {
   putUint32(bytes, offset + 4, (frameBytes - FRAME_HEADER_BYTES) >>> 3);
   putUint32(bytes, offset + 12, ROOT_POINTER_HIGH);
-  putUint32(bytes, offset + 20, member.tag);
+  putUint32(bytes, offset + TAG_OFFSET, member.tag);
   putInteger(bytes, offset + 24, id);
   putUint32(bytes, offset + 36, member.size);
 }
@@ -97,7 +100,7 @@ export function holdsMember(frame: Uint8Array, member: Member): boolean {
   return frame.length >= MEMBER_OFFSET &&
     getUint32(frame, 8) === 0 && getUint32(frame, 12) === ROOT_POINTER_HIGH &&
     getUint32(frame, 32) === 0 && getUint32(frame, 36) === member.size &&
-    (frame[20]! | (frame[21]! << 8)) === member.tag;
+    (frame[TAG_OFFSET]! | (frame[TAG_OFFSET + 1]! << 8)) === member.tag;
 }
 
 /** The term or request id; above INTEGER_MAX where it is not valid. */

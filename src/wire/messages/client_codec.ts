@@ -20,7 +20,7 @@ import { assert } from "../../assert.ts";
 import { getUint32, getUint64, putUint32 } from "../../bytes.ts";
 import { INTEGER_MAX } from "../../types.ts";
 import type { ByteBuilder } from "../format/byte_builder.ts";
-import { sealFrame, verifyFrame } from "../format/frame.ts";
+import { sealFrame, sealFrameAt, verifyFrame } from "../format/frame.ts";
 import { clientClientMessageLayout } from "../format/generated/layouts.ts";
 import { ClientMessage_Which as Which } from "../format/generated/tags.ts";
 import {
@@ -33,6 +33,7 @@ import {
   putInteger,
   startFrame,
   structSize,
+  TAG_OFFSET,
 } from "../format/hot_frame.ts";
 import { ID_BYTES } from "../format/id_bytes.ts";
 import { viewFramed } from "../format/struct_view.ts";
@@ -96,8 +97,23 @@ export function writeClientMessage(target: ByteBuilder, message: ClientMessage):
  */
 export function decodeClientMessage(frame: Uint8Array): ClientMessage {
   verifyFrame(frame);
-  return readPropose(frame) ?? readQuery(frame) ?? readProposeAnswer(frame) ??
-    readQueryAnswer(frame) ?? readWatchAnswer(frame) ?? readAnyLayout(frame);
+  return readPlaced(frame) ?? readAnyLayout(frame);
+}
+
+/** A message that is placed by hand, if it is one and lies as this program writes it. */
+function readPlaced(frame: Uint8Array): ClientMessage | null {
+  switch (frame[TAG_OFFSET]) {
+    case Which.PROPOSE:
+      return readPropose(frame);
+    case Which.QUERY:
+      return readQuery(frame);
+    case Which.PROPOSE_ANSWER:
+      return readProposeAnswer(frame);
+    case Which.QUERY_ANSWER:
+      return readQueryAnswer(frame);
+    default:
+      return readWatchAnswer(frame);
+  }
 }
 
 function readAnyLayout(frame: Uint8Array): ClientMessage {
@@ -118,7 +134,7 @@ function writePropose(target: ByteBuilder, request: ProposeRequest): void {
   putUint32(bytes, offset + 52, byteListSize(command.length));
   bytes.set(commandId, offset + PROPOSE_ID_OFFSET);
   bytes.set(command, offset + PROPOSE_COMMAND_OFFSET);
-  sealFrame(bytes.subarray(offset, offset + frameBytes));
+  sealFrameAt(bytes, offset, frameBytes);
 }
 
 /** Reads a propose in the hand-placed layout, or returns null. Holds views of the frame. */
@@ -149,7 +165,7 @@ function writeQuery(target: ByteBuilder, request: QueryRequest): void {
   putUint32(bytes, offset + 56, 1);
   putUint32(bytes, offset + 60, byteListSize(query.length));
   bytes.set(query, offset + QUERY_OFFSET);
-  sealFrame(bytes.subarray(offset, offset + frameBytes));
+  sealFrameAt(bytes, offset, frameBytes);
 }
 
 /** Reads a query in the hand-placed layout, or returns null. Holds a view of the frame. */
@@ -175,7 +191,7 @@ function writeProposeAnswer(target: ByteBuilder, answer: ProposeAnswer): void {
   putInteger(bytes, offset + 48, answer.term);
   bytes[offset + 56] = answer.duplicate ? 1 : 0;
   putResult(bytes, offset, result);
-  sealFrame(bytes.subarray(offset, offset + frameBytes));
+  sealFrameAt(bytes, offset, frameBytes);
 }
 
 /** Reads the answer of a propose in the hand-placed layout, or returns null. */
@@ -201,7 +217,7 @@ function writeQueryAnswer(target: ByteBuilder, answer: QueryAnswer): void {
   putInteger(bytes, offset + 48, answer.index);
   putInteger(bytes, offset + 56, wholeMs(answer.ageMs));
   putResult(bytes, offset, result);
-  sealFrame(bytes.subarray(offset, offset + frameBytes));
+  sealFrameAt(bytes, offset, frameBytes);
 }
 
 /** Reads the answer of a query in the hand-placed layout, or returns null. */
@@ -233,7 +249,7 @@ function writeWatchAnswer(target: ByteBuilder, answer: WatchAnswer): void {
     putInteger(bytes, offset + WATCH_OTHERS_OFFSET + 8 * i, others[i]!);
   }
   bytes.set(result, offset + resultOffset);
-  sealFrame(bytes.subarray(offset, offset + frameBytes));
+  sealFrameAt(bytes, offset, frameBytes);
 }
 
 /** Reads that in the hand-placed layout, or returns null. Holds a view of the frame. */

@@ -30,7 +30,7 @@ import { ProtocolError } from "../../errors.ts";
 import { APPEND_BYTES_MAX, FRAME_BYTES_MAX } from "../../limits.ts";
 import { INTEGER_MAX } from "../../types.ts";
 import type { ByteBuilder } from "../format/byte_builder.ts";
-import { sealFrame, sealParts } from "../format/frame.ts";
+import { sealFrame, sealFrameAt, sealParts } from "../format/frame.ts";
 import { PeerMessage_Which as Which } from "../format/generated/tags.ts";
 import {
   byteListSize,
@@ -121,7 +121,7 @@ export function writeAppendEntries(target: ByteBuilder, source: AppendEntriesPar
   const bytes = target.bytes;
   putRequest(bytes, offset, source, recordsBytes);
   copyRecords(bytes, offset + RECORDS_OFFSET, source.records);
-  sealFrame(bytes.subarray(offset, offset + frameBytes));
+  sealFrameAt(bytes, offset, frameBytes);
 }
 
 /** Checks that the records are those of the message (TRAPS 26), and returns their size. */
@@ -255,7 +255,7 @@ export function writeAccepted(target: ByteBuilder, message: AppendEntriesAccepte
   putUint32(bytes, offset + 56, promiseMs << 16);
   putUint32(bytes, offset + 60, session);
   putUint32(bytes, offset + 64, message.ageToken);
-  sealFrame(bytes.subarray(offset, offset + ACCEPTED_BYTES));
+  sealFrameAt(bytes, offset, ACCEPTED_BYTES);
 }
 
 /** Reads a response that accepts in the hand-placed layout, or returns null. */

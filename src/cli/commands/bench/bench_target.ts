@@ -90,7 +90,9 @@ export class BenchTarget {
     const where = { endpoints, clusterName, isNameRequired, timeoutMs };
     const secured = tls === undefined ? {} : { tls };
     this.#options = options;
-    this.#freshness = { consistency: options.consistency, maxAgeMs: options.maxAgeMs };
+    const { consistency, maxAgeMs } = options;
+    // As a program asks: what is the default is not said.
+    this.#freshness = consistency === "linearizable" ? {} : { consistency, maxAgeMs };
     this.#clients = Array.from(
       { length: options.clients },
       () => new RaftClient({ runtime, ...where, ...secured }),
