@@ -158,7 +158,9 @@ struct Watch {
 }
 
 struct WatchAnswer {
-  # What a watch has to tell.
+  # What a watch has to tell. From protocol version 8 on one to request 0 is for every watch of the
+  # connection that has begun and not ended. It says only how far they are, so the next answer to a
+  # watch makes it needless.
 
   servedBy @0 :UInt64;
   # The id of the node that answers.

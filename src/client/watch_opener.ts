@@ -25,6 +25,8 @@ export interface WatchReader {
 export interface OpenWatch {
   /** Whom to tell that somebody waits for news, so that the process lives. */
   readonly processHold: ProcessHold;
+  /** Has its reader be told how far it is, where the node has said that to all watches at once. */
+  catchUp(): void;
   /** Ends it; its reader hears nothing any more. */
   close(): void;
 }

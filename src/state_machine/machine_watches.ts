@@ -23,6 +23,12 @@ export interface WatchReader {
    * be kept, and is the same object for all readers that are told the same: nobody writes to it.
    */
   told(watches: readonly NamedWatch[], result: Uint8Array): void;
+  /**
+   * Every watch of this reader is told the same, which says only how far they are.
+   *
+   * @returns False, and nothing was told, where they have to be named.
+   */
+  toldAll?(result: Uint8Array): boolean;
   /** These watches have ended, with this last word. */
   ended(watches: readonly NamedWatch[], result: Uint8Array): void;
 }

@@ -38,7 +38,7 @@ export class FakeWatches {
         open: (reader) => {
           this.asked.push({ reader, options });
           this.onWatch(reader);
-          return { processHold, close: () => {} };
+          return { processHold, catchUp: () => {}, close: () => {} };
         },
         read: () => {
           const entries = [...this.#items()].filter(({ key }) => isInRange(key, keys))

@@ -15,7 +15,8 @@
  * wait no longer than that; those that want this node wait until their own deadline.
  *
  * A watch is a request with any number of answers, until it is taken back or refused. It takes no
- * request's place, and from its first answer on it is kept apart, where no scan meets it.
+ * request's place, and from its first answer on it is kept apart, where no scan meets it. What the
+ * node says to all watches at once, how far they are, is kept once, until one of them looks.
  *
  * A node dismisses a client whose certificate has expired, by errors for request 0: see
  * node/clients/client_service_connection.ts. Answers that are under way still come here.
@@ -36,14 +37,15 @@ import type { Address, ClusterId, NodeId } from "../../types.ts";
 import { ByteBuilder } from "../../wire/format/byte_builder.ts";
 import type { FrameDecoder } from "../../wire/format/frame.ts";
 import { decodeClientMessage, writeClientMessage } from "../../wire/messages/client_codec.ts";
-import type {
-  CancelWatchRequest,
-  ClientAnswer,
-  ClientMessage,
-  ClientRequest,
-  ErrorAnswer,
-  StatusAnswer,
-  WatchAnswer,
+import {
+  type CancelWatchRequest,
+  type ClientAnswer,
+  type ClientMessage,
+  type ClientRequest,
+  type ErrorAnswer,
+  EVERY_WATCH,
+  type StatusAnswer,
+  type WatchAnswer,
 } from "../../wire/messages/client_messages.ts";
 import {
   type Caller,
@@ -54,6 +56,7 @@ import {
   PROTOCOL_VERSION_MAX,
   PROTOCOL_VERSION_MIN,
 } from "../../wire/messages/hello.ts";
+import { piecesOf } from "../pending/byte_slab.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { RequestWindow } from "../../collections/request_window.ts";
 
@@ -143,8 +146,15 @@ export interface ConnectionRequest {
   answered(answer: ClientAnswer, atMs: number): void;
   /** The node has accepted the connection, and the request is sent next: `message` may change. */
   greeted?(): void;
+  /** Of a watch, before its first answer: where what is said to all of them is kept. */
+  served?(common: CommonNews): void;
   /** No answer will come. */
   failed(failure: SendFailure): void;
+}
+
+/** What a node said last to all watches of a connection; it says only how far they are. */
+export interface CommonNews {
+  readonly result: Uint8Array | null;
 }
 
 /** Hears of the events in the life of a connection. */
@@ -210,6 +220,7 @@ export class ClientConnection {
   #beginningCount = 0;
   /** The watches that the node has answered, by number. */
   readonly #served = new Map<number, ConnectionRequest>();
+  readonly #common: { result: Uint8Array | null } = { result: null };
   /** Watches that nobody wants any more, and of which the node has not been told so. */
   readonly #cancelled: number[] = [];
   #state: "connecting" | "open" | "closed" = "connecting";
@@ -413,7 +424,7 @@ export class ClientConnection {
     this.#probedMs = null;
     this.#isOwed = false;
     this.#mayHurry = true;
-    decoder.push(chunk);
+    for (const piece of piecesOf(chunk, this.#pending.size)) decoder.push(piece);
     this.#readAnswers(decoder);
   }
 
@@ -478,6 +489,11 @@ export class ClientConnection {
 
   /** Watches that nobody wants any more may still be told something. */
   #onWatchAnswer(answer: WatchAnswer): void {
+    if (answer.requestId === EVERY_WATCH) {
+      this.#common.result = new Uint8Array(answer.result);
+      // One of them hears it now, for what a client does from time to time while it watches.
+      return this.#served.values().next().value?.answered(answer, this.#heardMs);
+    }
     this.#tell(answer.requestId, answer);
     for (const requestId of answer.others) this.#tell(requestId, answer);
   }
@@ -492,6 +508,7 @@ export class ClientConnection {
     if (request === null) return;
     this.#take(requestId);
     this.#served.set(requestId, request);
+    request.served?.(this.#common);
     request.answered(answer, this.#heardMs);
   }
 

@@ -130,6 +130,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
    * With 0 begin as this one did. A revision that was taken in part is told again as a whole.
    */
   get revision(): Index {
+    this.#open?.catchUp();
     const next = this.#queue[this.#taken];
     return Math.min(this.#toldTo ?? 0, next === undefined ? Infinity : next.revision - 1);
   }
@@ -169,6 +170,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
 
   /** Ends it: who waits for a change gets none. */
   close(): void {
+    this.#open?.catchUp();
     this.#isClosed = true;
     this.#pause();
     // What nobody has taken is told by the watch that goes on from here.

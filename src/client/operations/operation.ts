@@ -107,8 +107,6 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   readonly signal: AbortSignal | null;
   /** Whether the process lives until the outcome. */
   readonly isAwaited: boolean;
-  /** Whether it goes on until somebody ends it. */
-  readonly isLasting: boolean = false;
   /** Not to be sent before the finder's round has this number. */
   heldUntilRound = 0;
   /** How many started before it. */
@@ -133,6 +131,11 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     this.#settle = options.settle;
     this.startedMs = options.host.clock.nowMs();
     this.deadlineMs = this.startedMs + options.timeoutMs;
+  }
+
+  /** Whether it goes on until somebody ends it. */
+  get isLasting(): boolean {
+    return false;
   }
 
   /** Sends the request if somebody is there to take it now; false if it has to wait. */

@@ -6,13 +6,14 @@
  */
 import { OverloadedError, type RaftError, RefusedError } from "../../errors.ts";
 import { CLIENT_WATCHES_BEGINNING_MAX } from "../../limits.ts";
+import type { Bytes } from "../../types.ts";
 import type {
   ClientAnswer,
   QueryFreshness,
   WatchRequest,
 } from "../../wire/messages/client_messages.ts";
 import { WATCH_PROTOCOL } from "../../wire/messages/hello.ts";
-import type { Unnumbered } from "../connections/client_connection.ts";
+import type { CommonNews, Unnumbered } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
 import type { ProcessHold } from "../pending/process_hold.ts";
 import { formatSpan } from "../pending/request_report.ts";
@@ -27,12 +28,15 @@ const PATIENCE_ROUNDS = 2;
 /** A watch on its way; it has its outcome, which is nothing, when it is closed. */
 export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   readonly message: Unnumbered<WatchRequest> & { watch: Uint8Array };
-  override readonly isLasting = true;
   readonly #reader: WatchReader;
   readonly #turns: WatchTurns;
   readonly #patienceMs: number;
   readonly #timeoutMs: number;
   #isServed = false;
+  /** What the node that serves it says to all watches; null while none does. */
+  #common: CommonNews | null = null;
+  /** The last of that which is no news to the reader. */
+  #known: Uint8Array | null = null;
   #hasWaitedForTurn = false;
   /** The round in which a node was chosen that is not connected yet; null while there is none. */
   #chosenRound: number | null = null;
@@ -57,6 +61,11 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     this.message = { type: "watch", requestId: 0, consistency, maxAgeMs, watch: NOTHING };
   }
 
+  /** It goes on until it is closed. */
+  override get isLasting(): boolean {
+    return true;
+  }
+
   /** Whom to tell that somebody waits for news. */
   get processHold(): ProcessHold {
     return this.host.processHold;
@@ -74,18 +83,40 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
 
   /** It ends with an error. */
   override fail(error: RaftError): void {
+    this.#leaveNode();
     super.fail(error);
     this.#turns.leave(this);
   }
 
   /** The node that was asked cannot tell it: looks for another one. */
   protected override tryAnother(): void {
+    this.#leaveNode();
     this.#reader.lost();
     super.tryAnother();
   }
 
+  /** A node has begun it. */
+  served(common: CommonNews): void {
+    this.#common = common;
+  }
+
+  /** Tells the reader what was said to all watches since it has heard anything. */
+  catchUp(): void {
+    const result = this.#common?.result ?? null;
+    if (result === null || result === this.#known) return;
+    this.#known = result;
+    this.#reader.told(result as Bytes);
+  }
+
+  /** What the node says to all from now on is not meant for this one. */
+  #leaveNode(): void {
+    this.catchUp();
+    this.#common = null;
+  }
+
   /** Ends it. */
   close(): void {
+    this.#common = null;
     this.endpoint?.withdraw(this);
     this.succeed();
     this.#turns.leave(this);
@@ -122,6 +153,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     switch (answer.type) {
       case "watchAnswer":
         if (!this.#isServed) this.#begun(atMs);
+        this.#known = this.#common?.result ?? null;
         if (this.endpoint !== null) this.host.finder.refreshMembers(atMs, this.endpoint);
         return this.#reader.told(this.host.slab.detach(answer.result));
       case "errorAnswer":

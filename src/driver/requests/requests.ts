@@ -102,6 +102,8 @@ export interface WatchSink extends Sink {
    * that are told the same: nobody writes to it.
    */
   watchTold(watches: readonly NamedWatch[], result: Uint8Array): void;
+  /** All of its watches that have begun are told how far they are; false where it wants names. */
+  watchesTold?(result: Uint8Array): boolean;
   /** A watch has ended. */
   watchFailed(requestId: number, error: RaftError): void;
 }

@@ -76,6 +76,10 @@ class Reader implements WatchReader {
     this.sink.watchTold(watches, result);
   }
 
+  toldAll(result: Uint8Array): boolean {
+    return this.sink.watchesTold?.(result) ?? false;
+  }
+
   ended(watches: readonly NamedWatch[], result: Uint8Array): void {
     for (const { requestId } of watches) this.remove(requestId);
     this.sink.watchTold(watches, result);

@@ -20,7 +20,12 @@ import type { ByteStream, ByteStreamHandler, Clock, Runtime } from "../../runtim
 import { expiryReason } from "../../transport/certificate_expiry.ts";
 import { ByteBuilder } from "../../wire/format/byte_builder.ts";
 import { writeClientMessage } from "../../wire/messages/client_codec.ts";
-import { type Hello, type HelloReply, SIGN_OF_LIFE_PROTOCOL } from "../../wire/messages/hello.ts";
+import {
+  EVERY_WATCH_PROTOCOL,
+  type Hello,
+  type HelloReply,
+  SIGN_OF_LIFE_PROTOCOL,
+} from "../../wire/messages/hello.ts";
 import type { AccessControl } from "./access_control.ts";
 import type { MemoryLimit } from "../port/memory_limit.ts";
 import { ClientServiceConnection } from "./client_service_connection.ts";
@@ -119,6 +124,7 @@ export class ClientService {
       callerName: caller?.name ?? null,
       judge: access?.judgeOf(caller, client.stream.certificate) ?? null,
       program: client.hello,
+      isToldForAll: reply.protocol >= EVERY_WATCH_PROTOCOL,
       isShownLife: reply.protocol >= SIGN_OF_LIFE_PROTOCOL,
       holdsMuch: () => this.#options.memory?.begin(),
       paused: (paused) => this.#onPaused(paused),

@@ -58,20 +58,21 @@ import type { Hello } from "../../wire/messages/hello.ts";
 import { ByteBuilder } from "../../wire/format/byte_builder.ts";
 import { FrameDecoder } from "../../wire/format/frame.ts";
 import { decodeClientMessage, writeClientMessage } from "../../wire/messages/client_codec.ts";
-import type {
-  AdminAnswer,
-  AdminRequest,
-  BackupAnswer,
-  ClientMessage,
-  ErrorAnswer,
-  EventsAnswer,
-  EventsRequest,
-  ProposalOutcome,
-  ProposeAnswer,
-  ProposeRequest,
-  QueryAnswer,
-  QueryOutcome,
-  QueryRequest,
+import {
+  type AdminAnswer,
+  type AdminRequest,
+  type BackupAnswer,
+  type ClientMessage,
+  type ErrorAnswer,
+  type EventsAnswer,
+  type EventsRequest,
+  EVERY_WATCH,
+  type ProposalOutcome,
+  type ProposeAnswer,
+  type ProposeRequest,
+  type QueryAnswer,
+  type QueryOutcome,
+  type QueryRequest,
 } from "../../wire/messages/client_messages.ts";
 import type { Holder } from "../port/memory_limit.ts";
 import type { ClientJudge } from "./access_control.ts";
@@ -130,6 +131,8 @@ export interface ClientServiceConnectionOptions {
   readonly program: Pick<Hello, "formatMax" | "machineVersions">;
   /** Whether the client knows that an answer to request 0 answers nothing. */
   readonly isShownLife: boolean;
+  /** Whether it knows an answer that is for all of its watches; it does not unless given. */
+  readonly isToldForAll?: boolean;
   /** Much of a request has come and not its end, or much of an answer is not read. */
   readonly holdsMuch: () => void;
   /** Reading stopped; the owner calls `resumeIfDrained` from time to time. */
@@ -372,6 +375,13 @@ export class ClientServiceConnection
     });
     if (this.#builder.length >= FLUSH_NEWS_BYTES) this.#flush();
     else this.#flushSoon();
+  }
+
+  /** All watches are told how far they are. */
+  watchesTold(result: Uint8Array): boolean {
+    if (this.#options.isToldForAll !== true) return false;
+    this.watchTold([{ requestId: EVERY_WATCH }], result);
+    return true;
   }
 
   /** A watch has ended. */

@@ -192,6 +192,8 @@ export class KeyValueWatches implements MachineWatches {
   readonly #topics = new Map<string, Topic>();
   readonly #keys = new WatchedKeys<Topic>();
   #count = 0;
+  /** How many each reader has. */
+  readonly #countOf = new Map<WatchReader, number>();
   #bytes = 0;
   #toldCount = 0;
   /** How far those who are up to date have heard. */
@@ -290,6 +292,7 @@ export class KeyValueWatches implements MachineWatches {
     }
     watch.join(this.#partyFrom(from, this.#topicOf(name, wanted), reader));
     this.#count += 1;
+    this.#countOf.set(reader, (this.#countOf.get(reader) ?? 0) + 1);
     this.#bytes += bytes;
     this.#tellAlone(watch, reader, from - 1);
     return watch;
@@ -309,6 +312,9 @@ export class KeyValueWatches implements MachineWatches {
     watch.party = null;
     removeFrom(party.watches, watch);
     this.#count -= 1;
+    const leftCount = this.#countOf.get(party.reader)! - 1;
+    if (leftCount > 0) this.#countOf.set(party.reader, leftCount);
+    else this.#countOf.delete(party.reader);
     this.#bytes -= bytesOf(party.topic.name);
     if (party.watches.length === 0) this.#dissolve(party);
     if (this.#count === 0) this.#historyOf().watchedFrom = Infinity;
@@ -359,8 +365,16 @@ export class KeyValueWatches implements MachineWatches {
   tellProgress(): void {
     if (this.#count === 0 || this.#progress.revision === this.#front.revision) return;
     this.#progress = this.#front;
+    const revision = this.#front.revision - 1;
+    const result = encodeProgress(revision);
+    const named = new Set([...this.#behind.keys(), ...[...this.#future].map((one) => one.reader)]);
+    // Where all watches of a reader are up to date, it does not matter how many they are.
+    for (const reader of [...this.#countOf.keys()]) {
+      if (!named.has(reader) && reader.toldAll?.(result) !== true) named.add(reader);
+    }
+    if (named.size === 0) return;
     const parties = [...this.#topics.values()].flatMap(({ front }) => front);
-    tellProgressTo(parties, this.#front.revision - 1);
+    tellProgressTo(parties.filter(({ reader }) => named.has(reader)), revision);
   }
 
   /** Tells all who are up to date of the changes in front of `next`. */

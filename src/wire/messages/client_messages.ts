@@ -110,6 +110,9 @@ export interface CancelWatchRequest {
   readonly requestId: number;
 }
 
+/** The request of an answer that tells all watches of a connection how far they are. */
+export const EVERY_WATCH = 0;
+
 /** What a watch has to tell; any number of these follow one request. */
 export interface WatchAnswer {
   readonly type: "watchAnswer";

@@ -26,7 +26,7 @@ export const PROTOCOL_VERSION_MIN = 1;
  * The newest protocol version that this build speaks. A union member or an enum value that a node
  * does not know ends its connection: so nothing new is sent before both sides speak its version.
  */
-export const PROTOCOL_VERSION_MAX = 7;
+export const PROTOCOL_VERSION_MAX = 8;
 
 /** The protocol version from which on a leader lets a member rejoin on another data directory. */
 export const REJOIN_PROTOCOL = 2;
@@ -57,6 +57,9 @@ export const STUCK_PROTOCOL = 7;
 
 /** The protocol version from which on a node hands out its entries, for a rehearsal. */
 export const RECORDING_PROTOCOL = 7;
+
+/** The protocol version from which on one answer tells all watches of a client how far they are. */
+export const EVERY_WATCH_PROTOCOL = 8;
 
 /** What a node says of its state machine when it greets. */
 export interface MachineWord {

@@ -17,7 +17,8 @@ import { decodeKvWatch, encodeKvResult } from "../../../src/wire/messages/kv_cod
 import type { Bytes } from "../../../src/types.ts";
 import type { KvChange, KvEntry } from "../../../src/wire/messages/kv_messages.ts";
 import { decodeKvQuery } from "../../../src/wire/messages/kv_request_decoder.ts";
-import { addressOf, type Exchange, ScriptedCluster } from "../scripted_node.ts";
+import { EVERY_WATCH } from "../../../src/wire/messages/client_messages.ts";
+import { addressOf, type Exchange, ScriptedCluster, sendMessage } from "../scripted_node.ts";
 
 const KEY = new TextEncoder().encode("key");
 
@@ -120,6 +121,32 @@ describe("KeyValueClient.watch", () => {
       client.close();
     });
   }
+
+  it("goes on behind what a node has said to all its watches, up to its own end", async () => {
+    const world = await WatchedWorld.start(1);
+    const { cluster, client, store } = world;
+    const watches = ["a", "b", "c", "d"].map((key) => store.watch(key));
+    for (const watch of watches) watch.ready();
+    await world.asked(3);
+    const asked = cluster.received("watch");
+    const tellAll = (revision: number) => {
+      const result = encodeKvResult({ type: "changes", revision, changes: [] });
+      const answer = { requestId: EVERY_WATCH, servedBy: 1, others: [], result };
+      sendMessage(asked[0]!.stream, { type: "watchAnswer", ...answer });
+    };
+    for (const exchange of asked.slice(0, 3)) tell(exchange, 5);
+    tellAll(7);
+    asked[1]!.refuse("overloaded");
+    tellAll(9);
+    tell(asked[3]!, 3);
+    assert.equal((await world.asked(4)).from, 8, "it had ended when 9 was said");
+    watches[2]!.close();
+    tellAll(11);
+    tell(asked[0]!, 12);
+    await cluster.run(100);
+    assert.deepEqual(watches.map(({ revision }) => revision), [12, 7, 9, 11]);
+    client.close();
+  });
 
   it("goes on at another node, in the middle of a revision if need be", async () => {
     const world = await WatchedWorld.start();

@@ -71,9 +71,9 @@ const refused: readonly {
 }[] = [
   {
     name: "a dialer that is too new",
-    hello: { ...peer, protocolMin: 8, protocolMax: 9 },
+    hello: { ...peer, protocolMin: 9, protocolMax: 10 },
     refusal: "noCommonVersion",
-    reason: /Node 1 speaks protocol versions 1 to 7, the dialer 8 to 9: upgrade the older one/,
+    reason: /Node 1 speaks protocol versions 1 to 8, the dialer 9 to 10: upgrade the older one/,
   },
   {
     name: "a peer that is no member",
@@ -220,6 +220,6 @@ describe("judgeHello", () => {
 describe("commonProtocol", () => {
   it("is the newest version that both speak", () => {
     assert.equal(commonProtocol(peer), 1);
-    assert.equal(commonProtocol({ ...peer, protocolMax: 8 }), 7);
+    assert.equal(commonProtocol({ ...peer, protocolMax: 9 }), 8);
   });
 });

@@ -106,6 +106,29 @@ describe("KeyValueWatches", () => {
     assert.equal(reader.toldTo.get(1), 14);
   });
 
+  it("tells a reader once how far all its watches are, unless one of them is not", () => {
+    const replica = new Replica();
+    const told: string[] = [];
+    const readers = ["even", "behind", "ahead", "gone"].map((name) =>
+      Object.assign(new TestReader(), { toldAll: () => told.push(name) > 0 })
+    );
+    const quiet = readers.map((reader) => replica.watch({ keys: keyRange(bytes("b")) }, reader, 1));
+    replica.watch({}, readers[1]!, 2);
+    readers[1]!.room = 0;
+    replica.watch({ from: 99 }, readers[2]!, 2);
+    quiet[3]!.end();
+    replica.apply(put("a"), put("a"));
+    replica.tell();
+    replica.watches.tellProgress();
+    assert.deepEqual(told, ["even"]);
+    assert.deepEqual(readers.map(({ toldTo }) => [...toldTo.values()]), [
+      [0],
+      [12, 0],
+      [12, 98],
+      [0],
+    ]);
+  });
+
   it("tells nothing twice where its reader takes more again at once", () => {
     const replica = new Replica();
     const value = "v".repeat(WATCH_ANSWER_BYTES);
