@@ -11,7 +11,16 @@ import { InvalidRequestError } from "./errors.ts";
 import type { Bytes, BytesOrText, MemberChange, MemberChangeRequest, NodeId } from "./types.ts";
 
 const CONSISTENCIES = ["linearizable", "lease", "stale"];
-const ACTIONS = ["add", "addLearner", "promote", "demote", "remove", "setAddress", "rejoin"];
+const ACTIONS = [
+  "add",
+  "addLearner",
+  "promote",
+  "demote",
+  "remove",
+  "setAddress",
+  "rejoin",
+  "addWitness",
+];
 
 const encoder = new TextEncoder();
 

@@ -98,6 +98,11 @@ export interface Configuration {
    * one. It takes that version to apply the log from its beginning.
    */
   readonly firstMachineVersion?: MachineVersion;
+  /**
+   * The member that has no state machine, and stores entries only while the others need it to; left
+   * out where there is none. It is a voter while the other voters are even, else a learner.
+   */
+  readonly witness?: NodeId;
 }
 
 /** A configuration of these voters alone. */
@@ -155,10 +160,13 @@ export const FORMAT_MIN: Format = 1;
  * says in docs/FORMATS.md what the new one adds, and in docs/UPGRADES.md what waits for it, and
  * makes a data directory of it for the tests: scripts/write_format_fixture.ts.
  */
-export const FORMAT_MAX: Format = 6;
+export const FORMAT_MAX: Format = 7;
 
 /** The format from which on a configuration has a version of the state machine. */
 export const VERSIONED_FORMAT: Format = 6;
+
+/** The format from which on a cluster may have a witness. */
+export const WITNESS_FORMAT: Format = 7;
 
 /**
  * What becomes of a member: `add` makes a learner that becomes a voter once it has caught up,
@@ -173,7 +181,9 @@ export type MemberAction =
   | "remove"
   | "setAddress"
   /** The member comes back on another data directory; only a node asks for that, of itself. */
-  | "rejoin";
+  | "rejoin"
+  /** A member without a state machine, which has a vote while the other voters are even. */
+  | "addWitness";
 
 /** One change of the members; several can be made at once (joint consensus, §6 of the paper). */
 export interface MemberChange {

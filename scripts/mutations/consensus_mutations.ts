@@ -225,7 +225,7 @@ const configurations: readonly Mutation[] = [
     fault: "a member whose data were lost votes on the new directory before it has caught up",
     kinds: ["damaged_rejoin"],
     file: "src/consensus/configuration_change.ts",
-    find: "    voter: false,\n    promote: voter || promote || drained,\n",
+    find: "    voter: false,\n    promote: !known.isWitness && (voter || promote || drained),\n",
     replace: "    voter,\n    promote,\n",
   },
   {
@@ -249,8 +249,8 @@ const configurations: readonly Mutation[] = [
     fault: "voters change in one step, whatever majorities the two configurations have",
     trap: 34,
     file: "src/consensus/membership_change.ts",
-    find: "const votersOld = hasSameVoters(current, target) ? [] : current.voters;",
-    replace: "const votersOld: typeof current.voters = [];",
+    find: "hasSameVoters(current, target) ? target : jointOf(current, target)",
+    replace: "target",
   },
   {
     name: "joining_node_votes",

@@ -6,7 +6,8 @@
 import { assert } from "../assert.ts";
 import type { Index } from "../types.ts";
 import { maybeStartReadRound } from "./confirmation.ts";
-import { advanceMembership } from "./membership_change.ts";
+import { storedIndex } from "./followers.ts";
+import { advanceMembership, beginWaitingChange } from "./membership_change.ts";
 import { quorumIndex } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
@@ -17,11 +18,9 @@ import type { ConsensusState } from "./state.ts";
  */
 export function maybeCommit(state: ConsensusState): void {
   assert(state.role === "leader", () => `a ${state.role} does not commit by counting`);
-  const index = quorumIndex(state.membership.latest.configuration, (id) => {
-    // The leader counts itself as far as its own log is durable, no further.
-    if (id === state.nodeId) return state.log.durableIndex;
-    return state.progress.get(id)?.matchIndex ?? 0;
-  });
+  // A change that waits for servers to have what is committed lets nothing more be committed.
+  if (state.waitingChange !== null && !beginWaitingChange(state)) return;
+  const index = quorumIndex(state.membership.latest.configuration, (id) => storedIndex(state, id));
   if (index <= state.commitIndex) return;
   if (state.log.term(index) !== state.currentTerm) return;
   advanceCommitIndex(state, index);

@@ -5,23 +5,27 @@
  * afterwards and are up must be a majority, or the cluster could not even take the change back. Who
  * gets another address counts only where it is reached there already.
  *
+ * Nobody gives or takes the vote of a witness: every configuration that is made here settles it.
+ *
  * @module
  */
 import { splitAddress } from "../address.ts";
 import { freeId, idInUse, idInUseFix, notCaughtUpFix, setAddressFix } from "../advice.ts";
 import { counted, isOrAre } from "../counted.ts";
 import { MEMBERS_MAX } from "../limits.ts";
-import type {
-  Configuration,
-  Format,
-  Index,
-  InstanceId,
-  Member,
-  MemberChange,
-  NodeId,
+import {
+  type Configuration,
+  type Format,
+  type Index,
+  type InstanceId,
+  type Member,
+  type MemberChange,
+  type NodeId,
+  WITNESS_FORMAT,
 } from "../types.ts";
 import type { ChangeRefusal } from "./effects.ts";
-import { isSameMembers, majority } from "./quorum.ts";
+import type { FormatWait } from "./format_switch.ts";
+import { isSameMembers, majority, memberOf } from "./quorum.ts";
 
 /** The format from which on a configuration says who is drained. */
 const DRAINED_FORMAT: Format = 2;
@@ -46,6 +50,10 @@ export interface ChangeFacts {
   readonly isDrain: boolean;
   /** The newest format that who asks to join reads; null where nobody does. */
   readonly joinerFormatMax: Format | null;
+  /** Who asks to rejoin is a witness; a server unless given. */
+  readonly isWitness?: boolean;
+  /** Whom the next format waits for; nobody unless given. */
+  readonly formatWaits?: readonly FormatWait[];
 }
 
 /** The configuration to reach, never joint; or why it is not to be reached. */
@@ -60,6 +68,7 @@ interface Draft {
   readonly promote: boolean;
   /** A learner that gave its vote away for a while. */
   readonly drained: boolean;
+  readonly isWitness?: true;
 }
 
 type Drafts = Map<NodeId, Draft>;
@@ -74,6 +83,8 @@ export function planChange(
   if (joinerFormatMax !== null && joinerFormatMax < current.format) {
     return { target: null, refusal: tooOld(changes, joinerFormatMax, current.format) };
   }
+  const noWitness = checkWitness(current, changes, facts);
+  if (noWitness !== null) return { target: null, refusal: noWitness };
   const drafts = draftsOf(current);
   const seen = new Set<NodeId>();
   for (const change of changes) {
@@ -83,7 +94,10 @@ export function planChange(
     if (refusal !== null) return { target: null, refusal };
     seen.add(change.id);
   }
-  const target = configurationOf(drafts, current);
+  const isWitnessReady = current.witness !== undefined && facts.isCaughtUp(current.witness) &&
+    drafts.get(current.witness)?.member.instanceId ===
+      memberOf(current, current.witness)?.instanceId;
+  const target = configurationOf(drafts, current, isWitnessReady);
   const refusal = changes.length === 0
     ? invalid("Cannot change the members: want at least one change")
     : checkAddressKnown(current, changes) ?? checkTarget(target) ??
@@ -102,19 +116,43 @@ export function isSame(a: Configuration, b: Configuration): boolean {
   const lists = (one: Configuration) => [one.voters, one.votersOld, one.learners];
   return lists(a).every((list, i) => isSameMembers(list, lists(b)[i]!)) &&
     isSameIds(a.promotions, b.promotions) && isSameIds(a.drained, b.drained) &&
-    a.format === b.format;
+    a.format === b.format && a.witness === b.witness;
+}
+
+/** The first entry of a change of voters. A witness that leaves is one until the second. */
+export function jointOf(current: Configuration, target: Configuration): Configuration {
+  const votersOld = current.voters;
+  const witness = target.witness ?? votersOld.find(({ id }) => id === current.witness)?.id;
+  return { ...target, votersOld, ...(witness !== undefined && { witness }) };
+}
+
+/** The second entry of a change of voters. */
+export function withoutJoint({ witness, ...joint }: Configuration): Configuration {
+  const alone = { ...joint, votersOld: [] };
+  return witness !== undefined && memberOf(alone, witness) !== null ? { ...alone, witness } : alone;
+}
+
+/** The configuration in which these voters are learners until they have caught up. */
+export function withoutVotes(current: Configuration, ids: readonly NodeId[]): Configuration {
+  const drafts = draftsOf(current);
+  for (const id of ids) drafts.set(id, { ...drafts.get(id)!, voter: false, promote: true });
+  return configurationOf(drafts, current, false);
 }
 
 /** The configuration in which these learners have become voters. */
-export function withPromoted(current: Configuration, ids: readonly NodeId[]): Configuration {
+export function withPromoted(
+  current: Configuration,
+  ids: readonly NodeId[],
+  isWitnessReady = false,
+): Configuration {
   const drafts = draftsOf(current);
   for (const id of ids) {
     drafts.set(id, { ...drafts.get(id)!, voter: true, promote: false });
   }
-  return configurationOf(drafts, current);
+  return configurationOf(drafts, current, isWitnessReady);
 }
 
-function draftsOf({ voters, learners, promotions, drained }: Configuration): Drafts {
+function draftsOf({ voters, learners, promotions, drained, witness }: Configuration): Drafts {
   const drafts: Drafts = new Map();
   for (const member of voters) {
     drafts.set(member.id, { member, voter: true, promote: false, drained: false });
@@ -124,14 +162,30 @@ function draftsOf({ voters, learners, promotions, drained }: Configuration): Dra
     const promote = promotions.includes(id);
     drafts.set(id, { member, voter: false, promote, drained: drained.includes(id) });
   }
+  if (witness !== undefined) drafts.set(witness, { ...drafts.get(witness)!, isWitness: true });
   return drafts;
 }
 
-function configurationOf(drafts: Drafts, current: Configuration): Configuration {
-  const all = [...drafts.values()].sort((a, b) => a.member.id - b.member.id);
+/**
+ * The configuration of these members. A witness has a vote exactly while the voting servers are
+ * even (witness.ts, rule 9); one that has none gets it only when it knows that it is a member.
+ */
+function configurationOf(
+  drafts: Drafts,
+  { witness: _, ...current }: Configuration,
+  isWitnessReady: boolean,
+): Configuration {
+  const sorted = [...drafts.values()].sort((a, b) => a.member.id - b.member.id);
+  const serverCount = sorted.filter(({ voter, isWitness }) => voter && !isWitness).length;
+  const isEven = serverCount > 0 && serverCount % 2 === 0;
+  const all = sorted.map((draft) =>
+    draft.isWitness ? { ...draft, voter: isEven && (draft.voter || isWitnessReady) } : draft
+  );
+  const witness = all.find(({ isWitness }) => isWitness)?.member.id;
   return {
     // Format and version stay.
     ...current,
+    ...(witness !== undefined && { witness }),
     voters: all.filter(({ voter }) => voter).map(({ member }) => member),
     votersOld: [],
     learners: all.filter(({ voter }) => !voter).map(({ member }) => member),
@@ -151,7 +205,9 @@ function apply(drafts: Drafts, change: MemberChange, facts: ChangeFacts): Change
     const since = `index ${facts.joinIndex}`;
     return refuse("not_found", `Node ${id} was a member from ${since} on, and was removed since`);
   }
-  if (action === "add" || action === "addLearner") return add(drafts, change, facts);
+  if (action === "add" || action === "addLearner" || action === "addWitness") {
+    return add(drafts, change, facts);
+  }
   if (known === undefined) {
     const members = [...drafts.keys()].sort((a, b) => a - b).join(", ");
     return refuse("not_found", `Node ${id} is no member: the members are ${members}`);
@@ -164,6 +220,8 @@ function apply(drafts: Drafts, change: MemberChange, facts: ChangeFacts): Change
       return null;
     }
     case "demote": {
+      // The witness steps in when one of two servers stops: without its vote nobody could.
+      if (facts.isDrain && known.voter && isPairWithWitness(drafts)) return null;
       // A learner that never had a vote has none to get back.
       const drained = facts.isDrain && (known.voter || known.promote || known.drained);
       drafts.set(id, { member, voter: false, promote: false, drained });
@@ -180,6 +238,54 @@ function apply(drafts: Drafts, change: MemberChange, facts: ChangeFacts): Change
   }
 }
 
+function isPairWithWitness(drafts: Drafts): boolean {
+  const voters = [...drafts.values()].filter(({ voter }) => voter);
+  return voters.length === 3 && voters.some(({ isWitness }) => isWitness);
+}
+
+/** A cluster has one witness at most, and a member stays what it is. */
+function checkWitness(
+  current: Configuration,
+  changes: readonly MemberChange[],
+  facts: ChangeFacts,
+): ChangeRefusal | null {
+  let { witness } = current;
+  for (const { action, id } of changes) {
+    const isMember = memberOf(current, id) !== null;
+    const asWitness = action === "addWitness" || (action === "rejoin" && facts.isWitness === true);
+    if (id === current.witness && (action === "promote" || action === "demote")) {
+      return invalid(
+        `Cannot ${action} node ${id} as it is the witness: it has a vote by itself while the ` +
+          "voting servers are even",
+      );
+    }
+    const isComing = action.startsWith("add") || action === "rejoin";
+    if (isComing && isMember && asWitness !== (id === current.witness)) {
+      const [is, wanted] = asWitness ? ["a server", "a witness"] : ["the witness", "a server"];
+      const message =
+        `Cannot make node ${id} ${wanted} as it is ${is}: remove it first, or take another id`;
+      return refuse("refused", message);
+    }
+    if (action !== "addWitness" || isMember || facts.joinIndex > 0) continue;
+    if (witness !== undefined) {
+      const message =
+        `Cannot add node ${id} as a witness as node ${witness} is one: remove that first`;
+      return refuse("refused", message);
+    }
+    if (current.format < WITNESS_FORMAT) return witnessTooEarly(facts.formatWaits ?? []);
+    witness = id;
+  }
+  return null;
+}
+
+function witnessTooEarly(waits: readonly FormatWait[]): ChangeRefusal {
+  const whom = waits.map(({ id, reason }) => `; node ${id}: ${reason}`).join("");
+  return refuse(
+    "in_progress",
+    `Cannot add a witness before the cluster has format ${WITNESS_FORMAT}${whom}`,
+  );
+}
+
 /** A new learner; or a known member says which data directory holds its id, and where it is. */
 function add(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRefusal | null {
   const { action, id, address, instanceId } = change;
@@ -187,7 +293,14 @@ function add(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRe
   if (known === undefined) {
     const promote = action === "add";
     const member = { id, address, instanceId };
-    drafts.set(id, { member, voter: false, promote, drained: false });
+    const isWitness = action === "addWitness";
+    drafts.set(id, {
+      member,
+      voter: false,
+      promote,
+      drained: false,
+      ...(isWitness && { isWitness }),
+    });
     return null;
   }
   const { member } = known;
@@ -268,9 +381,10 @@ function rejoin(
     );
   }
   drafts.set(id, {
+    ...known,
     member: { id, address, instanceId },
     voter: false,
-    promote: voter || promote || drained,
+    promote: !known.isWitness && (voter || promote || drained),
     drained: false,
   });
   return null;

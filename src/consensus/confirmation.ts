@@ -158,7 +158,7 @@ export function failReads(state: ConsensusState): void {
 }
 
 function addLeaderRead(state: ConsensusState, read: LeaderRead): void {
-  if (state.reads.waiting.length >= READS_WAITING_MAX) {
+  if (state.isWitness || state.reads.waiting.length >= READS_WAITING_MAX) {
     answer(state, read, null);
     return;
   }
@@ -183,7 +183,7 @@ function answer(
  * asked nobody to lead in its place, and a round has been promised under the latest configuration.
  */
 export function mayUseLease(state: ConsensusState): boolean {
-  return state.committedInTerm && state.transfer === null && !state.leaseVoid &&
+  return state.committedInTerm && state.transfer === null && !state.leaseVoid && !state.isWitness &&
     state.leaseConfigurationIndex === state.membership.latest.index &&
     state.promisedRound >= state.leaseFirstRound;
 }

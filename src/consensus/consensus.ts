@@ -105,6 +105,8 @@ export interface ConsensusStatus {
   readonly formatWaits: readonly FormatWait[];
   /** Whose disk is full: this node's, and at a leader those of the others. */
   readonly withoutRoom: readonly NodeId[];
+  /** At a leader whose cluster has a witness: how that is; left out elsewhere. */
+  readonly witness?: { readonly isCalled: boolean; readonly isFull: boolean };
 }
 
 /** Who belongs to the cluster, as one node knows it. */
@@ -139,6 +141,11 @@ export class Consensus {
   /** The id of this node. */
   get nodeId(): NodeId {
     return this.#state.nodeId;
+  }
+
+  /** Whether this node is a witness: see witness.ts. */
+  get isWitness(): boolean {
+    return this.#state.isWitness;
   }
 
   /** Whether this node leads. */
@@ -195,6 +202,7 @@ export class Consensus {
     let index = appliableIndex;
     for (const progress of followers.values()) {
       if (!progress.isUp || progress.mode === "probe" || progress.leavingIndex !== null) continue;
+      if (progress.witness !== null) continue;
       // One that installs a snapshot goes on behind it, and that is not below the base.
       index = Math.min(index, progress.mode === "snapshot" ? 0 : progress.matchIndex);
     }
@@ -269,7 +277,10 @@ export class Consensus {
   /** What people and tests may know. */
   status(): ConsensusStatus {
     const state = this.#state;
+    const witness = state.progress.get(this.configuration.witness ?? 0);
     return {
+      ...(witness?.witness &&
+        { witness: { isCalled: witness.witness.isCalled, isFull: witness.storageFull } }),
       nodeId: state.nodeId,
       role: state.role,
       term: state.currentTerm,

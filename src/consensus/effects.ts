@@ -66,6 +66,15 @@ export interface SendSnapshot {
   readonly session: number;
 }
 
+/**
+ * A base is to be sent to a witness: one InstallSnapshot, with a header and no state. The driver
+ * gives it a log time no earlier than that of its entry. Nothing is stepped for it: the next
+ * heartbeat repeats one that is lost.
+ */
+export interface SendBase extends SendSnapshot {
+  readonly base: Omit<SnapshotSummary, "snapshotId">;
+}
+
 /** A chunk of a snapshot to store; the driver answers with what it has stored. */
 export interface SnapshotChunk {
   readonly from: NodeId;
@@ -90,7 +99,8 @@ export type LogChange =
 export type Send =
   | { readonly type: "message"; readonly to: NodeId; readonly message: Message }
   | ({ readonly type: "entries" } & SendEntries)
-  | ({ readonly type: "snapshot" } & SendSnapshot);
+  | ({ readonly type: "snapshot" } & SendSnapshot)
+  | ({ readonly type: "base" } & SendBase);
 
 /** The outcome of a `readIndex` input. */
 export type ReadOutcome =
@@ -109,6 +119,7 @@ export interface Refusal {
 export type TransferFailure =
   | "not_leader"
   | "not_a_voter"
+  | "is_witness"
   | "no_other_voter"
   /** It is not connected, or has not answered for an election timeout. */
   | "target_down"

@@ -12,6 +12,7 @@ import { hasQuorum, voteResult } from "./quorum.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate, tell } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
 import { handOverForRoom } from "./unfit_to_lead.ts";
+import { checkWitnessRest } from "./witness_replication.ts";
 
 /** No leader was heard for an election timeout, or an election came to nothing. */
 export function stepElectionTimer(state: ConsensusState): void {
@@ -71,6 +72,8 @@ export function stepPeerReached(state: ConsensusState, peer: NodeId): void {
 export function stepSuccessionTimer(state: ConsensusState): void {
   const { role, leaderId, goneLeaderId, votedFor, nodeId } = state;
   if (role === "leader" || (leaderId !== null && leaderId !== goneLeaderId)) return;
+  // It would only hand over to one of those who stand now.
+  if (state.isWitness) return;
   const hasSeconded = !state.isUntold && ![0, nodeId, goneLeaderId].includes(votedFor);
   if (hasSeconded || state.promised || state.storageStalled || !state.mayCampaign) return;
   const isRefused = [...state.votes.values()].includes(false);
@@ -122,7 +125,11 @@ export function stepQuorumTimer(state: ConsensusState): void {
     return;
   }
   dropLeavers(state);
-  for (const progress of state.progress.values()) progress.checked();
+  for (const progress of state.progress.values()) {
+    progress.checked();
+    if (progress.witness !== null) checkWitnessRest(state, progress.witness);
+  }
+  state.mayWaitUnasked = true;
   state.roundTarget = state.log.lastIndex;
   maybePromote(state);
   maybeRaiseFormat(state);

@@ -5,8 +5,8 @@
  * @module
  */
 import type { Index, Member, NodeId } from "../types.ts";
-import { Progress } from "./progress.ts";
-import { allMembers } from "./quorum.ts";
+import { Progress, WitnessDuty } from "./progress.ts";
+import { allMembers, isVoter, memberOf } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
 /**
@@ -26,13 +26,21 @@ export function followConfiguration(state: ConsensusState, nextIndex: Index): vo
       // Who comes back, or on another data directory, is a new follower: what was known is void.
       const session = state.membership.sessionOf(id);
       if (state.progress.get(id)?.session !== session) {
-        state.progress.set(id, new Progress(nextIndex, session));
+        state.progress.set(id, new Progress(nextIndex, session, dutyOf(state, id, nextIndex)));
       }
       if (members.has(id)) continue;
       state.progress.get(id)!.leavingIndex ??= latest.index;
       state.leavers.set(id, member);
     }
   }
+}
+
+/** A new leader calls the witness: it cannot know whether the servers are there. */
+function dutyOf(state: ConsensusState, id: NodeId, nextIndex: Index): WitnessDuty | null {
+  const { held, latest } = state.membership;
+  const last = held.findLast(({ configuration }) => memberOf(configuration, id) !== null);
+  if (last?.configuration.witness !== id) return null;
+  return new WitnessDuty(nextIndex, isVoter(latest.configuration, id));
 }
 
 /** At a quorum check: forgets those who left, once they were told or were not there to be told. */
@@ -49,6 +57,13 @@ export function dropLeavers(state: ConsensusState): void {
 export function dropLeaver(state: ConsensusState, id: NodeId): void {
   const leavingIndex = state.progress.get(id)?.leavingIndex ?? null;
   if (leavingIndex !== null && state.commitIndex >= leavingIndex) drop(state, id);
+}
+
+/** At a leader: how far a member is known to have its log, durably. */
+export function storedIndex(state: ConsensusState, id: NodeId): Index {
+  // The leader counts itself as far as its own log is durable, no further.
+  if (id === state.nodeId) return state.log.durableIndex;
+  return state.progress.get(id)?.matchIndex ?? 0;
 }
 
 /** Everybody to whom this node may have something to say, by what its log knows. */

@@ -93,6 +93,8 @@ export type Input =
     readonly formatMax?: Format;
     /** With demote: the members are drained, and listed as such. */
     readonly isDrain?: boolean;
+    /** With rejoin: the data directory is that of a witness. */
+    readonly isWitness?: boolean;
     /** Whom this node has no connection to, at their present address: down, whatever they say. */
     readonly unconnected?: readonly NodeId[];
     /** Who was found to answer at the new address just now. */

@@ -33,6 +33,7 @@ export function receiveInstallSnapshotRequest(
     return;
   }
   followLeader(state, from, request);
+  // Judged before anything is stored: a witness would begin its log at a stored base after a crash.
   if (!holds(state, request)) {
     state.outbox.record.snapshotChunks.push({ from, request });
     return;
@@ -104,6 +105,7 @@ export function stepSnapshotEnded(
 
 /** The driver removed entries that a snapshot covers. */
 export function stepCompacted(state: ConsensusState, index: Index): void {
+  assert(!state.isWitness, () => `a witness compacts its log up to ${index}`);
   // A snapshot may have replaced the log meanwhile.
   if (index <= state.log.baseIndex) return;
   assert(
@@ -143,7 +145,7 @@ function replaceLog(state: ConsensusState, snapshot: SnapshotSummary, source: un
     configurationIndex <= lastIncludedIndex,
     () => `the configuration at ${configurationIndex} is not covered by ${lastIncludedIndex}`,
   );
-  state.restoringIndex = lastIncludedIndex;
+  if (!state.isWitness) state.restoringIndex = lastIncludedIndex;
   state.log.reset(lastIncludedIndex, lastIncludedTerm);
   state.membership.reset({ index: configurationIndex, configuration });
   state.membership.committed(lastIncludedIndex);

@@ -80,6 +80,13 @@ export function checkDelta(before: Observed, state: ConsensusState): void {
   );
   // What a snapshot covers stays covered.
   assert(state.log.baseIndex >= before.baseIndex, () => `the base fell to ${state.log.baseIndex}`);
+  // A witness drops nothing that it holds, but for a base that it lacked.
+  const { baseIndex, lastIndex } = state.log;
+  assert(
+    !state.isWitness || baseIndex === before.baseIndex ||
+      (baseIndex === lastIndex && baseIndex > before.commitIndex),
+    () => `the base of a witness rose to ${baseIndex}, its log ended at ${before.lastIndex}`,
+  );
   if (state.currentTerm !== before.currentTerm) return;
   // A vote, once given, stays for the term (§5.2).
   assert(
@@ -113,7 +120,8 @@ function checkLeader(state: ConsensusState): void {
     );
     // A follower that needs entries which are compacted gets a snapshot, and no other does.
     assert(
-      (progress.mode === "snapshot") === (progress.nextIndex <= state.log.baseIndex),
+      progress.mode === "rest" ||
+        (progress.mode === "snapshot") === (progress.nextIndex <= state.log.baseIndex),
       () => `${id} is in ${progress.mode}, next ${progress.nextIndex}, base ${state.log.baseIndex}`,
     );
   }

@@ -13,6 +13,7 @@ import { assert } from "../assert.ts";
 import type { NodeId } from "../types.ts";
 import type { TransferFailure } from "./effects.ts";
 import type { Input } from "./input.ts";
+import { votingServers } from "./quorum.ts";
 import type { ConsensusState, Transfer } from "./state.ts";
 
 /** Somebody wants another leader: `target`, or with null the voter that is furthest. */
@@ -21,7 +22,7 @@ export function stepTransferLeadership(
   input: Input & { readonly type: "transferLeadership" },
 ): void {
   const { source } = input;
-  if (state.role !== "leader") return refuse(state, source, "not_leader");
+  if (state.role !== "leader" || state.isWitness) return refuse(state, source, "not_leader");
   if (input.target === state.nodeId) {
     const { currentTerm: term, nodeId: leaderId } = state;
     state.outbox.record.transfers.push({ source, failure: null, leaderId, term });
@@ -29,6 +30,8 @@ export function stepTransferLeadership(
   }
   const target = input.target ?? furthestVoter(state);
   if (target === null) return refuse(state, source, "no_other_voter");
+  const { witness } = state.membership.latest.configuration;
+  if (target === witness) return refuse(state, source, "is_witness");
   if (!isVoterToBe(state, target)) return refuse(state, source, "not_a_voter");
   // Nobody could take over, and meanwhile nothing would be written.
   if (state.progress.get(target)?.isDown ?? false) return refuse(state, source, "target_down");
@@ -99,11 +102,11 @@ export function failTransfer(state: ConsensusState, failure: TransferFailure): v
 
 /**
  * The voter whose log is known to be furthest: those before others that answered of late, and among
- * them those whose disk is not full; null where there is no other voter.
+ * them those whose disk is not full; null where there is no other voter but a witness.
  */
 export function furthestVoter(state: ConsensusState): NodeId | null {
   let best: { readonly id: NodeId; readonly fitness: number; readonly match: number } | null = null;
-  for (const { id } of state.membership.latest.configuration.voters) {
+  for (const { id } of votingServers(state.membership.latest.configuration)) {
     const progress = state.progress.get(id);
     if (progress === undefined) continue;
     const { isUp, storageFull, matchIndex: match } = progress;

@@ -7,20 +7,34 @@
  * found the first one in its log; nothing can refuse it. Any set of changes is one change in this
  * way, so replacing a node never passes through a smaller cluster.
  *
+ * Where a witness is among the new voters, a majority of them without it must have all that is
+ * committed (witness.ts, rule 7). Under load a server may always be one batch behind, so the commit
+ * index waits for it, a heartbeat at most.
+ *
  * Between changes the cluster gets its next format or version, where every member is ready for it.
  *
  * @module
  */
 import { assert } from "../assert.ts";
 import type { Configuration, Index, NodeId } from "../types.ts";
-import { hasSameVoters, isSame, planChange, withPromoted } from "./configuration_change.ts";
+import {
+  hasSameVoters,
+  isSame,
+  jointOf,
+  planChange,
+  withoutJoint,
+  withoutVotes,
+  withPromoted,
+} from "./configuration_change.ts";
 import type { ChangeRefusal } from "./effects.ts";
+import { storedIndex } from "./followers.ts";
+import { formatWaits } from "./format_switch.ts";
 import type { Input } from "./input.ts";
 import { sendTimeoutNow } from "./leadership_transfer.ts";
 import { appendConfiguration } from "./own_entries.ts";
-import { isVoter, memberOf } from "./quorum.ts";
-import { becomeFollower } from "./role.ts";
-import type { ConsensusState } from "./state.ts";
+import { hasQuorumOfServers, isVoter, memberOf, votingServers } from "./quorum.ts";
+import { becomeFollower, NOT_LEADER, refuseWaitingChange } from "./role.ts";
+import type { ConsensusState, WaitingChange } from "./state.ts";
 import { raise } from "./version_switch.ts";
 
 /** Somebody wants the members changed. */
@@ -45,6 +59,8 @@ export function stepChangeMembership(
     force: input.force,
     isDrain: input.isDrain ?? false,
     joinerFormatMax: input.formatMax ?? null,
+    isWitness: input.isWitness ?? false,
+    formatWaits: formatWaits(state),
   });
   if (plan.target === null) {
     state.outbox.record.changes.push({ source, type: "refused", refusal: plan.refusal });
@@ -52,20 +68,67 @@ export function stepChangeMembership(
     // A request that was carried out before, and came once more.
     state.outbox.record.changes.push({ source, type: "done", configurationIndex: latest.index });
   } else {
-    state.change = { source, index: begin(state, plan.target) };
+    attempt(state, { target: plan.target, asker: { source } });
   }
+}
+
+/** Begins a change, or has it wait for servers that are about to have what is committed. */
+function attempt(state: ConsensusState, change: WaitingChange): void {
+  const { target, asker } = change;
+  state.waitingChange = change;
+  if (beginWaitingChange(state)) return;
+  const keepUp = hasQuorumOfServers(target, (id) => id === state.nodeId || keepsUp(state, id));
+  if (!keepUp || (asker === null && !state.mayWaitUnasked)) {
+    return refuseWaitingChange(state, serversBehind(state, target));
+  }
+  state.heartbeatDue = true;
+  state.outbox.arm("heartbeat");
+}
+
+/** Begins the change that waits, if it may; returns whether nothing waits any more. */
+export function beginWaitingChange(state: ConsensusState): boolean {
+  const { target, asker } = state.waitingChange!;
+  const isBacked = !target.voters.some(({ id }) => id === target.witness) ||
+    hasSameVoters(state.membership.latest.configuration, target) ||
+    hasQuorumOfServers(target, (id) => storedIndex(state, id) >= state.commitIndex);
+  if (!isBacked) return false;
+  state.waitingChange = null;
+  const index = begin(state, target);
+  if (asker !== null) state.change = { source: asker.source, index };
+  return true;
+}
+
+/** A heartbeat has passed: writes wait no longer. */
+export function giveUpWaitingChange(state: ConsensusState): void {
+  state.mayWaitUnasked = false;
+  refuseWaitingChange(state, serversBehind(state, state.waitingChange!.target));
+}
+
+function serversBehind(state: ConsensusState, target: Configuration): ChangeRefusal {
+  const behind = votingServers(target).map(({ id }) => id)
+    .filter((id) => storedIndex(state, id) < state.commitIndex);
+  const isDown = behind.some((id) => state.progress.get(id)?.isDown ?? false);
+  return {
+    reason: isDown ? "refused" : "in_progress",
+    message: `Cannot change the voters as node ${behind.join(", ")} lacks committed entries, and ` +
+      `would be a quorum with the witness: ${
+        isDown ? "start it first" : "try again when it has caught up"
+      }`,
+    why: [],
+  };
 }
 
 /** The leader's commit index has grown: goes on with the change under way. */
 export function advanceMembership(state: ConsensusState): void {
   assert(state.role === "leader", () => `a ${state.role} changes no members`);
   const { latest } = state.membership;
-  if (latest.index > state.commitIndex) return;
+  // A witness leaves it to the next leader.
+  if (latest.index > state.commitIndex || state.isWitness) return;
   const { configuration } = latest;
   if (configuration.votersOld.length > 0) {
     // "Once C_old,new has been committed … it is now safe for the leader to create a log entry
     // describing C_new and replicate it to the cluster (§6)."
-    const index = append(state, { ...configuration, votersOld: [] });
+    const index = append(state, withoutJoint(configuration));
     if (state.change !== null) state.change = { source: state.change.source, index };
     return;
   }
@@ -82,9 +145,22 @@ export function advanceMembership(state: ConsensusState): void {
 /** Makes learners voters that are to become so and have caught up. */
 export function maybePromote(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
-  if (configuration.promotions.length === 0 || refusalOfTheMoment(state) !== null) return;
-  const ready = configuration.promotions.filter((id) => isCaughtUp(state, id));
-  if (ready.length > 0) begin(state, withPromoted(configuration, ready));
+  const { promotions, witness, voters } = configuration;
+  // Beside an even number of servers a witness with a vote makes the voters odd.
+  const isWitnessDue = witness !== undefined && voters.length % 2 === 0;
+  if ((promotions.length === 0 && !isWitnessDue) || refusalOfTheMoment(state) !== null) return;
+  const ready = promotions.filter((id) => isCaughtUp(state, id));
+  const isWitnessReady = witness !== undefined && isCaughtUp(state, witness);
+  if (ready.length === 0 && !(isWitnessDue && isWitnessReady)) return;
+  attempt(state, { target: withPromoted(configuration, ready, isWitnessReady), asker: null });
+}
+
+/** Takes the votes of the servers that are away, until they have caught up. */
+export function takeVotes(state: ConsensusState, isAway: (id: NodeId) => boolean): void {
+  if (refusalOfTheMoment(state) !== null) return;
+  const { configuration } = state.membership.latest;
+  const away = votingServers(configuration).map(({ id }) => id).filter(isAway);
+  attempt(state, { target: withoutVotes(configuration, away), asker: null });
 }
 
 /** Gives the cluster its next format or version where every member is ready for it. */
@@ -94,10 +170,8 @@ export function maybeRaiseFormat(state: ConsensusState): void {
 
 /** Why no change may begin now, whatever it is; null where one may. */
 function refusalOfTheMoment(state: ConsensusState): ChangeRefusal | null {
-  if (state.role !== "leader") {
-    return { reason: "not_leader", message: "This node does not lead", why: [] };
-  }
-  if (state.membership.isChanging) {
+  if (state.role !== "leader" || state.isWitness) return NOT_LEADER;
+  if (state.membership.isChanging || state.waitingChange !== null) {
     const message = "Another change of the members is under way: try again when it is done";
     return { reason: "in_progress", message, why: [] };
   }
@@ -117,8 +191,7 @@ function begin(state: ConsensusState, target: Configuration): Index {
   assert(!state.membership.isChanging, "two changes of the members at once");
   assert(state.committedInTerm, () => `nothing is committed in term ${state.currentTerm}`);
   const current = state.membership.latest.configuration;
-  const votersOld = hasSameVoters(current, target) ? [] : current.voters;
-  return append(state, { ...target, votersOld });
+  return append(state, hasSameVoters(current, target) ? target : jointOf(current, target));
 }
 
 /** Appends a configuration that changes somebody's part. */
@@ -138,7 +211,7 @@ function append(state: ConsensusState, configuration: Configuration): Index {
  */
 function handOver(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
-  const successor = configuration.voters.find(({ id }) =>
+  const successor = votingServers(configuration).find(({ id }) =>
     isUp(state, id) && state.progress.get(id)?.matchIndex === state.log.lastIndex
   );
   if (successor !== undefined) sendTimeoutNow(state, successor.id);
@@ -152,12 +225,18 @@ function isUp(state: ConsensusState, id: NodeId): boolean {
 /**
  * A learner keeps up if it has got, within one election timeout, all that there was at its start:
  * a round of dissertation §4.2.1. It must know that it is a member, too: until then it would have
- * to ask again after a crash, and as a voter it may be the one without whom nobody can answer.
+ * to ask again after a crash, and as a voter it may be the one without whom nobody can answer. A
+ * witness at rest gets nothing else than that.
  */
 function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
   const progress = state.progress.get(id);
   if (progress === undefined || progress.leavingIndex !== null || !progress.isUp) return false;
   // A place that no data directory has taken yet: whoever answers there may answer for another.
   if (memberOf(state.membership.latest.configuration, id)?.instanceId === "") return false;
-  return progress.matchIndex >= Math.max(state.roundTarget, state.membership.latest.index);
+  return progress.matchIndex >= state.membership.latest.index &&
+    (progress.witness !== null || keepsUp(state, id));
+}
+
+function keepsUp(state: ConsensusState, id: NodeId): boolean {
+  return isUp(state, id) && storedIndex(state, id) >= state.roundTarget;
 }

@@ -44,7 +44,7 @@ export function stepPropose(state: ConsensusState, proposal: Proposal): void {
 
 /** Why a proposal cannot be taken now, or null. */
 function refusalOf(state: ConsensusState, { kind, bytes }: Proposal): Refusal["reason"] | null {
-  if (state.role !== "leader") return "not_leader";
+  if (state.role !== "leader" || state.isWitness) return "not_leader";
   if (state.transfer !== null) return "transferring";
   // A tick is as small as an entry can be, and what is due must not wait for somebody's disk.
   if (kind === EntryKind.command && lacksRoom(state)) return "no_room";
@@ -67,7 +67,7 @@ function lacksRoom(state: ConsensusState): boolean {
 }
 
 function isFull(state: ConsensusState, id: NodeId): boolean {
-  return state.progress.get(id)?.storageFull ?? false;
+  return state.progress.get(id)?.lacksRoom ?? false;
 }
 
 /** Appends `count` entries of one kind in the current term, and returns the index of the last. */

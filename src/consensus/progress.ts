@@ -11,9 +11,33 @@ import type { Index } from "../types.ts";
 /**
  * `probe`: where the logs agree is not known; one message at a time. `replicate`: known; messages
  * are sent without waiting for answers, as far as the window allows. `snapshot`: the follower needs
- * entries that were compacted; it gets the newest snapshot, and heartbeats.
+ * entries that were compacted; it gets the newest snapshot, and heartbeats. `rest`: a witness gets
+ * heartbeats and bases alone.
  */
-type ProgressMode = "probe" | "replicate" | "snapshot";
+type ProgressMode = "probe" | "replicate" | "snapshot" | "rest";
+
+/** What a leader wants of a witness: see witness_replication.ts. */
+export class WitnessDuty {
+  /** It is to store entries. */
+  isCalled: boolean;
+  /** The servers alone were no quorum at some heartbeat since the last quorum check. */
+  wasNeeded = false;
+  /** It gets a base once this entry is committed, unless it is known to have it. */
+  wantedIndex: Index;
+  /** The base that was sent since the last heartbeat; 0 for none. */
+  sentIndex: Index = 0;
+  /** Where the leader's log ended at the last heartbeat, and at the last quorum check but one. */
+  heartbeatIndex: Index = 0;
+  checkedIndex: Index = 0;
+  /** At rest it hears the heartbeats of the timer, and none that reads bring about. */
+  isHeartbeatDue = true;
+
+  /** One that is not called is to get the base of `nextIndex`, the leader's next entry. */
+  constructor(nextIndex: Index, isCalled: boolean) {
+    this.isCalled = isCalled;
+    this.wantedIndex = isCalled ? 0 : nextIndex;
+  }
+}
 
 /** The leader's view of one follower. */
 export class Progress {
@@ -65,16 +89,24 @@ export class Progress {
   snapshotSending = false;
   /** In `snapshot`: the last attempt came to nothing; the next heartbeat starts another. */
   snapshotPaused = false;
+  /** Null for a server. */
+  readonly witness: WitnessDuty | null;
 
   /** Creates the view of a new leader, which starts at its own end (Figure 2). */
-  constructor(nextIndex: Index, session: number) {
+  constructor(nextIndex: Index, session: number, witness: WitnessDuty | null = null) {
+    this.witness = witness;
     this.nextIndex = nextIndex;
     this.session = session;
   }
 
+  /** Whether it is served by entries, and not by a snapshot or a base. */
+  get takesEntries(): boolean {
+    return this.mode === "probe" || this.mode === "replicate";
+  }
+
   /** Whether entries may be sent now. */
   get ready(): boolean {
-    if (this.sending || this.mode === "snapshot") return false;
+    if (this.sending || !this.takesEntries) return false;
     if (this.mode === "probe") return !this.#isAsked && !this.probeUnanswered;
     return !this.inflights.full;
   }
@@ -104,11 +136,18 @@ export class Progress {
 
   /**
    * Whether all that an acceptance would tell is that it is there: it acknowledged everything up to
-   * `lastIndex`, and neither leaves nor lacks room.
+   * `lastIndex` or is at rest, and neither leaves nor lacks room.
    */
   isSettled(lastIndex: Index): boolean {
-    return this.mode === "replicate" && this.matchIndex === lastIndex && this.isUp &&
-      this.leavingIndex === null && !this.storageFull;
+    const lacksNothing = this.mode === "replicate"
+      ? this.matchIndex === lastIndex
+      : this.witness?.isCalled === false;
+    return lacksNothing && this.isUp && this.leavingIndex === null && !this.storageFull;
+  }
+
+  /** Whether it can store no more. A witness that says so still stores what comes. */
+  get lacksRoom(): boolean {
+    return this.storageFull && this.witness === null;
   }
 
   /** Notes that it answered. */
@@ -155,6 +194,7 @@ export class Progress {
     this.nextIndex = Math.max(this.nextIndex, this.matchIndex + 1);
     this.inflights.freeTo(this.matchIndex);
     this.probeUnanswered = false;
+    if (this.mode === "rest") return;
     if (this.nextIndex <= baseIndex) this.needSnapshot();
     else this.mode = "replicate";
   }
@@ -203,8 +243,15 @@ export class Progress {
     return true;
   }
 
-  /** The follower needs entries that were compacted: only a snapshot helps it. */
+  /** A witness is sent no entries until further notice. */
+  rest(): void {
+    assert(this.witness !== null, "a server does not rest");
+    if (this.mode !== "rest") this.#startAnew("rest", this.matchIndex + 1);
+  }
+
+  /** The follower needs entries that were compacted: only a snapshot helps it, or a base. */
   needSnapshot(): void {
+    if (this.witness !== null) return this.rest();
     if (this.mode === "snapshot") return;
     this.#startAnew("snapshot", this.matchIndex + 1);
     this.snapshotPaused = false;

@@ -54,6 +54,19 @@ export function quorumIndex(
   return Math.min(...indexes);
 }
 
+/** Whether a quorum fulfils `test` without the witness. */
+export function hasQuorumOfServers(
+  configuration: Configuration,
+  test: (id: NodeId) => boolean,
+): boolean {
+  return hasQuorum(configuration, (id) => id !== configuration.witness && test(id));
+}
+
+/** The voters that are to stay so, but for the witness. */
+export function votingServers({ voters, witness }: Configuration): Member[] {
+  return voters.filter(({ id }) => id !== witness);
+}
+
 /** Whether `id` has a vote. */
 export function isVoter(configuration: Configuration, id: NodeId): boolean {
   return halves(configuration).some((voters) =>

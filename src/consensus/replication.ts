@@ -9,11 +9,19 @@ import { maybeCommit } from "./commit.ts";
 import { failReads, roundAnswered, startAgeProof, startRound } from "./confirmation.ts";
 import { dropLeaver } from "./followers.ts";
 import { advanceTransfer } from "./leadership_transfer.ts";
-import { maybePromote } from "./membership_change.ts";
+import { giveUpWaitingChange, maybePromote } from "./membership_change.ts";
 import type { AppendEntriesRequest, AppendEntriesResponse } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { hasQuorum } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
+import { handOverToServer } from "./witness.ts";
+import {
+  callWitnessIfNeeded,
+  checkWitnessNeed,
+  isOfWitness,
+  skipCommitted,
+  steerWitness,
+} from "./witness_replication.ts";
 
 const NOBODY: ReadonlySet<NodeId> = new Set();
 
@@ -24,25 +32,33 @@ const NOBODY: ReadonlySet<NodeId> = new Set();
 export function replicate(state: ConsensusState): void {
   if (state.role !== "leader") return;
   if (state.transfer !== null) advanceTransfer(state, state.transfer);
+  if (state.isWitness) handOverToServer(state);
   const asked = whoAnswers(state);
   for (const [to, progress] of state.progress) {
-    if (progress.snapshotReady) sendSnapshot(state, to, progress);
+    if (isOfWitness(progress)) steerWitness(state, to, progress);
+    // A witness has no snapshot: who needs one gets it from the next leader.
+    if (progress.snapshotReady && !state.isWitness) sendSnapshot(state, to, progress);
     if (progress.nextIndex <= state.log.lastIndex && progress.ready) {
       sendEntries(state, to, progress);
-    } else if (
-      state.heartbeatDue || progress.askDue ||
-      (state.commitNoticeDue && progress.commitIndexSent < state.commitIndex &&
-        progress.mode !== "snapshot")
-    ) {
+    } else if (isWordDue(state, progress)) {
       const mayBeSilent = asked !== null && !asked.has(to);
       const isNotice = mayBeSilent && progress.isSettled(state.log.lastIndex);
       progress.asked();
       progress.commitIndexSent = state.commitIndex;
       state.outbox.send(to, request(state, progress, isNotice));
     }
+    if (progress.witness !== null) progress.witness.isHeartbeatDue = false;
   }
   state.heartbeatDue = false;
   state.commitNoticeDue = false;
+}
+
+/** Whether a follower that is sent no entries now is to hear from the leader all the same. */
+function isWordDue(state: ConsensusState, progress: Progress): boolean {
+  if (progress.witness?.isCalled === false) return progress.witness.isHeartbeatDue;
+  return state.heartbeatDue || progress.askDue ||
+    (state.commitNoticeDue && progress.commitIndexSent < state.commitIndex &&
+      progress.takesEntries);
 }
 
 /**
@@ -72,9 +88,14 @@ function whoAnswers(state: ConsensusState): ReadonlySet<NodeId> | null {
  */
 export function stepHeartbeatTimer(state: ConsensusState): void {
   if (state.role !== "leader") return;
-  for (const progress of state.progress.values()) {
+  if (state.waitingChange !== null) {
+    giveUpWaitingChange(state);
+    maybeCommit(state);
+  }
+  for (const [id, progress] of state.progress) {
     progress.probeUnanswered = false;
     progress.snapshotPaused = false;
+    if (isOfWitness(progress)) checkWitnessNeed(state, id, progress);
   }
   state.heartbeatDue = true;
   state.heartbeatCount += 1;
@@ -112,6 +133,7 @@ export function stepConnectionLost(state: ConsensusState, peer: NodeId): void {
   // Nothing is proven of a new leader's followers, and most of them have nearly everything.
   progress.ask(state.log.lastIndex);
   dropLeaver(state, peer);
+  callWitnessIfNeeded(state);
 }
 
 /** A follower answered AppendEntries. */
@@ -156,8 +178,8 @@ function receiveRejection(
   progress: Progress,
   response: AppendEntriesResponse & { readonly accepted: false },
 ): void {
-  // It has to reject until the snapshot is installed.
-  if (progress.mode === "snapshot") return;
+  // It has to reject until the snapshot or the base is installed.
+  if (!progress.takesEntries) return;
   const refused = response.prevLogIndex;
   // An answer that an acknowledgement or another probe has overtaken.
   if (refused <= progress.matchIndex) return;
@@ -169,6 +191,7 @@ function receiveRejection(
     ? hint
     : state.log.lastIndexOfTermAtMost(hint, response.hintTerm);
   const agreed = Math.max(candidate, progress.matchIndex);
+  if (isOfWitness(progress) && agreed < state.commitIndex) return skipCommitted(state, progress);
   if (agreed < state.log.baseIndex) return progress.needSnapshot();
   // An entry with the same index and term is the same, as are all before it (Log Matching, §5.3).
   const isProven = agreed === progress.matchIndex ||
@@ -202,12 +225,14 @@ function request(
   isNotice: boolean,
 ): AppendEntriesRequest {
   // A follower that needs a snapshot rejects whatever comes before it, and so shows that it lives.
-  const prevLogIndex = Math.max(progress.nextIndex - 1, state.log.baseIndex);
+  // A witness at rest lacks what came since: it is asked about no entry, which any log has.
+  const isBlank = progress.mode === "rest" && progress.nextIndex <= state.log.baseIndex;
+  const prevLogIndex = isBlank ? 0 : Math.max(progress.nextIndex - 1, state.log.baseIndex);
   return {
     type: "appendEntriesRequest",
     term: state.currentTerm,
     prevLogIndex,
-    prevLogTerm: state.log.term(prevLogIndex),
+    prevLogTerm: isBlank ? 0 : state.log.term(prevLogIndex),
     leaderCommit: state.commitIndex,
     readSequence: state.reads.readSequence,
     session: progress.session,

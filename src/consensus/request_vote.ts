@@ -9,6 +9,7 @@ import { countVotes } from "./election.ts";
 import type { RequestVoteRequest, RequestVoteResponse } from "./messages.ts";
 import { becomeFollower, told } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
+import { standForNewerLog } from "./witness.ts";
 
 /** A candidate asks for this node's vote, or whether it would get it. */
 export function receiveRequestVoteRequest(
@@ -34,12 +35,15 @@ export function receiveRequestVoteRequest(
     const granted = request.term > state.currentTerm && isUpToDate(state, request) &&
       (!state.storageStalled || state.storageFull);
     answer(state, from, { granted, request });
-    return;
+  } else {
+    // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to
+    // follower (§5.1)."
+    if (request.term > state.currentTerm) becomeFollower(state, request.term, null);
+    answer(state, from, { granted: maybeGrant(state, from, request), request });
   }
-  // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to
-  // follower (§5.1)."
-  if (request.term > state.currentTerm) becomeFollower(state, request.term, null);
-  answer(state, from, { granted: maybeGrant(state, from, request), request });
+  if (state.isWitness && !hearsLeader(state) && !isUpToDate(state, request)) {
+    standForNewerLog(state);
+  }
 }
 
 /** A voter answered. */

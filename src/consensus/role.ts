@@ -7,11 +7,19 @@
 import { assert } from "../assert.ts";
 import { EntryKind, type Index, type NodeId, type Term } from "../types.ts";
 import { failReads, resetAgeProof } from "./confirmation.ts";
+import type { ChangeRefusal } from "./effects.ts";
 import { followConfiguration } from "./followers.ts";
 import { completeTransfer, failTransfer } from "./leadership_transfer.ts";
 import { appendOwn } from "./own_entries.ts";
 import type { ConsensusState } from "./state.ts";
 import { raise } from "./version_switch.ts";
+
+/** The refusal of a node that does not lead, or is a witness. */
+export const NOT_LEADER: ChangeRefusal = {
+  reason: "not_leader",
+  message: "This node does not lead",
+  why: [],
+};
 
 /**
  * Becomes a follower in `term`. A new term resets the vote; the same term must not. It never grants
@@ -89,6 +97,7 @@ export function becomeLeader(state: ConsensusState): void {
   state.leaderId = state.nodeId;
   state.leaseVoid = false;
   state.promisedRound = 0;
+  state.handedOverAt = -1;
   state.leaseConfigurationIndex = -1;
   resetAgeProof(state);
   failTransfer(state, "elected_again");
@@ -99,7 +108,7 @@ export function becomeLeader(state: ConsensusState): void {
   state.outbox.arm("heartbeat");
   state.outbox.arm("quorum");
   state.tracing?.note("BecomeLeader");
-  const index = raise(state) ?? appendNoop(state);
+  const index = (state.isWitness ? null : raise(state)) ?? appendNoop(state);
   state.termStartIndex = index;
   state.roundTarget = index;
   tell(state);
@@ -117,7 +126,8 @@ export function tell(state: ConsensusState): void {
   state.outbox.record.softState = { role, term, leaderId };
 }
 
-function appendNoop(state: ConsensusState): Index {
+/** Appends an entry that says nothing, and returns its index. */
+export function appendNoop(state: ConsensusState): Index {
   const index = appendOwn(state, { kind: EntryKind.noop, count: 1, source: null });
   state.tracing?.replicate(1);
   return index;
@@ -133,6 +143,13 @@ function forgetLeader(state: ConsensusState): void {
   failReads(state);
 }
 
+/** Ends the wait of a change, if there is one: nothing of it was appended. */
+export function refuseWaitingChange(state: ConsensusState, refusal: ChangeRefusal): void {
+  const asker = state.waitingChange?.asker ?? null;
+  state.waitingChange = null;
+  if (asker !== null) state.outbox.record.changes.push({ ...asker, type: "refused", refusal });
+}
+
 function leaveLeadership(state: ConsensusState): void {
   if (state.role !== "leader") return;
   state.progress = new Map();
@@ -142,6 +159,7 @@ function leaveLeadership(state: ConsensusState): void {
     state.outbox.record.changes.push({ source: state.change.source, type: "lost" });
     state.change = null;
   }
+  refuseWaitingChange(state, NOT_LEADER);
   state.uncommitted = [];
   state.uncommittedBytes = 0;
   state.heartbeatDue = false;

@@ -83,6 +83,15 @@ export interface ConsensusOptions {
   readonly machineVersions?: MachineVersions | undefined;
   /** Keeps the cluster from the next of them; it does not unless given. */
   readonly holdsVersion?: boolean | undefined;
+  /** It has no state machine: see witness.ts. A server unless given. */
+  readonly isWitness?: boolean | undefined;
+}
+
+/** A change of the members that may begin once enough servers have what is committed. */
+export interface WaitingChange {
+  readonly target: Configuration;
+  /** Who waits for its outcome; null where the leader makes it unasked. */
+  readonly asker: { readonly source: unknown } | null;
 }
 
 /**
@@ -149,6 +158,7 @@ export class ReadQueue {
 /** All that a core knows. The functions of this folder read and change it; nothing else does. */
 export class ConsensusState {
   readonly nodeId: NodeId;
+  readonly isWitness: boolean;
   readonly #instanceId: InstanceId;
   #joinIndex: Index;
   #hasJoined: boolean;
@@ -236,6 +246,12 @@ export class ConsensusState {
   roundTarget: Index = 0;
   /** A change of the members that somebody waits for, and the entry whose commitment ends it. */
   change: { readonly source: unknown; readonly index: Index } | null = null;
+  /** The commit index stands still for it, until the next heartbeat at most. */
+  waitingChange: WaitingChange | null = null;
+  /** No change has waited in vain since the last quorum check. */
+  mayWaitUnasked = true;
+  /** At a witness: the heartbeat after which it last asked a server to stand. */
+  handedOverAt = -1;
   /** The bytes of the own proposals that are not committed, oldest first. */
   uncommitted: { readonly lastIndex: Index; readonly bytes: number }[] = [];
   uncommittedBytes = 0;
@@ -257,6 +273,7 @@ export class ConsensusState {
   /** Creates a follower from what was durable. */
   constructor(options: ConsensusOptions) {
     this.nodeId = options.nodeId;
+    this.isWitness = options.isWitness ?? false;
     this.currentTerm = options.currentTerm;
     this.votedFor = options.votedFor;
     this.log = new LogView(options);

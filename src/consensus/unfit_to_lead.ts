@@ -9,6 +9,8 @@
  * votes and acknowledges as before. But what it would answer as a leader is wrong, so it never
  * leads again.
  *
+ * The node is a witness: it leads only to hand over (witness.ts).
+ *
  * The disk is full. Reads, votes and heartbeats need no room and go on. A leader takes commands
  * only while a quorum of the voters can store them (own_entries.ts): what is in the log may be
  * committed by whoever has room, so nobody could say any more that it was not applied. And a leader
@@ -62,7 +64,7 @@ export function stepStorageRoom(state: ConsensusState, isFull: boolean): void {
 
 /** The members that are known to have no room: this one, and at a leader the others. */
 export function membersWithoutRoom(state: ConsensusState): NodeId[] {
-  const others = [...state.progress].filter(([, { storageFull }]) => storageFull);
+  const others = [...state.progress].filter(([, { lacksRoom }]) => lacksRoom);
   const ids = others.map(([id]) => id);
   return state.storageFull ? [...ids, state.nodeId].sort((a, b) => a - b) : ids;
 }
@@ -70,6 +72,7 @@ export function membersWithoutRoom(state: ConsensusState): NodeId[] {
 /** Has a voter lead that has room, where this leader has none. Tried once an election timeout. */
 export function handOverForRoom(state: ConsensusState): void {
   if (state.role !== "leader" || !state.storageFull || state.transfer !== null) return;
+  if (state.isWitness) return;
   const target = furthestVoter(state);
   const progress = target === null ? undefined : state.progress.get(target);
   if (target === null || progress === undefined) return;

@@ -81,7 +81,9 @@ function nextVersion(state: ConsensusState, format: Format): MachineVersion | nu
 /** Whom a later version waits for, as this node sees it; nobody where no member has it. */
 export function versionWaits(state: ConsensusState, next: MachineVersion): FormatWait[] {
   const { configuration } = state.membership.latest;
-  const members = allMembers(configuration).map((member) => ({
+  // A witness applies nothing, and says that it has every version.
+  const servers = allMembers(configuration).filter(({ id }) => id !== configuration.witness);
+  const members = servers.map((member) => ({
     id: member.id,
     word: wordOf(state, member),
   }));

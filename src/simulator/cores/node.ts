@@ -15,6 +15,7 @@ import type {
   Role,
   RoundPromised,
   RoundStarted,
+  SendBase,
   SendEntries,
   SendSnapshot,
   TransferOutcome,
@@ -89,6 +90,8 @@ export interface CoreNodeOptions {
   /** See ConsensusOptions; each heartbeat is answered unless given. */
   readonly heartbeatsPerAnswer?: number;
   readonly observer?: CoreObserver;
+  /** Whether it is a witness; unless given it is where `configuration` says so. */
+  readonly isWitness?: boolean;
 }
 
 /** How far performing goes before the node crashes. */
@@ -98,6 +101,7 @@ export type CrashPoint = "hardState" | "logChanges";
 export class CoreNode {
   readonly id: NodeId;
   instanceId: InstanceId;
+  isWitness: boolean;
   storage: CoreStorage;
   syncsAtOnce: boolean;
   fetchesAtOnce: boolean;
@@ -142,6 +146,7 @@ export class CoreNode {
   constructor(options: CoreNodeOptions) {
     this.id = options.id;
     this.instanceId = options.instanceId ?? "";
+    this.isWitness = options.isWitness ?? options.configuration.witness === options.id;
     this.storage = { ...emptyStorage(), ...options.storage };
     this.syncsAtOnce = options.syncsAtOnce ?? true;
     this.fetchesAtOnce = options.fetchesAtOnce ?? true;
@@ -249,20 +254,7 @@ export class CoreNode {
     const { snapshot } = this.storage;
     assert(snapshot !== null, () => `node ${this.id} has compacted entries without a snapshot`);
     if (!isUnreachable && this.core.isLeader && this.core.term === term) {
-      const request: CoreSnapshotRequest = {
-        type: "installSnapshotRequest",
-        term,
-        session,
-        snapshotId: snapshot.snapshotId,
-        lastIncludedIndex: snapshot.lastIncludedIndex,
-        lastIncludedTerm: snapshot.lastIncludedTerm,
-        totalBytes: 0,
-        offset: 0,
-        dataChecksum: 0,
-        data: new Uint8Array(0),
-        snapshot,
-      };
-      this.#send(to, request);
+      this.#sendSnapshot(send, snapshot);
     }
     this.step({ type: "snapshotEnded", peer: to, term, session });
   }
@@ -375,6 +367,7 @@ export class CoreNode {
     return new Consensus({
       nodeId: this.id,
       instanceId: this.instanceId,
+      isWitness: this.isWitness,
       hasJoined: storage.hasJoined,
       currentTerm,
       votedFor,
@@ -410,6 +403,7 @@ export class CoreNode {
     for (const send of effects.messagesNow) {
       if (send.type === "message") this.#send(send.to, send.message);
       else if (send.type === "entries") this.fetches.push(send);
+      else if (send.type === "base") this.#sendBase(send);
       else this.snapshotSends.push(send);
     }
     for (const { request } of effects.snapshotChunks) {
@@ -487,6 +481,31 @@ export class CoreNode {
     const entries = this.log.slice(prevLogIndex, lastIndex);
     this.#send(to, { ...message, entries: sliceOf(prevLogIndex + 1, entries) });
     this.step({ type: "sent", peer: to, term, lastIndex, bytes: entries.length });
+  }
+
+  /** A base names the entries that it covers, for a test to see: a witness holds none of them. */
+  #sendBase(send: SendBase): void {
+    const { base } = send;
+    const snapshotId = `base ${base.lastIncludedIndex}@${base.lastIncludedTerm}`;
+    const entries = this.log.slice(0, base.lastIncludedIndex);
+    this.#sendSnapshot(send, { ...base, snapshotId, entries });
+  }
+
+  #sendSnapshot({ to, term, session }: SendSnapshot, snapshot: CoreSnapshot): void {
+    const request: CoreSnapshotRequest = {
+      type: "installSnapshotRequest",
+      term,
+      session,
+      snapshotId: snapshot.snapshotId,
+      lastIncludedIndex: snapshot.lastIncludedIndex,
+      lastIncludedTerm: snapshot.lastIncludedTerm,
+      totalBytes: 0,
+      offset: 0,
+      dataChecksum: 0,
+      data: new Uint8Array(0),
+      snapshot,
+    };
+    this.#send(to, request);
   }
 
   #send(to: NodeId, message: Message): void {
