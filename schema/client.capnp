@@ -306,6 +306,31 @@ struct StatusAnswer {
 
   warnings @31 :List(Text);
   # Notes that take nothing from the health of the cluster; older builds count every note against it.
+
+  witness @32 :WitnessStatus;
+  # The witness of the cluster; null where it has none.
+}
+
+struct WitnessStatus {
+  # The member that has no state machine, as one node sees it.
+
+  id @0 :UInt64;
+  # The member.
+
+  isCalled @1 :Bool;
+  # From the leader: it is sent entries, as the servers alone are no quorum. From itself: it stores some.
+
+  isFull @2 :Bool;
+  # From the leader and from itself: it has used up its room.
+
+  storedBytes @3 :UInt64;
+  # From itself: the entries behind its base.
+
+  storeBytesMax @4 :UInt64;
+  # From itself: its room; 0 from others.
+
+  storingMs @5 :UInt64;
+  # From itself: for how much log time those entries were written.
 }
 
 struct StuckNode {
@@ -620,6 +645,9 @@ struct ChangeMembership {
   isDrain @4 :Bool;
   # With demote: for a while only, so that the members are listed as drained. A node that does not
   # know this field, or whose cluster has format 1, makes plain learners of them.
+
+  isWitness @5 :Bool;
+  # With rejoin: the data directory is that of a witness.
 }
 
 struct MemberChange {
@@ -662,6 +690,10 @@ enum MemberAction {
   rejoin @6;
   # The member comes back on the data directory named here, in the place of one of `replaces`: it has
   # no vote until it has caught up. From protocol version 2 on.
+
+  addWitness @7;
+  # A member without a state machine, which has a vote while the other voters are even. From protocol
+  # version 8 on.
 }
 
 struct MembershipAnswer {

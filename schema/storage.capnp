@@ -83,6 +83,9 @@ struct Identity {
 
   codes @19 :List(CodeRun);
   # The code that has written the log, ascending, where the state machine says no versions.
+
+  isWitness @20 :Bool;
+  # From format 7 on: the node has no state machine; its snapshot is a base. It never changes.
 }
 
 struct CodeRun {
@@ -157,6 +160,10 @@ struct Configuration {
   firstMachineVersion @7 :UInt16;
   # From format 6 on: the version with whose state the machines of the cluster began; 0 means 1. It
   # counts in the first configuration that has a later version than 1.
+
+  witness @8 :UInt64;
+  # From format 7 on: the id of the member that has no state machine; 0 for none. Earlier formats have
+  # one word of data.
 }
 
 struct SnapshotHeader {
@@ -185,4 +192,8 @@ struct SnapshotHeader {
 
   configuration @7 :Configuration;
   # The latest configuration at or before lastIncludedIndex.
+
+  isBase @8 :Bool;
+  # From format 7 on: the file is the base of a witness's log. No state follows, and no state machine
+  # may begin with it. Its logTimeMs may be later than that of the entry.
 }

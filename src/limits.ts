@@ -473,6 +473,9 @@ export const SNAPSHOT_BYTES_APART_MIN = 128 * MIB;
 /** How many bytes of records are applied between two snapshots unless told otherwise. */
 export const SNAPSHOT_BYTES_DEFAULT = 256 * MIB;
 
+/** How many bytes of entries a witness stores for a server that is away, unless told otherwise. */
+export const WITNESS_STORE_BYTES_DEFAULT = 4096 * MIB;
+
 /** The smallest number of bytes between two snapshots that may be asked for. */
 export const SNAPSHOT_BYTES_MIN = 64 * KIB;
 

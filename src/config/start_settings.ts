@@ -21,6 +21,7 @@ import {
   SNAPSHOT_EVERY_DEFAULT,
   TRAILING_BYTES_DEFAULT,
   TRAILING_ENTRIES_DEFAULT,
+  WITNESS_STORE_BYTES_DEFAULT,
 } from "../limits.ts";
 import {
   address,
@@ -119,6 +120,17 @@ export const nodeSettings = {
     summary: "Keep up to this much of older snapshots and log, for raft rehearse",
     min: 0,
     defaultText: formatSize(0),
+    isConfigurable: true,
+  }),
+  witness: toggle({
+    summary: "With --join: be the witness, a vote without the data, beside two or four servers",
+    isConfigurable: true,
+  }),
+  witnessStoreBytes: size({
+    flag: "witness-store",
+    summary: "At a witness: store this much for a server that is away",
+    min: 1,
+    defaultText: formatSize(WITNESS_STORE_BYTES_DEFAULT),
     isConfigurable: true,
   }),
   segmentBytes: size({

@@ -53,6 +53,7 @@ import {
 import { type Query, Reads } from "./requests/reads.ts";
 import type { MembershipRequest, TransferResult, WatchSink } from "./requests/requests.ts";
 import { Watches } from "./requests/watches.ts";
+import { sendBase } from "./snapshots/base_sender.ts";
 import { type ReceivedSnapshot, SnapshotIntake } from "./snapshots/snapshot_intake.ts";
 import { SnapshotSender } from "./snapshots/snapshot_sender.ts";
 import { SnapshotTaker } from "./snapshots/snapshot_taker.ts";
@@ -60,6 +61,7 @@ import { SnapshotTrouble } from "./snapshots/snapshot_trouble.ts";
 import { TailCache } from "./tail_cache.ts";
 import { Timers } from "./timers.ts";
 import { TurnSchedule } from "./turns.ts";
+import { WitnessStore } from "./witness_store.ts";
 
 /** Drives one core. */
 export class DriverLoop implements Inbox, Facts, ApplyFollower {
@@ -69,6 +71,8 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   readonly ticks: TickTimer;
   readonly cache: TailCache;
   readonly proposals = new Proposals();
+  /** Null at a server. A witness applies nothing, takes no snapshots, and serves nobody. */
+  readonly witness: WitnessStore | null;
   readonly writer: LogWriter;
   readonly sender: EntrySender;
   readonly taker: SnapshotTaker;
@@ -115,9 +119,12 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.timers = new Timers(options, this);
     this.logTime = new LogTime(clock, lastTimestampMs);
     this.ticks = new TickTimer(options, this, this.logTime);
-    this.cache = new TailCache(tailCacheBytesMax);
-    const { cache, logTime, proposals } = this;
-    this.writer = new LogWriter(options, this, { cache, logTime, proposals });
+    const { isWitness } = options.consensus;
+    // A witness seldom sends what it has, and keeps no more than the last batch.
+    this.cache = new TailCache(isWitness ? 1 : tailCacheBytesMax);
+    this.witness = isWitness ? new WitnessStore(options, this.logTime) : null;
+    const { cache, logTime, proposals, witness } = this;
+    this.writer = new LogWriter(options, this, { cache, logTime, proposals, witness });
     this.sender = new EntrySender(options, this, cache);
     this.taker = new SnapshotTaker(options, this);
     this.trouble = new SnapshotTrouble(options, this, this.taker);
@@ -191,7 +198,9 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   start(): void {
     this.states.start();
     this.#options.log.watchShortage?.(() => this.#roomChanged());
+    if (this.witness !== null) this.taker.stop();
     if (this.writer.isFull) this.#roomChanged();
+    else if (this.witness?.isFull === true) this.writer.tellRoom();
     this.wake();
   }
 
@@ -294,7 +303,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     for (const chunk of effects.snapshotChunks) this.snapshotIntake.take(chunk);
     if (effects.appliableIndex !== null) {
       observer?.committed(effects.appliableIndex, writer.durableTerm);
-      applyLoop.advance(effects.appliableIndex);
+      if (this.witness === null) applyLoop.advance(effects.appliableIndex);
     }
     if (effects.roundPromised !== null) lease.roundPromised(effects.roundPromised);
     for (const read of effects.reads) this.reads.outcome(read);
@@ -333,6 +342,9 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
 
   /** Takes a command; its sink is called exactly once. */
   propose(proposal: Proposal): void {
+    if (this.witness !== null) {
+      return proposal.sink.proposalFailed(proposal.requestId, this.contact.notLeader());
+    }
     const admitted = this.#isClosed ? this.#shutdown() : this.admission.judge(proposal);
     if (admitted instanceof RaftError) {
       return proposal.sink.proposalFailed(proposal.requestId, admitted);
@@ -354,7 +366,8 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   /** Takes a query; its sink is called exactly once. */
   query(query: Query, { consistency, maxAgeMs }: QueryFreshness): void {
     const { reads } = this;
-    const error = reads.refusal ?? (this.#stopped ? this.#shutdown() : null);
+    const refusal = this.witness === null ? reads.refusal : this.contact.notLeader();
+    const error = refusal ?? (this.#stopped ? this.#shutdown() : null);
     if (error !== null) query.sink.queryFailed(query.requestId, error);
     else if (consistency === "stale") reads.addStale(query, maxAgeMs);
     else if (consistency === "lease" && this.#holdsLease) {
@@ -376,6 +389,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     sink: WatchSink,
     requestId: number,
   ): void {
+    if (this.witness !== null) return sink.watchFailed(requestId, this.contact.notLeader());
     if (this.#options.gate.watches !== null) {
       return this.watches.open(request, freshness, sink, requestId);
     }
@@ -574,6 +588,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
       "A snapshot of the leader replaced the log that held the command: it may be applied",
     );
     writer.restart(meta);
+    if (this.witness !== null) return;
     if (this.stuckNodes.isStuck) {
       // Its state machine gets nothing more: the next start restores the snapshot.
       return this.push({ type: "snapshotRestored", index: meta.lastIncludedIndex });
@@ -601,6 +616,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
 
   #send(send: Send): void {
     if (send.type === "snapshot") return this.snapshotSender.send(send);
+    if (send.type === "base") return sendBase(send, { ...this.#options, logTime: this.logTime });
     this.#assertDurable(send.message);
     this.#options.observer?.said?.(send.message, send.to);
     if (send.type === "entries") this.sender.send(send);

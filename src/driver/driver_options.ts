@@ -44,6 +44,11 @@ export interface NodeSettings extends ClientBounds {
    */
   readonly rehearsalBytes?: number;
   /**
+   * Of a witness: how many bytes of entries it stores for a server that is away; 4 GiB unless
+   * given. Then that server loses its vote until it is back, and what is written has one copy.
+   */
+  readonly witnessStoreBytes?: number;
+  /**
    * The most bytes of entries in one message, or one entry that is larger; APPEND_BYTES_MAX unless
    * given. Small ones make catching up slower, and its steps visible to tests.
    *

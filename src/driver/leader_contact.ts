@@ -83,7 +83,9 @@ export class LeaderContact {
 
   /** The error for what only a leader takes, with the one to go to. */
   notLeader(): NotLeaderError {
-    const { leader } = this;
+    const { witness } = this.#options.consensus.configuration;
+    // A witness leads for a moment, and serves nobody.
+    const leader = this.leader?.id === witness ? null : this.leader;
     return new NotLeaderError(leader?.id ?? null, leader?.address || null);
   }
 

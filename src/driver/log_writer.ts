@@ -38,6 +38,7 @@ import type { LogTime } from "./log_time.ts";
 import { lastTimestampMs, receivedBatch, type ReceivedRecords } from "./message_intake.ts";
 import { encodeProposals, type ProposalBatch, type Proposals } from "./requests/proposals.ts";
 import type { TailCache } from "./tail_cache.ts";
+import type { WitnessStore } from "./witness_store.ts";
 
 const NO_PAYLOAD = new Uint8Array(0);
 
@@ -51,6 +52,8 @@ interface Written {
   readonly cache: TailCache;
   readonly logTime: LogTime;
   readonly proposals: Proposals;
+  /** Null at a server. */
+  readonly witness?: WitnessStore | null;
 }
 
 /** Writes the log and the hard state of one node. */
@@ -153,6 +156,7 @@ export class LogWriter {
     log.append(batch);
     cache.push(batch);
     observer?.appended(batch);
+    if (this.#written.witness?.appended(batch) === true) this.tellRoom();
     return true;
   }
 
@@ -165,6 +169,13 @@ export class LogWriter {
     this.#written.cache.truncateSuffix(0);
     this.#written.logTime.appended(meta.logTimeMs);
     this.#options.observer?.installed(meta);
+    if (this.#written.witness?.cleared() === true) this.tellRoom();
+  }
+
+  /** Tells the core whether there is room; a witness has none either where its store is full. */
+  tellRoom(): void {
+    const isFull = this.isFull || this.#written.witness?.isFull === true;
+    this.#driver.push({ type: "storageRoom", isFull });
   }
 
   /** Makes durable what was appended; the core is told, and a failure ends the node. */
@@ -191,7 +202,7 @@ export class LogWriter {
   placeChanged(loss: string | null): void {
     const { logger, consensus } = this.#options;
     this.#loss = loss;
-    this.#driver.push({ type: "storageRoom", isFull: this.isFull });
+    this.tellRoom();
     if (loss !== null) {
       logger.error("The data directory is gone: this node takes no more commands", {
         event: "directory_gone",
@@ -267,7 +278,7 @@ export class LogWriter {
   roomChanged(): void {
     const shortage = this.#shortage;
     const { logger, consensus } = this.#options;
-    this.#driver.push({ type: "storageRoom", isFull: this.isFull });
+    this.tellRoom();
     // Without its place it lacks everything else: that was said.
     if (this.#loss !== null) return;
     if (shortage === null) {

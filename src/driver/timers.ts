@@ -19,6 +19,7 @@
 import type { Consensus } from "../consensus/consensus.ts";
 import type { TimerChange } from "../consensus/effects.ts";
 import type { Timer } from "../consensus/input.ts";
+import { votingServers } from "../consensus/quorum.ts";
 import type { TimerHandle } from "../runtime/runtime.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { Inbox } from "./inbox.ts";
@@ -153,7 +154,7 @@ export class Timers {
   }
 
   #delayMs(timer: Timer): number {
-    const { heartbeatMs, electionTimeoutMs, random } = this.#options;
+    const { heartbeatMs, electionTimeoutMs, random, consensus } = this.#options;
     switch (timer) {
       case "heartbeat":
         return heartbeatMs;
@@ -166,9 +167,12 @@ export class Timers {
       case "promise":
       case "transfer":
         return electionTimeoutMs;
-      case "election":
+      case "election": {
         // "Election timeouts are chosen randomly from a fixed interval (§5.2)": one to two of them.
-        return electionTimeoutMs * (1 + random.uint32() / TWO_POW_32);
+        // A witness stands when every server has had its turn.
+        const first = consensus.configuration.witness === consensus.nodeId ? 2 : 1;
+        return electionTimeoutMs * (first + random.uint32() / TWO_POW_32);
+      }
     }
   }
 }
@@ -197,10 +201,11 @@ export class SuccessionTurns {
    */
   delayMs(): number {
     const { random, heartbeatMs, consensus } = this.#options;
-    const { nodeId, leaderId, configuration: { voters } } = consensus;
+    const { nodeId, leaderId, configuration } = consensus;
     // It is the first turn after that leader.
     if (leaderId !== null) this.#tries = 0;
-    const rank = voters.filter(({ id }) => id < nodeId && id !== leaderId).length;
+    const rank =
+      votingServers(configuration).filter(({ id }) => id < nodeId && id !== leaderId).length;
     const turnMs = Math.min(TURN_MS_MAX, Math.max(TURN_MS_MIN, heartbeatMs / 2));
     const before = this.#tries === 0 ? rank : rank + 1;
     // A little by chance, for nodes that do not agree on who is before them.

@@ -68,6 +68,7 @@ import { checkJoiner } from "./cluster/machine_versions.ts";
 import { Members } from "./cluster/members.ts";
 import { NamedNodes } from "./cluster/named_nodes.ts";
 import { checkAdvertised, chooseAddress, OwnAddress } from "./cluster/own_address.ts";
+import { optionsFor, witnessHasNoState } from "./cluster/witness_node.ts";
 import type { Gateway, OpenGateway } from "./gateway.ts";
 import { Patience, type WaitOptions } from "./patience.ts";
 import { PeerService } from "./port/peer_service.ts";
@@ -200,7 +201,7 @@ export class RaftNode implements ServedNode {
       etcd?.stop();
       throw error;
     });
-    const node = new RaftNode(port, options, storage);
+    const node = new RaftNode(port, optionsFor(storage.directory, options), storage);
     if (etcd !== null) {
       port.offer(etcd);
       node.#node.etcdAddress = etcd.address;
@@ -365,8 +366,8 @@ export class RaftNode implements ServedNode {
    * @throws {RaftError} If the cluster has not formed, or nothing was applied yet.
    * @throws {StorageError} If the snapshot could not be written; the node goes on without it.
    */
-  triggerSnapshot(): Promise<StoredSnapshot> {
-    return this.#running?.driver.taker.trigger() ?? Promise.reject(this.#birth.notFormed());
+  async triggerSnapshot(): Promise<StoredSnapshot> {
+    return await this.#withState().driver.taker.trigger();
   }
 
   /**
@@ -378,15 +379,14 @@ export class RaftNode implements ServedNode {
    */
   async openSnapshot(consistency: Consistency = "linearizable"): Promise<SnapshotReader> {
     checkFreshness({ consistency });
-    if (this.#running === null) throw this.#birth.notFormed();
+    const { driver } = this.#withState();
     if (consistency !== "stale") await awaitAnswer(this, READ_POINT, LINEARIZABLE);
-    return await this.#running.driver.trouble.openNewest();
+    return await driver.trouble.openNewest();
   }
 
   /** Opens what it keeps, for a rehearsal; see {@linkcode Requests}. */
   async openRecording(version: number): Promise<RecordingReader> {
-    if (this.#running === null) throw this.#birth.notFormed();
-    const { commitIndex } = this.#running.driver;
+    const { commitIndex } = this.#withState().driver;
     return await openKeptRecording(this.#node.storage, { version, commitIndex });
   }
 
@@ -572,6 +572,13 @@ export class RaftNode implements ServedNode {
     return this.#node.running;
   }
 
+  /** What runs, for a request that takes a state; throws where there is none. */
+  #withState(): Running {
+    if (this.#node.identity.isWitness === true) throw witnessHasNoState(this.nodeId);
+    if (this.#running === null) throw this.#birth.notFormed();
+    return this.#running;
+  }
+
   /** Whether what is applied has never held a key; of another state machine: anything. */
   get #isBlank(): boolean {
     const machine = this.#stateMachine;
@@ -599,6 +606,7 @@ export class RaftNode implements ServedNode {
     const consensus = new Consensus({
       nodeId: this.nodeId,
       instanceId: identity.instanceId,
+      isWitness: identity.isWitness,
       hasJoined: identity.born,
       joinIndex: identity.joinIndex,
       ...storage.hardState.state,

@@ -30,6 +30,7 @@ import {
   ETCD_WATCH_PROGRESS_MS,
   ETCD_WATCH_PROGRESS_MS_MIN,
   HEARTBEAT_MS_DEFAULT,
+  MACHINE_VERSION_MAX,
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
   SEGMENT_BYTES_STEP,
@@ -52,6 +53,7 @@ import {
   type Format,
   FORMAT_MAX,
   FORMAT_MIN,
+  MACHINE_VERSION_MIN,
   type NodeId,
 } from "../types.ts";
 import type { Hello, MachineWord } from "../wire/messages/hello.ts";
@@ -161,6 +163,12 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds {
   readonly clusterName?: string;
   /** How the node comes to its cluster; one that has a cluster keeps that. */
   readonly formation: ClusterFormation;
+  /**
+   * Whether the node joins as the cluster's witness: a vote without a state machine, so that two
+   * servers outlive the loss of one. Its data directory stays a witness's; `stateMachine` is not
+   * used, and requests go to the servers.
+   */
+  readonly witness?: boolean;
   /**
    * What the commands are for; the key-value store unless given. It serves one node at a time; one
    * that has served before begins anew.
@@ -313,6 +321,15 @@ export function formatMaxOf({ formatMax }: Pick<NodeOptions, "formatMax">): Form
 export function programWordOf(
   options: NodeOptions,
 ): Pick<Hello, "formatMax" | "holdsFormat"> & MachineWord {
+  if (options.witness === true) {
+    // It stores the entries of any version.
+    const machineVersions = { oldest: MACHINE_VERSION_MIN, newest: MACHINE_VERSION_MAX };
+    return {
+      formatMax: formatMaxOf(options),
+      holdsFormat: options.holdFormat ?? false,
+      machineVersions,
+    };
+  }
   const machineVersions = versionsOf(options.stateMachine);
   return {
     formatMax: formatMaxOf(options),
@@ -366,6 +383,7 @@ const RANGES: Readonly<Record<NumberOption, NumberRange>> = {
   trailingEntries: { min: 0 },
   trailingBytes: { min: 0 },
   rehearsalBytes: { min: 0 },
+  witnessStoreBytes: { min: 1 },
   appendBytesMax: { min: 1 },
   tailCacheBytesMax: { min: 0 },
   unreceivedBytesMax: { min: 0 },
@@ -388,6 +406,7 @@ const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> =
   etcd: true,
   clusterName: true,
   formation: true,
+  witness: true,
   stateMachine: true,
   leaseReads: true,
   holdFormat: true,

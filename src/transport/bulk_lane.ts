@@ -80,7 +80,7 @@ export class BulkLane implements PeerConnectionOwner {
     const { silenceMs, unreceivedBytesMax } = this.#options;
     // On a quick line more is on its way at any time, and is there as soon.
     const quickBytes = first.bytesPerMs * silenceMs / DELAYS_PER_SILENCE;
-    const isLarge = message.type === "installSnapshotRequest" ||
+    const isLarge = (message.type === "installSnapshotRequest" && !isOneSmallPiece(message)) ||
       (bytes > 0 && first.unreceivedBytes + bytes > Math.max(unreceivedBytesMax, quickBytes));
     if (this.#start === null && !isLarge) return false;
     if (this.#connection !== null) return true;
@@ -220,4 +220,12 @@ export class BulkLane implements PeerConnectionOwner {
     this.#start = null;
     this.#failure = null;
   }
+}
+
+/** The most bytes of a file that holds up nothing behind it. */
+const SMALL_PIECE_BYTES_MAX = 16 * 1024;
+
+/** Whether a file comes whole and unasked, as the base of a witness does. */
+function isOneSmallPiece({ data, totalBytes }: InstallSnapshotRequest): boolean {
+  return data.length === totalBytes && totalBytes <= SMALL_PIECE_BYTES_MAX;
 }

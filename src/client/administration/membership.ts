@@ -114,6 +114,7 @@ function isMade({ members }: Membership, { action, id, address }: MemberChange):
   switch (action) {
     case "add":
     case "addLearner":
+    case "addWitness":
     case "setAddress":
     case "rejoin":
       return member.address === address;

@@ -56,7 +56,7 @@ export async function restoreState(
   return position;
 }
 
-/** Restores the newest snapshot, and empties a log that does not go on from it. */
+/** Restores the newest snapshot but a base, and empties a log that does not go on from it. */
 async function readSnapshot(
   { log, snapshots }: RaftStorage,
   { gate, logger }: Restored,
@@ -64,6 +64,10 @@ async function readSnapshot(
   const snapshot = snapshots.latest;
   if (snapshot === null) return NOTHING_APPLIED;
   const { meta } = snapshot;
+  if (meta.isBase === true) {
+    await discardStaleLog(log, meta);
+    return NOTHING_APPLIED;
+  }
   await gate.restoreSnapshot(snapshots.state(snapshot), meta.configuration);
   const index = meta.lastIncludedIndex;
   logger.info("Restored the state from a snapshot", { index, bytes: snapshot.totalBytes });

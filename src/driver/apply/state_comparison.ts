@@ -20,7 +20,7 @@
  */
 import { deviatingRead, deviationMessage, UNDECIDED_DEVIATION_FIX } from "../../advice.ts";
 import type { Consensus } from "../../consensus/consensus.ts";
-import { allMembers, majority } from "../../consensus/quorum.ts";
+import { allMembers, majority, votingServers } from "../../consensus/quorum.ts";
 import { NoQuorumError } from "../../errors.ts";
 import { STATE_HASH_INTERVAL_MS, STATE_HASHES_KEPT } from "../../limits.ts";
 import type { TimerHandle } from "../../runtime/runtime.ts";
@@ -205,6 +205,7 @@ export class StateComparison {
     const { transport } = this.#options;
     const protocol = transport.peerReply(peer)?.protocol ?? 0;
     if (protocol < STATE_HASH_PROTOCOL || !transport.isConnected(peer)) return;
+    if (peer === this.#options.consensus.configuration.witness) return;
     const { term } = this.#driver;
     const deviatesSince = this.#deviatesSince;
     transport.send(peer, { type: "stateHash", term, index, ...hashes, deviatesSince }, []);
@@ -227,7 +228,7 @@ export class StateComparison {
     const differing = comparable.filter(([, hashes]) => !isSame(hashes, own));
     if (differing.length === 0) return;
     const { consensus, transport } = this.#options;
-    const { voters } = consensus.configuration;
+    const voters = votingServers(consensus.configuration);
     const isRight = (hashes: StateHashes) => {
       const same = voters.filter(({ id }) => {
         const other = told.get(id);

@@ -43,6 +43,7 @@ type KeptOffice = Exclude<TransferFailure, "not_leader" | "leader_unknown">;
 /** Why a leader keeps its office, where the caller has named the node that was to take it. */
 const KEPT_OFFICE: Readonly<Record<KeptOffice, string>> = {
   "not_a_voter": "it is not a voter",
+  "is_witness": "it is the witness, which has no state to serve",
   "no_other_voter": "there is no other voter",
   "target_down": "it is not connected to the leader",
   "replaced": "another transfer was asked for meanwhile",

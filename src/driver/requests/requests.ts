@@ -128,6 +128,8 @@ export interface MembershipRequest {
   readonly machineVersions?: MachineVersions | undefined;
   /** With `demote`: for a while only, so that the members are listed as drained. */
   readonly isDrain?: boolean;
+  /** With `rejoin`: the data directory is that of a witness. */
+  readonly isWitness?: boolean;
 }
 
 /** Who leads after a transfer. */

@@ -22,7 +22,8 @@ import type { Facts, Inbox } from "../inbox.ts";
 import type { SnapshotTrouble } from "./snapshot_trouble.ts";
 
 type SnapshotIntakeOptions = Pick<DriverOptions, "clock" | "transport" | "logger"> & {
-  readonly snapshots: Pick<SnapshotStore, "receive">;
+  readonly snapshots: Pick<SnapshotStore, "receive"> & Partial<Pick<SnapshotStore, "latest">>;
+  readonly consensus?: { readonly isWitness: boolean };
 };
 
 /** A whole snapshot, and how it came: the source of `snapshotReceived`. */
@@ -59,7 +60,10 @@ export class SnapshotIntake {
 
   /** Takes a chunk: stores it, and answers what is stored then. */
   take(chunk: SnapshotChunk): void {
-    const bytes = chunk.request.data.length;
+    const { data: { length: bytes }, lastIncludedIndex } = chunk.request;
+    // A leader repeats a base until it hears of one: each would cost a small disk its syncs.
+    const storedIndex = this.#options.snapshots.latest?.meta.lastIncludedIndex ?? 0;
+    if (this.#isWitness && (this.#isBusy || lastIncludedIndex <= storedIndex)) return;
     // More than a leader sends ahead: what is dropped is asked for again.
     if (bytes > 0 && this.#queuedBytes + bytes > 2 * SNAPSHOT_WINDOW_BYTES_MAX) return;
     this.#queue.push(chunk);
@@ -71,6 +75,10 @@ export class SnapshotIntake {
   stop(): void {
     this.#stopped = true;
     this.#queue = [];
+  }
+
+  get #isWitness(): boolean {
+    return this.#options.consensus?.isWitness ?? false;
   }
 
   async #work(): Promise<void> {
@@ -118,7 +126,9 @@ export class SnapshotIntake {
     const { clock, logger, snapshots } = this.#options;
     const { snapshotId, lastIncludedIndex, totalBytes } = request;
     this.#startMs = clock.nowMs();
-    const receiver = await snapshots.receive({ snapshotId, lastIncludedIndex, totalBytes });
+    const reception = { snapshotId, lastIncludedIndex, totalBytes };
+    if (this.#isWitness) return await snapshots.receive({ ...reception, isBase: true });
+    const receiver = await snapshots.receive(reception);
     const { storedBytes } = receiver;
     logger.info("Receives a snapshot", {
       index: lastIncludedIndex,

@@ -47,6 +47,6 @@ export function isOfJoiner(
   members: readonly { readonly id: NodeId; readonly address: Address }[],
 ): boolean {
   const address = members.find((member) => member.id === id)?.address ?? told;
-  return ["add", "addLearner", "rejoin"].includes(action) &&
+  return ["add", "addLearner", "addWitness", "rejoin"].includes(action) &&
     isOfNode(certificate, [{ id, address }]);
 }

@@ -21,7 +21,8 @@ import type { NodeOptions } from "../raft_options.ts";
 import type { ThisNode } from "../this_node.ts";
 
 /** The code of a node with these options; undefined for the key-value store, or where unknown. */
-export function codeOf({ stateMachine, code, version }: NodeOptions): Code | undefined {
+export function codeOf({ stateMachine, code, version, witness }: NodeOptions): Code | undefined {
+  if (witness === true) return undefined;
   if (stateMachine === undefined || stateMachine.constructor === KeyValueStore) return undefined;
   return code ?? codeOfVersion(version);
 }

@@ -28,7 +28,7 @@ import { Backoff } from "../../transport/backoff.ts";
 import { helloOfClient } from "../../transport/dial.ts";
 import type { Address, ClusterId, Index, MemberChange } from "../../types.ts";
 import type { ClientMessage, ErrorAnswer, ErrorCode } from "../../wire/messages/client_messages.ts";
-import { type HelloReply, REJOIN_PROTOCOL } from "../../wire/messages/hello.ts";
+import { type HelloReply, REJOIN_PROTOCOL, WITNESS_PROTOCOL } from "../../wire/messages/hello.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
 import { type ClusterFormation, programWordOf } from "../raft_options.ts";
 import type { ThisNode } from "../this_node.ts";
@@ -177,19 +177,22 @@ export class Joiner {
     const foreign = this.#foreign.answered(endpoint, reply, this.#node.clock.nowMs());
     if (foreign !== null) return foreign;
     if (reply.refusal !== "none") return reply.reason;
+    if (this.#identity.isWitness === true && reply.protocol < WITNESS_PROTOCOL) {
+      return `node ${reply.nodeId} runs an older raft, which knows no witness: upgrade it`;
+    }
     const isTooOld = this.#identity.replaces.length > 0 && reply.protocol < REJOIN_PROTOCOL;
     return isTooOld ? "the node asked is of a version that lets nobody rejoin" : "";
   }
 
   #request(): ClientMessage {
-    const { nodeId: id, instanceId, replaces, joinIndex } = this.#identity;
+    const { nodeId: id, instanceId, replaces, joinIndex, isWitness } = this.#identity;
     const { address } = this.#node;
     const request = { type: "changeMembership", requestId: 1, force: false, joinIndex } as const;
     if (replaces.length > 0) {
       const changes: MemberChange[] = [{ action: "rejoin", id, address, instanceId }];
-      return { ...request, changes, replaces };
+      return { ...request, changes, replaces, ...(isWitness && { isWitness }) };
     }
-    const action = this.#formation.learner ? "addLearner" : "add";
+    const action = isWitness ? "addWitness" : this.#formation.learner ? "addLearner" : "add";
     const change: MemberChange = { action, id, address, instanceId };
     return { ...request, changes: [change] };
   }

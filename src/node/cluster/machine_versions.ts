@@ -14,6 +14,7 @@ import type { Running, ThisNode } from "../this_node.ts";
 
 /** The versions as this node sees them; null where no member is known to say any. */
 export function machineStatus(node: ThisNode, running: Running): MachineStatus | null {
+  if (running.consensus.isWitness) return null;
   const { isTold, version, versions } = running.gate.inForce;
   const waits = running.consensus.versionWaits();
   if (!isTold && waits.length === 0) return null;

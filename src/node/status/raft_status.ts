@@ -8,7 +8,7 @@ import { allMembers, isVoter } from "../../consensus/quorum.ts";
 import type { RaftStatus } from "../../driver/requests/requests.ts";
 import type { RaftReadings } from "../../observability/node_readings.ts";
 import type { NodeId } from "../../types.ts";
-import type { StatusMember } from "../../wire/messages/node_status.ts";
+import type { StatusMember, WitnessStatus } from "../../wire/messages/node_status.ts";
 import type { Birth } from "../cluster/birth.ts";
 import { codeOf } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";
@@ -26,6 +26,7 @@ export function runningStatus(
   const { log, snapshots } = node.storage;
   const { writer, trouble } = driver;
   const core = consensus.status();
+  const witness = witnessStatus(running, core);
   const members = allMembers(core.configuration);
   // The log of a node that rejoins may know the vote of its predecessor.
   const { hasJoined } = consensus.membership;
@@ -53,6 +54,7 @@ export function runningStatus(
     formatWaits: core.formatWaits,
     ...(machine && { machine }),
     ...(stuck.length > 0 && { stuck }),
+    ...(witness && { witness }),
     ...(warnings.length > 0 && { warnings }),
     drained: core.configuration.drained,
     members: members.map((member) => ({
@@ -99,6 +101,20 @@ export function formingStatus(
       ...reach(node, id, null),
     })),
   };
+}
+
+function witnessStatus({ driver }: Running, core: ConsensusStatus): WitnessStatus | null {
+  if (driver.witness !== null) return { id: core.nodeId, ...driver.witness.status };
+  const { witness: id } = core.configuration;
+  if (id === undefined) return null;
+  const unknown = {
+    isCalled: false,
+    isFull: false,
+    storedBytes: 0,
+    storeBytesMax: 0,
+    storingMs: 0,
+  };
+  return { id, ...unknown, ...core.witness };
 }
 
 function certificateNotes({ port }: ThisNode): readonly string[] {

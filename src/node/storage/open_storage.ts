@@ -29,6 +29,7 @@ import {
 import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
 import { deriveClusterId } from "../cluster/cluster_id.ts";
 import { removedError } from "../cluster/removed_error.ts";
+import { checkWitnessOptions, optionsFor } from "../cluster/witness_node.ts";
 import { formatMaxOf, type NodeOptions, timingOf } from "../raft_options.ts";
 import { allowPromises } from "./remembered_promises.ts";
 
@@ -37,16 +38,19 @@ import { allowPromises } from "./remembered_promises.ts";
  */
 export async function openStorage(runtime: Runtime, options: NodeOptions): Promise<RaftStorage> {
   const { segmentBytes } = options;
+  if (options.witness === true) checkWitnessOptions(options);
   const segments = segmentBytes === undefined ? {} : { segmentBytes };
   const directory = await openDataDirectory(runtime, {
     path: options.dataPath,
     nodeId: options.nodeId,
+    isWitness: options.witness === true,
     ...segments,
     ...(options.clusterName === undefined ? {} : { clusterName: options.clusterName }),
   });
   const opened: { close(): Promise<void> }[] = [directory];
   try {
     checkFormat(directory, formatMaxOf(options));
+    const { witness = false } = optionsFor(directory, options);
     await chooseCluster(runtime, directory, options);
     const hardState = await openHardState(directory, options);
     opened.unshift(hardState);
@@ -76,7 +80,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     const configurations = meta === null ? inLog : [meta.configuration, ...inLog];
     checkOwner(directory, configurations);
     checkTerm(hardState.state, log, meta);
-    await checkMachine(options, { log, meta });
+    if (!witness) await checkMachine(options, { log, meta });
     await allowPromises(directory, timingOf(options), options.logger);
     await lowerFormat(directory, configurations);
     return { directory, log, hardState, snapshots };
@@ -149,7 +153,8 @@ async function lowerFormat(
   configurations: readonly Configuration[],
 ): Promise<void> {
   const { identity } = directory;
-  if (identity.formatVersion === FORMAT_MIN) return;
+  // An older program would take the directory of a witness for that of a server.
+  if (identity.formatVersion === FORMAT_MIN || identity.isWitness === true) return;
   const formatVersion = Math.max(FORMAT_MIN, ...configurations.map(({ format }) => format));
   if (formatVersion >= identity.formatVersion) return;
   try {
@@ -190,7 +195,16 @@ async function chooseCluster(
 
 /** A snapshot of another cluster is not the state of this one. */
 function checkSnapshot(directory: DataDirectory, snapshot: SnapshotMeta | null): void {
-  const { clusterId } = directory.identity;
+  const { clusterId, isWitness } = directory.identity;
+  if (snapshot !== null && snapshot.isBase !== isWitness) {
+    const what = isWitness
+      ? "a server's, and the directory a witness's"
+      : "the base of a witness, without a state";
+    throw new BadDataError(
+      `Cannot use "${directory.path}": its snapshot is ${what}`,
+      ["put the snapshots of one node only into its data directory"],
+    );
+  }
   if (snapshot === null || snapshot.clusterId === clusterId) return;
   throw new BadDataError(
     `Cannot use "${directory.path}": its snapshot of index ${snapshot.lastIncludedIndex} belongs ` +

@@ -46,7 +46,7 @@ import {
   randomHexId,
   type Runtime,
 } from "../../runtime/runtime.ts";
-import { FORMAT_MIN, type NodeId } from "../../types.ts";
+import { FORMAT_MIN, type NodeId, WITNESS_FORMAT } from "../../types.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
 import { createLog } from "../log/log_recovery.ts";
 import { SegmentedLog } from "../log/segmented_log.ts";
@@ -81,6 +81,8 @@ interface OpenDataDirectoryOptions {
   readonly segmentBytes?: number;
   /** Whether to open one that is being made the start of a new cluster, to go on with that. */
   readonly isRecovering?: boolean;
+  /** Whether a new one is that of a witness; that of a server unless given. */
+  readonly isWitness?: boolean;
 }
 
 /** Names that show that a directory was ours. */
@@ -282,6 +284,7 @@ async function create(runtime: Runtime, options: OpenDataDirectoryOptions): Prom
   await writeIdentity(runtime, path, {
     ...NEW_IDENTITY,
     formatVersion: FORMAT_MIN,
+    ...(options.isWitness === true && { isWitness: true, formatVersion: WITNESS_FORMAT }),
     clusterId: "",
     clusterName,
     nodeId,

@@ -45,7 +45,7 @@
  * @module
  */
 import { assert } from "../../assert.ts";
-import { getUint32, getUint64, putUint32, putUint64 } from "../../bytes.ts";
+import { getUint32, getUint64, joinBytes, putUint32, putUint64 } from "../../bytes.ts";
 import { ProtocolError } from "../../errors.ts";
 import { SNAPSHOT_CHUNK_BYTES_MAX } from "../../limits.ts";
 import { crc32 } from "../../runtime/checksum.ts";
@@ -92,6 +92,8 @@ export interface SnapshotMeta {
   readonly configurationIndex: Index;
   /** The latest configuration at or before `lastIncludedIndex`. */
   readonly configuration: Configuration;
+  /** It is the base of a witness's log, and has no state; left out for a snapshot. */
+  readonly isBase?: true;
 }
 
 /** What is in front of the body of a part. */
@@ -215,6 +217,17 @@ export function encodeTrailer(trailer: Trailer): Uint8Array {
   putUint32(bytes, 40, trailer.previousChecksum);
   putUint32(bytes, 0, crc32(bytes.subarray(4), trailer.previousChecksum));
   return bytes;
+}
+
+/** The whole file of a witness's base: a header, no state, and a trailer. */
+export function encodeBase(meta: Omit<SnapshotMeta, "isBase">): Uint8Array {
+  const header = encodeHeader({ ...meta, isBase: true });
+  const totalBytes = header.length + TRAILER_BYTES;
+  const previousChecksum = crc32(header);
+  return joinBytes([
+    header,
+    encodeTrailer({ chunkCount: 0, stateBytes: 0, totalBytes, previousChecksum }),
+  ]);
 }
 
 /** Reads what is in front of a part; null where that cannot be one. */

@@ -160,6 +160,12 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   #checkHeader(): void {
     const { meta } = this.#scanner;
     if (meta === null) return;
+    const { isBase = false } = meta;
+    if (isBase !== (this.#options.reception.isBase ?? false)) {
+      throw new ProtocolError(
+        isBase ? "it is the base of a witness, and has no state" : "a witness takes no state",
+      );
+    }
     const isRight = meta.snapshotId === this.snapshotId &&
       meta.lastIncludedIndex === this.lastIncludedIndex;
     if (isRight) return;

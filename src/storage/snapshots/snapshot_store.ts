@@ -43,6 +43,8 @@ export interface Reception {
   readonly snapshotId: SnapshotId;
   readonly lastIncludedIndex: Index;
   readonly totalBytes: number;
+  /** Whether a witness receives, which takes bases and nothing else; a server unless given. */
+  readonly isBase?: boolean;
 }
 
 /** Takes the bytes of a snapshot file that another node sends. */

@@ -226,6 +226,8 @@ export interface ChangeMembershipRequest {
   readonly joinIndex?: Index;
   /** With `demote`: for a while only, so that the members are listed as drained. */
   readonly isDrain?: boolean;
+  /** With `rejoin`: the data directory is that of a witness. */
+  readonly isWitness?: boolean;
 }
 
 /** The change is committed. */

@@ -40,7 +40,7 @@ import {
   uint32,
   unionOf,
 } from "../format/struct_codec.ts";
-import type { FormatWait, MachineStatus } from "./node_status.ts";
+import type { FormatWait, MachineStatus, WitnessStatus } from "./node_status.ts";
 import type {
   ChangeMembershipRequest,
   ClientMessage,
@@ -83,6 +83,7 @@ const ACTIONS = [
   "remove",
   "setAddress",
   "rejoin",
+  "addWitness",
 ] as const;
 
 const CHANGES = listOf<MemberChange>(0, layouts.clientMemberChangeLayout, {
@@ -246,6 +247,15 @@ const MACHINE = structOf<MachineStatus>(layouts.clientMachineStatusLayout, {
   waits: waits(0),
 });
 
+const WITNESS = structOf<WitnessStatus>(layouts.clientWitnessStatusLayout, {
+  id: integer(0),
+  isCalled: bool(64),
+  isFull: bool(65),
+  storedBytes: integer(16),
+  storeBytesMax: integer(24),
+  storingMs: duration(32),
+});
+
 const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
   layouts.clientStatusAnswerLayout,
   {
@@ -297,6 +307,7 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
     })),
     code: optional(text(13), ""),
     warnings: unlessEmpty(texts(14)),
+    witness: optional(nullable(15, WITNESS), null) as Field<WitnessStatus | undefined>,
   },
 );
 
@@ -359,6 +370,7 @@ export const MESSAGES: Codec<Exclude<ClientMessage, Greeting>> = unionOf<
           replaces: optional(ids(1), [], (value) => value.length === 0),
           joinIndex: optional(integer(8), 0),
           isDrain: optional(bool(1), false),
+          isWitness: optional(bool(2), false),
         },
       ),
       transferLeadership: member(

@@ -61,6 +61,9 @@ export const RECORDING_PROTOCOL = 7;
 /** The protocol version from which on one answer tells all watches of a client how far they are. */
 export const EVERY_WATCH_PROTOCOL = 8;
 
+/** The protocol version from which on a leader knows what a witness is. */
+export const WITNESS_PROTOCOL = 8;
+
 /** What a node says of its state machine when it greets. */
 export interface MachineWord {
   /** The versions that it can act as; left out where it says none. */

@@ -86,6 +86,8 @@ export interface NodeStatus {
   readonly machine?: MachineStatus | undefined;
   /** What is known of the members that are stuck, each of which has an alarm; left out for none. */
   readonly stuck?: readonly StuckNode[] | undefined;
+  /** The member that has no state machine; left out where there is none. */
+  readonly witness?: WitnessStatus | undefined;
   /** Those of its notes that take nothing from the health of the cluster; left out for none. */
   readonly warnings?: readonly string[] | undefined;
   /**
@@ -163,6 +165,25 @@ export interface StatusMember {
   readonly matchIndex: Index;
   /** The version of its program; empty where unknown. */
   readonly version: string;
+}
+
+/** The witness of a cluster, as one node sees it. What that node does not know is false or 0. */
+export interface WitnessStatus {
+  /** The member. */
+  readonly id: NodeId;
+  /**
+   * From the leader: it is sent entries, as the servers alone are no quorum. From the witness: it
+   * stores some.
+   */
+  readonly isCalled: boolean;
+  /** From the leader and from the witness: it has used up its room. */
+  readonly isFull: boolean;
+  /** From the witness: the bytes of the entries that it stores. */
+  readonly storedBytes: number;
+  /** From the witness: its room, in bytes. */
+  readonly storeBytesMax: number;
+  /** From the witness: over how many milliseconds of log time those entries were written. */
+  readonly storingMs: number;
 }
 
 /** The versions of a node's state machine: those that it can act as, and those of its cluster. */

@@ -24,6 +24,7 @@ import {
   type SnapshotId,
   type Term,
   withMachineVersion,
+  WITNESS_FORMAT,
 } from "../../types.ts";
 import {
   storageCodeRunLayout,
@@ -92,6 +93,8 @@ export interface Identity {
   readonly renumberTo: Index;
   /** The code that has written the log, ascending; left out where none is known. */
   readonly codes?: readonly CodeRun[];
+  /** The node has no state machine; left out for a server. */
+  readonly isWitness?: true;
 }
 
 /** A stretch of the log that one code has written: it ends where the next one begins. */
@@ -128,6 +131,8 @@ export interface SnapshotHeader {
   readonly configurationIndex: Index;
   /** The latest configuration at or before `lastIncludedIndex`. */
   readonly configuration: Configuration;
+  /** It is the base of a witness's log, and has no state; left out for a snapshot. */
+  readonly isBase?: true;
 }
 
 /** What {@linkcode encodeHardState} takes: the `HardState` of the log. */
@@ -158,6 +163,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
     root.data(7, idsToBytes(identity.replaces));
     root.integer(24, identity.joinIndex);
     root.bool(34, promiseMs === 0);
+    root.bool(35, identity.isWitness === true);
     root.uint16(6, promiseMs ?? 0);
     root.integer(32, identity.renumberTo);
     if (codes !== undefined) {
@@ -198,6 +204,7 @@ export function decodeIdentity(bytes: Uint8Array): Identity {
     earlierCluster: readEarlierCluster(root),
     renumberTo: root.integer(32),
     ...(codes.length > 0 && { codes }),
+    ...(root.bool(35) && { isWitness: true }),
   };
 }
 
@@ -246,9 +253,10 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
   return buildFramed(sizeOf(configuration), (root) => writeConfiguration(root, configuration));
 }
 
-/** The size of a configuration: that of format 1 is without the fields that came later. */
+/** The size of a configuration: that of an earlier format is without the fields that came later. */
 function sizeOf({ format }: Configuration): StructSize {
-  return format === FORMAT_MIN ? { dataWords: 0, pointers: 4 } : storageConfigurationLayout;
+  if (format === FORMAT_MIN) return { dataWords: 0, pointers: 4 };
+  return format < WITNESS_FORMAT ? { dataWords: 1, pointers: 5 } : storageConfigurationLayout;
 }
 
 /**
@@ -264,6 +272,7 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
 export function encodeSnapshotHeader(header: SnapshotHeader): Uint8Array {
   return buildFramed(storageSnapshotHeaderLayout, (root) => {
     root.uint32(0, header.formatVersion);
+    root.bool(32, header.isBase === true);
     root.data(0, idToBytes(header.clusterId));
     root.data(1, idToBytes(header.snapshotId));
     root.integer(8, header.lastIncludedIndex);
@@ -291,6 +300,7 @@ export function decodeSnapshotHeader(bytes: Uint8Array): SnapshotHeader {
     logTimeMs: root.integer(24),
     configurationIndex: root.integer(32),
     configuration: readConfiguration(root.struct(2)),
+    ...(root.bool(32) && { isBase: true }),
   };
 }
 
@@ -310,6 +320,9 @@ function writeConfiguration(struct: StructWriter, configuration: Configuration):
     struct.uint16(6, configuration.firstMachineVersion ?? 0);
     writeIds(struct, 4, drained);
   }
+  const { witness = 0 } = configuration;
+  assert(witness === 0 || format >= WITNESS_FORMAT, () => `format ${format} has no witness`);
+  if (witness !== 0) struct.integer(8, witness);
 }
 
 function writeIds(struct: StructWriter, slot: number, values: readonly NodeId[]): void {
@@ -329,10 +342,17 @@ function readConfiguration(root: StructView): Configuration {
     throw new ProtocolError(`Cannot promote member ${id}: want the id of a learner`);
   }
   const firstMachineVersion = root.uint16(6);
+  const voters = readMembers(root.structs(0));
+  const votersOld = readMembers(root.structs(1));
+  const witness = format < WITNESS_FORMAT ? 0 : root.integer(8);
+  if (witness !== 0 && ![...voters, ...votersOld, ...learners].some(({ id }) => id === witness)) {
+    throw new ProtocolError(`Cannot use the witness ${witness}: want the id of a member`);
+  }
   return withMachineVersion({
     ...(firstMachineVersion > 0 && { firstMachineVersion }),
-    voters: readMembers(root.structs(0)),
-    votersOld: readMembers(root.structs(1)),
+    ...(witness !== 0 && { witness }),
+    voters,
+    votersOld,
     learners,
     promotions,
     drained,

@@ -656,7 +656,7 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 15) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 16) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
@@ -771,7 +771,29 @@ export class StatusAnswer extends __S {
     hasWarnings(): boolean { return !__S.isNull(__S.getPointer(14, this)); }
     initWarnings(length: number): capnp.List<string> { return __S.initList(14, capnp.TextList, length, this); }
     setWarnings(value: capnp.List<string>): void { __S.copyFrom(value, __S.getPointer(14, this)); }
+    adoptWitness(value: capnp.Orphan<WitnessStatus>): void { __S.adopt(value, __S.getPointer(15, this)); }
+    disownWitness(): capnp.Orphan<WitnessStatus> { return __S.disown(this.getWitness()); }
+    getWitness(): WitnessStatus { return __S.getStruct(15, WitnessStatus, this); }
+    hasWitness(): boolean { return !__S.isNull(__S.getPointer(15, this)); }
+    initWitness(): WitnessStatus { return __S.initStructAt(15, WitnessStatus, this); }
+    setWitness(value: WitnessStatus): void { __S.copyFrom(value, __S.getPointer(15, this)); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
+}
+export class WitnessStatus extends __S {
+    static override readonly _capnp = { displayName: "WitnessStatus", id: "c28d83116a3b144b", size: new __O(40, 0) };
+    getId(): bigint { return __S.getUint64(0, this); }
+    setId(value: bigint): void { __S.setUint64(0, value, this); }
+    getIsCalled(): boolean { return __S.getBit(64, this); }
+    setIsCalled(value: boolean): void { __S.setBit(64, value, this); }
+    getIsFull(): boolean { return __S.getBit(65, this); }
+    setIsFull(value: boolean): void { __S.setBit(65, value, this); }
+    getStoredBytes(): bigint { return __S.getUint64(16, this); }
+    setStoredBytes(value: bigint): void { __S.setUint64(16, value, this); }
+    getStoreBytesMax(): bigint { return __S.getUint64(24, this); }
+    setStoreBytesMax(value: bigint): void { __S.setUint64(24, value, this); }
+    getStoringMs(): bigint { return __S.getUint64(32, this); }
+    setStoringMs(value: bigint): void { __S.setUint64(32, value, this); }
+    override toString(): string { return "WitnessStatus_" + super.toString(); }
 }
 export class StuckNode extends __S {
     static override readonly _capnp = { displayName: "StuckNode", id: "a5636a09b411985d", size: new __O(16, 2) };
@@ -1011,6 +1033,8 @@ export class ChangeMembership extends __S {
     setJoinIndex(value: bigint): void { __S.setUint64(8, value, this); }
     getIsDrain(): boolean { return __S.getBit(1, this); }
     setIsDrain(value: boolean): void { __S.setBit(1, value, this); }
+    getIsWitness(): boolean { return __S.getBit(2, this); }
+    setIsWitness(value: boolean): void { __S.setBit(2, value, this); }
     override toString(): string { return "ChangeMembership_" + super.toString(); }
 }
 export class MemberChange extends __S {
@@ -1036,7 +1060,8 @@ export enum MemberAction {
     DEMOTE,
     REMOVE,
     SET_ADDRESS,
-    REJOIN
+    REJOIN,
+    ADD_WITNESS
 }
 export class MembershipAnswer extends __S {
     static override readonly _capnp = { displayName: "MembershipAnswer", id: "d9683fa9608db303", size: new __O(8, 0) };

@@ -82,6 +82,8 @@ export class Identity extends __S {
     hasCodes(): boolean { return !__S.isNull(__S.getPointer(10, this)); }
     initCodes(length: number): capnp.List<CodeRun> { return __S.initList(10, Identity._Codes, length, this); }
     setCodes(value: capnp.List<CodeRun>): void { __S.copyFrom(value, __S.getPointer(10, this)); }
+    getIsWitness(): boolean { return __S.getBit(35, this); }
+    setIsWitness(value: boolean): void { __S.setBit(35, value, this); }
     override toString(): string { return "Identity_" + super.toString(); }
 }
 export class CodeRun extends __S {
@@ -121,7 +123,7 @@ export class HardState extends __S {
     override toString(): string { return "HardState_" + super.toString(); }
 }
 export class Configuration extends __S {
-    static override readonly _capnp = { displayName: "Configuration", id: "f544d5f8dc394e70", size: new __O(8, 5) };
+    static override readonly _capnp = { displayName: "Configuration", id: "f544d5f8dc394e70", size: new __O(16, 5) };
     static _Voters: capnp.ListCtor<Member>;
     static _VotersOld: capnp.ListCtor<Member>;
     static _Learners: capnp.ListCtor<Member>;
@@ -163,6 +165,8 @@ export class Configuration extends __S {
     setMachineVersion(value: number): void { __S.setUint16(4, value, this); }
     getFirstMachineVersion(): number { return __S.getUint16(6, this); }
     setFirstMachineVersion(value: number): void { __S.setUint16(6, value, this); }
+    getWitness(): bigint { return __S.getUint64(8, this); }
+    setWitness(value: bigint): void { __S.setUint64(8, value, this); }
     override toString(): string { return "Configuration_" + super.toString(); }
 }
 export class SnapshotHeader extends __S {
@@ -195,6 +199,8 @@ export class SnapshotHeader extends __S {
     hasConfiguration(): boolean { return !__S.isNull(__S.getPointer(2, this)); }
     initConfiguration(): Configuration { return __S.initStructAt(2, Configuration, this); }
     setConfiguration(value: Configuration): void { __S.copyFrom(value, __S.getPointer(2, this)); }
+    getIsBase(): boolean { return __S.getBit(32, this); }
+    setIsBase(value: boolean): void { __S.setBit(32, value, this); }
     override toString(): string { return "SnapshotHeader_" + super.toString(); }
 }
 Identity._Members = capnp.CompositeList(Member);

@@ -88,7 +88,7 @@ export const clientMemberChangeLayout: StructLayout = {
     tagByte: -1,
     tagCount: 0,
     fields: [
-      { kind: "enum", name: "action", tag: -1, byte: 0, count: 7 },
+      { kind: "enum", name: "action", tag: -1, byte: 0, count: 8 },
       { kind: "integer", name: "id", tag: -1, byte: 8, signed: false },
       { kind: "text", name: "address", tag: -1, slot: 0 },
       { kind: "data", name: "instanceId", tag: -1, slot: 1 },
@@ -291,10 +291,26 @@ export const clientStuckNodeLayout: StructLayout = {
   },
 };
 
+export const clientWitnessStatusLayout: StructLayout = {
+  name: "WitnessStatus",
+  dataWords: 5,
+  pointers: 0,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "id", tag: -1, byte: 0, signed: false },
+      { kind: "integer", name: "storedBytes", tag: -1, byte: 16, signed: false },
+      { kind: "integer", name: "storeBytesMax", tag: -1, byte: 24, signed: false },
+      { kind: "integer", name: "storingMs", tag: -1, byte: 32, signed: false },
+    ],
+  },
+};
+
 export const clientStatusAnswerLayout: StructLayout = {
   name: "StatusAnswer",
   dataWords: 15,
-  pointers: 15,
+  pointers: 16,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -329,6 +345,7 @@ export const clientStatusAnswerLayout: StructLayout = {
       { kind: "structList", name: "stuck", tag: -1, slot: 12, layout: clientStuckNodeLayout },
       { kind: "text", name: "code", tag: -1, slot: 13 },
       { kind: "textList", name: "warnings", tag: -1, slot: 14 },
+      { kind: "struct", name: "witness", tag: -1, slot: 15, layout: clientWitnessStatusLayout },
     ],
   },
 };
@@ -1480,7 +1497,7 @@ export const storageMemberLayout: StructLayout = {
 
 export const storageConfigurationLayout: StructLayout = {
   name: "Configuration",
-  dataWords: 1,
+  dataWords: 2,
   pointers: 5,
   body: {
     tagByte: -1,
@@ -1491,6 +1508,7 @@ export const storageConfigurationLayout: StructLayout = {
       { kind: "structList", name: "learners", tag: -1, slot: 2, layout: storageMemberLayout },
       { kind: "structList", name: "promotions", tag: -1, slot: 3, layout: storageMemberIdLayout },
       { kind: "structList", name: "drained", tag: -1, slot: 4, layout: storageMemberIdLayout },
+      { kind: "integer", name: "witness", tag: -1, byte: 8, signed: false },
     ],
   },
 };
