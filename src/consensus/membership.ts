@@ -78,9 +78,14 @@ export class Membership {
    * been lost since.
    */
   sessionOf(id: NodeId): number {
+    return this.joinIndexOf(id) % TWO_POW_32;
+  }
+
+  /** The oldest configuration known since which a member is one, on its present data directory. */
+  joinIndexOf(id: NodeId): Index {
     const known = this.#configurations.findLast((entry) => this.#joinedAt.get(entry)!.has(id));
     assert(known !== undefined, () => `node ${id} is no member since ${this.latest.index}`);
-    return this.#joinedAt.get(known)!.get(id)! % TWO_POW_32;
+    return this.#joinedAt.get(known)!.get(id)!;
   }
 
   /** Starts anew from the configuration of a snapshot, which is committed. */

@@ -226,15 +226,16 @@ function isUp(state: ConsensusState, id: NodeId): boolean {
  * A learner keeps up if it has got, within one election timeout, all that there was at its start:
  * a round of dissertation §4.2.1. It must know that it is a member, too: until then it would have
  * to ask again after a crash, and as a voter it may be the one without whom nobody can answer. A
- * witness at rest gets nothing else than that.
+ * witness at rest gets nothing else than that, and need not know who has come since: it would miss
+ * the change that makes the servers even, and leave them without its vote until the next.
  */
 function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
   const progress = state.progress.get(id);
   if (progress === undefined || progress.leavingIndex !== null || !progress.isUp) return false;
   // A place that no data directory has taken yet: whoever answers there may answer for another.
   if (memberOf(state.membership.latest.configuration, id)?.instanceId === "") return false;
-  return progress.matchIndex >= state.membership.latest.index &&
-    (progress.witness !== null || keepsUp(state, id));
+  if (progress.witness !== null) return progress.matchIndex >= state.membership.joinIndexOf(id);
+  return progress.matchIndex >= state.membership.latest.index && keepsUp(state, id);
 }
 
 function keepsUp(state: ConsensusState, id: NodeId): boolean {
