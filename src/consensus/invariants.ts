@@ -17,6 +17,7 @@ interface Observed {
   readonly commitIndex: Index;
   readonly baseIndex: Index;
   readonly lastIndex: Index;
+  readonly lastTerm: Term;
 }
 
 /** Notes what a step may only change in certain ways. */
@@ -28,6 +29,7 @@ export function observe(state: ConsensusState): Observed {
     commitIndex: state.commitIndex,
     baseIndex: state.log.baseIndex,
     lastIndex: state.log.lastIndex,
+    lastTerm: state.log.lastTerm,
   };
 }
 
@@ -80,13 +82,7 @@ export function checkDelta(before: Observed, state: ConsensusState): void {
   );
   // What a snapshot covers stays covered.
   assert(state.log.baseIndex >= before.baseIndex, () => `the base fell to ${state.log.baseIndex}`);
-  // A witness drops nothing that it holds, but for a base that it lacked.
-  const { baseIndex, lastIndex } = state.log;
-  assert(
-    !state.isWitness || baseIndex === before.baseIndex ||
-      (baseIndex === lastIndex && baseIndex > before.commitIndex),
-    () => `the base of a witness rose to ${baseIndex}, its log ended at ${before.lastIndex}`,
-  );
+  if (state.isWitness && state.log.baseIndex > before.baseIndex) checkNewBase(before, state);
   if (state.currentTerm !== before.currentTerm) return;
   // A vote, once given, stays for the term (§5.2).
   assert(
@@ -104,6 +100,18 @@ export function checkDelta(before: Observed, state: ConsensusState): void {
     state.log.baseIndex <= before.commitIndex,
     () =>
       `a leader's log starts behind ${state.log.baseIndex}, committed was ${before.commitIndex}`,
+  );
+}
+
+/** A witness drops nothing that it holds, but for a base that it lacked (witness.ts, rule 2). */
+function checkNewBase(before: Observed, { log }: ConsensusState): void {
+  const { baseIndex, baseTerm, lastIndex } = log;
+  // Who has an entry of some term has all earlier ones of that term (Log Matching, §5.3).
+  const wasHeld = baseIndex <= before.commitIndex ||
+    (baseIndex <= before.lastIndex && baseTerm === before.lastTerm);
+  assert(
+    baseIndex === lastIndex && !wasHeld,
+    () => `the base of a witness rose to ${baseIndex}, its log ended at ${before.lastIndex}`,
   );
 }
 

@@ -6,9 +6,10 @@ import { ConsensusState } from "../../src/consensus/state.ts";
 import { configurationOf, entriesOfTerms, termRunsOf } from "../../src/simulator/cores/log.ts";
 
 /** A follower in term 2 with the entries 1@1, 2@1 and 3@2. */
-function followerState(): ConsensusState {
+function followerState(isWitness = false): ConsensusState {
   return new ConsensusState({
     nodeId: 1,
+    isWitness,
     currentTerm: 2,
     votedFor: 3,
     baseIndex: 0,
@@ -50,6 +51,8 @@ const brokenDeltas: [RegExp, () => ConsensusState, (state: ConsensusState) => vo
   [/vote changed from 3 to 2/, followerState, (state) => state.votedFor = 2],
   [/vote changed from 3 to 0/, followerState, (state) => state.votedFor = 0],
   [/leader's log shrank to 3/, leaderState, (state) => state.log.truncateSuffix(3)],
+  [/base of a witness rose to 1/, () => followerState(true), ({ log }) => log.compact(1)],
+  [/base of a witness rose to 3/, () => followerState(true), ({ log }) => log.reset(3, 2)],
 ];
 
 describe("invariants", () => {
