@@ -81,6 +81,7 @@ function isConfirmed(state: ConsensusState, round: number): boolean {
 
 /** A read of this node's own: confirmed here by a leader, asked of the leader elsewhere. */
 export function stepReadIndex(state: ConsensusState, readId: number): void {
+  if (state.isWitness) return answer(state, { from: 0, readId }, null);
   if (state.role === "leader") {
     addLeaderRead(state, { from: 0, readId });
     return;

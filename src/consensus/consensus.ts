@@ -195,10 +195,11 @@ export class Consensus {
    * How far the log may be compacted, behind a snapshot, without making one necessary for a
    * follower that keeps up or is being served: no further than what it has. The driver does not
    * wait for ever: past some multiple of the entries that it keeps anyway, a slow follower gets a
-   * snapshot after all.
+   * snapshot after all. A witness drops nothing (witness.ts, rule 2).
    */
   get compactableIndex(): Index {
     const { appliableIndex, progress: followers, log } = this.#state;
+    if (this.isWitness) return log.baseIndex;
     let index = appliableIndex;
     for (const progress of followers.values()) {
       if (!progress.isUp || progress.mode === "probe" || progress.leavingIndex !== null) continue;
