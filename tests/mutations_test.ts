@@ -8,7 +8,7 @@ import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { catalogue } from "../scripts/mutations/catalogue.ts";
 import { runMutant } from "../scripts/mutations/mutant.ts";
-import { mutate } from "../scripts/mutations/mutation.ts";
+import { mutate, partsOf } from "../scripts/mutations/mutation.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
@@ -21,8 +21,10 @@ describe("mutation", () => {
 
   for (const mutation of catalogue) {
     it(`${mutation.name} fits the code once`, () => {
-      const text = readFileSync(`${root}/${mutation.file}`, "utf8");
-      assert.notEqual(mutate(mutation, text), text);
+      for (const part of partsOf(mutation)) {
+        const text = readFileSync(`${root}/${part.file}`, "utf8");
+        assert.notEqual(mutate(part, text), text);
+      }
     });
   }
 

@@ -8,7 +8,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { mutate, type Mutation, type Simulator } from "./mutation.ts";
+import { mutate, type Mutation, partsOf, type Simulator } from "./mutation.ts";
 
 /** Seeds in a row. */
 export interface SeedRange {
@@ -47,9 +47,9 @@ export async function runMutant(
   try {
     for (const path of COPIED) cpSync(join(root, path), join(copy, path), { recursive: true });
     symlinkSync(join(root, "node_modules"), join(copy, "node_modules"));
-    if (mutation !== null) {
-      const file = join(copy, mutation.file);
-      writeFileSync(file, mutate(mutation, readFileSync(file, "utf8")));
+    for (const part of mutation === null ? [] : partsOf(mutation)) {
+      const file = join(copy, part.file);
+      writeFileSync(file, mutate(part, readFileSync(file, "utf8")));
     }
     return await runSeeds(root, copy, { ...run, words: wordsOf(mutation, run) });
   } finally {

@@ -32,6 +32,13 @@ export interface Mutation {
   readonly find: string;
   /** What stands there instead. */
   readonly replace: string;
+  /** What is changed with it: an assertion that would only say the same line again, for one. */
+  readonly also?: readonly Pick<Mutation, "file" | "find" | "replace">[];
+}
+
+/** The changes of a mutation, each to one text. */
+export function partsOf(mutation: Mutation): Mutation[] {
+  return [mutation, ...(mutation.also ?? []).map((part) => ({ ...mutation, ...part }))];
 }
 
 /**
