@@ -51,6 +51,9 @@ export interface Runs {
 /** The runs of bare cores, each of some hundredths of a second. */
 export const CORE_SEEDS: Runs = { whole: 10_000, slice: 200 };
 
+/** Those with a witness, which take about as long. */
+export const WITNESS_CORE_SEEDS: Runs = { whole: 2_000, slice: 30 };
+
 /** The runs of whole clusters. */
 export const CLUSTER_SEEDS: Runs = { whole: 2_000, slice: 30 };
 

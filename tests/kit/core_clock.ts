@@ -83,7 +83,7 @@ export class CoreClock {
       const passed = this.now - start;
       assert(
         passed < options.ticksMax,
-        () => `after ${passed} ticks still not so: ${options.what}`,
+        () => `progress: after ${passed} ticks still not so: ${options.what}`,
       );
       this.tick();
     }
@@ -114,7 +114,8 @@ export class CoreClock {
   #draw(timer: Timer, node: CoreNode): number {
     const ticks = durationTicks[timer];
     if (timer === "succession") return ticks * node.id * 2 ** (this.#turns.get(node.id) ?? 0);
-    // Between one and two election timeouts, as input.ts says.
-    return timer === "election" ? this.#prng.range(ticks, 2 * ticks) : ticks;
+    if (timer !== "election") return ticks;
+    // Between one and two election timeouts, as input.ts says; a witness stands last.
+    return this.#prng.range(ticks, 2 * ticks) + (node.isWitness ? ticks : 0);
   }
 }

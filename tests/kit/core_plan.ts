@@ -10,6 +10,9 @@ import type { CoreRunOptions } from "./core_run.ts";
 /** How many random steps a seed takes. */
 const STEPS = 1500;
 
+/** And one with a witness, where some of them let time pass. */
+const WITNESS_STEPS = 600;
+
 /** What may be given in place of what the seed draws. */
 export type CorePlanOverrides = Partial<Omit<CoreRunOptions, "seed">>;
 
@@ -18,6 +21,7 @@ export function drawCorePlan(
   seed: number | string,
   overrides: CorePlanOverrides = {},
 ): CoreRunOptions {
+  if (overrides.witness === true) return { ...drawWitnessPlan(seed), ...overrides };
   const prng = new Prng(seed).fork("core plan");
   return {
     seed,
@@ -28,5 +32,20 @@ export function drawCorePlan(
     replacements: prng.chance(0.3),
     snapshots: prng.chance(0.5),
     ...overrides,
+  };
+}
+
+/** Two or four servers and a witness; or three, which become two and a witness, and back. */
+function drawWitnessPlan(seed: number | string): CoreRunOptions {
+  const prng = new Prng(seed).fork("witness plan");
+  const nodes = prng.pick([2, 2, 3, 4, 4]);
+  return {
+    seed,
+    nodes,
+    steps: WITNESS_STEPS,
+    network: prng.pick(["connections", "datagrams"] as const),
+    members: prng.chance(0.25) || nodes === 3,
+    replacements: prng.chance(0.3),
+    snapshots: prng.chance(0.5),
   };
 }

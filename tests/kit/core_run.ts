@@ -13,6 +13,7 @@ import { CoreClock, ELECTION_TIMEOUT_TICKS } from "./core_clock.ts";
 import { CoreCluster, type InFlight, memberChange } from "../../src/simulator/cores/cluster.ts";
 import { configurationOf } from "../../src/simulator/cores/log.ts";
 import type { CoreNode } from "../../src/simulator/cores/node.ts";
+import { witnessMembers, type WitnessReport, WitnessRun } from "./core_witness_run.ts";
 
 /** How long a healed cluster may take; an election seldom needs more than two rounds. */
 const RECOVERY_TICKS_MAX = 20 * ELECTION_TIMEOUT_TICKS;
@@ -33,10 +34,12 @@ export interface CoreRunOptions {
   readonly replacements?: boolean;
   /** Nodes take snapshots and compact their logs, so that followers need snapshots. */
   readonly snapshots?: boolean;
+  /** There is a witness besides the nodes, which are its servers: see core_witness_run.ts. */
+  readonly witness?: boolean;
 }
 
 /** What a run did, so that a test can tell that it did something. */
-export interface CoreRunReport {
+export interface CoreRunReport extends Partial<WitnessReport> {
   readonly terms: number;
   readonly committed: number;
   readonly crashes: number;
@@ -59,9 +62,10 @@ export function runCores(options: CoreRunOptions): CoreRunReport {
     return run.run();
   } catch (cause) {
     const { seed, nodes, steps, network } = options;
+    const witness = options.witness === true ? " and a witness" : "";
     const reason = cause instanceof Error ? cause.message : String(cause);
     throw new Error(
-      `Seed ${seed}, ${nodes} nodes, ${steps} steps, ${network}: ${reason}\n` +
+      `Seed ${seed}, ${nodes} nodes${witness}, ${steps} steps, ${network}: ${reason}\n` +
         `The last lines of the trace:\n${run.cluster.trace(60)}\n${reason}`,
       { cause },
     );
@@ -98,6 +102,7 @@ class CoreRun {
   /** Nodes with effects that were not performed. */
   readonly #pending = new Set<CoreNode>();
   readonly #actions: readonly (readonly [weight: number, action: () => void])[];
+  readonly #witness: WitnessRun | null;
   #crashes = 0;
   #replacements = 0;
   /** Pairs "FROM>TO" whose messages take long. */
@@ -113,6 +118,7 @@ class CoreRun {
     this.cluster = new CoreCluster({
       nodes: options.nodes + (options.members === true ? SPARE_NODES : 0),
       configuration: configurationOf(voters),
+      ...(options.witness === true && witnessMembers(options, this.#prng)),
       ...{ syncsAtOnce: false, fetchesAtOnce: false },
       entriesPerMessageMax: this.#prng.pick([1, 2, 5, Infinity]),
       promiseMs: this.#prng.pick([0, 1_000]),
@@ -120,6 +126,16 @@ class CoreRun {
     });
     const faults = this.#faultRate;
     const datagrams = options.network === "datagrams" ? faults : 0;
+    this.#witness = options.witness !== true ? null : new WitnessRun(this.cluster, {
+      ...options,
+      prng: this.#prng,
+      crash: (node) => this.#crash(node),
+      heal: () => this.#heal(),
+      restart: (node) => this.#restart(node),
+      perform: () => this.#perform(),
+    });
+    // With a witness its own run changes the members.
+    const { members = false, replacements = false } = this.#witness === null ? options : {};
     this.#actions = [
       [60, () => this.#deliver()],
       [14, () => this.#fetch()],
@@ -136,21 +152,28 @@ class CoreRun {
       [0.3 * faults, () => this.#cut()],
       [0.3 * faults, () => this.#heal()],
       [0.25 * faults, () => this.#crash()],
-      [0.6 * faults, () => this.#restart()],
-      [options.members === true ? 2 : 0, () => this.#changeMembers()],
-      [options.replacements === true ? 1.5 : 0, () => this.#remove()],
-      [options.replacements === true ? 3 : 0, () => this.#startAnew()],
-      [options.replacements === true ? 3 : 0, () => this.#takeIn()],
+      [0.6 * faults, () => this.#restartAny()],
+      [members ? 2 : 0, () => this.#changeMembers()],
+      [replacements ? 1.5 : 0, () => this.#remove()],
+      [replacements ? 3 : 0, () => this.#startAnew()],
+      [replacements ? 3 : 0, () => this.#takeIn()],
       [options.replacements === true ? 1 : 0, () => this.#slowDown()],
       [options.snapshots === true ? 3 : 0, () => this.#compact()],
       [options.snapshots === true ? 10 : 0, () => this.#sendSnapshot()],
-      [options.snapshots === true ? 10 : 0, () => this.#receiveSnapshot()],
+      [
+        options.snapshots === true || options.witness === true ? 10 : 0,
+        () => this.#receiveSnapshot(),
+      ],
+      ...this.#witness?.actions ?? [],
     ];
   }
 
   run(): CoreRunReport {
-    for (let step = 0; step < this.#options.steps; step += 1) this.#weighed(this.#actions)();
-    const recoveryTicks = this.#recover();
+    for (let step = 0; step < this.#options.steps; step += 1) {
+      this.#weighed(this.#actions)();
+      this.#witness?.watch();
+    }
+    const recoveryTicks = this.#witness?.finish() ?? this.#recover();
     const nodes = this.cluster.nodesUp;
     return {
       terms: Math.max(...nodes.map((node) => node.core.term)),
@@ -165,6 +188,7 @@ class CoreRun {
       configurations: this.cluster.checker.committed
         .filter((entry) => entry.configuration !== undefined).length,
       recoveryTicks,
+      ...this.#witness?.report,
     };
   }
 
@@ -295,6 +319,8 @@ class CoreRun {
   /** Takes a snapshot, and removes some of what it covers: all, or as much as harms nobody. */
   #compact(): void {
     const node = this.#pickUp((one) => one.appliedIndex > one.baseIndex);
+    // A server's driver goes beyond what its core allows; that of a witness does not.
+    if (node?.isWitness && node.core.compactableIndex <= node.baseIndex) return;
     if (node === null) return;
     const covered = node.storage.snapshot?.lastIncludedIndex ?? 0;
     if (node.appliedIndex > covered && this.#prng.chance(0.8)) node.takeSnapshot();
@@ -470,8 +496,7 @@ class CoreRun {
     for (const [a, b] of pairs) if (a! < b!) this.cluster.disconnect(a!, b!);
   }
 
-  #crash(): void {
-    const node = this.#pickUp();
+  #crash(node: CoreNode | null = this.#pickUp()): void {
     if (node === null) return;
     const point = this.#prng.pick([undefined, undefined, "hardState", "logChanges"] as const);
     if (point === undefined) node.perform();
@@ -484,10 +509,12 @@ class CoreRun {
     if (this.#crashes % 2 === 0) this.cluster.tellGone(node.id, peers);
   }
 
-  #restart(): void {
-    const down = [...this.cluster.nodes.values()].filter((node) => !node.isUp);
-    if (down.length === 0) return;
-    const node = this.#prng.pick(down);
+  #restartAny(): void {
+    const down = [...this.cluster.nodes.values()].filter((node) => !node.isUp && !node.isDestroyed);
+    if (down.length > 0) this.#restart(this.#prng.pick(down));
+  }
+
+  #restart(node: CoreNode): void {
     this.cluster.restart(node.id);
     // A connection does not outlive either end.
     for (const peer of this.cluster.nodes.keys()) {

@@ -9,9 +9,10 @@ import type { ReadOutcome } from "../../consensus/effects.ts";
 import type { Input } from "../../consensus/input.ts";
 import type { Message } from "../../consensus/messages.ts";
 import { allMembers, hasQuorum, memberOf } from "../../consensus/quorum.ts";
-import type { Configuration, Index, NodeId, Term } from "../../types.ts";
+import type { Configuration, Index, InstanceId, NodeId, Term } from "../../types.ts";
 import type { CoreEntry } from "./log.ts";
 import type { CoreNode, CoreObserver } from "./node.ts";
+import { WitnessChecker } from "./witness_checker.ts";
 
 /** What a node was before a step: by what it counts if it leads, and how far it had counted. */
 interface StateBefore {
@@ -30,6 +31,7 @@ export class CoreChecker implements CoreObserver {
   /** How many times a snapshot replaced a log. */
   installations = 0;
   readonly #nodes: ReadonlyMap<NodeId, CoreNode>;
+  readonly #witness: WitnessChecker;
   readonly #leaders = new Map<Term, NodeId>();
   /** The terms whose leader was checked for leader completeness. */
   readonly #completeTerms = new Set<Term>();
@@ -40,7 +42,6 @@ export class CoreChecker implements CoreObserver {
   readonly #terms = new Map<NodeId, Term>();
   /** What each node was before its latest step. */
   readonly #before = new Map<NodeId, StateBefore>();
-  /** The latest configuration that is committed; null before the first is known. */
   #configuration: Configuration | null;
   /** Reads under way and what was committed when they were asked for. */
   readonly #reads = new Map<string, Index>();
@@ -52,6 +53,12 @@ export class CoreChecker implements CoreObserver {
   ) {
     this.#nodes = nodes;
     this.#configuration = configuration;
+    this.#witness = new WitnessChecker(nodes, { committed: this.committed, first: configuration });
+  }
+
+  /** The latest configuration that is committed; null before the first is known. */
+  get configuration(): Configuration | null {
+    return this.#configuration;
   }
 
   /** How many reads have not ended. */
@@ -73,13 +80,23 @@ export class CoreChecker implements CoreObserver {
     }
   }
 
-  /** The data of a node are gone, for it is no member: what it did was another's. */
-  startsAnew(node: CoreNode): void {
-    assert(!this.needs(node), () => `node ${node.id} may be needed still`);
+  /** The data of a node are gone, for it is no member or has rejoined: what it did was another's. */
+  startsAnew(node: CoreNode, instanceId: InstanceId): void {
+    assert(
+      !this.needs(node) || this.hasRejoined(node.id, instanceId),
+      () => `node ${node.id} may be needed still`,
+    );
     this.#terms.delete(node.id);
     for (const name of [...this.#votes.keys()]) {
       if (name.startsWith(`${node.id}@`)) this.#votes.delete(name);
     }
+  }
+
+  /** Whether the change that binds a member to this data directory is committed, whole. */
+  hasRejoined(id: NodeId, instanceId: InstanceId): boolean {
+    const configuration = this.#configuration;
+    return configuration?.votersOld.length === 0 &&
+      memberOf(configuration, id)?.instanceId === instanceId;
   }
 
   /** Whether a node is a member by what is committed, or may become one by what is in a log. */
@@ -101,6 +118,9 @@ export class CoreChecker implements CoreObserver {
 
   /** Checks what a message claims. */
   sent(node: CoreNode, to: NodeId, message: Message): void {
+    // A leader may send a base in the same record of effects in which it commits its entry.
+    if (message.type === "installSnapshotRequest") this.#checkCommit(node);
+    this.#witness.sent(node, to, message);
     // "Before responding to RPCs": term and vote are on stable storage (Figure 2).
     const { storage } = node;
     const isPreVote = "preVote" in message && message.preVote;
@@ -135,6 +155,7 @@ export class CoreChecker implements CoreObserver {
     const known = this.#entries.get(name);
     if (known === undefined) {
       this.#entries.set(name, { payload: entry.payload, termBefore });
+      this.#witness.created(node, index);
       return;
     }
     assert(
@@ -181,6 +202,7 @@ export class CoreChecker implements CoreObserver {
     assert(committed !== undefined, () => `read ${name} ended twice, or was never asked for`);
     this.#reads.delete(name);
     if (outcome.readIndex === null) return;
+    this.#witness.served(node);
     assert(
       outcome.readIndex >= committed,
       () => `stale read ${name}: index ${outcome.readIndex}, committed before it ${committed}`,
@@ -202,6 +224,11 @@ export class CoreChecker implements CoreObserver {
       this.#checkQuorum(node, before.configuration);
     }
     if (!core.isLeader) return;
+    if (hasCounted && configuration !== before.configuration) {
+      // What a later leader has committed it cannot know, and its change will come to nothing.
+      const index = this.#commitTerms.findLastIndex((commitTerm) => commitTerm <= term) + 1;
+      this.#witness.begun(configuration, index);
+    }
     // "Election Safety: at most one leader can be elected in a given term."
     const known = this.#leaders.get(core.term) ?? node.id;
     assert(known === node.id, () => `term ${core.term} has the leaders ${known} and ${node.id}`);
@@ -231,6 +258,7 @@ export class CoreChecker implements CoreObserver {
   performed(node: CoreNode): void {
     if (node.core.isLeader) this.#checkCompleteness(node);
     this.#checkCommit(node);
+    this.#witness.performed(node, this.#configuration);
     checkTimers(node);
   }
 
@@ -283,7 +311,7 @@ export class CoreChecker implements CoreObserver {
     const held = node.log[index - 1];
     assert(
       durable !== undefined && held !== undefined && same(durable, held),
-      () => `node ${node.id} acknowledges ${index} before it is durable`,
+      () => `acknowledgement rule: node ${node.id} acknowledges ${index} before it is durable`,
     );
     const leader = this.#nodes.get(to);
     if (!leader?.isUp || !leader.core.isLeader || leader.core.term !== message.term) return;
@@ -329,7 +357,10 @@ export class CoreChecker implements CoreObserver {
       const held = this.#nodes.get(id)?.durableEntry(index);
       return held !== undefined && same(held, entry);
     });
-    assert(durable, () => `node ${node.id} commits ${index}, which no quorum holds durably`);
+    assert(
+      durable,
+      () => `commit rule: node ${node.id} commits ${index}, which no quorum holds durably`,
+    );
   }
 }
 

@@ -14,6 +14,7 @@ import {
   type Configuration,
   EntryKind,
   type Index,
+  type InstanceId,
   type MemberChange,
   type NodeId,
   type Term,
@@ -46,6 +47,8 @@ export interface CoreClusterOptions
    */
   readonly nodes: number;
   readonly configuration?: Configuration;
+  /** The node that is a witness, member or not; that of `configuration` unless given. */
+  readonly witness?: NodeId;
   /** The terms of the entries that a node starts with; its current term is the last of them. */
   readonly logs?: Readonly<Record<NodeId, readonly Term[]>>;
 }
@@ -75,6 +78,8 @@ export class CoreCluster implements CoreObserver {
         ...options,
         id,
         instanceId: membersOf([id])[0]!.instanceId,
+        isWitness: id === (options.witness ?? configuration.witness),
+        formatMax: configuration.format,
         // Who is no member yet waits for a leader to be told of.
         configuration: memberOf(configuration, id) === null ? configurationOf([]) : configuration,
         storage: { currentTerm: terms[terms.length - 1] ?? 0, entries: entriesOfTerms(terms) },
@@ -244,6 +249,13 @@ export class CoreCluster implements CoreObserver {
     this.checker.crashed(this.node(id));
   }
 
+  /** Stops a node for ever, with its disk; what it has sent may be on its way still. */
+  destroy(id: NodeId): void {
+    if (this.node(id).isUp) this.crash(id);
+    this.note(() => `${id} is destroyed`);
+    this.node(id).isDestroyed = true;
+  }
+
   /** Starts a node again. */
   restart(id: NodeId): void {
     this.note(() => `${id} restarts`);
@@ -265,13 +277,18 @@ export class CoreCluster implements CoreObserver {
       );
   }
 
+  /** The name of a data directory that nobody has had. */
+  newDirectory(): InstanceId {
+    this.#directories += 1;
+    return `${this.#directories}`.padStart(32, "d");
+  }
+
   /** Stops a node for good, and starts another one under its id on an empty directory. */
-  startAnew(id: NodeId): void {
+  startAnew(id: NodeId, instanceId: InstanceId = this.newDirectory()): void {
     const node = this.node(id);
     if (node.isUp) this.crash(id);
-    this.#directories += 1;
-    this.checker.startsAnew(node);
-    node.startAnew(`${this.#directories}`.padStart(32, "d"));
+    this.checker.startsAnew(node, instanceId);
+    node.startAnew(instanceId);
     this.note(() => `${id} starts anew as ${node.instanceId}`);
   }
 

@@ -17,6 +17,7 @@ import {
   type NodeId,
   type Term,
   type TermRun,
+  WITNESS_FORMAT,
 } from "../../types.ts";
 
 /** One entry as a test's log holds it; the entry with index i is at position i - 1. */
@@ -33,6 +34,8 @@ export interface CoreEntry {
 export interface CoreSnapshot extends SnapshotSummary {
   /** The entries 1 to lastIncludedIndex. */
   readonly entries: readonly CoreEntry[];
+  /** It has no state, and is for a witness: its entries are there for a test to see. */
+  readonly isBase?: true;
 }
 
 /** A snapshot of a log with these terms, whose configuration is that of `configurationIndex`. */
@@ -80,6 +83,17 @@ export function configurationOf(
     drained: [],
     format: FORMAT_MIN,
   };
+}
+
+/** A configuration of servers and a witness, which has a vote where they are even. */
+export function configurationWithWitness(
+  servers: readonly NodeId[],
+  witness: NodeId,
+): Configuration {
+  const configuration = servers.length % 2 === 0
+    ? configurationOf([...servers, witness].sort((a, b) => a - b))
+    : configurationOf(servers, { learners: [witness] });
+  return { ...configuration, format: WITNESS_FORMAT, witness };
 }
 
 /** One entry a term, in this order; equal index and term give an equal entry. */

@@ -24,7 +24,7 @@ import type { Input, Timer } from "../../consensus/input.ts";
 import type { IndexedConfiguration } from "../../consensus/membership.ts";
 import type { InstallSnapshotRequest, Message } from "../../consensus/messages.ts";
 import { memberOf } from "../../consensus/quorum.ts";
-import type { Configuration, Index, InstanceId, NodeId, Term } from "../../types.ts";
+import type { Configuration, Format, Index, InstanceId, NodeId, Term } from "../../types.ts";
 import {
   configurationOf,
   configurationsOf,
@@ -36,6 +36,7 @@ import {
 } from "./log.ts";
 import {
   type CoreStorage,
+  coveredIndex,
   durableEntry,
   emptyStorage,
   logIsObsolete,
@@ -49,7 +50,7 @@ interface UnsyncedRecord {
 }
 
 /** A snapshot on its way, as one chunk. */
-interface CoreSnapshotRequest extends InstallSnapshotRequest {
+export interface CoreSnapshotRequest extends InstallSnapshotRequest {
   readonly snapshot: CoreSnapshot;
 }
 
@@ -92,6 +93,8 @@ export interface CoreNodeOptions {
   readonly observer?: CoreObserver;
   /** Whether it is a witness; unless given it is where `configuration` says so. */
   readonly isWitness?: boolean;
+  /** The newest format that it reads; that of `configuration` unless given. */
+  readonly formatMax?: Format;
 }
 
 /** How far performing goes before the node crashes. */
@@ -102,6 +105,8 @@ export class CoreNode {
   readonly id: NodeId;
   instanceId: InstanceId;
   isWitness: boolean;
+  /** It is gone with its disk: `storage` is what that held, and nothing starts from it. */
+  isDestroyed = false;
   storage: CoreStorage;
   syncsAtOnce: boolean;
   fetchesAtOnce: boolean;
@@ -138,6 +143,7 @@ export class CoreNode {
   #core: Consensus | null;
   #unsynced: UnsyncedRecord[] = [];
   readonly #timing: { readonly promiseMs: number; readonly heartbeatsPerAnswer: number };
+  readonly #formatMax: Format;
   #mayHavePromised = false;
   #armings = 0;
   #steppedWhilePerforming = false;
@@ -157,6 +163,7 @@ export class CoreNode {
     this.baseIndex = 0;
     const { promiseMs = 0, heartbeatsPerAnswer = 1 } = options;
     this.#timing = { promiseMs, heartbeatsPerAnswer };
+    this.#formatMax = options.formatMax ?? options.configuration.format;
     this.#core = this.#startCore();
     this.perform();
   }
@@ -336,6 +343,7 @@ export class CoreNode {
   /** Starts the node again, from what was durable. */
   restart(): void {
     assert(this.#core === null, () => `node ${this.id} is up`);
+    assert(!this.isDestroyed, () => `node ${this.id} has lost its disk`);
     this.#mayHavePromised = this.#timing.promiseMs > 0;
     this.#core = this.#startCore();
     this.perform();
@@ -345,6 +353,7 @@ export class CoreNode {
   startAnew(instanceId: InstanceId): void {
     assert(this.#core === null, () => `node ${this.id} is up`);
     this.instanceId = instanceId;
+    this.isDestroyed = false;
     this.storage = emptyStorage();
     this.#configuration = configurationOf([]);
     this.#mayHavePromised = false;
@@ -355,6 +364,8 @@ export class CoreNode {
   #startCore(): Consensus {
     const { storage } = this;
     if (logIsObsolete(storage)) store(storage, [{ type: "install", snapshot: storage.snapshot! }]);
+    // A witness may take a base that it has stored for the start of its log.
+    if (this.isWitness) storage.baseIndex = coveredIndex(storage);
     const { currentTerm, votedFor, entries, baseIndex } = storage;
     this.hasJoined = storage.hasJoined || this.#isIn(entries);
     this.log = [...entries];
@@ -368,6 +379,7 @@ export class CoreNode {
       nodeId: this.id,
       instanceId: this.instanceId,
       isWitness: this.isWitness,
+      formatMax: this.#formatMax,
       hasJoined: storage.hasJoined,
       currentTerm,
       votedFor,
@@ -488,7 +500,7 @@ export class CoreNode {
     const { base } = send;
     const snapshotId = `base ${base.lastIncludedIndex}@${base.lastIncludedTerm}`;
     const entries = this.log.slice(0, base.lastIncludedIndex);
-    this.#sendSnapshot(send, { ...base, snapshotId, entries });
+    this.#sendSnapshot(send, { ...base, snapshotId, entries, isBase: true });
   }
 
   #sendSnapshot({ to, term, session }: SendSnapshot, snapshot: CoreSnapshot): void {

@@ -57,9 +57,14 @@ export function logIsObsolete({ snapshot, entries }: CoreStorage): boolean {
   return entries[snapshot.lastIncludedIndex - 1]?.term !== snapshot.lastIncludedTerm;
 }
 
+/** The last entry that the snapshot or the base covers; 0 for none. */
+export function coveredIndex({ snapshot }: CoreStorage): Index {
+  return snapshot?.lastIncludedIndex ?? 0;
+}
+
 /** What a start after a crash would find at `index`. */
 export function durableEntry(storage: CoreStorage, index: Index): CoreEntry | undefined {
   const { snapshot, entries } = storage;
-  if (index <= (snapshot?.lastIncludedIndex ?? 0)) return snapshot!.entries[index - 1];
+  if (index <= coveredIndex(storage)) return snapshot!.entries[index - 1];
   return logIsObsolete(storage) ? undefined : entries[index - 1];
 }
