@@ -2,11 +2,26 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandWords } from "../../src/advice.ts";
-import { type ChangeFacts, planChange } from "../../src/consensus/configuration_change.ts";
+import {
+  type ChangeFacts,
+  jointOf,
+  planChange,
+  withoutJoint,
+} from "../../src/consensus/configuration_change.ts";
 import { MEMBERS_MAX } from "../../src/limits.ts";
-import type { Configuration, MemberAction, MemberChange, NodeId } from "../../src/types.ts";
+import {
+  type Configuration,
+  type MemberAction,
+  type MemberChange,
+  type NodeId,
+  WITNESS_FORMAT,
+} from "../../src/types.ts";
 import { memberChange } from "../../src/simulator/cores/cluster.ts";
-import { configurationOf, membersOf } from "../../src/simulator/cores/log.ts";
+import {
+  configurationOf,
+  configurationWithWitness,
+  membersOf,
+} from "../../src/simulator/cores/log.ts";
 
 const allUp: ChangeFacts = {
   isUp: () => true,
@@ -320,5 +335,112 @@ describe("planChange", () => {
     const join = (joinerFormatMax: number) => plan(later, ["add 4"], { ...allUp, joinerFormatMax });
     assert.match(join(1), /^refused: Node 4 runs an older raft: it reads up to format 1/);
     assert.equal(join(2), "1 2 3 | 4+");
+  });
+});
+
+describe("planChange with a witness", () => {
+  const pair = configurationWithWitness([1, 2], 9);
+  const single = { ...configurationWithWitness([1], 9), learners: membersOf([2, 9]) };
+  const three = configurationWithWitness([1, 2, 3], 9);
+  const four = configurationWithWitness([1, 2, 3, 4], 9);
+  const without = { ...configurationOf([1, 2]), format: WITNESS_FORMAT };
+
+  /** The target, or the reason and the words of the refusal. */
+  function outcome(
+    current: Configuration,
+    wanted: readonly MemberChange[],
+    given: Partial<ChangeFacts> = {},
+  ): string {
+    const { target, refusal } = planChange(current, wanted, { ...allUp, ...given });
+    return target === null ? `${refusal.reason}: ${refusal.message}` : show(target);
+  }
+
+  function rejoin(id: NodeId, isWitness: boolean): string {
+    const { address, instanceId } = membersOf([id])[0]!;
+    const change: MemberChange = { action: "rejoin", id, address, instanceId: "new" };
+    return outcome(pair, [change], { ...facts({ down: [id] }), replaces: [instanceId], isWitness });
+  }
+
+  it("takes it in without a vote, and not among those to be promoted", () => {
+    const { target } = planChange(without, changes("addWitness 9"), allUp);
+    assert.deepEqual([show(target!), target!.witness], ["1 2 | 9", 9]);
+    assert.equal(outcome(target!, changes("addWitness 9"), facts({ behind: [9] })), "1 2 | 9");
+  });
+
+  it("gives it a vote exactly while the voting servers are even", () => {
+    assert.equal(outcome(single, changes("promote 2")), "1 2 9 |");
+    assert.equal(outcome(pair, changes("remove 2")), "1 | 9");
+    assert.equal(outcome(pair, changes("demote 2")), "1 | 2 9");
+    assert.equal(outcome(pair, changes("add 3")), "1 2 9 | 3+");
+    assert.equal(outcome(three, changes("remove 3")), "1 2 9 |");
+    assert.equal(outcome(four, changes("remove 4")), "1 2 3 | 9");
+    assert.equal(outcome(four, changes("remove 3", "remove 4")), "1 2 9 |");
+  });
+
+  it("gives none to one that is not ready, and takes none from one that is down", () => {
+    assert.equal(outcome(three, changes("remove 3"), facts({ behind: [9] })), "1 2 | 9");
+    assert.equal(outcome(pair, changes("addLearner 3"), facts({ down: [9] })), "1 2 9 | 3");
+  });
+
+  it("knows one that is removed as the witness while it is an old voter", () => {
+    const { target } = planChange(pair, changes("remove 9"), allUp);
+    const joint = jointOf(pair, target!);
+    assert.equal(joint.witness, 9);
+    assert.deepEqual(withoutJoint(joint), without);
+  });
+
+  it("leaves the vote to one of two servers that is drained, and takes that of one of four", () => {
+    assert.equal(outcome(pair, changes("demote 2"), { isDrain: true }), "1 2 9 |");
+    assert.equal(outcome(four, changes("demote 4"), { isDrain: true }), "1 2 3 | 4 9");
+  });
+
+  it("takes the vote of who rejoins, and with that of a server its own", () => {
+    assert.equal(rejoin(9, true), "1 2 | 9");
+    assert.equal(rejoin(2, false), "1 | 2+ 9");
+  });
+
+  it("refuses to promote or demote it", () => {
+    assert.match(
+      outcome(three, changes("promote 9")),
+      /^invalid: Cannot promote node 9 as it is the/,
+    );
+    assert.match(outcome(pair, changes("demote 9")), /^invalid: Cannot demote node 9 as it is the/);
+  });
+
+  it("refuses to make a server of it, or a witness of a server", () => {
+    const toServer = /^refused: Cannot make node 9 a server as it is the witness: remove it first/;
+    const toWitness = /^refused: Cannot make node 2 a witness as it is a server: remove it first/;
+    assert.match(outcome(pair, changes("add 9")), toServer);
+    assert.match(outcome(pair, changes("addLearner 9")), toServer);
+    assert.match(rejoin(9, false), toServer);
+    assert.match(outcome(pair, changes("addWitness 2")), toWitness);
+    assert.match(rejoin(2, true), toWitness);
+  });
+
+  it("refuses a second one, also in the change that adds or removes the first", () => {
+    const second = /^refused: Cannot add node 8 as a witness as node 9 is one: remove that first$/;
+    assert.match(outcome(pair, changes("addWitness 8")), second);
+    assert.match(outcome(pair, changes("remove 9", "addWitness 8")), second);
+    assert.match(outcome(without, changes("addWitness 9", "addWitness 8")), second);
+  });
+
+  it("refuses one before its format, and says for whom that waits", () => {
+    assert.equal(
+      outcome(voters123, changes("addWitness 9"), {
+        formatWaits: [{ id: 2, reason: "it is old" }],
+      }),
+      "in_progress: Cannot add a witness before the cluster has format 7; node 2: it is old",
+    );
+  });
+
+  it("refuses one that was removed since it was taken in", () => {
+    assert.match(outcome(without, changes("addWitness 9"), { joinIndex: 5 }), /^not_found: /);
+  });
+
+  it("refuses to leave it without a server, also by force", () => {
+    assert.match(
+      outcome(pair, changes("remove 1", "remove 2"), { force: true }),
+      /^refused: Cannot remove or demote the last voter/,
+    );
   });
 });

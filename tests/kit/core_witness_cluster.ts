@@ -1,0 +1,65 @@
+/**
+ * Clusters of cores with a witness, in the states from which its tests begin.
+ *
+ * @module
+ */
+import { votingServers } from "../../src/consensus/quorum.ts";
+import { CoreCluster } from "../../src/simulator/cores/cluster.ts";
+import { configurationWithWitness } from "../../src/simulator/cores/log.ts";
+import type { NodeId } from "../../src/types.ts";
+
+/** The servers from 1 on, then the witness, then nodes to spare; 1 leads, and the witness rests. */
+export function restingWitness(servers = 2, spares = 0): CoreCluster {
+  const ids = Array.from({ length: servers }, (_, position) => position + 1);
+  const configuration = configurationWithWitness(ids, servers + 1);
+  const cluster = new CoreCluster({ nodes: servers + 1 + spares, configuration });
+  cluster.elect(1);
+  passTimeout(cluster);
+  return cluster;
+}
+
+/** Two servers of which 2 has crashed, and the witness 3, which has committed "a" in its place. */
+export function calledWitness(): CoreCluster {
+  const cluster = restingWitness();
+  stop(cluster, 2);
+  write(cluster, "a");
+  return cluster;
+}
+
+/** A node crashes, and the others see its connections end. */
+export function stop(cluster: CoreCluster, id: NodeId): void {
+  cluster.crash(id);
+  for (const other of cluster.nodes.keys()) if (other !== id) cluster.disconnect(id, other);
+  cluster.stabilize();
+}
+
+/** Proposes commands at the leader and lets everything settle; returns whether they are committed. */
+export function write(cluster: CoreCluster, ...payloads: string[]): boolean {
+  const leader = cluster.leader!;
+  const index = cluster.propose(leader.id, ...payloads);
+  cluster.stabilize();
+  return leader.core.commitIndex >= index;
+}
+
+/** A heartbeat of the leader, and then its quorum check. */
+export function passTimeout(cluster: CoreCluster): void {
+  const leader = cluster.leader!;
+  cluster.heartbeat(leader.id);
+  leader.fire("quorum");
+  cluster.stabilize();
+}
+
+/** The payloads of the entries that a node holds behind its base. */
+export function heldBy(cluster: CoreCluster, id: NodeId): string[] {
+  const { log, baseIndex } = cluster.node(id);
+  return log.slice(baseIndex).map(({ payload }) => payload);
+}
+
+/** The voters of each committed configuration that is not joint, as "1 2 and the witness". */
+export function votersSoFar({ checker }: CoreCluster): string[] {
+  return checker.committed.flatMap(({ configuration }) => {
+    if (configuration === undefined || configuration.votersOld.length > 0) return [];
+    const ids = votingServers(configuration).map(({ id }) => id);
+    return ids.join(" ") + (ids.length < configuration.voters.length ? " and the witness" : "");
+  });
+}
