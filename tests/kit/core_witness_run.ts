@@ -74,6 +74,11 @@ export class WitnessRun {
   readonly #room: number;
   /** How likely a fault is at a moment. */
   readonly #aim: number;
+  /**
+   * The members are left alone unless a leader knows of no commit at all: one that has a change in
+   * its log and does not know that it is committed begins no other, for that reason alone.
+   */
+  readonly #changesLate: boolean;
   readonly #counts = {
     ...{ called: 0, rested: 0, promoted: 0, full: 0, led: 0, elected: 0 },
     ...{ destroyedAtOnce: 0, destroyedLater: 0 },
@@ -94,6 +99,7 @@ export class WitnessRun {
     this.#witness = cluster.node(options.nodes + 1);
     this.#room = prng.pick([4, 10, Infinity, Infinity]);
     this.#aim = prng.pick([0.2, 0.5, 0.8]);
+    this.#changesLate = prng.chance(0.3);
     const performed = (action: () => unknown) => () => {
       options.perform();
       action();
@@ -104,6 +110,7 @@ export class WitnessRun {
       [0.5, () => this.#sendAway(this.#anyServer())],
       [0.5, () => this.#bringBack()],
       [0.5, performed(() => this.#depose())],
+      [this.#changesLate ? 0.6 : 0.1, () => this.#cutPower()],
       [options.members === true ? 3 : 0, performed(() => this.#changeMembers())],
       [
         0.5 * replacements,
@@ -231,9 +238,19 @@ export class WitnessRun {
     this.#options.restart(this.#witness);
   }
 
+  /** All that run start again, and know of no commit. */
+  #cutPower(): void {
+    const nodes = this.#cluster.nodesUp;
+    for (const node of nodes) this.#options.crash(node);
+    for (const node of nodes) this.#options.restart(node);
+  }
+
   #changeMembers(): void {
-    const { leader } = this.#cluster;
+    const { leader, checker } = this.#cluster;
     if (leader === null) return;
+    if (this.#changesLate && (leader.core.commitIndex > 0 || checker.committed.length === 0)) {
+      return;
+    }
     if (this.#prng.chance(0.4) && !this.#operator.isMourning) this.#operator.makeEven(leader);
     else this.#operator.change(leader);
   }
