@@ -82,7 +82,7 @@ function mutationOf(wanted: string): Mutation {
 function summary(results: readonly SeedResult[]): string {
   const caught = results.filter(({ fault }) => fault !== null);
   if (caught.length === 0) return `not caught in ${results.length} seeds`;
-  const what = caught[0]!.fault!.split("\n")[0]!.slice(0, 120);
+  const what = caught[0]!.fault!.split("\n")[0]!.slice(0, 190);
   return `caught in ${caught.length} of ${results.length} seeds, first ${caught[0]!.seed}: ${what}`;
 }
 

@@ -9,10 +9,12 @@ import type { Mutation } from "./mutation.ts";
 import { nodeMutations } from "./node_mutations.ts";
 import { storeMutations } from "./store_mutations.ts";
 import { versionMutations } from "./version_mutations.ts";
+import { witnessMutations } from "./witness_mutations.ts";
 
 /** All mutations, in the order of the report. */
 export const catalogue: readonly Mutation[] = [
   ...consensusMutations,
+  ...witnessMutations,
   ...nodeMutations,
   ...storeMutations,
   ...versionMutations,

@@ -1,0 +1,201 @@
+/**
+ * Wrong changes of the core's rules for a witness (src/consensus/witness.ts), tried on bare cores.
+ * Assertions of the core that would notice one first go with it: a checker has to find each.
+ *
+ * @module
+ */
+import type { Mutation } from "./mutation.ts";
+
+/** The invariant that the base of a witness rises only to an entry that it lacked. */
+const withoutBaseInvariant = {
+  file: "src/consensus/invariants.ts",
+  find: "baseIndex === lastIndex && !wasHeld,",
+  replace: "lastIndex >= 0 || !wasHeld,",
+};
+
+/** Rules 1, 2 and 5: what it stores. */
+const storing: readonly Mutation[] = [
+  {
+    name: "witness_early",
+    fault: "a base is made of the leader's last entry, committed or not",
+    file: "src/consensus/witness_replication.ts",
+    find: "const index = state.commitIndex;",
+    replace: "const index = state.log.lastIndex;",
+  },
+  {
+    name: "witness_drops",
+    fault: "a witness takes a base in place of entries that it holds",
+    file: "src/consensus/install_snapshot.ts",
+    find: "    state.log.matches(lastIncludedIndex, lastIncludedTerm);",
+    replace: "    (!state.isWitness && state.log.matches(lastIncludedIndex, lastIncludedTerm));",
+    also: [withoutBaseInvariant],
+  },
+  {
+    name: "witness_stores_held_base",
+    fault: "a witness stores a base before it sees that it holds the entry, and restarts from it",
+    file: "src/consensus/install_snapshot.ts",
+    find: "if (!holds(state, request)) {",
+    replace: "if (state.isWitness || !holds(state, request)) {",
+  },
+  {
+    name: "witness_compacts",
+    fault: "a witness takes snapshots and compacts its log, as a server does",
+    file: "src/consensus/consensus.ts",
+    find: "if (this.isWitness) return log.baseIndex;",
+    replace: "",
+    also: [withoutBaseInvariant, {
+      file: "src/consensus/install_snapshot.ts",
+      find: "assert(!state.isWitness, () => `a witness compacts its log up to ${index}`);",
+      replace: "",
+    }],
+  },
+  {
+    name: "witness_card",
+    fault: "a witness acknowledges what a crash takes from it",
+    file: "src/consensus/append_entries.ts",
+    find: "  if (state.restoringIndex === 0) return index;",
+    replace:
+      "  if (state.restoringIndex === 0) return state.isWitness ? state.verifiedIndex : index;",
+  },
+  {
+    name: "witness_card_keeps_vote",
+    fault: "a witness that comes back on another disk is taken for the same voter",
+    cores: { replacements: true },
+    file: "src/consensus/configuration_change.ts",
+    find: "    voter: false,\n    promote: !known.isWitness &&",
+    replace: "    voter: voter && known.isWitness === true,\n    promote: !known.isWitness &&",
+  },
+  {
+    name: "witness_is_sent_snapshot",
+    fault: "a witness that lacks compacted entries is sent a snapshot",
+    cores: { snapshots: true },
+    file: "src/consensus/progress.ts",
+    find: "if (this.witness !== null) return this.rest();",
+    replace: 'if (this.mode === "rest") return;',
+  },
+];
+
+/** Rules 3 and 4: what it counts for, and when it is asked to. */
+const counting: readonly Mutation[] = [
+  {
+    name: "witness_counted",
+    fault: "a witness counts for every entry while it is there",
+    file: "src/consensus/followers.ts",
+    find: "  return state.progress.get(id)?.matchIndex ?? 0;",
+    replace: "  const progress = state.progress.get(id);\n" +
+      "  return progress?.witness && progress.isUp ? state.log.durableIndex : progress?.matchIndex ?? 0;",
+  },
+  {
+    name: "witness_ballot",
+    fault: "a witness votes without a look at the candidate's log",
+    file: "src/consensus/request_vote.ts",
+    find: "  const { lastTerm, lastIndex } = state.log;",
+    replace: "  if (state.isWitness) return true;\n  const { lastTerm, lastIndex } = state.log;",
+  },
+  {
+    name: "witness_never_called",
+    fault: "a leader never calls the witness",
+    file: "src/consensus/witness_replication.ts",
+    find: "  duty.isCalled = true;\n",
+    replace: "",
+    also: [{
+      file: "src/consensus/followers.ts",
+      find: "isVoter(latest.configuration, id));",
+      replace: "false);",
+    }],
+  },
+  {
+    name: "witness_called_only_at_first",
+    fault: "a leader calls the witness when it is elected, and never again",
+    file: "src/consensus/witness_replication.ts",
+    find: "  duty.isCalled = true;\n",
+    replace: "",
+  },
+];
+
+/** Rule 6: the witness as a leader. */
+const leading: readonly Mutation[] = [
+  {
+    name: "witness_hand",
+    fault: "a witness never stands for election",
+    file: "src/consensus/state.ts",
+    find: "return this.hasJoined && !this.stateDeviates &&",
+    replace: "return this.hasJoined && !this.stateDeviates && !this.isWitness &&",
+  },
+  {
+    name: "witness_waits_for_commit",
+    fault: "a witness that leads hands over only when it has committed an entry",
+    cores: { nodes: 4 },
+    file: "src/consensus/witness.ts",
+    find: "if (state.handedOverAt === state.heartbeatCount) return;",
+    replace: "if (state.handedOverAt === state.heartbeatCount || !state.committedInTerm) return;",
+  },
+  {
+    name: "witness_takes_commands",
+    fault: "a witness that leads takes commands",
+    file: "src/consensus/own_entries.ts",
+    find: ' || state.isWitness) return "not_leader";',
+    replace: ') return "not_leader";',
+  },
+  {
+    name: "witness_takes_reads",
+    fault: "a witness that leads gives a read of a server its index",
+    file: "src/consensus/confirmation.ts",
+    find: "if (state.isWitness || state.reads.waiting.length",
+    replace: "if (state.reads.waiting.length",
+  },
+];
+
+/** Rules 7 to 9: changes of the voters. */
+const changing: readonly Mutation[] = [
+  {
+    name: "witness_change",
+    fault: "servers that lack committed entries become a quorum with the witness",
+    cores: { members: true },
+    file: "src/consensus/membership_change.ts",
+    find: "if (!isBacked) return false;",
+    replace: "void isBacked;",
+  },
+  {
+    name: "witness_soon",
+    fault: "a new leader judges by a commit index of an earlier term who has all that is committed",
+    cores: { nodes: 3, members: true, snapshots: false },
+    file: "src/consensus/membership_change.ts",
+    find: "if (state.committedInTerm) return null;",
+    replace:
+      "if (state.committedInTerm || state.membership.latest.configuration.witness) return null;",
+    also: [{
+      file: "src/consensus/membership_change.ts",
+      find:
+        "assert(state.committedInTerm, () => `nothing is committed in term ${state.currentTerm}`);",
+      replace: "",
+    }],
+  },
+  {
+    name: "witness_never_caught_up",
+    fault: "a witness at rest has to keep up as a server does to get its vote",
+    cores: { members: true },
+    file: "src/consensus/membership_change.ts",
+    find: "if (progress.witness !== null) return progress.matchIndex >=",
+    replace: "if (progress.witness?.isCalled) return progress.matchIndex >=",
+  },
+  {
+    name: "witness_always_votes",
+    fault: "a witness keeps its vote beside an odd number of servers",
+    file: "src/consensus/configuration_change.ts",
+    find: "serverCount > 0 && serverCount % 2 === 0;",
+    replace: "serverCount > 0;",
+  },
+];
+
+/** All of them. */
+export const witnessMutations: readonly Mutation[] = [
+  ...storing,
+  ...counting,
+  ...leading,
+  ...changing,
+].map((mutation) => ({
+  ...mutation,
+  simulator: "cores",
+  cores: { ...mutation.cores, witness: true },
+}));
