@@ -93,7 +93,7 @@ const replication: readonly Mutation[] = [
     name: "leader_counts_itself_before_sync",
     fault: "a leader counts entries that it has not synced",
     trap: 24,
-    file: "src/consensus/commit.ts",
+    file: "src/consensus/followers.ts",
     find: "if (id === state.nodeId) return state.log.durableIndex;",
     replace: "if (id === state.nodeId) return state.log.lastIndex;",
   },
