@@ -26,8 +26,10 @@ const storing: readonly Mutation[] = [
     name: "witness_drops",
     fault: "a witness takes a base in place of entries that it holds",
     file: "src/consensus/install_snapshot.ts",
-    find: "    state.log.matches(lastIncludedIndex, lastIncludedTerm);",
-    replace: "    (!state.isWitness && state.log.matches(lastIncludedIndex, lastIncludedTerm));",
+    find: "  // What is committed is equal everywhere;",
+    replace:
+      "  const isNew = lastIncludedIndex > Math.max(state.log.baseIndex, state.commitIndex - 1);\n" +
+      "  if (state.isWitness && isNew) return false;\n  //",
     also: [withoutBaseInvariant],
   },
   {
@@ -83,7 +85,8 @@ const counting: readonly Mutation[] = [
     file: "src/consensus/followers.ts",
     find: "  return state.progress.get(id)?.matchIndex ?? 0;",
     replace: "  const progress = state.progress.get(id);\n" +
-      "  return progress?.witness && progress.isUp ? state.log.durableIndex : progress?.matchIndex ?? 0;",
+      "  if (progress?.witness && progress.isUp) return state.log.durableIndex;\n" +
+      "  return progress?.matchIndex ?? 0;",
   },
   {
     name: "witness_ballot",

@@ -33,7 +33,7 @@ export function stop(cluster: CoreCluster, id: NodeId): void {
   cluster.stabilize();
 }
 
-/** Proposes commands at the leader and lets everything settle; returns whether they are committed. */
+/** Proposes commands at the leader and lets all settle; returns whether they are committed. */
 export function write(cluster: CoreCluster, ...payloads: string[]): boolean {
   const leader = cluster.leader!;
   const index = cluster.propose(leader.id, ...payloads);

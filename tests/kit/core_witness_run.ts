@@ -1,7 +1,8 @@
 /**
  * What a witness adds to a random run of cores (core_run.ts). Time passes now and then, for only so
  * does a witness come to rest or fill up, and faults are aimed at the moments at which its part
- * changes. In the end a voter is destroyed with its disk, of five perhaps two, and writes must go on.
+ * changes. In the end a voter is destroyed with its disk, of five perhaps two, and writes must
+ * go on.
  *
  * @module
  */
@@ -220,11 +221,11 @@ export class WitnessRun {
     this.#sendAway(other);
   }
 
-  /** A leader stands still for some election timeouts, and its connections break meanwhile. */
+  /** A leader stands still for some election timeouts, and loses the servers meanwhile. */
   #standStill(leader: CoreNode, timeouts: number): void {
     for (let passed = 0; passed < timeouts; passed += 1) leader.fire("quorum");
-    for (const id of this.#cluster.nodes.keys()) {
-      if (id !== leader.id) this.#cluster.disconnect(leader.id, id);
+    for (const { id, isWitness } of this.#cluster.nodes.values()) {
+      if (id !== leader.id && !isWitness) this.#cluster.disconnect(leader.id, id);
     }
   }
 

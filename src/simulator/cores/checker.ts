@@ -80,7 +80,7 @@ export class CoreChecker implements CoreObserver {
     }
   }
 
-  /** The data of a node are gone, for it is no member or has rejoined: what it did was another's. */
+  /** The data of a node are gone, for it has left or rejoined: what it did was another's. */
   startsAnew(node: CoreNode, instanceId: InstanceId): void {
     assert(
       !this.needs(node) || this.hasRejoined(node.id, instanceId),

@@ -1,6 +1,6 @@
 /**
- * What must hold of a cluster of cores that has a witness (consensus/witness.ts), besides what
- * checker.ts checks of all. A test sees the entries that a base covers; here they count as not held.
+ * The properties of a cluster of cores with a witness (consensus/witness.ts), besides those of
+ * checker.ts. A test sees the entries that a base covers; here they count as not held.
  *
  * @module
  */
