@@ -27,9 +27,8 @@ const storing: readonly Mutation[] = [
     fault: "a witness takes a base in place of entries that it holds",
     file: "src/consensus/install_snapshot.ts",
     find: "  // What is committed is equal everywhere;",
-    replace:
-      "  const isNew = lastIncludedIndex > Math.max(state.log.baseIndex, state.commitIndex - 1);\n" +
-      "  if (state.isWitness && isNew) return false;\n  //",
+    replace: "  const known = Math.max(state.log.baseIndex, state.commitIndex - 1);\n" +
+      "  if (state.isWitness && lastIncludedIndex > known) return false;\n  //",
     also: [withoutBaseInvariant],
   },
   {

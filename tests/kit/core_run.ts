@@ -319,9 +319,12 @@ class CoreRun {
   /** Takes a snapshot, and removes some of what it covers: all, or as much as harms nobody. */
   #compact(): void {
     const node = this.#pickUp((one) => one.appliedIndex > one.baseIndex);
-    // A server's driver goes beyond what its core allows; that of a witness does not.
-    if (node?.isWitness && node.core.compactableIndex <= node.baseIndex) return;
     if (node === null) return;
+    if (node.isWitness) {
+      // A server's driver goes beyond what its core allows; that of a witness does not.
+      node.perform();
+      if (node.core.compactableIndex <= node.baseIndex) return;
+    }
     const covered = node.storage.snapshot?.lastIncludedIndex ?? 0;
     if (node.appliedIndex > covered && this.#prng.chance(0.8)) node.takeSnapshot();
     const snapshotIndex = node.storage.snapshot?.lastIncludedIndex ?? 0;
