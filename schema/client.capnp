@@ -331,6 +331,22 @@ struct WitnessStatus {
 
   storingMs @5 :UInt64;
   # From itself: for how much log time those entries were written.
+
+  standsInFor @6 :List(Storage.MemberId);
+  # From the leader, while it is called: the servers that are away or behind.
+
+  oneCopySinceMs @7 :UInt64;
+  # From the only server that votes, while another one waits for its vote: when another one last had
+  # everything, in milliseconds since 1970; else 0.
+
+  isOneCopyOlder @8 :Bool;
+  # That is when the server was started: it has seen no such moment since.
+
+  roundTripMs @9 :UInt64;
+  # From a server that has led: the mean time from a heartbeat to its answer.
+
+  electionTimeoutMs @10 :UInt64;
+  # From a server: its own.
 }
 
 struct StuckNode {

@@ -44,7 +44,10 @@ export class WitnessStore {
   }
 
   /** What the witness says of itself. */
-  get status(): Omit<WitnessStatus, "id"> {
+  get status(): Pick<
+    WitnessStatus,
+    "isCalled" | "isFull" | "storedBytes" | "storeBytesMax" | "storingMs"
+  > {
     const isCalled = this.#bytes > 0;
     return {
       isCalled,

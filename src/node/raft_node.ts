@@ -83,6 +83,7 @@ import type { NodeNews } from "./status/node_events.ts";
 import { formingStatus, readRaft, runningStatus } from "./status/raft_status.ts";
 import { type Readiness, ReadinessWaiters } from "./status/readiness.ts";
 import { StoreRoom } from "./status/store_room.ts";
+import { WitnessWatch } from "./status/witness_watch.ts";
 import { watchDirectory } from "./storage/directory_watch.ts";
 import { openKeptRecording } from "./storage/kept_recording.ts";
 import { closeStorage, openStorage } from "./storage/open_storage.ts";
@@ -134,6 +135,7 @@ export class RaftNode implements ServedNode {
   /** Null where the state machine is another one than the key-value store. */
   readonly #storeRoom: StoreRoom | null;
   readonly #ownAddress: OwnAddress;
+  readonly #witnessWatch: WitnessWatch;
   /** Resolves when leadership is handed over, and what was taken is answered. */
   #leaving: Promise<void> | null = null;
   #ending: Promise<void> | null = null;
@@ -179,6 +181,10 @@ export class RaftNode implements ServedNode {
     this.stopped = new Promise((resolve) => this.#resolveStopped = resolve);
     this.#members = new Members(node);
     this.#ownAddress = new OwnAddress(node, this.#members);
+    this.#witnessWatch = new WitnessWatch(node, {
+      status: () => this.status(),
+      peers: () => this.#peers.readings,
+    });
     this.#birth = new Birth(node, this.#members, () => this.#run());
     this.#named = new NamedNodes(node, { members: this.#members, isBlank: () => this.#isBlank });
     this.#peers = new PeerService(node, this.#members, this.#birth);
@@ -406,6 +412,7 @@ export class RaftNode implements ServedNode {
     return runningStatus(this.#node, this.#running, {
       notes: [...this.#members.notes, ...this.#named.notes, ...this.#storeRoom?.notes ?? []],
       warnings: this.#peers.code.notes,
+      watch: this.#witnessWatch,
     });
   }
 
@@ -654,6 +661,7 @@ export class RaftNode implements ServedNode {
     this.#node.running = { consensus, driver, gate: this.#gate };
     this.#toldVersion = this.#members.inForce.machineVersion;
     this.#members.follow();
+    this.#witnessWatch.follow();
     driver.start();
     const { stopped } = this;
     notePromises({ ...timing, clock, identity, members: this.#members, stopped });
@@ -667,6 +675,7 @@ export class RaftNode implements ServedNode {
   /** The configuration has changed. */
   #followMembers(): void {
     this.#members.follow();
+    this.#witnessWatch.follow();
     this.#areMembersUntold = true;
     this.#tellMembers();
     this.news?.changed("members");
@@ -682,7 +691,8 @@ export class RaftNode implements ServedNode {
     this.#areMembersUntold = false;
     const { drained, format } = configuration;
     const members = allMembers(configuration).map(({ id, address }) => {
-      return { id, address, voter: isVoter(configuration, id) };
+      const kind = id === configuration.witness && { witness: true };
+      return { id, address, voter: isVoter(configuration, id), ...kind };
     });
     this.#node.logger.note("members", "The members are known", { index, members, drained, format });
     const machineVersion = machineVersionOf(configuration);
@@ -709,6 +719,7 @@ export class RaftNode implements ServedNode {
     this.#stopping.abort();
     this.#birth.close();
     this.#named.close();
+    this.#witnessWatch.close();
     this.#running?.driver.stop(error);
     this.news?.changed("leader");
     const { options, port, storage, transport } = this.#node;

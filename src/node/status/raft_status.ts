@@ -3,22 +3,28 @@
  *
  * @module
  */
+import { viewWitness } from "../../client/administration/witness_view.ts";
 import type { ConsensusStatus } from "../../consensus/consensus.ts";
 import { allMembers, isVoter } from "../../consensus/quorum.ts";
 import type { RaftStatus } from "../../driver/requests/requests.ts";
 import type { RaftReadings } from "../../observability/node_readings.ts";
 import type { NodeId } from "../../types.ts";
-import type { StatusMember, WitnessStatus } from "../../wire/messages/node_status.ts";
+import type { StatusMember } from "../../wire/messages/node_status.ts";
 import type { Birth } from "../cluster/birth.ts";
 import { codeOf } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";
 import type { Running, ThisNode } from "../this_node.ts";
+import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
 
 /** The status of a node that takes part; `notes` say what is the matter with its members. */
 export function runningStatus(
   node: ThisNode,
   running: Running,
-  { notes, warnings }: { readonly notes: readonly string[]; readonly warnings: readonly string[] },
+  { notes, warnings, watch }: {
+    readonly notes: readonly string[];
+    readonly warnings: readonly string[];
+    readonly watch: WitnessWatch;
+  },
 ): RaftStatus {
   const { consensus, driver } = running;
   const machine = machineStatus(node, running);
@@ -26,12 +32,12 @@ export function runningStatus(
   const { log, snapshots } = node.storage;
   const { writer, trouble } = driver;
   const core = consensus.status();
-  const witness = witnessStatus(running, core);
+  const witness = watch.statusOf(core);
   const members = allMembers(core.configuration);
   // The log of a node that rejoins may know the vote of its predecessor.
   const { hasJoined } = consensus.membership;
   const leader = members.find((member) => member.id === core.leaderId);
-  return {
+  const status: RaftStatus = {
     ...common(node),
     notes: [...notes, ...writer.notes, ...trouble.notes, ...certificateNotes(node)],
     role: hasJoined ? roleName(core) : "learner",
@@ -65,6 +71,10 @@ export function runningStatus(
       ...reach(node, member.id, core),
     })),
   };
+  // Older clients would take them for states that differ if they were among the alarms.
+  const alarms = witness === null ? [] : viewWitness([status])?.alarms ?? [];
+  const own = alarms.filter(({ node }) => node === core.nodeId).map(({ message }) => message);
+  return own.length === 0 ? status : { ...status, notes: [...own, ...status.notes] };
 }
 
 /** The status of a node whose cluster has not formed. */
@@ -91,6 +101,7 @@ export function formingStatus(
     promotions: [],
     transferTarget: 0,
     alarms: [],
+    ...(node.identity.isWitness && { witness: { ...UNKNOWN_WITNESS, id: node.options.nodeId } }),
     format: 0,
     formatWaits: [],
     drained: [],
@@ -101,20 +112,6 @@ export function formingStatus(
       ...reach(node, id, null),
     })),
   };
-}
-
-function witnessStatus({ driver }: Running, core: ConsensusStatus): WitnessStatus | null {
-  if (driver.witness !== null) return { id: core.nodeId, ...driver.witness.status };
-  const { witness: id } = core.configuration;
-  if (id === undefined) return null;
-  const unknown = {
-    isCalled: false,
-    isFull: false,
-    storedBytes: 0,
-    storeBytesMax: 0,
-    storingMs: 0,
-  };
-  return { id, ...unknown, ...core.witness };
 }
 
 function certificateNotes({ port }: ThisNode): readonly string[] {

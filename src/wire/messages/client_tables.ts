@@ -254,6 +254,11 @@ const WITNESS = structOf<WitnessStatus>(layouts.clientWitnessStatusLayout, {
   storedBytes: integer(16),
   storeBytesMax: integer(24),
   storingMs: duration(32),
+  standsInFor: integers(0, layouts.storageMemberIdLayout),
+  oneCopySinceMs: integer(40),
+  isOneCopyOlder: bool(66),
+  roundTripMs: duration(48),
+  electionTimeoutMs: duration(56),
 });
 
 const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(

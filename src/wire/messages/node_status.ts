@@ -184,6 +184,19 @@ export interface WitnessStatus {
   readonly storeBytesMax: number;
   /** From the witness: over how many milliseconds of log time those entries were written. */
   readonly storingMs: number;
+  /** From the leader, while it is called: the servers that are away or behind. */
+  readonly standsInFor: readonly NodeId[];
+  /**
+   * From the only server that votes, while another one waits for its vote: when another one last
+   * had everything, in milliseconds since 1970.
+   */
+  readonly oneCopySinceMs: number;
+  /** That is when the server was started: it has seen no such moment since. */
+  readonly isOneCopyOlder: boolean;
+  /** From a server that has led: the mean milliseconds from a heartbeat to its answer. */
+  readonly roundTripMs: number;
+  /** From a server: its election timeout, in milliseconds. */
+  readonly electionTimeoutMs: number;
 }
 
 /** The versions of a node's state machine: those that it can act as, and those of its cluster. */
@@ -239,6 +252,25 @@ export interface StuckNode {
 /** Whether an alarm of this status is that of a stuck node, and none about states that differ. */
 export function isStuckAlarm({ stuck = [] }: Pick<NodeStatus, "stuck">, alarm: ToldAlarm): boolean {
   return stuck.some(({ nodeId, index }) => nodeId === alarm.nodeId && index === alarm.index);
+}
+
+/** Whether a cluster with a witness writes to one server alone, until another has caught up. */
+export function hasOneCopy(
+  { witness, members, promotions }: Pick<NodeStatus, "witness" | "members" | "promotions">,
+): boolean {
+  const voters = members.filter(({ voter }) => voter);
+  return witness !== undefined && promotions.length > 0 && voters.length === 1;
+}
+
+/** Whether this is the status of a witness that has used half of its room. */
+export function isFilling({ witness }: Pick<NodeStatus, "witness">): boolean {
+  return witness !== undefined && witness.storedBytes > 0 &&
+    2 * witness.storedBytes >= witness.storeBytesMax;
+}
+
+/** Whether this is the status of the witness itself. */
+export function isOfWitness({ nodeId, witness }: Pick<NodeStatus, "nodeId" | "witness">): boolean {
+  return witness?.id === nodeId;
 }
 
 /** An alarm as nodes tell it. */

@@ -780,7 +780,8 @@ export class StatusAnswer extends __S {
     override toString(): string { return "StatusAnswer_" + super.toString(); }
 }
 export class WitnessStatus extends __S {
-    static override readonly _capnp = { displayName: "WitnessStatus", id: "c28d83116a3b144b", size: new __O(40, 0) };
+    static override readonly _capnp = { displayName: "WitnessStatus", id: "c28d83116a3b144b", size: new __O(64, 1) };
+    static _StandsInFor: capnp.ListCtor<MemberId>;
     getId(): bigint { return __S.getUint64(0, this); }
     setId(value: bigint): void { __S.setUint64(0, value, this); }
     getIsCalled(): boolean { return __S.getBit(64, this); }
@@ -793,6 +794,20 @@ export class WitnessStatus extends __S {
     setStoreBytesMax(value: bigint): void { __S.setUint64(24, value, this); }
     getStoringMs(): bigint { return __S.getUint64(32, this); }
     setStoringMs(value: bigint): void { __S.setUint64(32, value, this); }
+    adoptStandsInFor(value: capnp.Orphan<capnp.List<MemberId>>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownStandsInFor(): capnp.Orphan<capnp.List<MemberId>> { return __S.disown(this.getStandsInFor()); }
+    getStandsInFor(): capnp.List<MemberId> { return __S.getList(0, WitnessStatus._StandsInFor, this); }
+    hasStandsInFor(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initStandsInFor(length: number): capnp.List<MemberId> { return __S.initList(0, WitnessStatus._StandsInFor, length, this); }
+    setStandsInFor(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    getOneCopySinceMs(): bigint { return __S.getUint64(40, this); }
+    setOneCopySinceMs(value: bigint): void { __S.setUint64(40, value, this); }
+    getIsOneCopyOlder(): boolean { return __S.getBit(66, this); }
+    setIsOneCopyOlder(value: boolean): void { __S.setBit(66, value, this); }
+    getRoundTripMs(): bigint { return __S.getUint64(48, this); }
+    setRoundTripMs(value: bigint): void { __S.setUint64(48, value, this); }
+    getElectionTimeoutMs(): bigint { return __S.getUint64(56, this); }
+    setElectionTimeoutMs(value: bigint): void { __S.setUint64(56, value, this); }
     override toString(): string { return "WitnessStatus_" + super.toString(); }
 }
 export class StuckNode extends __S {
@@ -1214,6 +1229,7 @@ StatusAnswer._Alarms = capnp.CompositeList(Alarm);
 StatusAnswer._FormatWaits = capnp.CompositeList(FormatWait);
 StatusAnswer._Drained = capnp.CompositeList(MemberId);
 StatusAnswer._Stuck = capnp.CompositeList(StuckNode);
+WitnessStatus._StandsInFor = capnp.CompositeList(MemberId);
 StuckNode._Passed = capnp.CompositeList(MemberId);
 MachineStatus._Waits = capnp.CompositeList(FormatWait);
 Activity._TermRuns = capnp.CompositeList(TermRun);

@@ -293,8 +293,8 @@ export const clientStuckNodeLayout: StructLayout = {
 
 export const clientWitnessStatusLayout: StructLayout = {
   name: "WitnessStatus",
-  dataWords: 5,
-  pointers: 0,
+  dataWords: 8,
+  pointers: 1,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -303,6 +303,10 @@ export const clientWitnessStatusLayout: StructLayout = {
       { kind: "integer", name: "storedBytes", tag: -1, byte: 16, signed: false },
       { kind: "integer", name: "storeBytesMax", tag: -1, byte: 24, signed: false },
       { kind: "integer", name: "storingMs", tag: -1, byte: 32, signed: false },
+      { kind: "structList", name: "standsInFor", tag: -1, slot: 0, layout: storageMemberIdLayout },
+      { kind: "integer", name: "oneCopySinceMs", tag: -1, byte: 40, signed: false },
+      { kind: "integer", name: "roundTripMs", tag: -1, byte: 48, signed: false },
+      { kind: "integer", name: "electionTimeoutMs", tag: -1, byte: 56, signed: false },
     ],
   },
 };

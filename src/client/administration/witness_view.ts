@@ -1,0 +1,119 @@
+/**
+ * The witness of a cluster, out of what its nodes say: what it does, and what a further failure
+ * would cost. The leader knows for whom it stands in, and the witness how much it stores.
+ *
+ * @module
+ */
+import { formatDuration, formatSize } from "../../config/units.ts";
+import { isOrAre, namedNodes } from "../../counted.ts";
+import type { NodeId } from "../../types.ts";
+import { hasOneCopy, isFilling, type ToldStatus } from "../../wire/messages/node_status.ts";
+
+type Answer = Pick<ToldStatus, "nodeId" | "role" | "term" | "members" | "promotions" | "witness">;
+
+/** Something about a witness that somebody must act upon; it ends with its cause. */
+export interface WitnessAlarm {
+  readonly name: "one_copy" | "witness_filling";
+  /** The only server that has everything, or the witness. */
+  readonly node: NodeId;
+  readonly message: string;
+}
+
+export interface WitnessView {
+  readonly id: NodeId;
+  /** `unknown` where it is not reached. */
+  readonly state: "at_rest" | "called" | "full" | "no_vote" | "unknown";
+  /** The servers in whose place it counts. */
+  readonly standsInFor: readonly NodeId[];
+  /** Null where it has not answered. */
+  readonly storedBytes: number | null;
+  readonly storeBytesMax: number | null;
+  /** If it goes on as so far; null where it stores nothing, or not for long enough to tell. */
+  readonly fullInMs: number | null;
+  /** Milliseconds since 1970; null unless the leader says that there is one copy. */
+  readonly oneCopySinceMs: number | null;
+  /** What it does, for people: `at rest`. */
+  readonly text: string;
+  /** What is missing, and what a further failure would cost, for people. */
+  readonly risks: readonly string[];
+  readonly alarms: readonly WitnessAlarm[];
+}
+
+/** The witness by the answers of one node or several; null where the cluster has none. */
+export function viewWitness(answers: readonly Answer[]): WitnessView | null {
+  const leads = ({ role }: Answer): number => Number(role === "leader");
+  const [chosen] = answers.toSorted((a, b) => b.term - a.term || leads(b) - leads(a));
+  const member = chosen?.members.find(({ id }) => id === chosen.witness?.id);
+  if (chosen?.witness === undefined || member === undefined) return null;
+  const { id, voter, reachable } = member;
+  const own = answers.find(({ nodeId }) => nodeId === id);
+  const { storedBytes = null, storeBytesMax = null, storingMs = 0 } = own?.witness ?? {};
+  const { isCalled, isFull, standsInFor } = chosen.witness;
+  const state = !reachable
+    ? "unknown"
+    : !voter
+    ? "no_vote"
+    : !isCalled
+    ? "at_rest"
+    : isFull
+    ? "full"
+    : "called";
+  const fullInMs = state === "called" && storedBytes && storeBytesMax && storingMs >= 1000
+    ? Math.round(Math.max(0, storeBytesMax - storedBytes) * storingMs / storedBytes)
+    : null;
+  const stores = [
+    storeBytesMax === null
+      ? "stores what is written"
+      : `stores ${formatSize(storedBytes!)} of ${formatSize(storeBytesMax)}`,
+    standsInFor.length === 0 ? "" : ` for ${namedNodes(standsInFor)}`,
+    state === "full" ? ", full" : fullInMs === null ? "" : `, full in ${formatDuration(fullInMs)}`,
+  ].join("");
+  const idle = { "unknown": "not reached", "no_vote": "without a vote", "at_rest": "at rest" };
+  const alarms: WitnessAlarm[] = hasOneCopy(chosen) ? [oneCopy(chosen)] : [];
+  if (own !== undefined && isFilling(own)) {
+    const message = `the witness ${stores}: when it is full, a server that is away loses its vote`;
+    alarms.push({ name: "witness_filling", node: id, message });
+  }
+  return {
+    ...{ id, state, standsInFor, storedBytes, storeBytesMax, fullInMs },
+    oneCopySinceMs: chosen.witness.oneCopySinceMs || null,
+    text: state === "called" || state === "full" ? stores : idle[state],
+    risks: voter ? risksOf(chosen, reachable) : [],
+    alarms,
+  };
+}
+
+function oneCopy({ members, witness }: Answer): WitnessAlarm {
+  const node = members.find(({ voter }) => voter)!.id;
+  const { oneCopySinceMs, isOneCopyOlder } = witness!;
+  const time = new Date(oneCopySinceMs).toISOString().slice(0, 16).replace("T", " ");
+  const writes = oneCopySinceMs === 0
+    ? "the last writes"
+    : `all writes since ${time} UTC${isOneCopyOlder ? " or earlier" : ""}`;
+  const message =
+    `one copy: only node ${node} has everything: if its disk is lost, so are ${writes}`;
+  return { name: "one_copy", node, message };
+}
+
+/** Of a witness that has a vote. */
+function risksOf({ members, witness }: Answer, isReached: boolean): string[] {
+  const voters = members.filter(({ voter }) => voter);
+  const away = voters.filter(({ reachable }) => !reachable).map(({ id }) => id);
+  const spareCount = Math.floor((voters.length - 1) / 2) - away.length;
+  if (!isReached) {
+    const cost = spareCount === 0 ? ": if a server fails, nobody can write" : "";
+    return [`the witness does not answer${cost}`];
+  }
+  const are = (ids: readonly NodeId[]): string => `${namedNodes(ids)} ${isOrAre(ids.length)}`;
+  if (spareCount === 0) {
+    return [`${are(away)} away, the witness stands in: one more failure stops writes`];
+  }
+  const { standsInFor } = witness!;
+  if (spareCount < 0 || standsInFor.length === 0) return [];
+  return [`${are(standsInFor)} behind, the witness stands in`];
+}
+
+/** All that takes from the health of the cluster, a sentence each, the gravest first. */
+export function witnessReasons(view: WitnessView | null): string[] {
+  return view === null ? [] : [...view.alarms.map(({ message }) => message), ...view.risks];
+}
