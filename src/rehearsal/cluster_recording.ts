@@ -28,6 +28,7 @@ import type {
 } from "../wire/messages/client_messages.ts";
 import { RECORDING_PROTOCOL } from "../wire/messages/hello.ts";
 import { type RecordedSnapshot, Recording } from "./recording.ts";
+import { isOfWitness } from "../wire/messages/node_status.ts";
 
 /** How a rehearsal reaches a cluster: as a `RaftClient` does. */
 export interface RehearsedCluster {
@@ -87,7 +88,7 @@ async function openAll(
   const nodes = await client.statusOfAll({ timeoutMs }).finally(() => client.close());
   const dialing = securedRuntime(runtime, tls);
   const tries = await Promise.allSettled(nodes.flatMap(({ address, status }) => {
-    if (status === null) return [];
+    if (status === null || isOfWitness(status)) return [];
     const { clusterId, clusterName } = status;
     const link = new Link(dialing, { address, clusterId, clusterName });
     return open(link, { address, version, timeoutMs }).then(

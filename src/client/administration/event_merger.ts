@@ -62,6 +62,7 @@ interface KnownMember extends JsonObject {
   readonly id: NodeId;
   readonly address: Address;
   readonly voter: boolean;
+  readonly witness?: true;
 }
 
 /** By how much a node's clock may differ from the one here, with the journey of its answer. */
@@ -126,6 +127,14 @@ export class EventMerger {
       }
       case "alarm":
         return this.#tellAlarm(details);
+      case "one_copy":
+      case "witness_filling":
+        return [{ ...ofNode(event, ""), message: `ALARM: ${details.reason}` }];
+      case "witness_called":
+      case "witness_at_rest":
+      case "witness_full":
+      case "one_copy_ended":
+        return [{ ...ofNode(event, ""), message: event.message.replace(/^T/, "t") }];
       case "machine_version": {
         const { machineVersion = 0 } = details;
         if (machineVersion <= this.#machineVersion) return [];
@@ -214,7 +223,7 @@ function changesBetween(before: KnownMembers, now: KnownMembers): Told[] {
     const former = past.get(id);
     past.delete(id);
     if (former === undefined) {
-      const how = voter ? "" : ", without a vote";
+      const how = member.witness ? ", as the witness" : voter ? "" : ", without a vote";
       tell("member_added", member, `at ${address} is a member now${how}`);
       continue;
     }

@@ -9,11 +9,13 @@ import {
   AbortedError,
   NoQuorumError,
   RaftError,
+  RefusedError,
   UnknownOutcomeError,
   UnreachableError,
 } from "../../errors.ts";
-import type { Address, Index, NodeId, Term } from "../../types.ts";
+import { type Address, type Index, type NodeId, type Term, WITNESS_FORMAT } from "../../types.ts";
 import type { MemberChange } from "../../wire/messages/client_messages.ts";
+import type { WitnessStatus } from "../../wire/messages/node_status.ts";
 import {
   FindLeaderOperation,
   type LeaderRequest,
@@ -67,6 +69,8 @@ export interface Membership {
   readonly successor: NodeId | null;
   /** By ascending id. */
   readonly members: readonly ClusterMember[];
+  /** The one of them that has no state machine; left out where there is none. */
+  readonly witness?: WitnessStatus | undefined;
   /**
    * The successor, 0 for none.
    *
@@ -79,7 +83,7 @@ export interface Membership {
 /** What the leader's status says of the members. */
 export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership {
   const { clusterName, term, configurationIndex, commitIndex } = status;
-  const { joint, promotions, transferTarget } = status;
+  const { joint, promotions, transferTarget, witness } = status;
   return {
     clusterName,
     leaderId,
@@ -89,6 +93,7 @@ export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership
     isJoint: joint,
     successor: transferTarget || null,
     transferTarget,
+    ...(witness && { witness }),
     members: status.members.map(({ id, address, voter, reachable, matchIndex }) => ({
       id,
       address,
@@ -153,6 +158,7 @@ export async function changeMembership(
     readonly isDrain: boolean;
   },
 ): Promise<MembershipOutcome> {
+  if (changes.some(({ action }) => action === "addWitness")) place = await checkFormat(place);
   const request = { type: "changeMembership", requestId: 0, changes, force, isDrain } as const;
   const subject = "the change of the members";
   return await askThenLook(place, { request, subject }, {
@@ -168,6 +174,19 @@ export async function changeMembership(
       `the members are ${describeMembership(membershipOf(leader))}` +
       (leader.status.joint ? ", and a change is under way" : ""),
   });
+}
+
+/** An older leader would hang up without a word. Resolves to the time that is left. */
+async function checkFormat(place: Place): Promise<Place> {
+  const { clock } = place.host;
+  const endMs = clock.nowMs() + place.timeoutMs;
+  const { id, status: { format, formatWaits } } = await findLeader(place);
+  if (format >= WITNESS_FORMAT) return { ...place, timeoutMs: Math.max(1, endMs - clock.nowMs()) };
+  const why = formatWaits.map(({ id, reason }) => `node ${id}: ${reason}`);
+  throw new RefusedError(
+    `Cannot add a witness before the cluster has format ${WITNESS_FORMAT}: upgrade every node`,
+    why.length > 0 ? why : [`node ${id} leads, in format ${format || 1}`],
+  );
 }
 
 /** A member that leads now. */

@@ -8,6 +8,7 @@
 import { NoQuorumError, ShutdownError, UnreachableError } from "../../errors.ts";
 import type { Address } from "../../types.ts";
 import type { Consistency } from "../../wire/messages/client_messages.ts";
+import { isOfWitness } from "../../wire/messages/node_status.ts";
 import type { EndpointContext } from "../connections/endpoint.ts";
 import type { OperationHost, Place } from "../operations/operation.ts";
 import { askEveryMember } from "./ask_every_member.ts";
@@ -57,10 +58,11 @@ async function nodeToSave(place: Place, consistency: Consistency): Promise<Addre
   if (consistency !== "stale") return (await findLeader(place)).reachedAt;
   checkOpen(place.host);
   const nodes = await askEveryMember(place, place.timeoutMs);
-  const there = nodes.filter(({ status }) => status !== null);
+  const there = nodes.filter(({ status }) => status !== null && !isOfWitness(status));
   const choice = there.find(({ status }) => status?.role !== "leader") ?? there[0];
   if (choice !== undefined) return choice.address;
-  throw new UnreachableError("No endpoint answered: there is no node to save a snapshot of");
+  const who = nodes.some(({ status }) => status !== null) ? "Only the witness" : "No endpoint";
+  throw new UnreachableError(`${who} answered: there is no node to save a snapshot of`);
 }
 
 function checkOpen({ isClosed, endNote }: OperationHost): void {

@@ -6,10 +6,27 @@
  */
 import { formatDuration, formatSize } from "../../config/units.ts";
 import { isOrAre, namedNodes } from "../../counted.ts";
-import type { NodeId } from "../../types.ts";
-import { hasOneCopy, isFilling, type ToldStatus } from "../../wire/messages/node_status.ts";
+import type { JsonObject, NodeId } from "../../types.ts";
+import {
+  hasOneCopy,
+  isFilling,
+  type StatusMember,
+  type ToldStatus,
+} from "../../wire/messages/node_status.ts";
+import type { Membership } from "./membership.ts";
 
-type Answer = Pick<ToldStatus, "nodeId" | "role" | "term" | "members" | "promotions" | "witness">;
+interface Answer
+  extends Pick<ToldStatus, "nodeId" | "role" | "term" | "promotions" | "drained" | "witness"> {
+  readonly members: readonly Pick<StatusMember, "id" | "voter" | "reachable">[];
+}
+
+const ONE_COPY = "one copy: ";
+const WITNESS_STORES = "the witness has used ";
+
+/** Whether a note of a node is one of these alarms, which it tells so for older clients. */
+export function isWitnessNote(note: string): boolean {
+  return note.startsWith(ONE_COPY) || note.startsWith(WITNESS_STORES);
+}
 
 /** Something about a witness that somebody must act upon; it ends with its cause. */
 export interface WitnessAlarm {
@@ -42,7 +59,9 @@ export interface WitnessView {
 /** The witness by the answers of one node or several; null where the cluster has none. */
 export function viewWitness(answers: readonly Answer[]): WitnessView | null {
   const leads = ({ role }: Answer): number => Number(role === "leader");
-  const [chosen] = answers.toSorted((a, b) => b.term - a.term || leads(b) - leads(a));
+  const [chosen] = answers.filter(({ term }) => term > 0).sort((a, b) =>
+    b.term - a.term || leads(b) - leads(a)
+  );
   const member = chosen?.members.find(({ id }) => id === chosen.witness?.id);
   if (chosen?.witness === undefined || member === undefined) return null;
   const { id, voter, reachable } = member;
@@ -71,14 +90,16 @@ export function viewWitness(answers: readonly Answer[]): WitnessView | null {
   const idle = { "unknown": "not reached", "no_vote": "without a vote", "at_rest": "at rest" };
   const alarms: WitnessAlarm[] = hasOneCopy(chosen) ? [oneCopy(chosen)] : [];
   if (own !== undefined && isFilling(own)) {
-    const message = `the witness ${stores}: when it is full, a server that is away loses its vote`;
+    const message =
+      `${WITNESS_STORES}${formatSize(storedBytes!)} of ${formatSize(storeBytesMax!)}: ` +
+      "when it is full, a server that is away loses its vote";
     alarms.push({ name: "witness_filling", node: id, message });
   }
   return {
     ...{ id, state, standsInFor, storedBytes, storeBytesMax, fullInMs },
     oneCopySinceMs: chosen.witness.oneCopySinceMs || null,
     text: state === "called" || state === "full" ? stores : idle[state],
-    risks: voter ? risksOf(chosen, reachable) : [],
+    risks: risksOf(chosen, member),
     alarms,
   };
 }
@@ -91,16 +112,17 @@ function oneCopy({ members, witness }: Answer): WitnessAlarm {
     ? "the last writes"
     : `all writes since ${time} UTC${isOneCopyOlder ? " or earlier" : ""}`;
   const message =
-    `one copy: only node ${node} has everything: if its disk is lost, so are ${writes}`;
+    `${ONE_COPY}only node ${node} has everything: if its disk is lost, so are ${writes}`;
   return { name: "one_copy", node, message };
 }
 
-/** Of a witness that has a vote. */
-function risksOf({ members, witness }: Answer, isReached: boolean): string[] {
+function risksOf({ members, witness }: Answer, member: Answer["members"][number]): string[] {
   const voters = members.filter(({ voter }) => voter);
+  // Beside an odd number of servers nothing depends on it.
+  if (!member.voter && (member.reachable || voters.length % 2 === 1)) return [];
   const away = voters.filter(({ reachable }) => !reachable).map(({ id }) => id);
   const spareCount = Math.floor((voters.length - 1) / 2) - away.length;
-  if (!isReached) {
+  if (!member.reachable) {
     const cost = spareCount === 0 ? ": if a server fails, nobody can write" : "";
     return [`the witness does not answer${cost}`];
   }
@@ -116,4 +138,15 @@ function risksOf({ members, witness }: Answer, isReached: boolean): string[] {
 /** All that takes from the health of the cluster, a sentence each, the gravest first. */
 export function witnessReasons(view: WitnessView | null): string[] {
   return view === null ? [] : [...view.alarms.map(({ message }) => message), ...view.risks];
+}
+
+/** The witness by the leader's word of the members. */
+export function witnessOf({ leaderId, term, members, witness }: Membership): WitnessView | null {
+  const none = { promotions: [], drained: [] };
+  return viewWitness([{ nodeId: leaderId, role: "leader", term, members, witness, ...none }]);
+}
+
+/** The witness in a document. */
+export function witnessFields({ text: _, alarms, ...fields }: WitnessView): JsonObject {
+  return { ...fields, alarms: alarms.map((alarm) => ({ ...alarm })) };
 }

@@ -45,6 +45,8 @@ export class Endpoint {
   nodeId: NodeId = 0;
   /** Whether it is a voter, null where unknown. */
   voter: boolean | null = null;
+  /** Whether the node is known to be the witness, which serves nobody. */
+  isWitness = false;
   /** The last dial failed, or takes long, and nobody has looked again. */
   isDown = false;
   /** Why it refuses this client, or null. */
@@ -147,6 +149,7 @@ export class Endpoint {
   /** Notes what the node says of itself. */
   observeStatus(status: StatusAnswer): void {
     this.nodeId = status.nodeId;
+    this.isWitness = status.witness?.id === status.nodeId;
     this.answeredMs = this.#context.runtime.clock.nowMs();
     this.#text = describeStatus(status);
     this.#waits = status.configurationIndex === 0;
@@ -286,8 +289,9 @@ export class EndpointDirectory implements Dialer {
     const named = new Set<Address>();
     for (const member of status.members) this.#learnMember(member, named);
     for (const endpoint of [...this.#endpoints.values()]) {
-      if (named.has(endpoint.address)) continue;
       const member = status.members.find(({ id }) => id === endpoint.nodeId);
+      if (member !== undefined) endpoint.isWitness = member.id === status.witness?.id;
+      if (named.has(endpoint.address)) continue;
       endpoint.voter = member === undefined ? null : member.voter;
       if (endpoint.isSeed || endpoint.pendingCount > 0) continue;
       this.#endpoints.delete(endpoint.address);
@@ -361,7 +365,7 @@ export class EndpointDirectory implements Dialer {
 /** A node's status in one line: `follower, term 42, no leader for 38s`. */
 function describeStatus(status: StatusAnswer): string {
   const { role, term, leaderId, leaderContactAgeMs, notes } = status;
-  const parts: string[] = [role, `term ${term}`];
+  const parts: string[] = [status.witness?.id === status.nodeId ? "witness" : role, `term ${term}`];
   if (role === "leader") {
     if (leaderContactAgeMs >= 1000) parts.push(`no quorum for ${formatSpan(leaderContactAgeMs)}`);
   } else if (leaderId === 0) {

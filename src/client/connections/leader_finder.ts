@@ -216,7 +216,9 @@ export class LeaderFinder {
     this.#directory.learn(status);
     this.#owner.learned(status);
     if (status.role === "leader") this.#refreshedMs = this.#clock.nowMs();
-    if (status.role !== "leader") this.#learnFollower(endpoint, status);
+    // A witness leads only to hand over, and is no way to the leader for reads.
+    if (endpoint.isWitness) this.dismiss(endpoint);
+    else if (status.role !== "leader") this.#learnFollower(endpoint, status);
     else if (status.term > this.#leaderTerm) {
       this.#leader = endpoint.direct ?? endpoint;
       this.#leaderTerm = status.term;

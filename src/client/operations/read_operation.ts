@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { RaftError } from "../../errors.ts";
+import { type RaftError, RefusedError } from "../../errors.ts";
 import type {
   ClientAnswer,
   ErrorAnswer,
@@ -64,6 +64,12 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
 
   protected refused(answer: ErrorAnswer): void {
     this.endpoint?.noteAnswer();
+    if (this.endpoint !== null && !this.#canServe(this.endpoint)) {
+      if (this.#route.pinned === null) return this.tryAnother();
+      const message =
+        `Node ${this.endpoint.nodeId} is the witness, which has no state: ask a server`;
+      return this.fail(new RefusedError(message, [], this.causedBy()));
+    }
     const error = answerError(answer, () => this.causedBy());
     if (error !== null) return this.fail(error);
     this.refusal = answer;
@@ -102,7 +108,13 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
   }
 
   #isChoice(endpoint: Endpoint): boolean {
-    return !endpoint.isDown && !this.#tried.includes(endpoint);
+    return !endpoint.isDown && !this.#tried.includes(endpoint) &&
+      (this.#canServe(endpoint) || endpoint === this.#route.pinned);
+  }
+
+  /** A witness tells of itself, and nothing else. */
+  #canServe({ isWitness }: Endpoint): boolean {
+    return !isWitness || ["status", "activity", "events"].includes(this.message.type);
   }
 }
 

@@ -87,10 +87,11 @@ export class WitnessWatch {
     const own = this.#node.running?.driver.witness?.status;
     if (own !== undefined) return { ...UNKNOWN_WITNESS, ...own, id: core.nodeId };
     const { configuration } = core;
-    const { witness: id, voters, promotions } = configuration;
+    const { witness: id, voters, promotions, drained } = configuration;
     if (id === undefined) return null;
     const servers = votingServers(configuration).map(({ id }) => id);
-    const isAlone = voters.length === 1 && servers[0] === core.nodeId && promotions.length > 0;
+    const isAlone = voters.length === 1 && servers[0] === core.nodeId &&
+      promotions.length + drained.length > 0;
     const trips = this.#parts.peers().find((peer) => peer.id === id)?.roundTrips;
     return {
       ...UNKNOWN_WITNESS,

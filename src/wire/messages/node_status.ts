@@ -256,10 +256,20 @@ export function isStuckAlarm({ stuck = [] }: Pick<NodeStatus, "stuck">, alarm: T
 
 /** Whether a cluster with a witness writes to one server alone, until another has caught up. */
 export function hasOneCopy(
-  { witness, members, promotions }: Pick<NodeStatus, "witness" | "members" | "promotions">,
+  { witness, members, promotions, drained }:
+    & Pick<NodeStatus, "witness" | "promotions" | "drained">
+    & { readonly members: readonly Pick<StatusMember, "voter">[] },
 ): boolean {
-  const voters = members.filter(({ voter }) => voter);
-  return witness !== undefined && promotions.length > 0 && voters.length === 1;
+  if (witness === undefined || members.filter(({ voter }) => voter).length !== 1) return false;
+  return promotions.length + drained.length + witness.oneCopySinceMs > 0;
+}
+
+/** By a leader's status: how many entries a member lacks. A witness at rest is to have none. */
+export function lagOf(
+  { lastIndex, witness }: Pick<NodeStatus, "lastIndex" | "witness">,
+  { id, matchIndex }: Pick<StatusMember, "id" | "matchIndex">,
+): number {
+  return id === witness?.id && !witness.isCalled ? 0 : Math.max(0, lastIndex - matchIndex);
 }
 
 /** Whether this is the status of a witness that has used half of its room. */
