@@ -10,6 +10,7 @@ import { DAMAGED_DIRECTORY_FIX } from "../advice.ts";
 import { BadDataError, StorageError } from "../errors.ts";
 import { REHEARSAL_READS_MAX } from "../limits.ts";
 import type { Runtime } from "../runtime/runtime.ts";
+import { refuseBase, refuseWitness } from "../storage/directory/witness_files.ts";
 import { findSnapshots, readOwner } from "../storage/inspection/directory_contents.ts";
 import { LogView } from "../storage/inspection/log_view.ts";
 import { readEntries } from "../storage/inspection/log_walk.ts";
@@ -32,6 +33,7 @@ export async function recordBackup(
   path: string,
 ): Promise<Recording> {
   const { meta } = await readBackupEnds(runtime, path);
+  refuseBase(path, meta);
   const recording = new Recording(`the backup ${path}`, meta.lastIncludedIndex);
   const chunks: Uint8Array[] = [];
   for await (const chunk of readBackup(runtime, path)) chunks.push(chunk);
@@ -55,7 +57,7 @@ export async function recordDirectory(
   runtime: Runtime,
   wanted: WantedDirectory,
 ): Promise<Recording> {
-  await readOwner(runtime, wanted.path);
+  refuseWitness(wanted.path, await readOwner(runtime, wanted.path));
   for (let count = 0; count < REHEARSAL_READS_MAX; count += 1) {
     const view = await LogView.open(runtime, wanted.path);
     const recording = await recordView(view, wanted).finally(() => view.close());

@@ -80,10 +80,11 @@ function mixedClusters(first: Survivor, { path, identity }: Survivor): UsageErro
 }
 
 /** What speaks against a directory, in words; empty where nothing does. */
-function faultsOf({ problems, excluded, isInUse }: Survivor): string[] {
+function faultsOf({ problems, excluded, isInUse, identity }: Survivor): string[] {
   return [
     ...problems,
     ...(excluded === null ? [] : [excluded]),
+    ...(identity.isWitness ? ["a witness has no state: its directory is never kept"] : []),
     ...(isInUse
       ? [
         "a process uses it: what it holds may change; stop the node only if its cluster is lost",
@@ -95,6 +96,7 @@ function faultsOf({ problems, excluded, isInUse }: Survivor): string[] {
 function stateOf(survivor: Survivor, { keep }: RecoveryPlan): string {
   if (survivor.problems.length > 0) return "damaged";
   if (survivor.excluded !== null) return "no candidate";
+  if (survivor.identity.isWitness) return "witness";
   return survivor === keep ? "keep" : "whole";
 }
 
@@ -141,7 +143,12 @@ function advice(plan: RecoveryPlan, commands: readonly string[]): string[] {
   const { identity: { nodeId }, lastIndex, lastTerm } = keep;
   if (plan.hasQuorum) {
     return [
-      "do not recover: these are a quorum. Start them, then replace the others:",
+      plan.witnessAhead === null
+        ? "do not recover: these are a quorum. Start them, then replace the others:"
+        : `do not recover: the witness has entries that node ${nodeId} lacks. Start ` +
+          `${
+            commands.length === 2 ? "both" : "them"
+          }, they are a majority; then replace the others:`,
       ...commands.map((command) => `  ${command}`),
     ];
   }
@@ -151,6 +158,9 @@ function advice(plan: RecoveryPlan, commands: readonly string[]): string[] {
     plan.mayLose
       ? `may be lost: writes behind ${lastIndex} that ${gone} acknowledged and nobody here has`
       : `nothing that was acknowledged is lost: too few voters are missing (${missing.join(", ")})`,
+    ...(missing.includes(plan.configuration!.configuration.witness ?? 0)
+      ? ["the witness counts too, and may have the last writes: is its directory left? add it here"]
+      : []),
     `if ${gone} can come back with their disks, start them instead; if not, this gives them up:`,
     ...commands.map((command) => `  ${command}`),
   ];

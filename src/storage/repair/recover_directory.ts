@@ -53,6 +53,7 @@ import {
 import { type DataDirectory, openDataDirectory } from "../directory/data_directory.ts";
 import { type KeptState, leapFrom } from "../directory/directory_steps.ts";
 import type { HardStateFile } from "../directory/hard_state_file.ts";
+import { refuseWitness } from "../directory/witness_files.ts";
 import { readOwner } from "../inspection/directory_contents.ts";
 import { syncLog } from "../log/log.ts";
 import { encodeEntry } from "../log/record.ts";
@@ -128,7 +129,7 @@ export async function recoverDirectory(
 ): Promise<RecoverOutcome> {
   const { path, nodeId } = options;
   // Opening would make a directory that does not exist.
-  await readOwner(runtime, path);
+  refuseWitness(path, await readOwner(runtime, path));
   const directory = await openDataDirectory(runtime, { path, nodeId, isRecovering: true });
   const opened: { close(): Promise<void> }[] = [directory];
   try {

@@ -46,6 +46,7 @@ import {
   takeLock,
 } from "../directory/directory_steps.ts";
 import { writeIdentity } from "../directory/identity_file.ts";
+import { refuseBase } from "../directory/witness_files.ts";
 import { createLog } from "../log/log_recovery.ts";
 import { type BackupProgress, verifyBackup } from "../snapshots/snapshot_file.ts";
 import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";
@@ -98,6 +99,7 @@ export async function restoreDirectory(
   assert(Number.isSafeInteger(nodeId) && nodeId >= 1, () => `the node id is ${nodeId}`);
   const { files } = runtime;
   const verified = await verifyBackup(runtime, file, (progress) => progressed("verify", progress));
+  refuseBase(file, verified.meta);
   checkFormatVersion(file, verified.meta.configuration.format, FORMAT_MAX);
   const given = await options.aboveOf?.({ snapshotFile: file, log: null }) ?? 0;
   const revision = leapFrom(verified.meta.lastIncludedIndex, Math.max(options.above ?? 0, given));

@@ -11,6 +11,9 @@
  * that was acknowledged is lost. Otherwise what those that are gone acknowledged among themselves
  * may be lost, and nobody can tell how much.
  *
+ * A witness has no state, so nobody goes on with its directory. It counts for a quorum, which needs
+ * no recovery; in any other case what only it has is lost.
+ *
  * @module
  */
 import { hasQuorum, majority } from "../../consensus/quorum.ts";
@@ -60,7 +63,9 @@ export interface Survivor {
 export interface RecoveryPlan {
   /** The one to go on with; null where none can be. */
   readonly keep: Survivor | null;
-  /** The configuration of that one's log; its voters decide. */
+  /** The witness, where it has entries that this one lacks; else null. */
+  readonly witnessAhead: Survivor | null;
+  /** The configuration of the log that is most up to date; its voters decide. */
   readonly configuration: StoredConfiguration | null;
   /** Whether these directories are a quorum of it: then there is nothing to recover. */
   readonly hasQuorum: boolean;
@@ -108,11 +113,19 @@ export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
   const usable = survivors.filter(({ problems, excluded, configuration }) =>
     problems.length === 0 && excluded === null && configuration !== null
   );
-  const [keep] = usable.toSorted((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex);
+  const isWitness = ({ identity }: Survivor): number => Number(identity.isWitness ?? false);
+  const sorted = usable.toSorted((a, b) =>
+    b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex || isWitness(a) - isWitness(b)
+  );
+  const keep = sorted.find((survivor) => !isWitness(survivor));
   if (keep === undefined) {
-    return { keep: null, configuration: null, hasQuorum: false, mayLose: true, missing: [] };
+    const nothing = { keep: null, witnessAhead: null, configuration: null };
+    return { ...nothing, hasQuorum: false, mayLose: true, missing: [] };
   }
-  const { configuration: { voters, votersOld } } = keep.configuration!;
+  // A witness may know that the server has lost its vote since.
+  const newest = sorted[0]!;
+  const { configuration } = newest.configuration!;
+  const { voters, votersOld } = configuration;
   const isGiven = (member: Member): boolean =>
     usable.some(({ identity }) =>
       identity.nodeId === member.id && identity.instanceId === member.instanceId
@@ -122,11 +135,15 @@ export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
   const missing = new Set(
     halves.flat().map(({ id }) => id).filter((id) => !given.has(id)),
   );
+  const areQuorum = hasQuorum(configuration, (id) => given.has(id));
+  const witnessAhead = newest === keep ? null : newest;
   return {
     keep,
-    configuration: keep.configuration,
-    hasQuorum: hasQuorum(keep.configuration!.configuration, (id) => given.has(id)),
-    mayLose: halves.every((half) => hasMajorityOutside(half, given)),
+    witnessAhead,
+    configuration: newest.configuration,
+    hasQuorum: areQuorum,
+    mayLose: witnessAhead !== null && !areQuorum ||
+      halves.every((half) => hasMajorityOutside(half, given)),
     missing: [...missing].toSorted((a, b) => a - b),
   };
 }

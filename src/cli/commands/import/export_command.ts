@@ -20,6 +20,7 @@ import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
 import type { JsonObject } from "../../output/json.ts";
 import { type Progress, withProgress } from "../../output/progress_bar.ts";
 import { interruptible } from "../../terminal.ts";
+import { refuseBase } from "../../../storage/directory/witness_files.ts";
 
 /** What was exported. */
 interface Exported {
@@ -91,6 +92,7 @@ async function exportFile(
   return await readSnapshotFile(context, file, async (path) => {
     // What is printed cannot be taken back: the whole file is verified first.
     const { meta } = await verifyBackup(runtime, path);
+    refuseBase(file, meta);
     const batches = exportKeyValues(readBackup(runtime, path));
     const keys = await print(context, batches, prefix);
     return { keys, index: meta.lastIncludedIndex, origin: file };

@@ -86,7 +86,7 @@ export function decodeEntry(entry: StoredEntry, options: DecodeOptions): Decoded
 
 /** A configuration in a document. */
 export function configurationFields(configuration: Configuration): JsonObject {
-  const { voters, votersOld, learners, promotions } = configuration;
+  const { voters, votersOld, learners, promotions, witness } = configuration;
   const machineVersion = machineVersionOf(configuration);
   const list = (members: readonly Member[]): JsonObject[] =>
     members.map(({ id, address, instanceId }) => ({ id, address, instanceId }));
@@ -95,6 +95,7 @@ export function configurationFields(configuration: Configuration): JsonObject {
     ...(votersOld.length === 0 ? {} : { votersOld: list(votersOld) }),
     ...(learners.length === 0 ? {} : { learners: list(learners) }),
     ...(promotions.length === 0 ? {} : { promotions }),
+    ...(witness === undefined ? {} : { witness }),
     ...(machineVersion === MACHINE_VERSION_MIN ? {} : { machineVersion }),
   };
 }
@@ -120,6 +121,7 @@ export function configurationText(configuration: Configuration): string {
     `voters ${list(voters)}`,
     ...(votersOld.length === 0 ? [] : [`before: voters ${list(votersOld)}`]),
     ...(learners.length === 0 ? [] : [`learners ${list(learners)}`]),
+    ...(configuration.witness === undefined ? [] : [`witness ${configuration.witness}`]),
   ].join("; ");
 }
 

@@ -124,7 +124,7 @@ export function directoryAdvice(report: DirectoryReport, path: string): readonly
   if (obstacle !== null) return obstacle.fix;
   if (problems.every(({ isHarmless }) => isHarmless === true)) return harmlessAdvice(problems);
   const keep = [
-    ...(holder === null ? [] : [
+    ...(holder === null ? [] : report.identity?.isWitness ? ["stop the node"] : [
       "it still answers from what it has read: save that (raft snapshot save FILE), then " +
       "stop the node",
     ]),

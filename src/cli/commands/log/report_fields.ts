@@ -59,6 +59,7 @@ function snapshotFields({ fileName, name, fileBytes, snapshot }: FoundSnapshot):
     term: snapshot?.meta.lastIncludedTerm,
     timestampMs: snapshot?.meta.logTimeMs,
     bytes: fileBytes,
+    ...(snapshot?.meta.isBase && { base: true }),
   };
 }
 
@@ -73,6 +74,7 @@ export function infoFields(report: DirectoryReport): JsonObject {
     instanceId: identity?.instanceId ?? null,
     born: identity?.born ?? null,
     removed: identity?.removed ?? null,
+    ...(identity?.isWitness && { witness: true }),
     inUse: holder !== null,
     pid: holder?.pid ?? null,
     currentTerm: hardState?.currentTerm ?? null,
@@ -153,7 +155,9 @@ function nodeText({ identity }: DirectoryReport): string {
   const cluster = clusterName === "" ? "no name" : `"${clusterName}"`;
   const state = removed ? "removed" : born ? "born" : "not born yet";
   const where = clusterId === "" ? "no cluster yet" : `cluster ${cluster} (${clusterId})`;
-  return `${nodeId} of ${where}, instance ${instanceId}, ${state}`;
+  return `${nodeId} of ${where}, instance ${instanceId}, ${state}${
+    identity.isWitness ? ", a witness" : ""
+  }`;
 }
 
 /** The log in a line. */
@@ -192,6 +196,8 @@ function snapshotText({ fileName, name, fileBytes, snapshot, error }: FoundSnaps
   const term = snapshot === null ? "" : ` of term ${snapshot.meta.lastIncludedTerm}`;
   const state = error !== null
     ? ", damaged"
+    : snapshot?.meta.isBase
+    ? ", a base without state"
     : name.state === "snapshot"
     ? ""
     : `, being ${name.state === "writing" ? "written" : "received"}`;

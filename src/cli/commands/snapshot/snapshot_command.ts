@@ -41,6 +41,7 @@ import {
 import { withProgress } from "../../output/progress_bar.ts";
 import { labeledLines } from "../../output/style.ts";
 import { interruptible } from "../../terminal.ts";
+import { BASE_TEXT } from "../../../storage/directory/witness_files.ts";
 
 /** Where the bytes go. */
 interface Target {
@@ -337,7 +338,7 @@ export const snapshotInspect = declareCommand({
       ["covers", `up to index ${meta.lastIncludedIndex} of term ${meta.lastIncludedTerm}`],
       ["log time", formatDuration(meta.logTimeMs)],
       ["size", formatSize(totalBytes)],
-      ["holds", contentsText(contents)],
+      ["holds", meta.isBase ? `nothing: it is ${BASE_TEXT}` : contentsText(contents)],
       ...machineVersionRows(meta.configuration),
       ["cluster", meta.clusterId],
       ["snapshot", meta.snapshotId],
@@ -353,7 +354,7 @@ export const snapshotInspect = declareCommand({
         }),
       },
       text: labeledLines(rows, context.style),
-      ...(contents === null
+      ...(contents === null && !meta.isBase
         ? {
           exit: ExitCode.badData,
           notes: [`fix: see what is damaged: raft snapshot verify ${file}`],
@@ -414,7 +415,9 @@ export const snapshotVerify = declareCommand({
         document: { ok: true, ...snapshotFields(file, snapshot), problems: [] },
         text: `${file} is whole: ${formatSize(totalBytes)}, up to index ` +
           `${meta.lastIncludedIndex} of term ${meta.lastIncludedTerm}` +
-          machineVersionText(meta.configuration),
+          (meta.isBase
+            ? `; it is no backup, but ${BASE_TEXT}`
+            : machineVersionText(meta.configuration)),
       };
     } catch (error) {
       if (error instanceof BadDataError) return badFile(file, error);

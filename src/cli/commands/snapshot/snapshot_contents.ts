@@ -150,6 +150,7 @@ export function snapshotFields(path: string, { meta, totalBytes }: StoredSnapsho
     machineVersion: machineVersionOf(meta.configuration),
     configurationIndex: meta.configurationIndex,
     configuration: configurationFields(meta.configuration),
+    ...(meta.isBase && { base: true }),
   };
 }
 
