@@ -50,6 +50,24 @@ function startJoining(
   };
 }
 
+/** The same advice for a node that may be a witness, and is to start as one again. */
+export function keepingKind(
+  { isWitness }: { readonly isWitness?: boolean },
+  fix: readonly Words[],
+): readonly Words[] {
+  if (isWitness !== true) return fix;
+  return fix.map((words) => ({
+    program: programWords(words).replace(
+      /start it with (?=a new nodeId|nodeId)/,
+      "$&witness: true, ",
+    ),
+    command: commandWords(words).replace(
+      /raft start --id \S+(?!\S|.* --witness(?: |$))/,
+      "$& --witness",
+    ),
+  }));
+}
+
 /** What takes a command in any case, behind what `before` says. */
 function byCommand(before: string, command: string): Words {
   return {

@@ -155,6 +155,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   whereItRuns: holders.map(advice.whereItRuns),
   joinAnewFix: advice.joinAnewFix(3, "a:1"),
   joinSuccessorFix: advice.joinSuccessorFix(3, "a:1", "it may matter"),
+  keepingKind: advice.keepingKind({ isWitness: true }, advice.joinAnewFix(3, "a:1")),
   LISTEN_FIX: [...advice.LISTEN_FIX.values()],
   lostDirectoryFix: advice.lostDirectoryFix(3, "a:1"),
   MAKE_CERTIFICATES_FIX: [advice.MAKE_CERTIFICATES_FIX],

@@ -16,6 +16,7 @@ import {
   certificateFix,
   findMembersFix,
   joinAnewFix,
+  keepingKind,
   type Words,
   WRONG_JOIN_FIX,
 } from "../../advice.ts";
@@ -209,7 +210,9 @@ export class Joiner {
     }
     const isGone = code === "notFound" && this.#identity.replaces.length > 0;
     throw new DeniedError(`${what}: ${message}`, {
-      fix: isGone ? joinAnewFix(this.#identity.nodeId, endpoint) : answer.fix,
+      fix: isGone
+        ? keepingKind(this.#identity, joinAnewFix(this.#identity.nodeId, endpoint))
+        : answer.fix,
     });
   }
 }
@@ -303,7 +306,9 @@ export class ForeignAnswers {
     const { nodeId, clusterId } = this.#identity;
     if (this.#successor !== null) {
       const { address, reason } = this.#successor;
-      return new DeniedError(reason, { fix: joinAnewFix(nodeId, address) });
+      return new DeniedError(reason, {
+        fix: keepingKind(this.#identity, joinAnewFix(nodeId, address)),
+      });
     }
     const whose = clusterId === "" ? "the cluster that is meant" : "its own cluster";
     return new DeniedError(`${what}; nobody of its own cluster has answered`, {

@@ -10,6 +10,7 @@ import {
   type Holder,
   idInUse,
   idInUseFix,
+  keepingKind,
   lostDirectoryFix,
   type NewStart,
   whereItRuns,
@@ -93,13 +94,15 @@ export async function idInUseError(
   const status = await askStatus(node, { address: member });
   const known = status?.members.find(({ id }) => id === nodeId);
   if (status === null || known === undefined || status.configurationIndex === 0) {
-    const fix = isOtherCluster ? [WRONG_CLUSTER_FIX] : lostDirectoryFix(nodeId, member);
+    const fix = isOtherCluster
+      ? [WRONG_CLUSTER_FIX]
+      : keepingKind(node.identity, lostDirectoryFix(nodeId, member));
     return new DeniedError(`${what}: ${reason}`, { fix });
   }
   const id = freeId(status.members.map(({ id }) => id));
   const start = await newStart(node, { id, clusterName: status.clusterName });
   const holder = await holderOf(node, known);
-  const fix = idInUseFix(holder, { member, start });
+  const fix = keepingKind(node.identity, idInUseFix(holder, { member, start }));
   if (!isOtherCluster) return new DeniedError(`${what}: ${idInUse(holder)}`, { fix });
   return new DeniedError(
     `${what}: ${whereItRuns(holder)}, in the cluster of that peer. ${reason}`,

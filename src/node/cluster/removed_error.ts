@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { mistakenFounderFix, removedFix } from "../../advice.ts";
+import { keepingKind, mistakenFounderFix, removedFix } from "../../advice.ts";
 import { DeniedError } from "../../errors.ts";
 import type { DataDirectory } from "../../storage/directory/data_directory.ts";
 import type { EarlierCluster, Identity } from "../../wire/messages/storage_codec.ts";
@@ -20,7 +20,7 @@ export function removedError(
   return new DeniedError(
     `Node ${nodeId} was removed from ${name} and takes part no more: it may join again, with an ` +
       "empty data directory",
-    { fix: [removedFix(nodeId, other, own)] },
+    { fix: keepingKind(identity, [removedFix(nodeId, other, own)]) },
   );
 }
 

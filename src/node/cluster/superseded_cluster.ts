@@ -23,6 +23,7 @@
 import {
   certificateFix,
   joinSuccessorFix,
+  keepingKind,
   lostDirectoryFix,
   WRONG_CLUSTER_FIX,
 } from "../../advice.ts";
@@ -98,10 +99,13 @@ export class SupersededCluster {
   #recovered({ reason, address }: HelloReply): DeniedError {
     const { nodeId } = this.#node.identity;
     return new DeniedError(`Node ${nodeId} belongs to a cluster that is over: ${reason}`, {
-      fix: joinSuccessorFix(
-        nodeId,
-        address,
-        "it may hold writes that the new cluster does not have",
+      fix: keepingKind(
+        this.#node.identity,
+        joinSuccessorFix(
+          nodeId,
+          address,
+          "it may hold writes that the new cluster does not have",
+        ),
       ),
     });
   }
@@ -113,7 +117,7 @@ export class SupersededCluster {
       `This node is refused by nodes ${ids}, without whom no quorum is left: ${reason}`,
       {
         fix: [
-          ...lostDirectoryFix(nodeId, address || "HOST:PORT"),
+          ...keepingKind(this.#node.identity, lostDirectoryFix(nodeId, address || "HOST:PORT")),
           `or the directories of nodes ${ids} were mixed up? start them with their own`,
         ],
       },
@@ -137,10 +141,13 @@ export class SupersededCluster {
         `answer as nodes ${ids} to another one, "${otherName}" (${otherId}): no quorum is left`,
       {
         fix: [
-          ...joinSuccessorFix(
-            nodeId,
-            address,
-            "nothing of it gets into a cluster that was restored",
+          ...keepingKind(
+            this.#node.identity,
+            joinSuccessorFix(
+              nodeId,
+              address,
+              "nothing of it gets into a cluster that was restored",
+            ),
           ),
           `else bring nodes ${ids} back with their own directories, and start this one again`,
         ],

@@ -106,6 +106,8 @@ export interface KnownAs {
   readonly clusterName: string;
   /** Where the others reach the node; null for one that was restored and never started. */
   readonly address: Address | null;
+  /** Left out for a server. */
+  readonly isWitness?: true;
 }
 
 /**
@@ -116,14 +118,15 @@ export interface KnownAs {
  */
 export async function readKnownAs(runtime: Runtime, path: string): Promise<KnownAs | null> {
   try {
-    const { born, clusterId, clusterName, members, nodeId, replaces } = await readIdentity(
-      runtime,
-      path,
-    );
+    const { born, clusterId, clusterName, members, nodeId, replaces, isWitness } =
+      await readIdentity(
+        runtime,
+        path,
+      );
     const own = members.find(({ id }) => id === nodeId);
     const isKnown = born || replaces.length > 0;
     return isKnown && own !== undefined
-      ? { clusterId, clusterName, address: own.address || null }
+      ? { clusterId, clusterName, address: own.address || null, ...(isWitness && { isWitness }) }
       : null;
   } catch (error) {
     // What else the path may be, whoever opens the directory says.

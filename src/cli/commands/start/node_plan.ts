@@ -10,6 +10,7 @@ import { isLoopback, isWildcard, parseAddress, type Peer } from "../../../config
 import { checkSettings, settings, type SettingValues } from "../../../config/settings.ts";
 import { CLUSTER_DEFAULT, startSettings } from "../../../config/start_settings.ts";
 import { UsageError } from "../../../config/usage_error.ts";
+import { WITNESS_STORE_BYTES_DEFAULT } from "../../../limits.ts";
 import { deriveClusterId } from "../../../node/cluster/cluster_id.ts";
 import type { NodeOptions } from "../../../node/raft_options.ts";
 import type { Routes } from "../../../runtime/runtime.ts";
@@ -17,6 +18,7 @@ import { type KnownAs, readKnownAs } from "../../../storage/directory/identity_f
 import type { Address, NodeId } from "../../../types.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ResolvedField } from "../../line/resolve_settings.ts";
+import { BUILT_IN } from "./user_machine.ts";
 
 /** The checked flags of `raft start`. */
 export type StartValues = SettingValues<(typeof startSettings)["shape"]>;
@@ -70,6 +72,42 @@ function formationOf({ bootstrap, peers, join, learner }: StartValues): Formatio
   if (join !== undefined) return { kind: "join", endpoints: join, learner };
   if (peers !== undefined) return { kind: "peers", peers };
   return bootstrap ? { kind: "bootstrap" } : { kind: "existing" };
+}
+
+/** Refuses what only a witness can do for a server, and the other way round. */
+function checkWitness(values: StartValues, known: KnownAs | null): void {
+  const { id, witness, witnessStoreBytes, etcd, stateMachine, learner, bootstrap, peers } = values;
+  const refusal = (what: string, fix: string): UsageError =>
+    new UsageError(`Cannot use ${what}`, { fix: [fix] });
+  if (witness && known !== null && !known.isWitness) {
+    throw new UsageError(`Cannot use --witness on "${dataPathOf(values)}": it is a server's`, {
+      fix: [
+        `to start node ${id} as it is, leave --witness out`,
+        "a witness is a new member: raft start --id NEW --data NEW_DIR --witness --join HOST:PORT",
+      ],
+    });
+  }
+  if (!witness && !known?.isWitness) {
+    if (witnessStoreBytes === WITNESS_STORE_BYTES_DEFAULT) return;
+    throw refusal("--witness-store at a server", "leave it out; for a new witness add --witness");
+  }
+  if (etcd !== undefined) {
+    throw refusal("--etcd at a witness: it has no keys", "give --etcd to the servers only");
+  }
+  if (stateMachine !== BUILT_IN) {
+    const fix = "give --state-machine to the servers only: a witness helps with any";
+    throw refusal("--state-machine at a witness: it applies nothing", fix);
+  }
+  if (learner) {
+    const fix = "a copy without a vote: --learner; a vote without a copy: --witness";
+    throw refusal("--learner with --witness: a witness is there to vote", fix);
+  }
+  if (known !== null || (values.join !== undefined && !bootstrap && peers === undefined)) return;
+  const what = bootstrap ? "with --bootstrap" : peers ? "with --peers" : "without --join";
+  throw refusal(
+    `--witness ${what}: a witness joins a cluster that there is`,
+    `start the servers first, then: raft start --id ${id} --witness --join HOST:PORT`,
+  );
 }
 
 /** This node's entry in --peers. */
@@ -198,6 +236,7 @@ export function planNode(values: StartValues, known: KnownAs | null = null): Nod
       { fix: [`want at least ${HEARTBEATS_IN_ELECTION_TIMEOUT_MIN} heartbeats in it`] },
     );
   }
+  checkWitness(values, known);
   // A node that has a cluster keeps it: --peers and --bootstrap found one, and change none.
   const formation: Formation = known === null ? formationOf(values) : { kind: "existing" };
   const own = known === null ? ownEntry(values) : undefined;

@@ -87,7 +87,11 @@ function nextSteps(
   node: Raft,
   { stateMachine, ...globals }: Pick<StartValues, "stateMachine"> & GlobalValues,
 ): string[] {
-  const known = formation.kind === "peers"
+  const { witness, members } = node.status();
+  const isWitness = witness?.id === node.nodeId;
+  const known = isWitness && formation.kind === "existing" && members.length > 0
+    ? members.map(({ address }) => address)
+    : formation.kind === "peers"
     ? formation.peers.map(({ address }) => address)
     : formation.kind === "join"
     ? [...formation.endpoints, node.address]
@@ -95,12 +99,16 @@ function nextSteps(
   const endpoints = known.join(",");
   const isDefault = endpoints === "127.0.0.1:7238";
   return [
-    `node ${node.nodeId} is ready at ${node.address}; next, in another terminal:`,
+    `${
+      isWitness ? "witness" : "node"
+    } ${node.nodeId} is ready at ${node.address}; next, in another terminal:`,
     ...(isDefault ? [] : [`  export RAFT_ENDPOINTS=${endpoints}`]),
     ...(tlsFilesOf(globals) === undefined
       ? []
       : ["  export RAFT_TLS_DIR=DIR    # that of a client: raft tls client NAME"]),
-    ...(stateMachine === BUILT_IN
+    ...(isWitness
+      ? ["  raft health", "  raft doctor"]
+      : stateMachine === BUILT_IN
       ? ["  raft put greeting hello", "  raft get greeting"]
       : ["  raft propose COMMAND", "  raft query QUERY"]),
     "  raft status",
@@ -323,7 +331,10 @@ export const start = declareCommand({
     "it has caught up (never with --learner). Later starts need none of these: the data " +
     "directory knows the cluster and this node's address. If they name nodes of another cluster, " +
     "the log, raft status and raft doctor say so; a node that is alone and has never had a key " +
-    "ends then (exit 8).\n\nOne port serves the other nodes and " +
+    "ends then (exit 8).\n\nWith --witness a node joins as a third vote beside two servers, or a " +
+    "fifth beside four, so that any one may fail. It has no state machine, serves no client, and " +
+    "stores entries only while a server is away: a small machine will do. Later starts need no " +
+    "--witness, but --witness-store if they want it.\n\nOne port serves the other nodes and " +
     "the clients. SIGTERM or Ctrl-C stops the node cleanly within 5 seconds, and a leader hands " +
     "over first; a second one stops it at once. An id belongs to its data directory for ever.",
   examples: {
@@ -332,6 +343,8 @@ export const start = declareCommand({
       "the first of three; the same on the others with --id 2 and --id 3",
     "raft start --id 4 --listen 10.0.0.4:7238 --join 10.0.0.1:7238,10.0.0.2:7238":
       "a fourth, while the others run",
+    "raft start --id 3 --witness --listen 10.0.0.3:7238 --join 10.0.0.1:7238":
+      "the witness of two servers",
     "raft start --id 1": "again, after a stop or a crash",
     "raft start --id 1 --bootstrap --state-machine counter.ts":
       "a state machine of your own, for raft propose and raft query",
