@@ -68,6 +68,16 @@ groups:
             Its disk or its network takes less than the leader sends. It catches up by itself once
             there is less to write, if need be from a snapshot.
 
+      - alert: RaftWitnessStandsIn
+        expr: raft_witness_stands_in > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The witness of {{ $labels.job }} stands in: one more failure stops writes"
+          description: >-
+            Bring back the server that is away. "raft status" says which, and when the witness will
+            be full: from then on there is one copy.
+
       - alert: RaftSlowDisk
         expr: >-
           histogram_quantile(0.99, rate(raft_log_sync_duration_seconds_bucket[5m])) > 0.1

@@ -13,7 +13,13 @@ import type {
   NodeReadings,
   RaftReadings,
 } from "./node_readings.ts";
-import { isStuckAlarm } from "../wire/messages/node_status.ts";
+import {
+  hasOneCopy,
+  isFilling,
+  isOfWitness,
+  isStuckAlarm,
+  lagOf,
+} from "../wire/messages/node_status.ts";
 
 /** What is read for one answer. */
 export interface MetricReadings extends NodeReadings {
@@ -107,6 +113,16 @@ export const alarms: readonly Alarm[] = [
     name: "store_nearly_full",
     help: "the store has nine tenths of its quota",
     isRaised: ({ quota }) => quota?.fullness === 1,
+  },
+  {
+    name: "one_copy",
+    help: "beside a witness, only one server has what is written",
+    isRaised: ({ status }) => hasOneCopy(status),
+  },
+  {
+    name: "witness_filling",
+    help: "this witness has used half of its room",
+    isRaised: ({ status }) => isFilling(status),
   },
   {
     name: "snapshot_unusable",
@@ -316,7 +332,7 @@ export const metricCatalogue: readonly Metric[] = [
   gauge("raft_applied_index", {
     help: "The last entry that was applied to the state machine",
     worry: "it falls ever further behind `raft_commit_index`",
-    value: ({ status }) => status.appliedIndex,
+    value: ({ status }) => isOfWitness(status) ? null : status.appliedIndex,
   }),
   raftGauge("raft_durable_index", {
     help: "The last entry that is durable here",
@@ -408,8 +424,23 @@ export const metricCatalogue: readonly Metric[] = [
   ofPeers("raft_peer_lag_entries", {
     help: "At a leader: how many entries the peer is behind",
     worry: "above 100,000, or ever growing",
-    value: ({ matchIndex }, readings) =>
-      leads(readings) ? Math.max(0, readings.status.lastIndex - matchIndex) : null,
+    value: (peer, readings) => leads(readings) ? lagOf(readings.status, peer) : null,
+  }),
+  gauge("raft_witness_stands_in", {
+    help: "At a leader: for how many servers the witness counts",
+    worry: "not 0 for longer than a restart takes",
+    value: (readings) =>
+      leads(readings) ? readings.status.witness?.standsInFor.length ?? null : null,
+  }),
+  gauge("raft_witness_stored_bytes", {
+    help: "At a witness: the entries that it stores",
+    worry: "it nears `raft_witness_room_bytes`",
+    value: ({ status }) => isOfWitness(status) ? status.witness!.storedBytes : null,
+  }),
+  gauge("raft_witness_room_bytes", {
+    help: "At a witness: `--witness-store`",
+    worry: "less than is written while a server is repaired",
+    value: ({ status }) => isOfWitness(status) ? status.witness!.storeBytesMax : null,
   }),
 
   // Snapshots.

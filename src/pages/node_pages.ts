@@ -4,7 +4,7 @@
  *
  * `/health` answers with 200 where the node serves, and 503 where it serves nobody: for what
  * decides whom to send clients to. What is wrong with a node that serves all the same is in its
- * text.
+ * text. A witness serves nobody, however well it is.
  *
  * `/readyz` and `/livez` are for what starts and restarts nodes, and ask for no leader: who starts
  * the second node only when the first is ready would wait for ever, and a restart brings no quorum
@@ -14,13 +14,24 @@
  * @module
  */
 import { alarmMessages } from "../client/administration/cluster_alarms.ts";
+import {
+  isWitnessNote,
+  viewWitness,
+  witnessFields,
+  witnessReasons,
+} from "../client/administration/witness_view.ts";
 import { type HttpAnswer, JSON_TYPE, TEXT_TYPE } from "../gateways/http/calls.ts";
 import { MetricsPage } from "../gateways/metrics_page.ts";
 import type { NodeReadings } from "../observability/node_readings.ts";
 import type { ProcessUsage } from "../runtime/process.ts";
 import type { Address, NodeId } from "../types.ts";
 import type { ToldEvent } from "../wire/messages/client_messages.ts";
-import { isStuckAlarm, type StatusMember } from "../wire/messages/node_status.ts";
+import {
+  isOfWitness,
+  isStuckAlarm,
+  lagOf,
+  type StatusMember,
+} from "../wire/messages/node_status.ts";
 import { PageGuard } from "./page_guard.ts";
 import type { PageRequest } from "./page_server.ts";
 
@@ -146,13 +157,17 @@ function json(status: number, document: unknown): HttpAnswer {
 
 /** How a node is, as far as it can say alone. */
 function judgeNode({ status, raft }: NodeReadings): NodeHealth {
-  const reasons = [...alarmMessages([status]), ...status.notes];
+  const reasons = [
+    ...witnessReasons(viewWitness([status])),
+    ...alarmMessages([status]),
+    ...status.notes.filter((note) => !isWitnessNote(note)),
+  ];
   if (raft === null) return { status: "no_quorum", reasons, serves: false };
   if (status.leaderId === 0) {
     return { status: "no_quorum", reasons: ["no leader is known", ...reasons], serves: false };
   }
   if (raft.isRestoring) reasons.unshift("a snapshot of the leader replaces the state");
-  const serves = !raft.deviates && !raft.isStuck && !raft.isRestoring;
+  const serves = !raft.deviates && !raft.isStuck && !raft.isRestoring && !isOfWitness(status);
   return { status: reasons.length === 0 ? "healthy" : "degraded", reasons, serves };
 }
 
@@ -160,6 +175,7 @@ function judgeNode({ status, raft }: NodeReadings): NodeHealth {
 function statusDocument(status: NodeReadings["status"]): Readonly<Record<string, unknown>> {
   const { nodeId, clusterName, clusterId, leaderId, leaderAddress, term, commitIndex } = status;
   const { machine } = status;
+  const witness = viewWitness([status]);
   return {
     cluster: clusterName,
     clusterId,
@@ -180,6 +196,7 @@ function statusDocument(status: NodeReadings["status"]): Readonly<Record<string,
       ...(isStuckAlarm(status, alarm) && { stuck: true }),
     })),
     ...(machine && { machine: { version: machine.version, waits: machine.waits } }),
+    ...(witness && { witness: witnessFields(witness) }),
     format: status.format,
     formatWaits: status.formatWaits,
     drained: status.drained,
@@ -197,11 +214,12 @@ interface MemberDocument {
   readonly version: string;
   readonly promotion: boolean;
   readonly snapshotIndex: number | null;
+  readonly witness?: true;
 }
 
 /** Of the others a node knows what its connection and, at a leader, their answers say. */
 function memberDocument(
-  { nodeId, role, leaderId, lastIndex, snapshotIndex, promotions }: NodeReadings["status"],
+  { nodeId, role, leaderId, lastIndex, snapshotIndex, promotions, witness }: NodeReadings["status"],
   { id, address, voter, reachable, matchIndex, version }: StatusMember,
 ): MemberDocument {
   const isSelf = id === nodeId;
@@ -214,9 +232,10 @@ function memberDocument(
     voter,
     reachable,
     matchIndex: match,
-    lag: isLed && match !== null ? Math.max(0, lastIndex - match) : null,
+    lag: isLed && match !== null ? lagOf({ lastIndex, witness }, { id, matchIndex: match }) : null,
     version,
     promotion: promotions.includes(id),
-    snapshotIndex: isSelf ? snapshotIndex : null,
+    snapshotIndex: isSelf && id !== witness?.id ? snapshotIndex : null,
+    ...(id === witness?.id && { witness: true }),
   };
 }

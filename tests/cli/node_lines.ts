@@ -31,6 +31,11 @@ export class NodeLines extends LineWorld {
     this.endpoints = this.endpoints.filter((address) => address !== nodeAddress(id));
   }
 
+  /** The machine of a node, with its disk. */
+  machineOf(id: number): SimulatedMachine {
+    return this.#machines.get(id)!;
+  }
+
   /** Whether a node runs. */
   isUp(id: number): boolean {
     return (this.#machines.get(id)?.runtime ?? null) !== null;

@@ -11,6 +11,8 @@ import {
 import { loadPrometheusMetrics } from "../../src/observability/prometheus_metrics.ts";
 import { nodeReadings, raftReadings } from "./fake_readings.ts";
 import { parsePrometheusText, sampleOf } from "./prometheus_text.ts";
+import { UNKNOWN_WITNESS } from "../../src/node/status/witness_watch.ts";
+import { memberOf } from "../cli/fake_status.ts";
 
 const usage = { residentBytes: 2 ** 26, cpuSeconds: 1.25 };
 
@@ -34,11 +36,16 @@ describe("loadPrometheusMetrics", () => {
   it("writes every metric of the catalogue with its type and help", async () => {
     const machine = { version: 2, oldest: 1, newest: 2, needed: 1, waits: [] };
     const parsed = parsePrometheusText(await textOf(nodeReadings({ status: { machine } })));
+    const witness = { ...UNKNOWN_WITNESS, id: 1 };
+    const ofWitness = parsePrometheusText(await textOf(nodeReadings({ status: { witness } })));
     assert.deepEqual(
       [...parsed].map(([name, { type, help }]) => ({ name, type, help })),
       metricCatalogue.map(({ name, type, help }) => ({ name, type, help })),
     );
-    for (const [name, { samples }] of parsed) assert.ok(samples.size > 0, `${name} has no value`);
+    for (const name of parsed.keys()) {
+      const { samples } = (name.startsWith("raft_witness_") ? ofWitness : parsed).get(name)!;
+      assert.ok(samples.size > 0, `${name} has no value`);
+    }
   });
 
   it("says of a leader what it is, and of each peer how far it is", async () => {
@@ -119,6 +126,22 @@ describe("loadPrometheusMetrics", () => {
       ["disk_stalled", nodeReadings({ raft: raftReadings({ isStalled: true }) })],
       ["store_full", nodeReadings({ quota: { usedBytes: 9, quotaBytes: 9, fullness: 2 } })],
       ["store_nearly_full", nodeReadings({ quota: { usedBytes: 9, quotaBytes: 10, fullness: 1 } })],
+      [
+        "one_copy",
+        nodeReadings({
+          status: {
+            witness: { ...UNKNOWN_WITNESS, id: 3 },
+            members: [memberOf(1), memberOf(2, { voter: false }), memberOf(3, { voter: false })],
+            promotions: [2],
+          },
+        }),
+      ],
+      [
+        "witness_filling",
+        nodeReadings({
+          status: { witness: { ...UNKNOWN_WITNESS, id: 1, storedBytes: 5, storeBytesMax: 10 } },
+        }),
+      ],
       ["snapshot_unusable", withSnapshots({ recentlyUnusable: true })],
       ["snapshot_failed", withSnapshots({ lastFailed: true })],
       ["snapshot_not_received", withSnapshots({ notReceived: true })],

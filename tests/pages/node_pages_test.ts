@@ -5,6 +5,8 @@ import { NodePages } from "../../src/pages/node_pages.ts";
 import type { NodeReadings } from "../../src/observability/node_readings.ts";
 import { nodeReadings, raftReadings } from "../observability/fake_readings.ts";
 import { sampleOf } from "../observability/prometheus_text.ts";
+import { UNKNOWN_WITNESS } from "../../src/node/status/witness_watch.ts";
+import { memberOf } from "../cli/fake_status.ts";
 
 function pagesOf(readings: NodeReadings | null): NodePages {
   const usage = () => ({ residentBytes: 1, cpuSeconds: 1 });
@@ -35,6 +37,20 @@ describe("NodePages", () => {
     assert.deepEqual(await healthOf(leaderless), [503, "no_quorum", ["no leader is known"]]);
     const forming = nodeReadings({ status: { leaderId: 0, notes: ["waits for 2"] }, raft: null });
     assert.deepEqual(await healthOf(forming), [503, "no_quorum", ["waits for 2"]]);
+  });
+
+  it("says what raft health says of a witness, and sends no client there", async () => {
+    const witness = { ...UNKNOWN_WITNESS, id: 3 };
+    assert.deepEqual(await healthOf(nodeReadings({ status: { witness } })), [200, "degraded", [
+      "the witness does not answer: if a server fails, nobody can write",
+    ]]);
+    // Of four servers one may fail all the same.
+    const five = [1, 2, 3, 4, 5].map((id) => memberOf(id, { reachable: id !== 3 }));
+    const ofFive = await healthOf(nodeReadings({ status: { witness, members: five } }));
+    assert.deepEqual(ofFive[2], ["the witness does not answer"]);
+    const members = [1, 2, 3].map((id) => memberOf(id));
+    const own = nodeReadings({ status: { nodeId: 3, role: "follower", witness, members } });
+    assert.deepEqual(await healthOf(own), [503, "healthy", []]);
   });
 
   it("is ready without a leader, and alive from its start to its stop", async () => {

@@ -64,7 +64,7 @@ export function votersText({ reachable, count, needed }: ClusterView["voters"]):
  */
 export function judgeHealth(view: ClusterView): Health {
   const { voters, leader, leaderContactAgeMs } = view;
-  const alarms = view.alarmMessages;
+  const alarms = [...view.alarmMessages, ...view.witness?.risks ?? []];
   const drained = view.drained.map(drainedNote);
   // A flag that names another cluster takes nothing from this one: scripts that wait for it go on.
   const others = view.notes.filter(isOfTwoClusters).filter((one) =>
@@ -89,7 +89,8 @@ const ALL_STUCK = "every voter that answers is stuck: nobody can write";
 
 /** Whether no voter is left that could serve. */
 export function isAllStuck(view: ClusterView): boolean {
-  const able = ({ id, voter, reachable }: MemberView) => voter && reachable && !isStuck(view, id);
+  const able = ({ id, voter, reachable }: MemberView) =>
+    voter && reachable && !isStuck(view, id) && id !== view.witness?.id;
   return view.stuck.length > 0 && !view.members.some(able);
 }
 

@@ -11,6 +11,11 @@ import {
   stuckEntries,
   type StuckEntry,
 } from "../../client/administration/cluster_alarms.ts";
+import {
+  isWitnessNote,
+  viewWitness,
+  type WitnessView,
+} from "../../client/administration/witness_view.ts";
 import { namedNodes } from "../../counted.ts";
 import { DeniedError } from "../../errors.ts";
 import { type Address, FORMAT_MIN, type NodeId } from "../../types.ts";
@@ -18,6 +23,8 @@ import {
   type Alarm,
   alarmOf,
   type FormatWait,
+  isOfWitness,
+  lagOf,
   type NodeStatus,
   type StatusMember,
 } from "../../wire/messages/node_status.ts";
@@ -74,6 +81,8 @@ export interface ClusterView {
   readonly alarms: readonly Alarm[];
   /** The same for people, with one for each entry of `stuck` at the end. */
   readonly alarmMessages: readonly string[];
+  /** The witness; its alarms are among the messages, and not among `alarms`. Null for none. */
+  readonly witness: WitnessView | null;
   /** The entries at which nodes are stuck. */
   readonly stuck: readonly StuckEntry[];
   /** What takes nothing from the health: each once, with the nodes that say it. */
@@ -130,7 +139,8 @@ function troubleOf(
   { id, address, voter, reachable }: StatusMember,
   { own, chosen }: { own: NodeStatus | undefined; chosen: NodeStatus },
 ): string | null {
-  const name = `${voter ? "voter" : "learner"} ${id} at ${address}`;
+  const kind = id === chosen.witness?.id ? "witness" : voter ? "voter" : "learner";
+  const name = `${kind} ${id} at ${address}`;
   if (own === undefined) return `${name} does not answer`;
   if (voter && isWaiting(own, chosen)) return `${name} waits to be taken in: it has no vote yet`;
   if (chosen.role !== "leader" || id === chosen.nodeId) return null;
@@ -173,8 +183,8 @@ function viewMember(
     reachable: own !== undefined && (!isLed || member.reachable),
     trouble: troubleOf(member, { own, chosen }),
     matchIndex,
-    lag: isLed && matchIndex !== null ? Math.max(0, chosen.lastIndex - matchIndex) : null,
-    snapshotIndex: own?.snapshotIndex ?? null,
+    lag: isLed && matchIndex !== null ? lagOf(chosen, { id: member.id, matchIndex }) : null,
+    snapshotIndex: member.id === chosen.witness?.id ? null : own?.snapshotIndex ?? null,
     version: own?.version ?? member.version,
   };
 }
@@ -223,7 +233,9 @@ export function viewCluster(statuses: readonly MemberStatus[]): ClusterView {
       // Somebody is there who is not meant, be it in the place of a member.
       ...statuses.flatMap(({ error }) => error instanceof DeniedError ? [error.message] : []),
       ...answers.flatMap(({ nodeId, notes, warnings = [] }) =>
-        notes.filter((note) => !warnings.includes(note)).map((note) => `node ${nodeId}: ${note}`)
+        notes.filter((note) => !warnings.includes(note) && !isWitnessNote(note)).map((note) =>
+          `node ${nodeId}: ${note}`
+        )
       ),
       ...silentLeader(chosen, answers),
       ...deadLinks(chosen, answers),
@@ -253,8 +265,9 @@ function machineOf({ version }: NodeStatus): { readonly program: string; readonl
 
 /** The members that run another state machine than the one whose word counts. */
 function otherMachines(chosen: NodeStatus, answers: readonly NodeStatus[]): string[] {
+  if (isOfWitness(chosen)) return [];
   const right = machineOf(chosen);
-  return answers.flatMap((answer) => {
+  return answers.filter((answer) => !isOfWitness(answer)).flatMap((answer) => {
     const { program, name } = machineOf(answer);
     // Programs that use the library name their versions as they like.
     if (program !== right.program || name === right.name) return [];
@@ -299,13 +312,15 @@ function misses(from: NodeStatus, to: NodeStatus): boolean {
 /** Each alarm once, with all that anybody knows of it. */
 function viewAlarms(
   answers: readonly NodeStatus[],
-): Pick<ClusterView, "alarms" | "alarmMessages" | "stuck"> {
+): Pick<ClusterView, "alarms" | "alarmMessages" | "stuck" | "witness"> {
   const stuck = stuckEntries(answers);
   const ofStuck = stuck.flatMap(({ nodes, index, ...entry }) =>
     nodes.map((nodeId) => ({ nodeId, index, message: stuckMessage([nodeId], entry) }))
   );
   const alarms = [...differenceAlarms(answers), ...ofStuck].map(alarmOf);
-  return { alarms, alarmMessages: alarmMessages(answers), stuck };
+  const witness = viewWitness(answers);
+  const ofWitness = witness?.alarms.map(({ message }) => message) ?? [];
+  return { alarms, alarmMessages: [...ofWitness, ...alarmMessages(answers)], stuck, witness };
 }
 
 /** The way out that several warnings end with is told once, behind them. */
@@ -323,6 +338,15 @@ function uniqueWarnings(answers: readonly NodeStatus[]): string[] {
 /** Whether a node is stuck at an entry. */
 export function isStuck({ stuck }: Pick<ClusterView, "stuck">, id: NodeId): boolean {
   return stuck.some(({ nodes }) => nodes.includes(id));
+}
+
+/** What a member does, in a few words: `follower`, `witness, at rest`. */
+export function roleOf(
+  { witness }: Pick<ClusterView, "witness">,
+  { id, role }: Pick<MemberView, "id" | "role">,
+): string {
+  if (id !== witness?.id) return role;
+  return `witness, ${role === "leader" ? "hands leadership over" : witness.text}`;
 }
 
 /** Whether a member votes, in a word: `soon` for one that will once it has caught up or come in. */

@@ -36,8 +36,9 @@ const SILENT: MemberMachine = {
 
 /** The versions, with the members that `chosen` knows; null where nobody says any. */
 export function viewMachine(chosen: NodeStatus, all: readonly NodeStatus[]): MachineView | null {
+  const servers = chosen.members.filter(({ id }) => id !== chosen.witness?.id);
   const answers = all.filter(({ nodeId, configurationIndex }) =>
-    configurationIndex > 0 && chosen.members.some(({ id }) => id === nodeId)
+    configurationIndex > 0 && servers.some(({ id }) => id === nodeId)
   ).sort((a, b) => a.nodeId - b.nodeId);
   // A leader of an older program knows nothing of them.
   const teller = [chosen, ...answers].find(({ machine }) => machine !== undefined);
@@ -48,7 +49,7 @@ export function viewMachine(chosen: NodeStatus, all: readonly NodeStatus[]): Mac
   }));
   const told = [...members.values()];
   const version = Math.max(teller.machine.version, ...told.map((one) => one.version));
-  const unknown = chosen.members.map(({ id }) => id).filter((id) => !members.has(id));
+  const unknown = servers.map(({ id }) => id).filter((id) => !members.has(id));
   return {
     version,
     waits: teller.machine.waits,

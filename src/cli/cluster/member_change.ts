@@ -184,7 +184,8 @@ function explain(error: unknown, request: ChangeRequest): unknown {
   if (forceCommand !== undefined && changes.some(({ action }) => action === "setAddress")) {
     return notReached(error, forceCommand);
   }
-  const down = votersDown(request);
+  // It comes without a vote, so no quorum is at stake.
+  const down = changes[0]?.action === "addWitness" ? [] : votersDown(request);
   if (down.length > 0) return quorumWouldBeLost(error, down, forceCommand);
   return new CommandFailure(error.message, {
     exit: ExitCode.refused,
@@ -229,12 +230,15 @@ export async function requireQuorumWithout(
 /** Why the vote of `id` is not to be taken, or null. */
 function quorumWithout(membership: Membership, id: NodeId): CommandFailure | null {
   const others = membership.members.filter((member) => member.voter && member.id !== id);
-  const down = others.filter(({ reachable }) => !reachable);
+  const behind = membership.witness?.standsInFor ?? [];
+  const down = others.filter(({ id, reachable }) => !reachable || behind.includes(id));
   const up = others.length - down.length;
   const needed = Math.floor(others.length / 2) + 1;
   if (up >= needed) return null;
   const error = new RefusedError(
-    `Cannot take the vote of node ${id} as the quorum would be lost: of the ` +
+    `Cannot ${
+      membership.witness ? "do without" : "take the vote of"
+    } node ${id} as the quorum would be lost: of the ` +
       `${counted(others.length, "voter")} afterwards ${up} would be up, and ` +
       `${needed} ${isOrAre(needed)} needed`,
     [],
@@ -253,7 +257,11 @@ function quorumWouldBeLost(
     exit: ExitCode.refused,
     why: [
       error.message,
-      ...down.map(({ id, address }) => `node ${id} at ${address} is not connected to the leader`),
+      ...down.map(({ id, address, reachable }) =>
+        `node ${id} at ${address} ${
+          reachable ? "has not caught up" : "is not connected to the leader"
+        }`
+      ),
     ],
     fix: [
       `start node ${ids} first; remove what is down instead only if it is gone for good`,
@@ -280,13 +288,20 @@ export async function moveLeadership(
   membership: Membership,
   target?: NodeId,
 ): Promise<TransferOutcome> {
+  const members = membership.members.filter(({ id }) => id !== membership.witness?.id);
+  if (target !== undefined && target === membership.witness?.id) {
+    throw new CommandFailure(`node ${target} cannot lead: it is the witness, which has no state`, {
+      exit: ExitCode.refused,
+      fix: ["hand over to another server: raft transfer"],
+    });
+  }
   if (target !== undefined && !requireMember(membership, target).voter) {
     throw new CommandFailure(`node ${target} cannot lead: it is a learner`, {
       exit: ExitCode.refused,
       fix: [`give it a vote first: raft member promote ${target}`],
     });
   }
-  const { members, leaderId } = membership;
+  const { leaderId } = membership;
   if (target === undefined && !members.some(({ id, voter }) => voter && id !== leaderId)) {
     throw new CommandFailure(`nobody can take over from node ${leaderId}: it is the only voter`, {
       exit: ExitCode.refused,
@@ -322,4 +337,17 @@ function explainTransfer(error: unknown): unknown {
     isRetryable: true,
     cause: error,
   });
+}
+
+/** What it means beside a witness that node `id` has lost its vote, a sentence each. */
+export function witnessNotes({ members, witness }: Membership, id: NodeId): string[] {
+  if (witness === undefined || !members.some((one) => one.id === id && one.voter)) return [];
+  const servers = members.filter((one) => one.voter && one.id !== id && one.id !== witness.id);
+  const { length } = servers;
+  if (id === witness.id) {
+    return [`without a witness ${length / 2 + 1} of the ${length} servers are needed for a write`];
+  }
+  if (length % 2 === 0) return [`the witness gets a vote: ${length} servers are left to vote`];
+  const one = `one copy: from now on only node ${servers[0]!.id} is sure to have everything`;
+  return ["the witness has no vote while the voting servers are odd", ...length === 1 ? [one] : []];
 }

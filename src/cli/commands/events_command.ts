@@ -102,7 +102,8 @@ class Reporter {
       const time = new Date(timeMs).toISOString();
       printer.add({
         document: () => ({ time, event, ...fields, message }),
-        line: () => `${style.dim(time)}  ${event === "alarm" ? style.red(message) : message}`,
+        line: () =>
+          `${style.dim(time)}  ${message.startsWith("ALARM: ") ? style.red(message) : message}`,
       });
     }
     await printer.flush();

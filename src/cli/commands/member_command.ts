@@ -5,6 +5,7 @@
  * @module
  */
 import type { Membership } from "../../client/administration/membership.ts";
+import { witnessReasons } from "../../client/administration/witness_view.ts";
 import {
   address as addressSetting,
   integer,
@@ -25,6 +26,7 @@ import {
   moveLeadership,
   requireMember,
   requireQuorumWithout,
+  witnessNotes,
 } from "../cluster/member_change.ts";
 import { surveyTimes } from "../cluster/survey_times.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
@@ -33,12 +35,16 @@ import { alignColumns } from "../output/style.ts";
 
 const COLUMNS = ["id", "address", "voter"];
 
+const WITNESS_NOW = "the witness now, and has a vote once it runs, while the servers are even";
+
 /** The argument of what is done to one member. */
 const theMember = settings({ id: integer({ placeholder: "ID", summary: "The member", min: 1 }) });
 
 /** Gives a member its vote or takes it; the document says from which configuration on. */
-async function changeVote(context: CommandContext, action: "promote" | "demote", id: NodeId) {
-  const membership = await membersOf(context);
+async function changeVote(
+  context: CommandContext,
+  { action, id, membership }: { action: "promote" | "demote"; id: NodeId; membership: Membership },
+) {
   const { voter: wasVoter } = requireMember(membership, id);
   const changes = [memberChange(action, id)];
   const configurationIndex = await changeMembers(context, { membership, changes });
@@ -71,7 +77,12 @@ export const memberLs = declareCommand({
     const cluster = await context.cluster();
     const view = viewCluster(await cluster.statusOfAll(surveyTimes(context)));
     const members = view.members.filter(({ isMember }) => isMember);
-    const rows = members.map((member) => [String(member.id), member.address, voteOf(member)]);
+    const { witness } = view;
+    const columns = witness === null ? COLUMNS : [...COLUMNS, "kind"];
+    const rows = members.map((member) => [
+      ...[String(member.id), member.address, voteOf(member)],
+      ...witness === null ? [] : [member.id === witness.id ? "witness" : "server"],
+    ]);
     return {
       document: {
         members: members.map(({ id, address, voter, promotion }) => ({
@@ -79,14 +90,16 @@ export const memberLs = declareCommand({
           address,
           voter,
           promotion,
+          ...(id === witness?.id && { witness: true }),
         })),
         configurationIndex: view.configurationIndex,
         joint: view.joint,
       },
-      text: alignColumns([COLUMNS.map((name) => name.toUpperCase()), ...rows]),
-      table: { columns: COLUMNS, rows },
+      text: alignColumns([columns.map((name) => name.toUpperCase()), ...rows]),
+      table: { columns, rows },
       notes: [
         ...(view.leader === null ? ["no leader: this may be old"] : []),
+        ...witnessReasons(witness),
         ...changesUnderWay(view),
       ],
     };
@@ -107,26 +120,37 @@ export const memberAdd = declareCommand({
   examples: {
     "raft member add 4 10.0.0.4:7238": "a voter, as soon as it has caught up",
     "raft member add 4 10.0.0.4:7238 --learner": "a copy without a vote",
+    "raft member add 3 10.0.0.3:7238 --witness": "beside two servers, a vote without a copy",
     "raft wait member 4 voter": "until it counts",
   },
   arguments: settings({
     id: integer({ placeholder: "ID", summary: "An id that no member has", min: 1 }),
     address: addressSetting({ summary: "Where the other nodes reach it" }),
   }),
-  options: settings({ learner: toggle({ summary: "It stays a learner" }) }),
-  async run(context, { arguments: { id, address }, options: { learner } }) {
+  options: settings({
+    learner: toggle({ summary: "It stays a learner" }),
+    witness: toggle({ summary: "It is the witness: see raft help start" }),
+  }),
+  async run(context, { arguments: { id, address }, options: { learner, witness } }) {
+    if (learner && witness) {
+      throw new UsageError("Cannot use --learner with --witness: a witness is there to vote", {
+        fix: ["a copy without a vote: --learner", "a vote without a copy: --witness"],
+      });
+    }
     const membership = await membersOf(context);
-    const flags = learner ? " --learner" : "";
+    const flags = learner ? " --learner" : witness ? " --witness" : "";
     checkNewMember(context, { membership, id, address, flags });
     const known = membership.members.find((member) => member.id === id);
-    const changes = [memberChange(learner ? "addLearner" : "add", id, address)];
+    const changes = [
+      memberChange(learner ? "addLearner" : witness ? "addWitness" : "add", id, address),
+    ];
     const configurationIndex = await changeMembers(context, { membership, changes });
     const next = startNext(membership, { id, address, flags });
     const becomes = learner ? "" : ", and becomes a voter once it has caught up";
     return {
       document: { id, address, voter: known?.voter ?? false, configurationIndex, next },
       text: known === undefined
-        ? `node ${id} at ${address} is a learner now${becomes}`
+        ? `node ${id} at ${address} is ${witness ? WITNESS_NOW : `a learner now${becomes}`}`
         : `node ${id} at ${address} is a member already`,
       notes: known === undefined ? [`next, on its machine:\n  ${next}`] : [],
     };
@@ -146,7 +170,8 @@ export const memberPromote = declareCommand({
   },
   arguments: theMember,
   async run(context, { arguments: { id } }) {
-    const { wasVoter, document } = await changeVote(context, "promote", id);
+    const membership = await membersOf(context);
+    const { wasVoter, document } = await changeVote(context, { action: "promote", id, membership });
     return {
       document,
       text: wasVoter
@@ -171,8 +196,9 @@ export const memberDemote = declareCommand({
   },
   arguments: theMember,
   async run(context, { arguments: { id } }) {
-    const { document } = await changeVote(context, "demote", id);
-    return { document, text: `node ${id} is a learner now` };
+    const membership = await membersOf(context);
+    const { document } = await changeVote(context, { action: "demote", id, membership });
+    return { document, text: `node ${id} is a learner now`, notes: witnessNotes(membership, id) };
   },
 });
 
@@ -207,6 +233,7 @@ export const memberRemove = declareCommand({
     return {
       document: { id, address, configurationIndex },
       text: `node ${id} at ${address} is no member any more`,
+      notes: witnessNotes(membership, id),
     };
   },
 });
@@ -221,7 +248,7 @@ export const memberReplace = declareCommand({
     "OLD leaves and NEW joins in one change. NEW is a learner first and becomes a voter once it " +
     "has caught up; until then there is one voter less. To keep the number of voters all the " +
     "time, where OLD still works: raft member add, raft wait member NEW voter, and then raft " +
-    "member remove.",
+    "member remove. In the place of the witness NEW is a witness; that takes two changes.",
   examples: {
     "raft member replace 3 4 10.0.0.4:7238": "the disk of node 3 is lost",
   },
@@ -246,16 +273,25 @@ export const memberReplace = declareCommand({
     const members = membership.members.filter((member) => member.id !== old);
     const others = { ...membership, members };
     checkNewMember(context, { membership, id, address, leaving: old });
-    const changes = [memberChange("remove", old), memberChange("add", id, address)];
+    const isWitness = old === membership.witness?.id;
+    const changes = [
+      memberChange("remove", old),
+      memberChange(isWitness ? "addWitness" : "add", id, address),
+    ];
+    // A configuration has one witness, also a joint one.
+    if (isWitness) await changeMembers(context, { membership, changes: changes.splice(0, 1) });
     const configurationIndex = await changeMembers(context, { membership, changes });
-    const next = startNext(others, { id, address });
+    const next = startNext(others, { id, address, flags: isWitness ? " --witness" : "" });
     return {
       document: { removed: old, id, address, voter: false, configurationIndex, next },
       text: [
-        `node ${old} is no member any more; node ${id} at ${address} is a learner now, and ` +
-        "becomes a voter once it has caught up",
+        `node ${old} is no member any more; node ${id} at ${address} is ` +
+        (isWitness ? WITNESS_NOW : "a learner now, and becomes a voter once it has caught up"),
       ],
-      notes: [`next, on its machine:\n  ${next}`],
+      notes: [
+        ...isWitness ? [] : witnessNotes(membership, old),
+        `next, on its machine:\n  ${next}`,
+      ],
     };
   },
 });
@@ -337,7 +373,8 @@ export const drain = declareCommand({
   description: "For maintenance. If the node leads, it hands over; then it becomes a learner, " +
     "which still gets the log, so that stopping it costs no election and no vote. Refused (exit " +
     "10) if the other voters that are up would be no quorum, so this also tells you whether the " +
-    "node may be stopped at all. raft undrain undoes it.",
+    "node may be stopped at all. raft undrain undoes it.\n\nA witness keeps its vote, and so " +
+    "does each of two servers beside it: the other two go on when the node stops.",
   examples: {
     "raft drain 2": "now node 2 may be stopped",
     "raft undrain 2": "afterwards",
@@ -346,17 +383,31 @@ export const drain = declareCommand({
   async run(context, { arguments: { id } }) {
     let membership = await membersOf(context);
     const { voter } = requireMember(membership, id);
+    const isWitness = id === membership.witness?.id;
+    const voters = membership.members.filter((member) => member.voter);
+    const keepsVote = voter &&
+      (isWitness || voters.length === 3 && voters.some(({ id }) => id === membership.witness?.id));
+    // Before leadership moves: a refusal leaves everything as it was.
+    if (keepsVote || membership.leaderId === id && voter && voters.length > 1) {
+      await requireQuorumWithout(context, membership, id);
+    }
     if (membership.leaderId === id) {
-      // Before leadership moves: a refusal leaves everything as it was.
-      if (voter && membership.members.some((other) => other.voter && other.id !== id)) {
-        await requireQuorumWithout(context, membership, id);
-      }
       const { leaderId } = await moveLeadership(context, membership);
       context.talk(`node ${leaderId} leads now`);
       membership = await membersOf(context);
     }
+    if (keepsVote) {
+      const { leaderId: leader, configurationIndex } = membership;
+      const why = isWitness ? "the servers go on without it" : "the witness steps in";
+      return {
+        document: { id, leader, configurationIndex, keepsVote },
+        text: `node ${id} does not lead, and keeps its vote: it may be stopped, ${why}`,
+      };
+    }
     const changes = [memberChange("demote", id)];
-    const configurationIndex = await changeMembers(context, { membership, changes, isDrain: true });
+    const configurationIndex = isWitness
+      ? membership.configurationIndex
+      : await changeMembers(context, { membership, changes, isDrain: true });
     return {
       document: { id, leader: membership.leaderId, configurationIndex },
       text: `node ${id} neither leads nor votes: it may be stopped`,
@@ -376,7 +427,12 @@ export const undrain = declareCommand({
   examples: { "raft undrain 2": "after maintenance" },
   arguments: theMember,
   async run(context, { arguments: { id } }) {
-    const { wasVoter, document } = await changeVote(context, "promote", id);
+    const membership = await membersOf(context);
+    if (id === membership.witness?.id) {
+      const document = { id, configurationIndex: membership.configurationIndex };
+      return { document, text: `node ${id} is the witness: no drain takes its vote` };
+    }
+    const { wasVoter, document } = await changeVote(context, { action: "promote", id, membership });
     return {
       document,
       text: wasVoter

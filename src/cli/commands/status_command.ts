@@ -4,6 +4,11 @@
  *
  * @module
  */
+import {
+  witnessFields,
+  witnessOf,
+  witnessReasons,
+} from "../../client/administration/witness_view.ts";
 import type { StatusOfAllOptions } from "../../client/raft_client.ts";
 import { settings, toggle } from "../../config/settings.ts";
 import { doubtClock } from "../certificate_dates.ts";
@@ -13,6 +18,7 @@ import {
   type ClusterView,
   isStuck,
   type MemberView,
+  roleOf,
   viewCluster,
   voteOf,
 } from "../cluster/cluster_view.ts";
@@ -54,7 +60,11 @@ function tableOf(view: ClusterView): { columns: string[]; rows: string[][] } {
     columns: [...COLUMNS, ...machine === null ? [] : ["machine", "needs"]],
     rows: members.map((member) => [
       ...rowOf(member, view),
-      ...machine === null ? [] : machineCells(machine.members.get(member.id)),
+      ...machine === null
+        ? []
+        : member.id === view.witness?.id
+        ? ["-", "-"]
+        : machineCells(machine.members.get(member.id)),
     ]),
   };
 }
@@ -64,7 +74,7 @@ function rowOf(member: MemberView, view: ClusterView): string[] {
   return [
     String(id),
     address,
-    isStuck(view, id) ? `${role} (STUCK)` : role,
+    isStuck(view, id) ? `${role} (STUCK)` : roleOf(view, member),
     voteOf(member),
     reachable ? "yes" : "NO",
     String(matchIndex ?? "-"),
@@ -75,19 +85,26 @@ function rowOf(member: MemberView, view: ClusterView): string[] {
 }
 
 /** A member with the fields of the contract first. */
-function documentOf(member: MemberView, { machine }: ClusterView) {
+function documentOf(member: MemberView, { machine, witness }: ClusterView) {
   const { id, address, role, voter, reachable, matchIndex, lag, version } = member;
   const { promotion, snapshotIndex } = member;
   const contract = { id, address, role, voter, reachable, matchIndex, lag, version };
   const own = machine?.members.get(id);
   const versions = machine && { machine: own === undefined ? null : { ...own } };
-  return { ...contract, promotion, snapshotIndex, ...versions };
+  return {
+    ...contract,
+    promotion,
+    snapshotIndex,
+    ...versions,
+    ...(id === witness?.id && { witness: true }),
+  };
 }
 
 /** The page for people: the cluster in one line, then a line a member. */
 function pageOf(view: ClusterView, style: Style): string[] {
   const { cluster, clusterId, leader, term, commitIndex, machine } = view;
-  const notes = [...view.notes, ...view.warnings, ...changesUnderWay(view)];
+  const risks = view.witness?.risks ?? [];
+  const notes = [...risks, ...view.notes, ...view.warnings, ...changesUnderWay(view)];
   if (machine !== null) notes.push(...waitNotes(machine), ...needNotes(machine));
   const leads = leader === null
     ? style.red("no leader")
@@ -145,7 +162,7 @@ async function lookAtStatus(context: CommandContext, times: StatusOfAllOptions) 
   const cluster = await context.cluster();
   const view = viewCluster(await cluster.statusOfAll(times));
   const { voters: _voters, leaderContactAgeMs: _age, alarmMessages: _messages, ...rest } = view;
-  const { stuck, warnings, machine, ...document } = rest;
+  const { stuck, warnings, machine, witness, ...document } = rest;
   return {
     document: {
       ...document,
@@ -161,6 +178,7 @@ async function lookAtStatus(context: CommandContext, times: StatusOfAllOptions) 
       formatWaits: view.formatWaits.map((wait) => ({ ...wait })),
       ...(stuck.length > 0 && { stuck: stuck.map((entry) => ({ ...entry })) }),
       ...(machine && { machine: machineFields(machine) }),
+      ...(witness && { witness: witnessFields(witness) }),
     },
     text: pageOf(view, context.style),
     table: tableOf(view),
@@ -190,7 +208,8 @@ export const health = declareCommand({
   summary: "Is the cluster healthy? The exit code says so too",
   description: "healthy (exit 0): a majority confirms the leader, and every member answers and " +
     "follows it.\ndegraded (exit 4): it works, but a member is missing, far behind, or not " +
-    "reached by the leader or from here.\nno_quorum (exit 6): no leader, no majority, or " +
+    "reached by the leader or from here; a witness stands in, or there is one copy." +
+    "\nno_quorum (exit 6): no leader, no majority, or " +
     "every voter is stuck: writes are refused.\nunknown (exit 5): nobody answers.",
   examples: {
     "raft health && echo fine": "for scripts",
@@ -218,14 +237,16 @@ export const leader = declareCommand({
   },
   async run(context) {
     const cluster = await context.cluster();
-    const { leaderId: id, term, members, successor } = await cluster.members({
-      timeoutMs: context.remainingMs(),
-    });
+    const membership = await cluster.members({ timeoutMs: context.remainingMs() });
+    const { leaderId: id, term, members, successor } = membership;
     const address = members.find((member) => member.id === id)?.address ?? "";
     return {
       document: { id, address, term, transferTarget: successor },
       text: `${id} ${address} (term ${term})`,
-      notes: successor === null ? [] : [`leadership is being handed to node ${successor}`],
+      notes: [
+        ...witnessReasons(witnessOf(membership)),
+        ...successor === null ? [] : [`leadership is being handed to node ${successor}`],
+      ],
     };
   },
 });

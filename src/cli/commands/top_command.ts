@@ -4,10 +4,11 @@
  * @module
  */
 import type { MemberStatus } from "../../client/administration/ask_every_member.ts";
+import { witnessFields } from "../../client/administration/witness_view.ts";
 import { settings } from "../../config/settings.ts";
 import { formatDuration } from "../../config/units.ts";
 import type { NodeId } from "../../types.ts";
-import { type MemberView, viewCluster } from "../cluster/cluster_view.ts";
+import { type ClusterView, type MemberView, roleOf, viewCluster } from "../cluster/cluster_view.ts";
 import { repeatTimes } from "../cluster/survey_times.ts";
 import { type CommandResult, declareCommand } from "../command.ts";
 import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
@@ -38,7 +39,9 @@ function duration(durationMs: number | null): string {
   return durationMs === null ? "-" : formatDuration(Math.round(durationMs));
 }
 
-function rowOf({ id, address, role, reachable, lag, ...load }: MemberLoad): string[] {
+function rowOf(member: MemberLoad, view: ClusterView): string[] {
+  const { id, address, reachable, lag, ...load } = member;
+  const role = roleOf(view, member);
   return [
     String(id),
     address,
@@ -62,7 +65,9 @@ class Observer {
     const members = view.members.map(({ id, address, role, reachable, lag }): MemberLoad => {
       const answer = statuses.find(({ status }) => status?.nodeId === id);
       const status = answer?.status ?? null;
-      if (status !== null) looks.set(id, { atMs, appliedIndex: status.appliedIndex });
+      if (status !== null && id !== view.witness?.id) {
+        looks.set(id, { atMs, appliedIndex: status.appliedIndex });
+      }
       return {
         id,
         address,
@@ -79,9 +84,10 @@ class Observer {
     const { leader, term, commitIndex } = view;
     const time = new Date().toISOString();
     const leads = leader === null ? style.red("no leader") : `leader ${leader.id}, term ${term}`;
-    const rows = members.map(rowOf);
+    const rows = members.map((member) => rowOf(member, view));
     const table = alignColumns([COLUMNS.map((name) => name.toUpperCase()), ...rows]);
     const alarms = view.alarmMessages.map((message) => style.red(`ALARM: ${message}`));
+    const risks = view.witness?.risks.map((risk) => style.yellow(`note: ${risk}`)) ?? [];
     return {
       document: {
         time,
@@ -89,8 +95,9 @@ class Observer {
         term,
         commitIndex,
         members: members.map((member) => ({ ...member })),
+        ...(view.witness && { witness: witnessFields(view.witness) }),
       },
-      text: [`${time}  ${leads}, commit index ${commitIndex}`, "", table, ...alarms],
+      text: [`${time}  ${leads}, commit index ${commitIndex}`, "", table, ...alarms, ...risks],
       table: { columns: COLUMNS, rows },
     };
   }

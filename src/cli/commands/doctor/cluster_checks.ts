@@ -16,7 +16,7 @@ import { formatDuration } from "../../../config/units.ts";
 import { isOrAre, namedNodes } from "../../../counted.ts";
 import { DeniedError } from "../../../errors.ts";
 import { describeVersions } from "../../../state_machine/versioned_state_machine.ts";
-import type { NodeStatus } from "../../../wire/messages/node_status.ts";
+import { isOfWitness, type NodeStatus } from "../../../wire/messages/node_status.ts";
 import { isAllStuck, judgeHealth, votersText } from "../../cluster/cluster_health.ts";
 import { type ClusterView, viewCluster } from "../../cluster/cluster_view.ts";
 import { needNotes, waitNotes } from "../../cluster/machine_view.ts";
@@ -27,6 +27,7 @@ import { ExitCode } from "../../errors/exit_codes.ts";
 import { unanswered } from "../../errors/unanswered.ts";
 import { type Check, fine, problem, warning } from "./check.ts";
 import { checkNames } from "./name_checks.ts";
+import { checkWitness } from "./witness_checks.ts";
 
 /** A heartbeat is due every 100 ms unless told otherwise: it should not travel for longer. */
 const ROUND_TRIP_MS_HIGH = 100;
@@ -88,6 +89,7 @@ export async function checkCluster(
     checkLogTime(answers),
     ...checkClocks(answers),
     ...checkDrained(view),
+    ...checkWitness(view, answers.map(({ status }) => status)),
     checkQuorum(view),
   ];
 }
@@ -111,8 +113,10 @@ function nobody(context: CommandContext, silent: readonly MemberStatus[]): Check
 function checkAnswer({ status, address, roundTripMs }: Answer): Check {
   const name = `node ${status.nodeId}`;
   const time = formatDuration(roundTripMs);
-  const text = `${address} answers as ${status.role} within ${time}, version ${status.version}`;
-  if (roundTripMs <= ROUND_TRIP_MS_HIGH) return fine(name, text);
+  const role = isOfWitness(status) ? "witness" : status.role;
+  const text = `${address} answers as ${role} within ${time}, version ${status.version}`;
+  // A witness may be far away: that has a check of its own.
+  if (isOfWitness(status) || roundTripMs <= ROUND_TRIP_MS_HIGH) return fine(name, text);
   return warning(name, text, [
     "a longer way needs a longer --heartbeat and --election-timeout, on all nodes",
   ]);
@@ -184,7 +188,12 @@ function checkNamedNodes({ status: { notes } }: Answer): Check[] {
 }
 
 function checkVersions(answers: readonly Answer[]): Check {
-  const versions = [...new Set(answers.map(({ status }) => status.version))];
+  const all = answers.map(({ status }) => status);
+  // That of a server names its state machine too.
+  const told = all.filter((one) =>
+    !isOfWitness(one) || !all.some(({ version }) => version.startsWith(`${one.version}+`))
+  );
+  const versions = [...new Set(told.map(({ version }) => version))];
   if (versions.length === 1) return fine("versions", `all ${versions[0]}`);
   return warning("versions", `nodes run ${versions.join(" and ")}`, [
     "fine during an upgrade; finish it node by node",
@@ -229,7 +238,8 @@ function checkStuck(view: ClusterView): Check[] {
  * logs end alike have the same time, and a leader none that is before theirs.
  */
 function checkLogTime(answers: readonly Answer[]): Check {
-  const statuses = answers.map(({ status }) => status);
+  // The base of a witness has the time at which it was sent.
+  const statuses = answers.map(({ status }) => status).filter((status) => !isOfWitness(status));
   const lastIndex = Math.max(...statuses.map((status) => status.lastIndex));
   const alike = statuses.filter((status) => status.lastIndex === lastIndex);
   const standing = alike.filter(({ role }) => role !== "leader").map((each) => each.logTimeMs);
@@ -275,8 +285,9 @@ function checkDrained({ drained }: ClusterView): Check[] {
 }
 
 function checkQuorum(view: ClusterView): Check {
-  // Stuck nodes vote, and have a check of their own.
-  const alarmMessages = view.alarmMessages.slice(0, view.alarmMessages.length - view.stuck.length);
+  // Stuck nodes vote, and have a check of their own, as the alarms of a witness have.
+  const end = view.alarmMessages.length - view.stuck.length;
+  const alarmMessages = view.alarmMessages.slice(view.witness?.alarms.length ?? 0, end);
   const { status, reasons } = judgeHealth({ ...view, alarmMessages, stuck: [] });
   const text = votersText(view.voters);
   if (status === "healthy") return fine("quorum", `${text}; leader ${view.leader?.id}`);

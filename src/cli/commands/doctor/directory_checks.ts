@@ -29,6 +29,8 @@ export interface DirectoryChecks extends StoredCluster {
   readonly checks: readonly Check[];
   /** Whether there is a directory at all. */
   readonly isThere: boolean;
+  /** Whether it is known to be that of a witness. */
+  readonly isWitness?: boolean;
 }
 
 /** Looks at the data directory at `path`. */
@@ -58,7 +60,8 @@ export async function checkDirectory(
       ...checkNeededVersions(report),
     ];
   const addresses = report.identity?.members.map(({ address }) => address) ?? [];
-  return { checks, clusterId: report.identity?.clusterId || null, addresses, isThere: true };
+  const { clusterId, isWitness = false } = report.identity ?? {};
+  return { checks, clusterId: clusterId || null, addresses, isThere: true, isWitness };
 }
 
 /** Who the directory belongs to, and who uses it. */
@@ -74,11 +77,17 @@ function checkUse({ identity, holder }: DirectoryReport, path: string): Check {
     });
   }
   const { nodeId, clusterName, removed, born, formatVersion } = identity;
-  const text = `node ${nodeId} of cluster "${clusterName}", format ${formatVersion}, ${use}`;
+  const text = `${
+    identity.isWitness ? "witness" : "node"
+  } ${nodeId} of cluster "${clusterName}", format ${formatVersion}, ${use}`;
   if (removed) {
     return problem("data directory", {
       message: `${text}: the node was removed from its cluster`,
-      fix: ["join again with an empty directory: raft start --join"],
+      fix: [
+        `join again with an empty directory: raft start ${
+          identity.isWitness ? "--witness " : ""
+        }--join`,
+      ],
       exit: ExitCode.denied,
     });
   }
@@ -129,6 +138,7 @@ function checkContents(report: DirectoryReport, path: string): Check {
 
 /** Which program can run on it, once the version of the state machine was raised. */
 function checkNeededVersions({ log, snapshots, identity }: DirectoryReport): Check[] {
+  if (identity?.isWitness === true) return [];
   const needed = versionsNeededBy(log, newestSnapshot(snapshots)?.meta ?? null);
   if (needed === null || needed.newest === MACHINE_VERSION_MIN) return [];
   const end = needed.oldest === needed.newest || identity === null

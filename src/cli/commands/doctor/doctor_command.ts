@@ -70,7 +70,10 @@ export const doctor = declareCommand({
       stored = directory;
       checks.push(...directory.checks);
       if (directory.isThere) {
-        checks.push(await checkSpace(host, data), await checkSync(runtime, data));
+        checks.push(
+          await checkSpace(host, data),
+          await checkSync(runtime, data, directory.isWitness),
+        );
       }
     }
     const files = tlsFilesOf(context.globals);

@@ -29,6 +29,8 @@ const SYNC_BYTES = 4096;
 /** A group commit takes about one sync; a leader abdicates after two election timeouts. */
 const SYNC_MS_HIGH = 25;
 const SYNC_MS_MOST = 500;
+/** Flash takes longer to write a page: what is faster has answered from its cache. */
+const SYNC_MS_LOW = 0.2;
 
 /** How far the clock of the day may move away from the monotonic one while this runs. */
 const CLOCK_DRIFT_MS = 100;
@@ -65,7 +67,11 @@ export async function checkOpenFiles(host: HostProcess): Promise<Check> {
 }
 
 /** How long the disk of the data directory takes for a sync: by a small file, removed again. */
-export async function checkSync(runtime: Runtime, directory: string): Promise<Check> {
+export async function checkSync(
+  runtime: Runtime,
+  directory: string,
+  isWitness = false,
+): Promise<Check> {
   const { files, clock } = runtime;
   const path = `${directory}/doctor-${runtime.random.uint32()}.tmp`;
   const times: number[] = [];
@@ -91,16 +97,22 @@ export async function checkSync(runtime: Runtime, directory: string): Promise<Ch
         : ["let the user of the node own the directory, and look after the disk"],
     });
   }
-  return judgeSync(times.sort((one, other) => one - other));
+  return judgeSync(times.sort((one, other) => one - other), isWitness);
 }
 
-function judgeSync(times: readonly number[]): Check {
+function judgeSync(times: readonly number[], isWitness: boolean): Check {
   const medianMs = times[Math.floor(times.length / 2)]!;
   const maxMs = times.at(-1)!;
   const text = `${medianMs.toFixed(1)}ms in the median of ${times.length}, ` +
     `${maxMs.toFixed(1)}ms at most`;
   const fix = ["each write waits for one sync of a majority: use a faster or a less busy disk"];
   if (medianMs > SYNC_MS_MOST) return problem("disk sync", { message: text, fix });
+  if (isWitness && medianMs < SYNC_MS_LOW) {
+    return warning("disk sync", `${text}: faster than a card or a plain disk can be`, [
+      "unless it keeps its cache when the power fails, take another: a witness that forgets what " +
+      "it has acknowledged may lose writes",
+    ]);
+  }
   return medianMs > SYNC_MS_HIGH ? warning("disk sync", text, fix) : fine("disk sync", text);
 }
 

@@ -191,11 +191,21 @@ const AWAITED: Readonly<Record<State, string>> = {
 
 /** What is missing until the member is as wanted; null where nothing is. */
 function missing(membership: Membership, id: NodeId, state: State): string | null {
-  const { members, isJoint, commitIndex } = membership;
+  const { members, isJoint, commitIndex, witness } = membership;
   const member = members.find((other) => other.id === id);
   if (isJoint && state !== "caught-up") return "a change of the voters is under way";
   if (state === "gone") return member === undefined ? null : `node ${id} is a member`;
   if (member === undefined) return `node ${id} is no member`;
+  // Beside a witness a drain leaves the vote: who waits for it means that the node is back.
+  if (witness !== undefined && !member.reachable) {
+    return `node ${id} is not connected to the leader`;
+  }
+  if (witness?.standsInFor.includes(id)) return `the witness stands in for node ${id}`;
+  if (id === witness?.id) {
+    return member.voter || state === "caught-up"
+      ? null
+      : "the witness has a vote only while the voting servers are even";
+  }
   if (state === "voter") return member.voter ? null : `node ${id} is a learner`;
   const { matchIndex } = member;
   return matchIndex >= commitIndex
@@ -210,7 +220,8 @@ export const waitMember = declareCommand({
   summary: "Wait until a member has caught up, votes, or is gone",
   description:
     "caught-up: it has everything that is committed. voter: it has a vote. gone: it is no longer " +
-    "a member. At the deadline: exit code 4.",
+    "a member. In a cluster with a witness a voter must be connected and keep up, too. At the " +
+    "deadline: exit code 4.",
   examples: {
     "raft wait member 4 voter --timeout 5m": "after raft member add",
     "raft wait member 3 gone": "after raft member remove",
