@@ -151,6 +151,18 @@ export class WitnessWatch {
       logger.info("The witness is at rest", { event: "witness_at_rest", witness });
     }
     ends("called", state === "no_vote");
+    // No events: the change of the members is one.
+    for (const { id: node, voter } of status.members) {
+      const wasMissed = this.#told.has(`missed ${node}`);
+      if (begins(`vote ${node}`, wasMissed && status.promotions.includes(node))) {
+        logger.warn("The witness stands in no more: a server has no vote until it catches up", {
+          node,
+        });
+      }
+      if (ends(`vote ${node}`, voter)) logger.info("A server has its vote again", { node });
+      begins(`missed ${node}`, standsInFor.includes(node));
+      ends(`missed ${node}`, voter && !standsInFor.includes(node));
+    }
     if (begins("one copy", oneCopy !== undefined)) {
       const fields = { event: "one_copy", reason: oneCopy!.message };
       logger.error("There is one copy: the other server and the witness have no vote", fields);
