@@ -67,7 +67,8 @@ export function viewWitness(answers: readonly Answer[]): WitnessView | null {
   const { id, voter, reachable } = member;
   const own = answers.find(({ nodeId }) => nodeId === id);
   const { storedBytes = null, storeBytesMax = null, storingMs = 0 } = own?.witness ?? {};
-  const { isCalled, isFull, standsInFor } = chosen.witness;
+  // Where nobody leads, only the witness knows whether it stores.
+  const { isCalled, isFull, standsInFor } = (leads(chosen) ? null : own?.witness) ?? chosen.witness;
   const state = !reachable
     ? "unknown"
     : !voter
