@@ -24,7 +24,7 @@ import { type HttpAnswer, JSON_TYPE, TEXT_TYPE } from "../gateways/http/calls.ts
 import { MetricsPage } from "../gateways/metrics_page.ts";
 import type { NodeReadings } from "../observability/node_readings.ts";
 import type { ProcessUsage } from "../runtime/process.ts";
-import type { Address, NodeId } from "../types.ts";
+import type { Address, JsonObject, NodeId } from "../types.ts";
 import type { ToldEvent } from "../wire/messages/client_messages.ts";
 import {
   isOfWitness,
@@ -63,6 +63,8 @@ const NOBODY: PageRequest = { authorization: "" };
 
 /** What is said of a node before it is there. */
 export const STARTING = "the node is starting: it reads what it has on disk";
+
+const WITNESS = "this is the witness: it serves no clients";
 
 export class NodePages {
   readonly #options: NodePagesOptions;
@@ -157,25 +159,23 @@ function json(status: number, document: unknown): HttpAnswer {
 
 /** How a node is, as far as it can say alone. */
 function judgeNode({ status, raft }: NodeReadings): NodeHealth {
-  const reasons = [
-    ...witnessReasons(viewWitness([status])),
-    ...alarmMessages([status]),
-    ...status.notes.filter((note) => !isWitnessNote(note)),
-  ];
+  const notes = status.notes.filter((note) => !isWitnessNote(note));
+  const reasons = [...witnessReasons(viewWitness([status])), ...alarmMessages([status]), ...notes];
   if (raft === null) return { status: "no_quorum", reasons, serves: false };
   if (status.leaderId === 0) {
     return { status: "no_quorum", reasons: ["no leader is known", ...reasons], serves: false };
   }
   if (raft.isRestoring) reasons.unshift("a snapshot of the leader replaces the state");
-  const serves = !raft.deviates && !raft.isStuck && !raft.isRestoring && !isOfWitness(status);
-  return { status: reasons.length === 0 ? "healthy" : "degraded", reasons, serves };
+  const health = reasons.length === 0 ? "healthy" : "degraded";
+  if (isOfWitness(status)) return { status: health, reasons: [...reasons, WITNESS], serves: false };
+  return { status: health, reasons, serves: !raft.deviates && !raft.isStuck && !raft.isRestoring };
 }
 
 /** The status of one node in the form of `raft status -o json`, which asks all of them. */
 function statusDocument(status: NodeReadings["status"]): Readonly<Record<string, unknown>> {
   const { nodeId, clusterName, clusterId, leaderId, leaderAddress, term, commitIndex } = status;
   const { machine } = status;
-  const witness = viewWitness([status]);
+  const witness = witnessDocument(status);
   return {
     cluster: clusterName,
     clusterId,
@@ -196,11 +196,18 @@ function statusDocument(status: NodeReadings["status"]): Readonly<Record<string,
       ...(isStuckAlarm(status, alarm) && { stuck: true }),
     })),
     ...(machine && { machine: { version: machine.version, waits: machine.waits } }),
-    ...(witness && { witness: witnessFields(witness) }),
+    ...(witness && { witness }),
     format: status.format,
     formatWaits: status.formatWaits,
     drained: status.drained,
   };
+}
+
+/** A server that follows does not know whether the witness is called. */
+function witnessDocument(status: NodeReadings["status"]): JsonObject | null {
+  const view = viewWitness([status]);
+  const isKnown = view?.state !== "at_rest" || status.role === "leader" || isOfWitness(status);
+  return view && witnessFields(isKnown ? view : { ...view, state: "unknown" });
 }
 
 interface MemberDocument {

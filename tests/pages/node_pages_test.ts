@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { NodePages } from "../../src/pages/node_pages.ts";
 import type { NodeReadings } from "../../src/observability/node_readings.ts";
-import { nodeReadings, raftReadings } from "../observability/fake_readings.ts";
-import { sampleOf } from "../observability/prometheus_text.ts";
 import { UNKNOWN_WITNESS } from "../../src/node/status/witness_watch.ts";
 import { memberOf } from "../cli/fake_status.ts";
+import { nodeReadings, raftReadings } from "../observability/fake_readings.ts";
+import { sampleOf } from "../observability/prometheus_text.ts";
 
 function pagesOf(readings: NodeReadings | null): NodePages {
   const usage = () => ({ residentBytes: 1, cpuSeconds: 1 });
@@ -39,18 +39,35 @@ describe("NodePages", () => {
     assert.deepEqual(await healthOf(forming), [503, "no_quorum", ["waits for 2"]]);
   });
 
-  it("says what raft health says of a witness, and sends no client there", async () => {
-    const witness = { ...UNKNOWN_WITNESS, id: 3 };
-    assert.deepEqual(await healthOf(nodeReadings({ status: { witness } })), [200, "degraded", [
-      "the witness does not answer: if a server fails, nobody can write",
-    ]]);
-    // Of four servers one may fail all the same.
-    const five = [1, 2, 3, 4, 5].map((id) => memberOf(id, { reachable: id !== 3 }));
-    const ofFive = await healthOf(nodeReadings({ status: { witness, members: five } }));
-    assert.deepEqual(ofFive[2], ["the witness does not answer"]);
+  const witness = { ...UNKNOWN_WITNESS, id: 3 };
+
+  it("has no clients sent to a witness, which is healthy and ready all the same", async () => {
     const members = [1, 2, 3].map((id) => memberOf(id));
-    const own = nodeReadings({ status: { nodeId: 3, role: "follower", witness, members } });
-    assert.deepEqual(await healthOf(own), [503, "healthy", []]);
+    const readings = nodeReadings({ status: { nodeId: 3, role: "follower", members, witness } });
+    const reasons = ["this is the witness: it serves no clients"];
+    assert.deepEqual(await healthOf(readings), [503, "healthy", reasons]);
+    assert.equal((await pagesOf(readings).answer("/readyz")).status, 200);
+  });
+
+  it("says at a server what it means that the witness is gone", async () => {
+    const reasons = ["the witness does not answer: if a server fails, nobody can write"];
+    const readings = nodeReadings({ status: { witness } });
+    assert.deepEqual(await healthOf(readings), [200, "degraded", reasons]);
+    // Of four servers one may fail all the same.
+    const members = [1, 2, 3, 4, 5].map((id) => memberOf(id, { reachable: id !== 3 }));
+    const ofFive = await healthOf(nodeReadings({ status: { witness, members } }));
+    assert.deepEqual(ofFive[2], ["the witness does not answer"]);
+  });
+
+  it("tells no lag of a witness at rest, and at a follower not that it rests", async () => {
+    const members = [1, 2, 3].map((id) => memberOf(id, { matchIndex: 90 }));
+    const told = async (role: "leader" | "follower"): Promise<unknown[]> => {
+      const pages = pagesOf(nodeReadings({ status: { role, members, witness } }));
+      const status = JSON.parse((await pages.answer("/status")).body);
+      return [status.witness.state, status.members[1].lag, status.members[2].lag];
+    };
+    assert.deepEqual(await told("leader"), ["at_rest", 10, 0]);
+    assert.deepEqual(await told("follower"), ["unknown", null, null]);
   });
 
   it("is ready without a leader, and alive from its start to its stop", async () => {
