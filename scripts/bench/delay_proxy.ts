@@ -7,27 +7,37 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { FrameDecoder } from "../../src/wire/format/frame.ts";
 import { decodeHelloFrame } from "../../src/wire/messages/hello_codec.ts";
 
-/** Whether the first message of a connection names a node, not a client; null for "not yet". */
+/** How late the words of the node with this id arrive, in milliseconds. */
+type Delay = (dialerId: number) => number;
+
+/** Who the first message of a connection names: a node, or 0 for a client; null for "not yet". */
 class Greeting {
   readonly #decoder = new FrameDecoder();
-  isNode: boolean | null = null;
+  nodeId: number | null = null;
 
   read(chunk: Uint8Array): void {
-    if (this.isNode !== null) return;
+    if (this.nodeId !== null) return;
     this.#decoder.push(chunk);
     const frame = this.#decoder.next();
-    if (frame !== null) this.isNode = decodeHelloFrame(frame).nodeId !== 0;
+    if (frame !== null) this.nodeId = decodeHelloFrame(frame).nodeId;
   }
 }
 
-/** Passes on what a dialer says, later where it is a node. */
-function forwardLate(dialer: Socket, node: Socket, delayMs: number): void {
+/** Passes on what a dialer says, and that it has ended, later where it is a node. */
+function forwardLate(dialer: Socket, node: Socket, delay: Delay): void {
   const greeting = new Greeting();
+  const late = (step: () => void): void => {
+    const delayMs = greeting.nodeId ? delay(greeting.nodeId) : 0;
+    if (delayMs > 0) setTimeout(step, delayMs);
+    else step();
+  };
   dialer.on("data", (chunk: Uint8Array) => {
     greeting.read(chunk);
-    if (greeting.isNode === true) setTimeout(() => node.write(chunk), delayMs);
-    else node.write(chunk);
+    late(() => node.write(chunk));
   });
+  dialer.on("close", () => late(() => node.destroy()));
+  node.on("data", (chunk: Uint8Array) => dialer.write(chunk));
+  node.on("close", () => late(() => dialer.destroy()));
 }
 
 /**
@@ -48,17 +58,16 @@ export class DelayProxy {
     { port, target, delayMs }: {
       readonly port: number;
       readonly target: number;
-      readonly delayMs: number;
+      readonly delayMs: number | Delay;
     },
   ): Promise<DelayProxy> {
     const server = createServer({ noDelay: true });
     const proxy = new DelayProxy(server);
     server.on("connection", (dialer) => {
       const node = connect({ host: "127.0.0.1", port: target, noDelay: true });
-      forwardLate(dialer, node, delayMs);
-      node.on("data", (chunk: Uint8Array) => dialer.write(chunk));
-      proxy.#join(dialer, node);
-      proxy.#join(node, dialer);
+      forwardLate(dialer, node, typeof delayMs === "number" ? () => delayMs : delayMs);
+      proxy.#keep(dialer);
+      proxy.#keep(node);
     });
     return new Promise((resolve, reject) => {
       server.once("error", reject);
@@ -66,14 +75,15 @@ export class DelayProxy {
     });
   }
 
-  /** Ends the other side with this one. */
-  #join(socket: Socket, other: Socket): void {
+  #keep(socket: Socket): void {
     this.#sockets.add(socket);
-    socket.on("error", () => other.destroy());
-    socket.on("close", () => {
-      this.#sockets.delete(socket);
-      other.destroy();
-    });
+    socket.on("error", () => socket.destroy());
+    socket.on("close", () => this.#sockets.delete(socket));
+  }
+
+  /** Listens no more, as a process that is gone; its connections end with those of that process. */
+  refuse(): void {
+    this.#server.close();
   }
 
   /** Ends every connection and listens no more. */

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 
 /** Where the time in user and in kernel mode stand among the fields after the process's name. */
@@ -11,6 +12,8 @@ const KERNEL_FIELD = 12;
 /** What /proc counts in, on every Linux of today. */
 const TICKS_A_SECOND = 100;
 const KIB_A_MIB = 1024;
+/** What IPv4 and TCP with timestamps add to a packet. */
+const PACKET_HEADER_BYTES = 52;
 
 function read(path: string): string | null {
   try {
@@ -44,6 +47,26 @@ export function memoryMebibytes(pid: number): { readonly now: number; readonly m
   const field = (name: string): number =>
     Math.round(Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(status)?.[1]) / KIB_A_MIB);
   return { now: field("VmRSS"), most: field("VmHWM") };
+}
+
+/** Mebibytes of memory that are a process's own (RssAnon): no pages of its program. */
+export function ownMebibytes(pid: number): number {
+  return Number(/^RssAnon:\s+(\d+)/m.exec(read(`/proc/${pid}/status`) ?? "")?.[1]) / KIB_A_MIB;
+}
+
+/** Bytes that a process has given to disks, in whole pages. */
+export function writtenBytes(pid: number): number {
+  return Number(/^write_bytes: (\d+)/m.exec(read(`/proc/${pid}/io`) ?? "")?.[1]);
+}
+
+/** Bytes of IP that the open connections of a process have carried, both ways; needs `ss`. */
+export function trafficBytes(pid: number): number {
+  const sockets = execFileSync("ss", ["-tinpOH", "src", "127.0.0.1"], { encoding: "utf8" })
+    .split("\n").filter((line) => line.includes(`pid=${pid},`)).join(" ");
+  const sum = (pattern: RegExp): number =>
+    [...sockets.matchAll(pattern)].reduce((total, [, count]) => total + Number(count), 0);
+  return sum(/ bytes_(?:sent|received):(\d+)/g) +
+    PACKET_HEADER_BYTES * sum(/ segs_(?:in|out):(\d+)/g);
 }
 
 /** Seconds that all processors of the machine were busy, whoever used them. */

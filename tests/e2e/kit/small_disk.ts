@@ -11,8 +11,10 @@ import {
   mkdirSync,
   mkdtempSync,
   openSync,
+  readFileSync,
   rmSync,
   statfsSync,
+  statSync,
   truncateSync,
   writeFileSync,
   writeSync,
@@ -34,6 +36,12 @@ function check(failure: string | null): void {
   assert.equal(failure, null);
 }
 
+interface SmallDiskOptions {
+  readonly mebibytes: number;
+  /** Whether it has a journal and blocks of 4 KiB, as people's disks do. */
+  readonly isOrdinary?: boolean;
+}
+
 /** A mounted disk. */
 export class SmallDisk {
   readonly #path: string;
@@ -45,7 +53,7 @@ export class SmallDisk {
   /** Makes a disk in the file `PATH.image`, and mounts it at `path`; or says why it cannot. */
   static tryMount(
     path: string,
-    { mebibytes }: { readonly mebibytes: number },
+    { mebibytes, isOrdinary = false }: SmallDiskOptions,
   ): SmallDisk | string {
     const image = `${path}.image`;
     writeFileSync(image, "");
@@ -53,16 +61,27 @@ export class SmallDisk {
     mkdirSync(path, { recursive: true });
     // Nothing is kept back for a privileged user, who may run the tests.
     // Few inodes are soon taken.
-    const made = run("mkfs.ext4", "-q", "-m", "0", "-N", "128", "-O", "^has_journal", image);
+    const scant = ["-m", "0", "-N", "128", "-O", "^has_journal"];
+    // What the kernel would prepare later would count as written.
+    const ordinary = ["-b", "4096", "-E", "lazy_itable_init=0,lazy_journal_init=0"];
+    const made = run("mkfs.ext4", "-q", ...(isOrdinary ? ordinary : scant), image);
     const mounted = made ?? run("mount", "-o", "loop", image, path);
     return mounted === null ? new SmallDisk(path) : mounted;
   }
 
   /** Mounts a disk that must be possible. */
-  static mount(path: string, options: { readonly mebibytes: number }): SmallDisk {
+  static mount(path: string, options: SmallDiskOptions): SmallDisk {
     const disk = SmallDisk.tryMount(path, options);
     assert(typeof disk !== "string", `Cannot mount a disk: ${disk}`);
     return disk;
+  }
+
+  /** What its device has done: the file system's own writes count too. */
+  get counters(): { readonly writtenBytes: number; readonly flushes: number } {
+    const { dev } = statSync(this.#path);
+    const device = `${(dev >> 8) & 0xfff}:${(dev & 0xff) | ((dev >> 12) & 0xfff00)}`;
+    const fields = readFileSync(`/sys/dev/block/${device}/stat`, "utf8").trim().split(/\s+/);
+    return { writtenBytes: Number(fields[6]) * 512, flushes: Number(fields[15]) };
   }
 
   /** Takes every byte that is free. */

@@ -1,0 +1,177 @@
+/**
+ * Two servers and a third node, a witness or a server, as processes with the timing that people
+ * get. Node 1 leads.
+ *
+ * @module
+ */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { detectRuntime, RaftClient } from "../../mod.ts";
+import { eventually } from "../../tests/e2e/kit/eventually.ts";
+import type { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
+import { answerOf, documentOf, type Json, startRaft } from "../../tests/e2e/kit/run_raft.ts";
+import { SmallDisk } from "../../tests/e2e/kit/small_disk.ts";
+import { TestNode } from "../../tests/e2e/kit/test_node.ts";
+import { DelayProxy } from "./delay_proxy.ts";
+
+const WAIT_MS = 60_000;
+const DISK_MEBIBYTES = 2048;
+
+/** Where a node listens, and where its proxy does. */
+export const TRIO_PORTS = 6;
+
+/** How the three run. */
+export interface TrioOptions {
+  readonly binary: string;
+  /** TRIO_PORTS of them. */
+  readonly ports: readonly number[];
+  /** What makes node 3 a witness; nothing for a server. */
+  readonly thirdFlags: readonly string[];
+  /** Between node 3 and the others; unless given there are no proxies. */
+  readonly roundTripMs?: number;
+  /** Whether node 3 gets a file system of its own, if one can be mounted. */
+  readonly hasOwnDisk?: boolean;
+}
+
+export class Trio {
+  readonly nodes: readonly [TestNode, TestNode, TestNode];
+  readonly client: RaftClient;
+  /** That of node 3. */
+  readonly disk: SmallDisk | null = null;
+  /** Where its loads note what was acknowledged. */
+  readonly acknowledgedPath: string;
+  /** How late node 2 hears node 1, where there are proxies. */
+  serverDelayMs = 0;
+  readonly #options: TrioOptions;
+  readonly #folder = mkdtempSync(join(tmpdir(), "raft-trio-"));
+  readonly #proxies = new Map<TestNode, DelayProxy>();
+
+  private constructor(options: TrioOptions, client: RaftClient) {
+    const { binary, ports, thirdFlags, roundTripMs, hasOwnDisk = false } = options;
+    this.#options = options;
+    this.client = client;
+    this.acknowledgedPath = join(this.#folder, "acknowledged.txt");
+    const at = (position: number): string => `127.0.0.1:${ports[position]}`;
+    const create = (id: number, flags: readonly string[]): TestNode => {
+      const node = new TestNode({
+        ...{ id, address: at(id - 1), folder: this.#folder },
+        flags: [...flags, "--advertise", at(roundTripMs === undefined ? id - 1 : id + 2)],
+        variables: { RAFT_ELECTION_TIMEOUT: "1s" },
+      });
+      node.command = [binary];
+      return node;
+    };
+    const joining = ["--join", at(0)];
+    this.nodes = [
+      create(1, ["--bootstrap"]),
+      create(2, joining),
+      create(3, [...joining, ...thirdFlags]),
+    ];
+    if (!hasOwnDisk) return;
+    const { dataPath } = this.nodes[2];
+    const disk = SmallDisk.tryMount(dataPath, { mebibytes: DISK_MEBIBYTES, isOrdinary: true });
+    if (typeof disk === "string") console.log(`no disk of its own: ${disk.trim()}`);
+    else this.disk = disk;
+  }
+
+  /** Starts the three, and waits until all have a vote and a witness rests. */
+  static async start(options: TrioOptions): Promise<Trio> {
+    const endpoints = options.ports.slice(0, 2).map((port) => `127.0.0.1:${port}`);
+    const trio = new Trio(options, new RaftClient(await detectRuntime(), { endpoints }));
+    try {
+      for (const node of trio.nodes) await trio.startNode(node);
+      await trio.settled();
+      assert.equal((await trio.client.leader()).id, 1);
+      return trio;
+    } catch (error) {
+      await trio.dispose();
+      throw error;
+    }
+  }
+
+  /** Starts a node, and its proxy. */
+  async startNode(node: TestNode): Promise<void> {
+    const { ports, roundTripMs } = this.#options;
+    if (roundTripMs !== undefined) {
+      // Timers know whole milliseconds.
+      const delayMs = (dialerId: number): number => {
+        if (node.id === 3) return Math.ceil(roundTripMs / 2);
+        if (dialerId === 3) return Math.floor(roundTripMs / 2);
+        return node.id === 2 ? this.serverDelayMs : 0;
+      };
+      const place = { port: ports[node.id + 2]!, target: ports[node.id - 1]! };
+      this.#proxies.set(node, await DelayProxy.start({ ...place, delayMs }));
+    }
+    await node.start();
+  }
+
+  /** Kills a node as a crash would. */
+  async kill(node: TestNode): Promise<void> {
+    this.#proxies.get(node)?.refuse();
+    await node.kill();
+  }
+
+  /** Kills a node, and deletes its data. */
+  async destroy(node: TestNode): Promise<void> {
+    await this.kill(node);
+    rmSync(node.dataPath, { recursive: true });
+  }
+
+  /** The status of the leader. */
+  async status(): ReturnType<RaftClient["status"]> {
+    return await this.client.status({ endpoint: (await this.client.leader()).address });
+  }
+
+  /** Waits until the leader counts so many voters. */
+  async hasVoters(count: number): Promise<void> {
+    const look = async () =>
+      (await this.status()).members.filter(({ voter }) => voter).length === count || null;
+    await eventually({ what: `${count} voters`, withinMs: WAIT_MS, look });
+  }
+
+  /** Waits until all have a vote, and a witness rests and stores nothing. */
+  async settled(): Promise<void> {
+    await this.hasVoters(3);
+    const look = async () => {
+      const own = await this.client.status({ endpoint: this.nodes[2].address });
+      return !(await this.status()).witness?.isCalled && !own.witness?.isCalled || null;
+    };
+    await eventually({ what: "the witness to rest", withinMs: WAIT_MS, look });
+  }
+
+  /** Starts `raft bench put`; what it returns ends it, and fails if a put has. */
+  load(flags: readonly string[]): () => Promise<Json> {
+    const words = ["bench", "put", "--for", "24h", ...flags];
+    const load = this.#run([...words, "--acknowledged", this.acknowledgedPath]);
+    const answer = answerOf(load, words);
+    return async () => {
+      load.signal("SIGINT");
+      return documentOf(await answer);
+    };
+  }
+
+  /** Fails unless every acknowledged write is there; resolves to the number of their keys. */
+  async verify(): Promise<number> {
+    const words = ["bench", "get", "--in-flight", "1000", "--verify", this.acknowledgedPath];
+    return documentOf(await answerOf(this.#run(words), words)).keys;
+  }
+
+  /** Ends every process and removes the folder. */
+  async dispose(): Promise<void> {
+    this.client.close();
+    await Promise.all(this.nodes.filter((node) => node.isRunning).map((node) => node.kill()));
+    for (const proxy of this.#proxies.values()) proxy.close();
+    this.disk?.unmount();
+    rmSync(this.#folder, { recursive: true, force: true });
+  }
+
+  #run(words: readonly string[]): OwnProcess {
+    const { binary, thirdFlags } = this.#options;
+    const servers = thirdFlags.length === 0 ? this.nodes : this.nodes.slice(0, 2);
+    const endpoints = servers.map(({ address }) => address).join(",");
+    const flags = ["--endpoints", endpoints, "--timeout", `${WAIT_MS}ms`, "-o", "json"];
+    return startRaft([...words, ...flags], { command: [binary] });
+  }
+}
