@@ -29,7 +29,7 @@ import type { HardState } from "../storage/directory/hard_state_store.ts";
 import type { LogShortage, RecordBatch } from "../storage/log/log.ts";
 import { encodeEntry } from "../storage/log/record.ts";
 import type { SnapshotMeta } from "../storage/snapshots/snapshot_format.ts";
-import { restartLog } from "../storage/stores.ts";
+import { restartLogBehind } from "../storage/stores.ts";
 import { type Configuration, EntryKind, type NodeId, type Term } from "../types.ts";
 import { encodeConfiguration } from "../wire/messages/storage_codec.ts";
 import type { DriverOptions } from "./driver_options.ts";
@@ -165,7 +165,7 @@ export class LogWriter {
    * a crash discards a log that does not hold its last entry: so nothing waits for the disk here.
    */
   restart(meta: SnapshotMeta): void {
-    restartLog(this.#options.log, meta.lastIncludedIndex).catch(this.#failed);
+    restartLogBehind(this.#options.log, meta).catch(this.#failed);
     this.#written.cache.truncateSuffix(0);
     this.#written.logTime.appended(meta.logTimeMs);
     this.#options.observer?.installed(meta);

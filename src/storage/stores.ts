@@ -92,6 +92,16 @@ export async function restartLog(log: Log, lastIncludedIndex: Index): Promise<vo
   await Promise.all(steps);
 }
 
+/**
+ * Empties a log for a snapshot from the leader, as {@linkcode restartLog} does. The log of a witness
+ * ends before its base as a rule: then one step does it, with half of the syncs.
+ */
+export function restartLogBehind(log: Log, snapshot: SnapshotMeta): Promise<void> {
+  const { lastIncludedIndex, isBase = false } = snapshot;
+  if (isBase && log.lastIndex < lastIncludedIndex) return log.truncatePrefix(lastIncludedIndex + 1);
+  return restartLog(log, lastIncludedIndex);
+}
+
 /** The term of an entry that was held when the log was opened. */
 export function termAt(log: Log, index: Index): Term {
   assert(index >= log.firstIndex, () => `index ${index} is before ${log.firstIndex}`);

@@ -208,7 +208,8 @@ export class DataDirectory {
     assert(!this.#isClosed, () => `"${this.path}" is closed`);
     const isNew = this.#isLogNew;
     this.#isLogNew = false;
-    return SegmentedLog.open(this.#runtime, { ...options, path: this.path, create: false, isNew });
+    const kind = { create: false, isNew, isOftenEmptied: this.#identity.isWitness === true };
+    return SegmentedLog.open(this.#runtime, { ...options, ...kind, path: this.path });
   }
 
   /**

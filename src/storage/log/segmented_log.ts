@@ -88,6 +88,11 @@ interface SegmentedLogOptions {
   readonly create: boolean;
   /** Whether this process has just created it, and nobody has written to it. */
   readonly isNew?: boolean;
+  /**
+   * Whether it is often emptied and seldom holds much, as that of a witness. Then its segments
+   * begin with the least size each time: whole ones would be megabytes of zeros for nothing.
+   */
+  readonly isOftenEmptied?: boolean;
 }
 
 /**
@@ -102,6 +107,7 @@ export class SegmentedLog implements Log {
   readonly recovery: LogRecovery;
   readonly #runtime: Runtime;
   readonly #store: SegmentStore;
+  readonly #isOftenEmptied: boolean;
   /** Ascending; the last one takes the next unit. */
   readonly #segments: Segment[];
   readonly #pending = new PendingRecords();
@@ -136,10 +142,12 @@ export class SegmentedLog implements Log {
       segments: readonly Segment[];
       recovery: LogRecovery;
       path: string;
+      isOftenEmptied: boolean;
     },
   ) {
     this.#runtime = runtime;
     this.#store = files.store;
+    this.#isOftenEmptied = files.isOftenEmptied;
     this.#store.spares.onPrepared = (error) => this.#prepared(error);
     this.#room = new RoomWatch(runtime, {
       directory: files.path,
@@ -172,7 +180,8 @@ export class SegmentedLog implements Log {
         firstIndex: create ? 1 : null,
         isNew,
       });
-      const log = new SegmentedLog(runtime, { ...files, path });
+      const { isOftenEmptied = false } = options;
+      const log = new SegmentedLog(runtime, { ...files, path, isOftenEmptied });
       log.#prepareFirstSpare();
       return log;
     } catch (error) {
@@ -521,6 +530,7 @@ export class SegmentedLog implements Log {
 
   async #restart(firstIndex: Index): Promise<void> {
     assert(this.#active.lastIndex < firstIndex, () => `${firstIndex} is held`);
+    if (this.#isOftenEmptied) this.#store.spares.shrink();
     const options = { firstIndex, previousChecksum: 0, startsLog: true, recordBytes: 0 };
     const segment = await this.#store.create(options);
     const old = this.#segments.splice(0, this.#segments.length, segment);

@@ -43,7 +43,7 @@ export class SpareSegments {
   readonly #runtime: Runtime;
   readonly #directory: string;
   readonly #fullBytes: number;
-  /** The size of the next spare; it only grows, up to the full one. */
+  /** The size of the next spare; it grows up to the full one. */
   #bytes: number;
   /** Whether the room of a spare is reserved, where the system can, and not filled with zeros. */
   areReserved = false;
@@ -74,6 +74,11 @@ export class SpareSegments {
   growTo(bytes: number): void {
     const wholeBytes = Math.ceil(bytes / SEGMENT_BYTES_STEP) * SEGMENT_BYTES_STEP;
     this.#bytes = Math.min(this.#fullBytes, Math.max(this.#bytes, wholeBytes));
+  }
+
+  /** Has the spares that are begun from now on take the least size, from which they grow again. */
+  shrink(): void {
+    this.#bytes = Math.min(this.#fullBytes, SEGMENT_BYTES_MIN);
   }
 
   /** Whether a spare is prepared. */
