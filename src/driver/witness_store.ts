@@ -34,8 +34,10 @@ export class WitnessStore {
     this.#logTime = logTime;
     this.#bytesMax = witnessStoreBytes;
     if (log.lastIndex < log.firstIndex) return;
-    this.#bytes = log.usage?.bytes ?? 0;
-    this.#sinceMs = snapshots.latest?.meta.logTimeMs ?? 0;
+    // Of a program's own log there may be no more than an estimate.
+    const { held } = log.recovery;
+    this.#bytes = held?.bytes ?? log.usage?.bytes ?? 0;
+    this.#sinceMs = held?.firstTimestampMs ?? snapshots.latest?.meta.logTimeMs ?? 0;
   }
 
   /** Whether its room is used up. */

@@ -54,6 +54,11 @@ export interface LogRecovery {
   readonly configurations: readonly { readonly index: Index; readonly payload: Uint8Array }[];
   /** The bytes of a torn tail that were cut, 0 where there was none. */
   readonly tornTailBytes: number;
+  /**
+   * The bytes of all records, and the log time of the first. Left out where the log is empty; a log
+   * that does not know may leave it out always.
+   */
+  readonly held?: { readonly bytes: number; readonly firstTimestampMs: LogTimeMs };
 }
 
 /** What a log lacks to prepare for more entries: room on its disk, as a rule. */

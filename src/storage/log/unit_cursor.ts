@@ -17,7 +17,7 @@ import {
   type TermRun,
 } from "../../types.ts";
 import type { LogRecovery } from "./log.ts";
-import { RECORD_HEADER_BYTES, recordKind, recordPayload } from "./record.ts";
+import { RECORD_HEADER_BYTES, recordEnd, recordKind, recordPayload } from "./record.ts";
 import { POINT_BYTES, type PositionIndex, type Segment } from "./segment.ts";
 import {
   decodeUnitHeader,
@@ -144,6 +144,8 @@ export class RecoveredEntries {
   #nextIndex: Index;
   #term: Term;
   #timestampMs: LogTimeMs = 0;
+  #firstTimestampMs: LogTimeMs = 0;
+  #bytes = 0;
   readonly #termRuns: TermRun[] = [];
   readonly #configurations: { index: Index; payload: Uint8Array }[] = [];
 
@@ -167,7 +169,9 @@ export class RecoveredEntries {
   /** Everything that was found. */
   recovery(tornTailBytes: number): LogRecovery {
     assert(tornTailBytes >= 0, () => `the torn tail has ${tornTailBytes} bytes`);
+    const held = { bytes: this.#bytes, firstTimestampMs: this.#firstTimestampMs };
     return {
+      ...(held.bytes > 0 && { held }),
       termRuns: this.#termRuns,
       lastTimestampMs: this.#timestampMs,
       configurations: this.#configurations,
@@ -238,6 +242,8 @@ export class RecoveredEntries {
     if (kind === EntryKind.configuration) {
       this.#configurations.push({ index, payload: recordPayload(bytes, offset).slice() });
     }
+    if (this.#bytes === 0) this.#firstTimestampMs = timestampMs;
+    this.#bytes += recordEnd(bytes, offset) - offset;
     this.#timestampMs = timestampMs;
     this.#nextIndex = index + 1;
     return null;
