@@ -2,7 +2,9 @@
  * Upgrades a cluster of an older raft node by node, goes back, and upgrades it for good, under
  * writes of both clients; for releases.
  *
- * Usage: bun scripts/upgrade.ts --older BINARY
+ * Usage: bun scripts/upgrade.ts --older BINARY [--witness]
+ *
+ *   --witness  upgrades once, and then has a witness take the place of the third node
  *
  * All the time programs of the older raft stay open, as far as it has them: a load, a lease that is
  * kept, a lock, a watch, and etcdctl. Nodes are stopped without being drained, so that requests
@@ -28,11 +30,14 @@ import {
   startRaft,
 } from "../tests/e2e/kit/run_raft.ts";
 import { TestCluster } from "../tests/e2e/kit/test_cluster.ts";
-import type { TestNode } from "../tests/e2e/kit/test_node.ts";
+import { TestNode } from "../tests/e2e/kit/test_node.ts";
 import { FORMAT_MAX } from "../src/types.ts";
 import { readOptions } from "./command_line.ts";
 
-const { older: binary } = readOptions(import.meta.url, { "older": { type: "string" } });
+const { older: binary, witness: hasWitness } = readOptions(import.meta.url, {
+  "older": { type: "string" },
+  "witness": { type: "boolean", default: false },
+});
 assert(binary !== undefined, "--older is missing: the path of an older raft");
 const older = [resolve(binary)];
 
@@ -153,13 +158,18 @@ function textOf({ output: { stdout, stderr } }: OwnProcess): string {
   return [...stdout, ...stderr].map((bytes) => new TextDecoder().decode(bytes)).join("");
 }
 
+type FlagsOf = (node: TestNode) => readonly string[];
+
 /** Starts one node after the other with another program. */
 async function move(
   programs: OpenPrograms,
   command: readonly string[],
-  flagsOf: (node: TestNode) => readonly string[],
+  { flagsOf, nodes = cluster.nodes }: {
+    readonly flagsOf: FlagsOf;
+    readonly nodes?: readonly TestNode[];
+  },
 ): Promise<void> {
-  for (const node of cluster.nodes) {
+  for (const node of nodes) {
     await node.stop();
     node.command = command;
     await node.start(flagsOf(node));
@@ -191,6 +201,45 @@ async function assertRefused(node: TestNode): Promise<void> {
   console.log(joined.stderr.trim().split("\n").slice(-2).join("\n"));
 }
 
+/** Upgrades all; a witness that comes too early waits, and then takes the place of the last. */
+async function upgradeToWitness(programs: OpenPrograms, flagsOf: FlagsOf): Promise<void> {
+  const [staying, last] = [cluster.nodes.slice(0, -1), cluster.nodes.at(-1)!];
+  console.log(`upgrading all but node ${last.id}`);
+  await move(programs, raftCommand, { flagsOf, nodes: staying });
+  const [port] = await findFreePorts(1);
+  const witness = new TestNode({
+    ...{ id: last.id + 1, address: `127.0.0.1:${port}`, folder: cluster.folder },
+    flags: ["--witness", "--cluster", "e2e", "--join", cluster.endpoints.join(",")],
+  });
+  await witness.start();
+  const saysForWhom = new RegExp(`^.*\\bnode ${last.id}\\b.*upgrade.*$`, "im");
+  const line = await eventually({
+    what: "the witness to say for whom it waits",
+    look: () => {
+      assert(witness.isRunning, `The witness has ended: ${witness.log}`);
+      return saysForWhom.exec(witness.log)?.[0] ?? null;
+    },
+  });
+  console.log(line);
+  await move(programs, raftCommand, { flagsOf, nodes: [last] });
+  await formatIs(FORMAT_MAX);
+  const hasJoined = async () =>
+    (await cluster.status()).members.some(({ id }: TestNode) => id === witness.id) || null;
+  await eventually({ what: "the witness to join", look: hasJoined });
+  console.log(`removing node ${last.id}`);
+  assertExit(await cluster.run(["member", "remove", String(last.id)]), 0);
+  assertExit(await cluster.run(["wait", "healthy", "--voters", "3", "-t", "60s"]), 0);
+  await programs.use();
+  console.log("killing the leader: the witness has the vote that it takes");
+  const leader = await cluster.leader();
+  await leader.kill();
+  await programs.use();
+  await leader.start(flagsOf(leader));
+  assertExit(await cluster.run(["wait", "healthy", "--voters", "3", "-t", "60s"]), 0);
+  console.log((await cluster.run(["status"])).stdout);
+  await witness.stop();
+}
+
 try {
   const olderFormat =
     documentOf(await runRaft(["version", "-o", "json"], { command: older })).format;
@@ -204,15 +253,18 @@ try {
   const stopLoad = startOlderLoad();
   const { store } = await cluster.client();
   const writer = new KeyWriter(store, { prefix: "newer/", count: WRITES });
-  console.log("upgrading, with --hold-format");
-  await move(programs, raftCommand, (node) => ["--hold-format", ...etcdFlags(node)]);
-  await formatIs(olderFormat);
-  console.log("going back");
-  await move(programs, older, etcdFlags);
-  console.log("upgrading");
-  await move(programs, raftCommand, etcdFlags);
-  await formatIs(FORMAT_MAX);
-  if (olderFormat < FORMAT_MAX) await assertRefused(cluster.nodes[0]!);
+  if (hasWitness) await upgradeToWitness(programs, etcdFlags);
+  else {
+    console.log("upgrading, with --hold-format");
+    await move(programs, raftCommand, { flagsOf: (node) => ["--hold-format", ...etcdFlags(node)] });
+    await formatIs(olderFormat);
+    console.log("going back");
+    await move(programs, older, { flagsOf: etcdFlags });
+    console.log("upgrading");
+    await move(programs, raftCommand, { flagsOf: etcdFlags });
+    await formatIs(FORMAT_MAX);
+    if (olderFormat < FORMAT_MAX) await assertRefused(cluster.nodes[0]!);
+  }
   await programs.use();
   await programs.close();
   await Promise.all([writer.stop(), stopLoad()]);
