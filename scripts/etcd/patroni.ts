@@ -2,9 +2,11 @@
  * Patroni with two PostgreSQL servers on three nodes: a leader and its replica, a switchover, and a
  * takeover after the leader was killed. The node that leads the three is killed meanwhile.
  *
- * Usage: npx bun scripts/etcd/patroni.ts [--endpoints HOST:PORT,…]
+ * Usage: npx bun scripts/etcd/patroni.ts [--endpoints HOST:PORT,… | --witness]
  *
  *   --endpoints  servers that run already, such as etcd's to compare with; none of them is killed
+ *   --witness    two machines, each with a node, Patroni and PostgreSQL, and a witness: the witness
+ *                is killed and comes back, then the machine of the primary is killed
  *
  * Needs Debian's packages patroni, python3-etcd and postgresql. Everything is on loopback, in a
  * folder that is removed in the end. The exit code is 0 where no row was lost.
@@ -23,16 +25,25 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { eventually } from "../../tests/e2e/kit/eventually.ts";
+import { elapse, eventually } from "../../tests/e2e/kit/eventually.ts";
 import { findFreePorts } from "../../tests/e2e/kit/free_ports.ts";
 import { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
-import { readOptions } from "../command_line.ts";
-import { type EtcdNode, killLeader, startEtcdNodes } from "../../tests/e2e/kit/etcd_nodes.ts";
+import { assertExit } from "../../tests/e2e/kit/run_raft.ts";
+import { TestCluster } from "../../tests/e2e/kit/test_cluster.ts";
+import { readOptions, refuse } from "../command_line.ts";
+import { killLeader, startEtcdNodes } from "../../tests/e2e/kit/etcd_nodes.ts";
 
 const TAKEOVER_MS_MAX = 120_000;
 const PROGRAMS = "/usr/lib/postgresql/15/bin";
 
-const { endpoints: given } = readOptions(import.meta.url, { endpoints: { type: "string" } });
+/** How long the key of the primary outlives it, in seconds. */
+const TTL_SECONDS = 30;
+
+const { endpoints: given, witness: hasWitness } = readOptions(import.meta.url, {
+  endpoints: { type: "string" },
+  witness: { type: "boolean", default: false },
+});
+if (hasWitness && given !== undefined) refuse("want --endpoints or --witness, not both");
 const folder = mkdtempSync(join(tmpdir(), "patroni-"));
 const startMs = performance.now();
 
@@ -77,7 +88,12 @@ class Database {
       restapi: { listen: this.#api, connect_address: this.#api },
       etcd3: { hosts },
       bootstrap: {
-        dcs: { ttl: 30, loop_wait: 2, retry_timeout: 10, postgresql: { use_pg_rewind: true } },
+        dcs: {
+          ttl: TTL_SECONDS,
+          loop_wait: 2,
+          retry_timeout: 10,
+          postgresql: { use_pg_rewind: true },
+        },
         initdb: [{ encoding: "UTF8" }, "data-checksums"],
         pg_hba: [`host replication replicator ${local}`, `host all all ${local}`],
       },
@@ -166,7 +182,11 @@ function control(database: Database, ...words: readonly string[]): string {
   return execFileSync("patronictl", ["-c", database.settingsPath, ...words], { encoding: "utf8" });
 }
 
-async function run(nodes: readonly EtcdNode[], hosts: readonly string[]): Promise<void> {
+/** Runs `body` with a primary and its replica, which have 1,000 rows. */
+async function withDatabases(
+  hosts: readonly string[],
+  body: (first: Database, second: Database) => Promise<void>,
+): Promise<void> {
   const prefix = asPostgres();
   const ports = await findFreePorts(4);
   const [first, second] = [new Database("one", ports), new Database("two", ports.slice(2))];
@@ -178,6 +198,21 @@ async function run(nodes: readonly EtcdNode[], hosts: readonly string[]): Promis
     first.sql("create table t(a int)");
     first.sql("insert into t select generate_series(1, 1000)");
     await second.has(1000);
+    await body(first, second);
+  } finally {
+    await Promise.all([first.stop(), second.stop()]);
+    for (const line of [...first.errors, ...second.errors]) console.log(line);
+  }
+}
+
+async function onThreeNodes(): Promise<void> {
+  const nodesFolder = join(folder, "nodes");
+  mkdirSync(nodesFolder);
+  const nodes = given === undefined
+    ? await startEtcdNodes(nodesFolder, await findFreePorts(3))
+    : [];
+  const hosts = given?.split(",") ?? nodes.map(({ endpoint }) => endpoint);
+  await withDatabases(hosts, async (first, second) => {
     control(first, "edit-config", "--force", "-s", "ttl=31");
     assert.match(control(first, "show-config"), /ttl: 31/);
 
@@ -195,19 +230,60 @@ async function run(nodes: readonly EtcdNode[], hosts: readonly string[]): Promis
     await first.leads();
     await first.has(2000);
     console.log(control(first, "list"), control(first, "history"));
+  });
+}
+
+async function onTwoMachines(): Promise<void> {
+  const cluster = await TestCluster.create({
+    isPlain: true,
+    variables: { RAFT_ELECTION_TIMEOUT: "1s" },
+  });
+  const [one, two, witness] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+  const hosts = (await findFreePorts(2)).map((port) => `127.0.0.1:${port}`);
+  const isHealthy = async () =>
+    assertExit(await cluster.run(["wait", "healthy", "--voters", "3"]), 0);
+  try {
+    await one.startAgain(["--listen", one.address, "--bootstrap", "--etcd", hosts[0]!]);
+    await two.startAgain(["--listen", two.address, "--join", one.address, "--etcd", hosts[1]!]);
+    await witness.startAgain(["--listen", witness.address, "--join", one.address, "--witness"]);
+    await isHealthy();
+    await withDatabases(hosts, async (first, second) => {
+      await witness.kill();
+      say("the witness was killed");
+      // A primary that could not keep its key would step down in this time, and refuse a row.
+      const rows = 1000 + TTL_SECONDS + 2;
+      for (let row = 1001; row <= rows; row += 1) {
+        first.sql(`insert into t values (${row})`);
+        await elapse(1000);
+      }
+      await second.has(rows);
+      assert.equal(second.sql("select pg_is_in_recovery()"), "t");
+      assert.deepEqual([...first.errors, ...second.errors], []);
+      await witness.startAgain();
+      await isHealthy();
+      await cluster.lead(one);
+      // Whoever has just started votes for nobody.
+      await elapse(2000);
+
+      first.kill();
+      await one.kill();
+      say("the witness is back; the machine of the primary, whose node led, was killed");
+      await (await cluster.client()).store.put("alive", "yes");
+      say("the other node takes writes");
+      await second.leads();
+      const isPromoted = () => second.sql("select pg_is_in_recovery()") === "f" || null;
+      await eventually({ what: "the promotion", look: isPromoted });
+      second.sql("insert into t values (0)");
+      await second.has(rows + 1);
+      console.log(control(second, "list"));
+    });
   } finally {
-    await Promise.all([first.stop(), second.stop()]);
-    for (const line of [...first.errors, ...second.errors]) console.log(line);
+    await cluster.dispose();
   }
 }
 
 try {
-  const nodesFolder = join(folder, "nodes");
-  mkdirSync(nodesFolder);
-  const nodes = given === undefined
-    ? await startEtcdNodes(nodesFolder, await findFreePorts(3))
-    : [];
-  await run(nodes, given?.split(",") ?? nodes.map(({ endpoint }) => endpoint));
+  await (hasWitness ? onTwoMachines() : onThreeNodes());
 } finally {
   rmSync(folder, { recursive: true, force: true });
 }
