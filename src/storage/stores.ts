@@ -93,8 +93,8 @@ export async function restartLog(log: Log, lastIncludedIndex: Index): Promise<vo
 }
 
 /**
- * Empties a log for a snapshot from the leader, as {@linkcode restartLog} does. The log of a witness
- * ends before its base as a rule: then one step does it, with half of the syncs.
+ * Empties a log for a snapshot from the leader, as {@linkcode restartLog} does. The log of a
+ * witness ends before its base as a rule: then one step does it, with fewer syncs.
  */
 export function restartLogBehind(log: Log, snapshot: SnapshotMeta): Promise<void> {
   const { lastIncludedIndex, isBase = false } = snapshot;

@@ -21,7 +21,7 @@ function restart(log: SegmentedLog, lastIncludedIndex: number): Promise<void> {
   return restartLogBehind(log, { lastIncludedIndex, isBase: true } as SnapshotMeta);
 }
 
-test("a log that is often emptied begins small each time and grows; others stay large", async () => {
+test("a log often emptied begins small each time and grows; others stay large", async () => {
   for (const isOftenEmptied of [true, false]) {
     const log = await SegmentedLog.open(new MemoryFiles().runtime, { ...OPTIONS, isOftenEmptied });
     await fill(log);
