@@ -36,8 +36,8 @@ const FULL_SPEED = ["--keys", "100000000"];
 const AROUND_MS = 400;
 /** A call lasts an election timeout at least, so none is missed. */
 const LOOK_MS = 250;
-/** Freed memory goes back to the system after 10 s: src/runtime/shared/engine_settings.ts. */
-const RELEASE_MS = 25_000;
+/** How long it is given to return its memory. */
+const RELEASE_MS = 15_000;
 
 const values = readOptions(import.meta.url, {
   "binary": { type: "string", default: raftCommand[0]! },

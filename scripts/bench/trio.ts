@@ -5,9 +5,11 @@
  * @module
  */
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import process from "node:process";
 import { detectRuntime, RaftClient } from "../../mod.ts";
 import { eventually } from "../../tests/e2e/kit/eventually.ts";
 import type { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
@@ -69,6 +71,7 @@ export class Trio {
       create(2, joining),
       create(3, [...joining, ...thirdFlags]),
     ];
+    process.on("exit", this.#remove);
     if (!hasOwnDisk) return;
     const { dataPath } = this.nodes[2];
     const disk = SmallDisk.tryMount(dataPath, { mebibytes: DISK_MEBIBYTES, isOrdinary: true });
@@ -163,9 +166,15 @@ export class Trio {
     this.client.close();
     await Promise.all(this.nodes.filter((node) => node.isRunning).map((node) => node.kill()));
     for (const proxy of this.#proxies.values()) proxy.close();
-    this.disk?.unmount();
-    rmSync(this.#folder, { recursive: true, force: true });
+    process.off("exit", this.#remove);
+    this.#remove();
   }
+
+  /** Also where the program is interrupted, and the nodes have not quite ended. */
+  readonly #remove = (): void => {
+    if (this.disk !== null) spawnSync("umount", ["--lazy", this.nodes[2].dataPath]);
+    rmSync(this.#folder, { recursive: true, force: true });
+  };
 
   #run(words: readonly string[]): OwnProcess {
     const { binary, thirdFlags } = this.#options;
