@@ -77,6 +77,8 @@ function hasWord(word: string): boolean {
  */
 export function applyEngineSettings(): void {
   if (!hasWord("start") || !isCompiled() || process.platform !== "linux") return;
+  // They buy speed with memory, and a witness is to be small. Its data directory is not known yet.
+  if (hasWord("--witness") || ["1", "true"].includes(process.env["RAFT_WITNESS"] ?? "")) return;
   if (Object.keys(SETTINGS).every((name) => process.env[name] !== undefined)) return;
   // What is not UTF-8 would not survive: the next process could not tell it from what was meant.
   if (hasUnreadableWords()) return;
