@@ -205,7 +205,11 @@ export class StuckNodes {
     return stuck !== undefined && stuck.heardMs >= sinceMs ? stuck : null;
   }
 
+  /** Those who apply entries: a witness gets past none, and serves nobody. */
   get #memberIds(): NodeId[] {
-    return allMembers(this.#options.consensus.configuration).map(({ id }) => id);
+    const { configuration } = this.#options.consensus;
+    return allMembers(configuration).map(({ id }) => id).filter((id) =>
+      id !== configuration.witness
+    );
   }
 }
