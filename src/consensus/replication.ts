@@ -19,6 +19,7 @@ import {
   callWitnessIfNeeded,
   checkWitnessNeed,
   isOfWitness,
+  relieve,
   skipCommitted,
   steerWitness,
 } from "./witness_replication.ts";
@@ -147,7 +148,10 @@ export function receiveAppendEntriesResponse(
   // An answer of another session is of an earlier membership, and what it promises may be lost.
   if (progress === undefined || response.session !== progress.session) return;
   progress.answered();
+  const hasFilled = response.storageFull && !progress.storageFull;
   progress.storageFull = response.storageFull;
+  // It may be its disk: what is left there is for the change of the voters, and will not last.
+  if (hasFilled && isOfWitness(progress) && progress.witness.isCalled) relieve(state, progress);
   if (response.accepted) progress.ageToken = response.ageToken;
   if (response.readSequence > progress.readSequence) {
     progress.readSequence = response.readSequence;

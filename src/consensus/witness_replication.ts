@@ -100,7 +100,7 @@ export function checkWitnessRest(state: ConsensusState, duty: WitnessDuty): void
  * The witness has used up its room. It rests if the servers keep up at all; else those that are
  * away lose their votes until they have caught up, and the others go on without it.
  */
-function relieve(state: ConsensusState, progress: WitnessProgress): void {
+export function relieve(state: ConsensusState, progress: WitnessProgress): void {
   const { witness: duty } = progress;
   if (serversHave(state, duty.checkedIndex)) return rest(state, duty);
   call(state, progress);
