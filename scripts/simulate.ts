@@ -4,7 +4,7 @@
  *
  * Usage: bun scripts/simulate.ts [--seed FIRST] [--seeds COUNT] [--for DURATION] [--nodes N]
  *          [--clients N] [--kinds KIND,…] [--faults LIST] [--jobs N] [--resume FILE]
- *          [--trace FILE]
+ *          [--trace FILE] [--witness]
  *
  * With `--resume` each seed appends a line of JSON to FILE, and without `--seed` the first is the
  * one behind the largest in FILE. The summary is that of the whole file. Ctrl-C ends the run; the
@@ -20,7 +20,7 @@ import { fileURLToPath } from "node:url";
 import { silentLogger } from "../src/observability/logger.ts";
 import { TraceWriter } from "../src/observability/trace_writer.ts";
 import { detectMicrotaskDrain, detectRuntime } from "../src/runtime/detect.ts";
-import { faultKinds } from "../src/simulator/faults/fault_table.ts";
+import { allFaultKinds } from "../src/simulator/faults/fault_table.ts";
 import {
   describeFailure,
   describePlan,
@@ -58,6 +58,7 @@ const values = readOptions(import.meta.url, {
   seeds: { type: "string", default: "1" },
   for: { type: "string", default: "60s" },
   nodes: { type: "string" },
+  witness: { type: "boolean", default: false },
   clients: { type: "string" },
   kinds: { type: "string" },
   faults: { type: "string" },
@@ -149,15 +150,18 @@ async function* runJobs(): AsyncGenerator<{ record: SeedRecord; text: string }> 
 
 function sharedWords(): string[] {
   const names = ["for", "nodes", "clients", "kinds", "faults"] as const;
-  return names.flatMap((name) => values[name] === undefined ? [] : [`--${name}`, values[name]]);
+  const words = names.flatMap((name) =>
+    values[name] === undefined ? [] : [`--${name}`, values[name]]
+  );
+  return values.witness ? [...words, "--witness"] : words;
 }
 
 /** What the runs of all seeds have in common. */
 function sharedOptions(): Omit<SimulationOptions, "seed"> {
   const { faults } = values;
   const kinds = values.kinds?.split(",").filter((word) => word !== "").map((word) => {
-    const kind = faultKinds.find((one) => one === word);
-    return kind ?? refuse(`--kinds: want some of ${faultKinds.join(", ")}, not "${word}"`);
+    const kind = allFaultKinds.find((one) => one === word);
+    return kind ?? refuse(`--kinds: want some of ${allFaultKinds.join(", ")}, not "${word}"`);
   });
   const numbers = faults === undefined ? undefined : parseFaultNumbers(faults);
   if (numbers === null) refuse(`--faults: want numbers of faults, not "${faults}"`);
@@ -165,6 +169,7 @@ function sharedOptions(): Omit<SimulationOptions, "seed"> {
   const clientCount = readOptionalNumber(values, "clients");
   return {
     durationMs: readDuration(values, "for"),
+    ...(values.witness && { witness: true }),
     ...(nodeCount === undefined ? {} : { nodeCount }),
     ...(clientCount === undefined ? {} : { clientCount }),
     ...(kinds === undefined ? {} : { kinds }),

@@ -11,10 +11,11 @@ import {
   describeFailure,
   replayArguments,
   SimulationFailure,
+  type SimulationOptions,
   type SimulationReport,
 } from "../src/simulator/simulation_report.ts";
 import { drain } from "./microtask_drain.ts";
-import { CLUSTER_MS, CLUSTER_SEEDS, seedsOf } from "./slice.ts";
+import { CLUSTER_MS, CLUSTER_SEEDS, seedsOf, WITNESS_SEEDS } from "./slice.ts";
 
 /** Of runs that are compared with themselves. */
 const REPLAY_MS = 6_000;
@@ -26,7 +27,10 @@ const FAULTS_PER_SECOND_MIN = 1 / 2;
 /** All of them together take longer than one test may. */
 const SEEDS_PER_TEST = 100;
 
-const seeds = seedsOf(CLUSTER_SEEDS).slice(0, Number(process.env["SIMULATOR_SEEDS"] ?? Infinity));
+const seedsMax = Number(process.env["SIMULATOR_SEEDS"] ?? Infinity);
+const seeds = seedsOf(CLUSTER_SEEDS).slice(0, seedsMax);
+/** A runtime that only has to show the same traces does so by the others. */
+const witnessSeeds = seedsMax === Infinity ? seedsOf(WITNESS_SEEDS) : [];
 const traceFile = process.env["SIMULATOR_TRACE_FILE"];
 
 /** Bun and Node drain where Deno hops: that the gate finds their traces equal checks both. */
@@ -54,13 +58,29 @@ describe("simulate", () => {
     const own = seeds.slice(at, at + SEEDS_PER_TEST);
     it(`keeps every property in the seeds from ${own[0]} on`, () => keepsEveryProperty(own));
   }
+
+  for (let at = 0; at < witnessSeeds.length; at += SEEDS_PER_TEST) {
+    const own = witnessSeeds.slice(at, at + SEEDS_PER_TEST);
+    it(`keeps every property with a witness in the seeds from ${own[0]} on`, async () => {
+      for (const seed of own) {
+        const { timeline, undecidedKeys } = await replayable({ seed, witness: true });
+        assert.equal(undecidedKeys, 0, `seed ${seed} left keys undecided`);
+        assert.ok(timeline.some(({ text }) => text.endsWith("is destroyed with its disk")));
+      }
+    });
+  }
+
+  it("refuses a witness that would have no vote", async () => {
+    const options = { seed: 1, durationMs: 0, witness: true, nodeCount: 4 };
+    await assert.rejects(simulate(options), /witness as one of 4 nodes: want 3, 5/);
+  });
 });
 
 async function keepsEveryProperty(seeds: readonly number[]): Promise<void> {
   let operations = 0;
   let faults = 0;
   for (const seed of seeds) {
-    const report = await replayable(seed);
+    const report = await replayable({ seed });
     if (traceFile !== undefined) appendFileSync(traceFile, `${seed} ${report.traceHash}\n`);
     operations += report.operationCount;
     faults += report.faults.length;
@@ -73,9 +93,11 @@ async function keepsEveryProperty(seeds: readonly number[]): Promise<void> {
   assert.ok(faults / seconds >= FAULTS_PER_SECOND_MIN, `${faults} faults in ${seconds} s`);
 }
 
-async function replayable(seed: number): Promise<SimulationReport> {
+async function replayable(
+  options: Omit<SimulationOptions, "durationMs">,
+): Promise<SimulationReport> {
   try {
-    return await simulate({ seed, durationMs: CLUSTER_MS }, { drain });
+    return await simulate({ ...options, durationMs: CLUSTER_MS }, { drain });
   } catch (error) {
     if (error instanceof SimulationFailure) {
       const replay = `raft simulate ${replayArguments(error.fields.options).join(" ")}`;

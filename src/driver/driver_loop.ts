@@ -300,7 +300,10 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
       transport.flush();
       writer.sync(effects.sequence);
     }
-    for (const chunk of effects.snapshotChunks) this.snapshotIntake.take(chunk);
+    for (const chunk of effects.snapshotChunks) {
+      observer?.receiving?.(chunk.request);
+      this.snapshotIntake.take(chunk);
+    }
     if (effects.appliableIndex !== null) {
       observer?.committed(effects.appliableIndex, writer.durableTerm);
       if (this.witness === null) applyLoop.advance(effects.appliableIndex);

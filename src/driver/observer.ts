@@ -5,7 +5,11 @@
  * @module
  */
 import type { SoftState } from "../consensus/effects.ts";
-import type { AppendEntriesRequest, Message } from "../consensus/messages.ts";
+import type {
+  AppendEntriesRequest,
+  InstallSnapshotRequest,
+  Message,
+} from "../consensus/messages.ts";
 import type { HardState } from "../storage/directory/hard_state_store.ts";
 import type { EntryHeader, Log, RecordBatch } from "../storage/log/log.ts";
 import type { SnapshotMeta } from "../storage/snapshots/snapshot_format.ts";
@@ -46,6 +50,8 @@ export interface RaftObserver {
   truncated(lastIndexKept: Index): void;
   /** A sync begins of everything appended so far; what is returned is called when it is done. */
   syncing?(): () => void;
+  /** A piece of a snapshot, or a witness's base, is about to be stored. */
+  receiving?(request: InstallSnapshotRequest): void;
   /** A snapshot from the leader replaced every entry; the state machine follows in its time. */
   installed(meta: SnapshotMeta): void;
   /** Everything up to `index` is known to be committed, in `term`, and durable here. */

@@ -6,6 +6,8 @@
  * @module
  */
 import { checkNumber, checkWord } from "../checks.ts";
+import { counted } from "../counted.ts";
+import { InvalidRequestError } from "../errors.ts";
 import { MEMBERS_MAX } from "../limits.ts";
 import { preloadEtcdPort } from "../library/gateways.ts";
 import { PropertyViolation } from "./checkers/raft_properties.ts";
@@ -14,8 +16,9 @@ import { SimulatedClients } from "./clients/simulated_clients.ts";
 import type { Workload } from "./clients/workload.ts";
 import { isRefusing, SimulatedCluster, type SimulatedNode } from "./cluster/simulated_cluster.ts";
 import { Timeline } from "./cluster/timeline.ts";
-import { faultKinds } from "./faults/fault_table.ts";
+import { allFaultKinds } from "./faults/fault_table.ts";
 import { SimulatedFaults } from "./faults/simulated_faults.ts";
+import { drawMissed } from "./faults/witness.ts";
 import { drawPlan, type SimulationPlan } from "./simulation_plan.ts";
 import {
   SimulationFailure,
@@ -67,7 +70,13 @@ function checkSimulationOptions(options: SimulationOptions): void {
   checkNumber("durationMs", durationMs, { min: 0 });
   checkNumber("nodeCount", nodeCount, { min: 1, max: MEMBERS_MAX, isInteger: true });
   checkNumber("clientCount", clientCount, { min: 1, isInteger: true });
-  for (const kind of kinds) checkWord("the kind of fault", kind, faultKinds);
+  for (const kind of kinds) checkWord("the kind of fault", kind, allFaultKinds);
+  const isPaired = options.nodeCount === undefined || (nodeCount >= 3 && nodeCount % 2 === 1);
+  if (options.witness !== true || isPaired) return;
+  throw new InvalidRequestError(
+    `Cannot simulate a witness as one of ${counted(nodeCount, "node")}: want 3, 5 or another ` +
+      "odd number, as it has a vote beside an even number of servers",
+  );
 }
 
 /** One run. */
@@ -82,6 +91,8 @@ class Simulation {
   readonly #faults: SimulatedFaults;
   readonly #unfinished: () => string | null;
   #servedAtMs: number | null = null;
+  /** The node that was destroyed in the end. */
+  #destroyed: SimulatedNode | null = null;
 
   constructor(options: SimulationOptions, hooks: SimulationHooks) {
     this.#options = options;
@@ -131,9 +142,10 @@ class Simulation {
       if (this.#unfinished() !== null) await this.#finish();
       this.#clients.stopping = true;
       const stoppedAtMs = this.#world.scheduler.nowMs;
-      await this.#serve(stoppedAtMs);
-      await this.#rest(stoppedAtMs + REST_MS_MAX);
+      this.#servedAtMs = await this.#serve("the faults ended");
+      await this.#rest("the faults ended", stoppedAtMs);
       this.#check();
+      if (this.#cluster.witness !== null) await this.#destroyOne();
       return this.#report(stoppedAtMs);
     } catch (error) {
       if (error instanceof SimulationStopped) throw error;
@@ -179,44 +191,88 @@ class Simulation {
     );
   }
 
-  /** A write must be done soon. */
-  async #serve(fromMs: number): Promise<void> {
+  /**
+   * One node is destroyed with its disk, and the others must go on with all that was acknowledged.
+   * In some runs that is just as servers come back that have missed a write.
+   */
+  async #destroyOne(): Promise<void> {
+    const cluster = this.#cluster;
+    const prng = this.#world.prng.fork("destruction");
+    // Those whose data have rotted may be gone at any time: the cluster bears no loss besides.
+    const rotten = cluster.nodes.filter(({ rot }) => rot !== null);
+    const mayMiss = rotten.length === 0 && !cluster.mayBeOnlyCopy(cluster.servers[0]!);
+    const missed = mayMiss && prng.chance(0.5) ? drawMissed(cluster, prng) : [];
+    for (const node of missed) {
+      this.#timeline.add(`node ${node.id} is away`);
+      node.inRepair = true;
+      cluster.crash(node, "power_loss");
+    }
+    if (missed.length > 0) await this.#serve("servers went away");
+    const node = prng.pick(rotten.length > 0 ? rotten : cluster.nodes);
+    const what = `node ${node.id} was destroyed`;
+    this.#timeline.add(`node ${node.id} is destroyed with its disk`);
+    this.#destroyed = node;
+    for (const one of cluster.nodes) one.inRepair = one === node;
+    cluster.crash(node, "power_loss");
+    cluster.startAll();
+    await this.#serve(what);
+    await this.#rest(what, this.#world.scheduler.nowMs);
+    this.#check();
+  }
+
+  /** A write must be done soon after what has just happened; returns when it was. */
+  async #serve(what: string): Promise<number> {
+    const fromMs = this.#world.scheduler.nowMs;
+    let servedAtMs: number | null = null;
     this.#clients.probe(() => {
-      this.#servedAtMs = this.#world.scheduler.nowMs;
+      servedAtMs = this.#world.scheduler.nowMs;
     });
     const { electionTimeoutMs } = this.#plan;
     const boundMs = RECONNECT_MS_MAX + SERVE_ELECTION_TIMEOUTS_MAX * electionTimeoutMs;
-    await this.#pass({ untilMs: fromMs + boundMs, until: () => this.#servedAtMs !== null });
-    if (this.#servedAtMs !== null) return;
+    await this.#pass({ untilMs: fromMs + boundMs, until: () => servedAtMs !== null });
+    if (servedAtMs !== null) return servedAtMs;
     throw new PropertyViolation(
       "Liveness",
       `no write was done within ${SERVE_ELECTION_TIMEOUTS_MAX} election timeouts of ` +
-        `${electionTimeoutMs} ms and ${RECONNECT_MS_MAX} ms after the faults ended; ` +
+        `${electionTimeoutMs} ms and ${RECONNECT_MS_MAX} ms after ${what}; ` +
         this.#describeNodes(),
     );
   }
 
   /** Every node must catch up, and who has lost everything must vote again. */
-  async #rest(untilMs: number): Promise<void> {
+  async #rest(what: string, fromMs: number): Promise<void> {
     const atRest = () =>
       this.#clients.idle && this.#cluster.leader !== null && isCaughtUp(this.#nodesAtRest()) &&
-      !this.#cluster.nodes.some(({ lost }) => lost);
-    await this.#pass({ untilMs, until: atRest });
+      !this.#cluster.nodes.some(({ lost }) => lost) && this.#isWitnessAtRest();
+    await this.#pass({ untilMs: fromMs + REST_MS_MAX, until: atRest });
     if (atRest()) return;
     throw new PropertyViolation(
       "Liveness",
-      `the cluster did not come to rest within ${REST_MS_MAX} ms after the faults ended; ` +
+      `the cluster did not come to rest within ${REST_MS_MAX} ms after ${what}; ` +
         (this.#clients.unfinished ?? "") + this.#describeNodes(),
     );
+  }
+
+  /** Where all nodes are there, all must have their votes, and a witness must store nothing. */
+  #isWitnessAtRest(): boolean {
+    const { witness, nodes } = this.#cluster;
+    if (witness === null || this.#destroyed !== null || nodes.some(isRefusing)) return true;
+    return witness.watch.log.entries.length === 0 &&
+      nodes.every(({ running, watch: { configuration } }) =>
+        running !== null && configuration?.voters.length === nodes.length &&
+        configuration.votersOld.length === 0
+      );
   }
 
   #check(): void {
     this.#cluster.checkers.checkAtRest(this.#cluster.logs(this.#nodesAtRest()));
   }
 
-  /** All nodes but those whose data have rotted and whom nobody mends. */
+  /** All servers but those that are destroyed, or whose data have rotted and are not mended. */
   #nodesAtRest(): SimulatedNode[] {
-    return this.#cluster.nodes.filter((node) => node.lost || !isRefusing(node));
+    return this.#cluster.servers.filter((node) =>
+      node !== this.#destroyed && (node.lost || !isRefusing(node))
+    );
   }
 
   #describeNodes(): string {

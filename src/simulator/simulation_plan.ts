@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { type FaultKind, faultKinds } from "./faults/fault_table.ts";
+import { type FaultKind, faultKinds, witnessFaultKinds } from "./faults/fault_table.ts";
 import type { FaultPlan } from "./faults/simulated_faults.ts";
 import { Prng } from "./prng.ts";
 
@@ -58,6 +58,10 @@ export interface PartyPlan {
 /** Everything that a seed decides before the run. */
 export interface SimulationPlan {
   readonly nodeCount: number;
+  /** The last node is a witness; left out where none is. */
+  readonly witness?: true;
+  /** Its room, where that is so small that it is used up. */
+  readonly witnessStoreBytes?: number;
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
   readonly segmentBytes: number;
@@ -112,6 +116,7 @@ const PARTIES_CHANCE = 0.3;
 
 /** What may be given in place of what the seed draws. */
 export interface PlanOverrides {
+  readonly witness?: boolean;
   readonly nodeCount?: number;
   readonly clientCount?: number;
   readonly kinds?: readonly FaultKind[];
@@ -128,7 +133,7 @@ export function drawPlan(seed: number | string, overrides: PlanOverrides = {}): 
   ]);
   const leaseReads = prng.fork("lease").chance(0.5);
   const kinds = overrides.kinds ?? drawSubset(prng.fork("kinds"), faultKinds);
-  return {
+  const plan: SimulationPlan = {
     nodeCount: overrides.nodeCount ?? prng.fork("nodes").pick(NODE_COUNTS),
     heartbeatMs,
     electionTimeoutMs,
@@ -144,6 +149,28 @@ export function drawPlan(seed: number | string, overrides: PlanOverrides = {}): 
     faults: { ...intensities[intensity], kinds },
     workload: { ...drawWorkload(prng.fork("workload"), overrides), leaseReads },
     parties: drawParties(prng.fork("parties")),
+  };
+  return overrides.witness === true ? withWitness(plan, prng.fork("witness"), overrides) : plan;
+}
+
+/** The same with two or four servers and a witness, at which about a third of the faults aim. */
+function withWitness(plan: SimulationPlan, prng: Prng, overrides: PlanOverrides): SimulationPlan {
+  const { kinds } = plan.faults;
+  const aimed = drawSubset(prng.fork("kinds"), witnessFaultKinds);
+  // A kind that is named several times happens so much more often.
+  const often = Array.from(
+    { length: Math.max(aimed.length, Math.round(kinds.length / 2)) },
+    (_, at) => aimed[at % aimed.length]!,
+  );
+  const witnessStoreBytes = prng.fork("store").pick([null, null, null, 300, 3_000]);
+  return {
+    ...plan,
+    witness: true,
+    ...(witnessStoreBytes === null ? {} : { witnessStoreBytes }),
+    nodeCount: overrides.nodeCount ?? prng.fork("nodes").pick([3, 3, 5]),
+    // It cannot join before.
+    upgradeAtMs: 2_000,
+    faults: { ...plan.faults, kinds: overrides.kinds ?? [...kinds, ...often] },
   };
 }
 

@@ -20,6 +20,11 @@ export interface SimulationOptions {
   readonly durationMs: number;
   /** How many nodes form the cluster. */
   readonly nodeCount?: number;
+  /**
+   * Whether the last node is a witness, beside two or four servers. In the end one of the nodes is
+   * destroyed with its disk, and writes must go on.
+   */
+  readonly witness?: boolean;
   /** How many clients write and read. */
   readonly clientCount?: number;
   /** The kinds of faults that may happen. */
@@ -148,6 +153,7 @@ const TIMELINE_LINES_MAX = 80;
 export function replayArguments(options: SimulationOptions): string[] {
   const { seed, durationMs, nodeCount, clientCount, kinds, faults } = options;
   const words = ["--seed", String(seed), "--for", `${durationMs}ms`];
+  if (options.witness === true) words.push("--witness");
   if (nodeCount !== undefined) words.push("--nodes", String(nodeCount));
   if (clientCount !== undefined) words.push("--clients", String(clientCount));
   if (kinds !== undefined) words.push("--kinds", kinds.join(","));
@@ -159,11 +165,17 @@ function historyText(changesMax: number | null): string {
   return changesMax === null ? "all changes" : counted(changesMax, "change");
 }
 
+function nodesText({ nodeCount, witness, witnessStoreBytes: bytes }: SimulationPlan): string {
+  if (witness === undefined) return counted(nodeCount, "node");
+  const room = bytes === undefined ? "" : ` with room for ${counted(bytes, "byte")}`;
+  return `${counted(nodeCount - 1, "server")} and a witness${room}`;
+}
+
 /** What a seed decided, in a few lines. */
 export function describePlan(plan: SimulationPlan): string[] {
   const { workload, faults, parties } = plan;
   return [
-    `${counted(plan.nodeCount, "node")}, heartbeat ${plan.heartbeatMs} ms, election timeout ` +
+    `${nodesText(plan)}, heartbeat ${plan.heartbeatMs} ms, election timeout ` +
     `${plan.electionTimeoutMs} ms, segments of ${counted(plan.segmentBytes, "byte")}, ` +
     `messages of at most ${counted(plan.appendBytesMax, "byte")}, ` +
     `${counted(plan.tailCacheBytesMax, "byte")} in memory, ` +
@@ -180,7 +192,7 @@ export function describePlan(plan: SimulationPlan): string[] {
       `${historyText(parties.historyMax)} kept, ` +
       `${parties.quotaBytes === null ? "no" : `${counted(parties.quotaBytes, "byte")} as`} quota`,
     ]),
-    `faults (${plan.intensity}): ${faults.kinds.join(", ") || "none"}`,
+    `faults (${plan.intensity}): ${[...new Set(faults.kinds)].join(", ") || "none"}`,
   ];
 }
 

@@ -1,7 +1,11 @@
 /** Each kind of fault does what it says, and a cluster of three survives it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { type FaultKind, faultKinds } from "../../src/simulator/faults/fault_table.ts";
+import {
+  allFaultKinds,
+  type FaultKind,
+  witnessFaultKinds,
+} from "../../src/simulator/faults/fault_table.ts";
 import { simulate } from "../../src/simulator/simulation.ts";
 import type { SimulationReport } from "../../src/simulator/simulation_report.ts";
 import { drain } from "../microtask_drain.ts";
@@ -72,17 +76,24 @@ const traces: Readonly<Record<FaultKind, readonly RegExp[]>> = {
     /node \d is follower of/,
   ],
   "graceful_stop": [/node \d is asked to stop/, /node \d stops: asked to/, /node \d starts/],
+  "witness_call": [/of node [12] for/, /node 3 installs a base/, /(kill|power_loss) of node 3/],
+  "witness_base": [/power loss of node 3 around a base/, /node 3 starts/],
+  "witness_rest": [/witness 3 is sent to rest/, /of node [12] for|is cut off/],
+  "witness_promotion": [/ (demote|remove) node \d/, /the members change/],
+  "witness_full": [/of node [12] for|is cut off/, /the members change/],
+  "witness_leads": [/power_loss of node [12] for/, /node 3 is leader/, /node [12] is leader/],
 };
 
 /** The first seed from 1 on whose run shows what the kind does. */
 const SEEDS_MAX = 12;
 
 describe("faults", () => {
-  for (const kind of sliceOf(faultKinds, { oneIn: 5 })) {
+  for (const kind of sliceOf(allFaultKinds, { oneIn: 5 })) {
     it(`${kind} does what it says`, async () => {
       for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
         const options = { seed, durationMs: DURATION_MS, nodeCount: 3, clientCount: 2 };
-        const report = await simulate({ ...options, kinds: [kind] }, { drain });
+        const witness = witnessFaultKinds.includes(kind);
+        const report = await simulate({ ...options, witness, kinds: [kind] }, { drain });
         assert.ok(report.faults.every((fault) => fault.kind === kind));
         if (shows(report, traces[kind])) return;
       }

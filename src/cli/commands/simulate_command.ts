@@ -10,6 +10,7 @@ import {
   settings,
   type SettingValues,
   text,
+  toggle,
 } from "../../config/settings.ts";
 import { UsageError } from "../../config/usage_error.ts";
 import type { Tracer } from "../../consensus/tracing.ts";
@@ -17,7 +18,7 @@ import { counted } from "../../counted.ts";
 import { type LogFields, silentLogger } from "../../observability/logger.ts";
 import { TraceWriter } from "../../observability/trace_writer.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { type FaultKind, faultKinds } from "../../simulator/faults/fault_table.ts";
+import { allFaultKinds, type FaultKind } from "../../simulator/faults/fault_table.ts";
 import {
   describeFailure,
   describePlan,
@@ -67,6 +68,9 @@ const options = settings({
     min: 1,
     max: NODES_MAX,
   })),
+  witness: toggle({
+    summary: "The last node is a witness: 3 or 5 nodes, of which one is destroyed in the end",
+  }),
   clients: optional(integer({
     placeholder: "N",
     summary: "How many clients; by the seed unless given",
@@ -99,10 +103,10 @@ function faultNumbers(list: string): number[] {
 
 function kindNames(list: string): FaultKind[] {
   return list.split(",").map((name) => {
-    const kind = faultKinds.find((known) => known === name.trim());
+    const kind = allFaultKinds.find((known) => known === name.trim());
     if (kind !== undefined) return kind;
     throw new UsageError(`Unknown kind of fault "${name}"`, {
-      fix: [`want some of: ${faultKinds.join(", ")}`],
+      fix: [`want some of: ${allFaultKinds.join(", ")}`],
     });
   });
 }
@@ -112,6 +116,7 @@ function runOptions(values: SimulateOptions, seed: number): SimulationOptions & 
   return {
     seed,
     durationMs,
+    ...(values.witness && { witness: true }),
     ...(nodes === undefined ? {} : { nodeCount: nodes }),
     ...(clients === undefined ? {} : { clientCount: clients }),
     ...(kinds === undefined ? {} : { kinds: kindNames(kinds) }),
@@ -250,6 +255,7 @@ export const simulate = declareCommand({
     "raft simulate": "one random seed, 30 s of virtual time",
     "raft simulate --seed 1 --seeds 100": "a hundred seeds",
     "raft simulate --seed 7 --for 5m --nodes 5": "five nodes for long",
+    "raft simulate --witness --seeds 20": "two or four servers and a witness",
     "raft simulate --seed 7 --trace run.ndjson": "for a model checker",
     "raft simulate --seeds 20 -o json": "for scripts",
   },

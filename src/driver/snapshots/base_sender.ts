@@ -4,6 +4,7 @@
  * @module
  */
 import type { SendBase } from "../../consensus/effects.ts";
+import type { InstallSnapshotRequest } from "../../consensus/messages.ts";
 import { crc32 } from "../../runtime/checksum.ts";
 import { randomHexId } from "../../runtime/runtime.ts";
 import { encodeBase } from "../../storage/snapshots/snapshot_format.ts";
@@ -13,8 +14,8 @@ import type { LogTime } from "../log_time.ts";
 /** Carries out the effect. */
 export function sendBase(
   { to, term, session, base }: SendBase,
-  { transport, random, clusterId, logTime }:
-    & Pick<DriverOptions, "transport" | "random" | "clusterId">
+  { transport, random, clusterId, logTime, observer }:
+    & Pick<DriverOptions, "transport" | "random" | "clusterId" | "observer">
     & { readonly logTime: LogTime },
 ): void {
   if (!transport.isConnected(to)) return;
@@ -22,7 +23,7 @@ export function sendBase(
   // A witness that leads goes on from this time, which must not be before that of the entry. That
   // of the last one is at hand, and has really passed.
   const data = encodeBase({ ...base, snapshotId, clusterId, logTimeMs: logTime.lastEntryMs });
-  transport.send(to, {
+  const request: InstallSnapshotRequest = {
     type: "installSnapshotRequest",
     term,
     session,
@@ -33,5 +34,7 @@ export function sendBase(
     offset: 0,
     dataChecksum: crc32(data),
     data,
-  }, []);
+  };
+  observer?.said?.(request, to);
+  transport.send(to, request, []);
 }

@@ -11,7 +11,7 @@ import type { Configuration, Index, InstanceId, Member, NodeId, Term } from "../
 import { type ObservedEntry, type ObservedLog, PropertyViolation } from "./raft_properties.ts";
 
 /** Where a log ends. */
-interface LogEnd {
+export interface LogEnd {
   readonly index: Index;
   readonly term: Term;
 }
@@ -293,6 +293,10 @@ type Ends = Map<Term, Index>;
  * Model: the last index of each term is enough, for entries of one term stand side by side.
  */
 export class DurableCopy {
+  /** Of a witness: the entry behind which its log begins. It holds nothing up to there. */
+  base: LogEnd | null = null;
+  /** Rot may have hidden the loss of entries that it held. */
+  mayHaveLost = false;
   #ends: Ends = new Map();
   /** What syncs that have not completed cover, in their order. */
   #pending: Ends[] = [];
@@ -340,7 +344,8 @@ export class DurableCopy {
 
   /** Whether the entry of a term at an index, which a leader of that term has, is held. */
   holds(index: Index, term: Term): boolean {
-    return index <= this.#coveredIndex || index <= (this.#ends.get(term) ?? 0);
+    if (index <= this.#coveredIndex) return this.base === null;
+    return index <= (this.#ends.get(term) ?? 0);
   }
 
   #note(ends: Ends, entries: readonly ObservedEntry[]): void {
@@ -490,6 +495,8 @@ export class QuorumRule {
   /** Who voted, by term and candidate. */
   readonly #votes = new Map<string, Set<InstanceId>>();
   #committedIndex: Index = 0;
+  /** The last committed entry, and the configuration that is committed with it. */
+  #committed: (LogEnd & { readonly configuration: Configuration }) | null = null;
 
   /** Everything up to here was committed by a leader. */
   get committedIndex(): Index {
@@ -535,6 +542,34 @@ export class QuorumRule {
     const later = all.filter((one) => one.index > before.index);
     this.#check(commit, [before, ...later]);
     this.#committedIndex = index;
+    const configuration = all.findLast((one) => one.index <= index)?.configuration;
+    this.#committed = configuration ? { index, term: commit.term, configuration } : null;
+    this.checkNothingLost();
+  }
+
+  /**
+   * Every quorum can put the committed log together: one of its servers has all of it, or has it up
+   * to the base of the witness, which has the rest.
+   */
+  checkNothingLost(): void {
+    if (this.#committed?.configuration.witness === undefined) return;
+    const { configuration, ...last } = this.#committed;
+    const voters = [...configuration.voters, ...configuration.votersOld];
+    const witness = voters.find(({ id }) => id === configuration.witness);
+    const base = witness && this.#copies.get(this.#instanceOf(witness))?.base;
+    for (const { index, term } of base && base.index > 0 ? [last, base] : [last]) {
+      const lacks = (member: Member): boolean => {
+        const copy = this.#copies.get(this.#instanceOf(member));
+        return copy === undefined || !(copy.mayHaveLost || copy.holds(index, term));
+      };
+      if (lackingHalf(configuration, lacks) !== null) continue;
+      const ids = [...new Set(voters.filter(lacks).map(({ id }) => id))].join(", ");
+      throw new PropertyViolation(
+        "Nothing lost",
+        `nodes ${ids} are a quorum, and none of them has the committed entry ${index} of term ` +
+          `${term} on its disk; the base of the witness is ${base?.index ?? 0}`,
+      );
+    }
   }
 
   /** A follower calls everything up to here committed: it can only have that from a leader. */

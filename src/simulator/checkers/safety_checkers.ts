@@ -19,6 +19,7 @@ import {
   type RestoreObservation,
   StateMachineSafety,
 } from "./raft_properties.ts";
+import { LogTimeRule } from "./log_time_rule.ts";
 import { AcknowledgementRule, PromiseRule, QuorumRule, VoteRule } from "./raft_rules.ts";
 import { checkRead, type ReadObservation, StaleAge } from "./read_rules.ts";
 
@@ -64,6 +65,12 @@ export class SafetyCheckers implements Observations {
    * @ignore
    */
   readonly staleAge: StaleAge = new StaleAge();
+  /**
+   * The base of a witness is no earlier than its entry.
+   *
+   * @ignore
+   */
+  readonly logTimeRule: LogTimeRule = new LogTimeRule();
 
   /** A node won an election. */
   onLeader(observation: LeaderObservation): void {

@@ -81,6 +81,7 @@ export class SimulatedClients implements Workload {
   readonly #revisions = new RevisionAgreement();
   readonly #transfers: SimulatedTransfers;
   #working = 0;
+  #probeCount = 0;
 
   /** Creates clients and sets them to work. */
   constructor(options: WorkloadOptions) {
@@ -103,7 +104,8 @@ export class SimulatedClients implements Workload {
 
   /** Writes until one write is done, and calls `served` then: for the check of liveness. */
   probe(served: () => void): void {
-    const worker = this.#hire("client-probe");
+    this.#probeCount += 1;
+    const worker = this.#hire(`client-probe${this.#probeCount > 1 ? `-${this.#probeCount}` : ""}`);
     const write = async (): Promise<void> => {
       // A store that is full takes this as well.
       const input: KeyValueInput = { kind: "delete" };

@@ -5,7 +5,11 @@
  * @module
  */
 import type { SoftState } from "../../consensus/effects.ts";
-import type { AppendEntriesRequest, Message } from "../../consensus/messages.ts";
+import type {
+  AppendEntriesRequest,
+  InstallSnapshotRequest,
+  Message,
+} from "../../consensus/messages.ts";
 import type { HardState } from "../../storage/directory/hard_state_store.ts";
 import type { Index, InstanceId, NodeId, Term } from "../../types.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
@@ -74,6 +78,8 @@ export class NodeRules {
     this.#copy = checkers.quorumRule.copyOf(nodeId, instanceId);
     this.#copy.found(watch.log.lastIncludedIndex, watch.coveredIndex, watch.log.entries);
     if (isWhole) this.#persistence.onRestored(hardState, watch.log);
+    else this.#copy.mayHaveLost = true;
+    this.#noteBase();
   }
 
   /** The node appended to its log. */
@@ -87,11 +93,24 @@ export class NodeRules {
     this.#persistence.onTruncated(lastIndexKept);
   }
 
+  /** The node is about to store this. A witness takes a base only if it lacks that entry. */
+  receiving({ lastIncludedIndex: index, lastIncludedTerm: term }: InstallSnapshotRequest): void {
+    const { nodeId, watch, eventCount } = this.#options;
+    // A log that changes in the same turn may have done so after the base was judged.
+    if (!watch.isWitness || this.#changedIn === eventCount()) return;
+    if (index <= watch.coveredIndex || watch.termAt(index) !== term) return;
+    throw new PropertyViolation(
+      "Base rule",
+      `witness ${nodeId} stores a base for entry ${index} of term ${term}, which it holds`,
+    );
+  }
+
   /** A snapshot replaced the node's log. */
   installed(lastIncludedIndex: Index): void {
     this.#changedIn = this.#options.eventCount();
     this.#copy?.installed(lastIncludedIndex);
     this.#persistence.onInstalled();
+    this.#noteBase();
   }
 
   /** The node begins to make its log durable. */
@@ -129,7 +148,10 @@ export class NodeRules {
     } else if (message.type === "installSnapshotResponse" && message.status === "installed") {
       this.#acknowledges(message.lastIncludedIndex, message.term, to);
     } else if (message.type === "appendEntriesRequest") this.#leaderCommits(message.leaderCommit);
-    else if (message.type === "requestVoteRequest" && !message.preVote) {
+    else if (message.type === "installSnapshotRequest") {
+      // A base is committed, and may be the first word of that.
+      this.#leaderCommits(message.lastIncludedIndex);
+    } else if (message.type === "requestVoteRequest" && !message.preVote) {
       checkers.voteRule.onCandidate(nodeId, message.term, log);
       this.#quorumRule.onVote(this.#instanceId, { term: message.term, candidateId: nodeId });
     } else if (message.type === "requestVoteResponse" && !message.preVote) {
@@ -162,6 +184,13 @@ export class NodeRules {
       if (before !== null) this.#quorumRule.onLeader(nodeId, term, before);
     }
     this.#compareConfigurations();
+  }
+
+  #noteBase(): void {
+    const { base } = this.#options.watch;
+    if (base === null || this.#copy === null) return;
+    this.#copy.base = base;
+    this.#quorumRule.checkNothingLost();
   }
 
   #leads(term: Term): void {

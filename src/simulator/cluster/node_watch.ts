@@ -23,6 +23,7 @@ import {
   type Term,
 } from "../../types.ts";
 import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
+import type { LogTimeRule } from "../checkers/log_time_rule.ts";
 import {
   type Observations,
   type ObservedEntry,
@@ -33,6 +34,7 @@ import {
   checkChange,
   type ConfigurationAt,
   type LeaderConfigurations,
+  type LogEnd,
 } from "../checkers/raft_rules.ts";
 
 const READ_BYTES_MAX = 1024 * 1024;
@@ -40,6 +42,12 @@ const READ_BYTES_MAX = 1024 * 1024;
 /** A short name for what an entry carries. */
 export function payloadHash(kind: number, payload: Uint8Array): string {
   return `${kind}:${payload.length}:${crc32(payload)}`;
+}
+
+/** What the watches of a cluster with a witness are told. */
+interface WitnessFacts {
+  readonly witnessId: NodeId;
+  readonly logTimeRule: LogTimeRule;
 }
 
 /** Watches one node through all its lives. */
@@ -65,12 +73,21 @@ export class NodeWatch implements RaftObserver {
   installations = 0;
   /** The term in which the node leads; 0 where it does not. */
   leadingTerm: Term = 0;
+  /** Null where the cluster has no witness. */
+  witnessFacts: WitnessFacts | null = null;
+  /** Of a witness that has started: the newest base on its disk. */
+  base: LogEnd | null = null;
 
   /** Creates a watch of a node that has not started. */
   constructor(nodeId: NodeId, observations: Observations, eventCount: () => number) {
     this.#nodeId = nodeId;
     this.#observations = observations;
     this.#eventCount = eventCount;
+  }
+
+  /** Whether the node is a witness. */
+  get isWitness(): boolean {
+    return this.witnessFacts?.witnessId === this.#nodeId;
   }
 
   /** The log as the node has it. */
@@ -147,6 +164,7 @@ export class NodeWatch implements RaftObserver {
     while (offset < batch.bytes.length) {
       const { index, term, kind, timestampMs } = recordHeader(batch.bytes, offset);
       this.#checkLogTime(index, timestampMs);
+      this.witnessFacts?.logTimeRule.onAppended({ index, term, timestampMs });
       assert(index === this.lastIndex + 1, () => `entry ${index} follows ${this.lastIndex}`);
       const entry = { index, term, payloadHash: hashAt(batch.bytes, offset, kind) };
       if (kind === EntryKind.configuration) this.#configured(index, batch.bytes, offset);
@@ -202,6 +220,9 @@ export class NodeWatch implements RaftObserver {
   /** The node applies an entry. */
   applying(header: EntryHeader, payload: Uint8Array): void {
     const { index, term, kind } = header;
+    if (this.isWitness) {
+      throw new PropertyViolation("Witness", `witness ${this.#nodeId} applies entry ${index}`);
+    }
     this.#lastApplied = index;
     this.#observations.onApplied({
       nodeId: this.#nodeId,
@@ -233,6 +254,11 @@ export class NodeWatch implements RaftObserver {
     this.#committedIndex = lastApplied;
     this.#lastApplied = lastApplied;
     this.#observations.onRestored({ nodeId: this.#nodeId, lastApplied });
+    if (!this.isWitness) return;
+    this.base = { index: lastApplied, term: snapshot?.lastIncludedTerm ?? 0 };
+    // A base may be of a later time than the entries behind it, which the leader had by then.
+    this.#logTimeMs = 0;
+    if (snapshot !== null) this.witnessFacts!.logTimeRule.onBase(snapshot);
   }
 
   #configured(index: Index, bytes: Uint8Array, offset: number): void {

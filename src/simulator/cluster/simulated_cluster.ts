@@ -8,10 +8,11 @@
  * @module
  */
 import { AssertionError } from "../../assert.ts";
+import { allMembers } from "../../consensus/quorum.ts";
 import type { SoftState } from "../../consensus/effects.ts";
 import type { Tracer } from "../../consensus/tracing.ts";
 import { BadDataError, DeniedError } from "../../errors.ts";
-import type { ClusterFormation, EtcdOptions } from "../../node/raft_options.ts";
+import type { ClusterFormation, EtcdOptions, NodeOptions } from "../../node/raft_options.ts";
 import { type RunningNode, startNode } from "../../library/start_node.ts";
 import { silentLogger } from "../../observability/logger.ts";
 import type { StateMachine } from "../../state_machine/state_machine.ts";
@@ -41,6 +42,10 @@ export interface SimulatedClusterOptions {
   readonly world: SimulatedWorld;
   /** How many nodes form the cluster. */
   readonly nodeCount: number;
+  /** Whether the last of them is a witness, which joins the others; none is unless given. */
+  readonly witness?: boolean;
+  /** The room of the witness, in bytes; that of a real one unless given. */
+  readonly witnessStoreBytes?: number;
   /**
    * The leader's heartbeat, in milliseconds; that of a real node unless given, as with those below.
    */
@@ -175,6 +180,10 @@ export interface ClusterTap {
 export class SimulatedCluster {
   /** Its nodes, by ascending id. */
   readonly nodes: readonly SimulatedNode[];
+  /** The last of the nodes where that is a witness, else null. */
+  readonly witness: SimulatedNode | null;
+  /** The nodes that have a state machine. */
+  readonly servers: readonly SimulatedNode[];
   /**
    * Adds and removes members, for faults.
    *
@@ -203,7 +212,13 @@ export class SimulatedCluster {
     this.#options = options;
     this.#prng = options.world.prng.fork("programs");
     this.nodes = Array.from({ length: options.nodeCount }, (_, i) => this.#createNode(i + 1));
+    this.witness = options.witness === true ? this.nodes.at(-1)! : null;
+    this.servers = this.nodes.filter((node) => node !== this.witness);
     this.members = new SimulatedMembers(options.world, this);
+    if (this.witness === null) return;
+    const facts = { witnessId: this.witness.id, logTimeRule: this.checkers.logTimeRule };
+    for (const { watch } of this.nodes) watch.witnessFacts = facts;
+    this.members.lose(this.witness.id);
   }
 
   /** Whether reads may rest on clocks. */
@@ -245,6 +260,20 @@ export class SimulatedCluster {
     const spare = Math.floor((this.nodes.length - 1) / 2);
     const rotten = this.nodes.filter(({ rot }) => rot !== null).length;
     return spare - rotten - this.members.missingCount;
+  }
+
+  /**
+   * Whether what a node has may be the only copy, now or soon: a witness without room has the votes
+   * of servers taken that are away.
+   */
+  mayBeOnlyCopy(node: SimulatedNode): boolean {
+    const { witness } = this;
+    if (witness === null || node === witness) return false;
+    return this.#options.witnessStoreBytes !== undefined ||
+      witness.machine.disk.faults.capacityBytes < Infinity ||
+      this.nodes.some(({ running, watch }) =>
+        running?.status().witness?.isFull === true || watch.configuration?.promotions.length !== 0
+      );
   }
 
   /** Starts every node that is down, but for those that stay down: see {@linkcode staysDown}. */
@@ -295,7 +324,12 @@ export class SimulatedCluster {
   /** Whether the directory that a node runs on is the voter that the leader's log knows. */
   isSeated(id: NodeId): boolean {
     const node = this.nodes.find((one) => one.id === id);
-    const known = this.leader?.watch.configuration?.voters.find((voter) => voter.id === id);
+    const configuration = this.leader?.watch.configuration ?? null;
+    if (configuration === null) return false;
+    // Beside an odd number of servers the place of a witness is among the learners.
+    const isAside = node === this.witness && configuration.voters.length % 2 === 1;
+    const seated = isAside ? allMembers(configuration) : configuration.voters;
+    const known = seated.find((voter) => voter.id === id);
     return known !== undefined && node?.rot === null && known.instanceId === node.rules.instanceId;
   }
 
@@ -303,7 +337,7 @@ export class SimulatedCluster {
   start(node: SimulatedNode): void {
     const { heartbeatMs, electionTimeoutMs, segmentBytes, appendBytesMax } = this.#options;
     const { snapshotEvery, trailingEntries, leaseReads, tracer } = this.#options;
-    const { tailCacheBytesMax, unreceivedBytesMax, createMachine, answersEtcd } = this.#options;
+    const { tailCacheBytesMax, unreceivedBytesMax } = this.#options;
     const runtime = node.machine.boot();
     node.up = true;
     node.lastError = null;
@@ -314,7 +348,8 @@ export class SimulatedCluster {
       node.rules.ended();
       for (const tap of [...this.taps]) tap.crashed?.(node);
     });
-    const isOlder = !node.isUpgraded && this.#prng.chance(this.#options.olderChance ?? 0);
+    const isOlder = !node.isUpgraded && node !== this.witness &&
+      this.#prng.chance(this.#options.olderChance ?? 0);
     const formatMax = isOlder ? this.#prng.range(FORMAT_MIN, FORMAT_MAX - 1) : FORMAT_MAX;
     if (isOlder) this.#upgradeLater(node, runtime, formatMax);
     this.#note(`node ${node.id} starts${isOlder ? " as an older program" : ""}`);
@@ -336,9 +371,7 @@ export class SimulatedCluster {
       ...(tailCacheBytesMax === undefined ? {} : { tailCacheBytesMax }),
       ...(unreceivedBytesMax === undefined ? {} : { unreceivedBytesMax }),
       ...(leaseReads === undefined ? {} : { leaseReads }),
-      ...(createMachine === undefined ? {} : { stateMachine: createMachine(node.id) }),
-      holdVersion: this.#options.holdsVersion?.(node.id) ?? false,
-      ...(answersEtcd ? { etcd: etcdOptions(node.id) } : {}),
+      ...this.#partOf(node),
       formatMax,
     }).then((running) => {
       if (node.machine.runtime !== runtime) return;
@@ -404,9 +437,25 @@ export class SimulatedCluster {
     return node;
   }
 
+  /** The options that make a node a server, or the witness. */
+  #partOf(node: SimulatedNode): Partial<NodeOptions> {
+    const { createMachine, holdsVersion, answersEtcd, witnessStoreBytes } = this.#options;
+    if (node === this.witness) {
+      return { witness: true, ...(witnessStoreBytes === undefined ? {} : { witnessStoreBytes }) };
+    }
+    return {
+      ...(createMachine === undefined ? {} : { stateMachine: createMachine(node.id) }),
+      holdVersion: holdsVersion?.(node.id) ?? false,
+      ...(answersEtcd ? { etcd: etcdOptions(node.id) } : {}),
+    };
+  }
+
   #formation(node: SimulatedNode): ClusterFormation {
-    if (node.dataPath === DATA_PATH) {
-      return { kind: "peers", peers: this.nodes.map(({ id }) => ({ id, address: addressOf(id) })) };
+    if (node.dataPath === DATA_PATH && node !== this.witness) {
+      return {
+        kind: "peers",
+        peers: this.servers.map(({ id }) => ({ id, address: addressOf(id) })),
+      };
     }
     const endpoints = this.nodes.filter((other) => other !== node).map(({ id }) => addressOf(id));
     return { kind: "join", endpoints, learner: false };
@@ -418,7 +467,8 @@ export class SimulatedCluster {
       found: (error) => this.defects.push(error),
       isWhole: () => node.rot?.mayHide !== true,
       installed: (lastIncludedIndex) => {
-        this.#note(`node ${node.id} installs a snapshot of index ${lastIncludedIndex}`);
+        const what = node === this.witness ? "base" : "snapshot";
+        this.#note(`node ${node.id} installs a ${what} of index ${lastIncludedIndex}`);
         node.rules.installed(lastIncludedIndex);
       },
       appended: () => {

@@ -29,6 +29,8 @@ export interface MemberNode {
 /** The cluster of the members. */
 export interface MembersHost {
   readonly nodes: readonly MemberNode[];
+  /** The one of them that is a witness, or null. */
+  readonly witness: MemberNode | null;
   /** The node that leads, or null. */
   readonly leader: { readonly running: RunningNode | null } | null;
   /** Where a node listens. */
@@ -106,16 +108,20 @@ export class SimulatedMembers {
       const { id, removed } = node;
       const member = status?.members.find((one) => one.id === id);
       const isOut = status !== undefined && member === undefined;
-      if (isOut && this.#prng.chance(RESERVATION_CHANCE)) this.#change([id], "add");
+      const isWitness = node === this.#host.witness;
+      if (isOut && this.#prng.chance(RESERVATION_CHANCE)) {
+        this.#change([id], isWitness ? "addWitness" : "add");
+      }
       if (this.#away.has(id)) continue;
       if (removed) this.#host.startAnew(id);
-      if (member?.voter === true) {
+      // Nobody gives a witness its vote, and it need not have one.
+      if (member?.voter === true || (isWitness && member !== undefined)) {
         if (hasSettled(status!) && this.#host.isSeated(id)) {
           this.#missing.delete(id);
           node.lost = false;
         }
       } else if (status !== undefined) this.#missing.add(id);
-      if (member?.voter === false && !status!.promotions.includes(id)) {
+      if (member?.voter === false && !isWitness && !status!.promotions.includes(id)) {
         this.#change([id], "promote");
       }
     }
@@ -124,7 +130,7 @@ export class SimulatedMembers {
 
   #change(ids: readonly NodeId[], action: MemberAction): void {
     const changes = ids.map((id): MemberChange => {
-      const address = action === "add" ? this.#host.addressOf(id) : "";
+      const address = action.startsWith("add") ? this.#host.addressOf(id) : "";
       return { action, id, address, instanceId: "" };
     });
     const { leader } = this.#host;

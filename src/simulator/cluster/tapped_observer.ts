@@ -5,7 +5,11 @@
  * @module
  */
 import type { SoftState } from "../../consensus/effects.ts";
-import type { AppendEntriesRequest, Message } from "../../consensus/messages.ts";
+import type {
+  AppendEntriesRequest,
+  InstallSnapshotRequest,
+  Message,
+} from "../../consensus/messages.ts";
 import type { NodeStart, RaftObserver } from "../../driver/observer.ts";
 import type { EntryHeader, RecordBatch } from "../../storage/log/log.ts";
 import type { SnapshotMeta } from "../../storage/snapshots/snapshot_format.ts";
@@ -61,6 +65,11 @@ export class TappedObserver implements RaftObserver {
   truncated(lastIndexKept: Index): void {
     this.#tell(() => this.#watch.truncated(lastIndexKept));
     this.#tell(() => this.#rules.truncated(lastIndexKept));
+  }
+
+  /** A piece of a snapshot, or a base, is about to be stored. */
+  receiving(request: InstallSnapshotRequest): void {
+    this.#tell(() => this.#rules.receiving(request));
   }
 
   /** A snapshot from the leader replaced the log. */

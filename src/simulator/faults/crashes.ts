@@ -140,7 +140,8 @@ export function electionCrash(scene: FaultScene): void {
   scene.mend(() => cluster.taps.delete(tap));
 }
 
-function strike(scene: FaultScene, subject: SimulatedNode): void {
+/** Ends a node or cuts it off; or another one. */
+export function strike(scene: FaultScene, subject: SimulatedNode): void {
   const { cluster, prng } = scene;
   const others = cluster.nodes.filter((node) => node !== subject);
   const victim = others.length > 0 && prng.chance(0.4) ? prng.pick(others) : subject;
@@ -234,7 +235,7 @@ function armRandom(scene: FaultScene, point: Omit<CrashPoint, "downMs">): void {
 }
 
 /** Ends the machine at the first call that matches, and starts it again later. */
-function arm(scene: FaultScene, node: SimulatedNode, point: CrashPoint): void {
+export function arm(scene: FaultScene, node: SimulatedNode, point: CrashPoint): void {
   const { faults } = node.machine.disk;
   const watch = (call: DiskCall): DiskVerdict => {
     if (!point.matches(call)) return "ok";

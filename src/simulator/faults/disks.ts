@@ -60,6 +60,9 @@ export function diskFull(scene: FaultScene): void {
   const nodes = count === 1 ? [drawNode(scene)] : prng.shuffle([...cluster.nodes]).slice(0, count);
   const leftBytes = prng.pick([-200_000, -200_000, 0, 4_096, 65_536, 200_000]);
   const lastsMs = prng.pick([scene.lastsMs, 5_000, 20_000]);
+  // A full witness might leave a server as the only voter whose data are damaged.
+  const isAnyDamaged = cluster.servers.some(({ rot }) => rot !== null);
+  if (isAnyDamaged && nodes.some((node) => node === cluster.witness)) return;
   const ids = nodes.map(({ id }) => id).join(", ");
   scene.note(`disks of nodes ${ids} are full for ${lastsMs} ms, ${leftBytes} bytes left`);
   for (const { machine: { disk } } of nodes) {
@@ -92,6 +95,7 @@ export function bitRot(scene: FaultScene): void {
   const rot = drawRot(scene, node);
   // One that has lost its data and does not vote again yet has its share of trouble.
   if (rot === null || !canSpare(scene) || node.rot !== null || node.lost) return;
+  if (cluster.mayBeOnlyCopy(node)) return;
   if (prng.chance(0.8)) crashFor(scene, node, { kind: "kill", downMs: prng.range(10, 100) });
   scene.note(`a bit of node ${node.id} rots: ${rot.path} at ${rot.offset}`);
   node.machine.disk.corrupt(rot);
@@ -171,7 +175,8 @@ export function damagedRejoin(scene: FaultScene): void {
 function canLose({ cluster }: FaultScene, node: SimulatedNode): boolean {
   const member = node.running?.status().members.find(({ id }) => id === node.id);
   return cluster.hasFormed && cluster.spareCount > 0 && node.up && node.rot === null &&
-    member?.voter === true && !cluster.nodes.some(({ lost }) => lost);
+    member?.voter === true && !cluster.nodes.some(({ lost }) => lost) &&
+    !cluster.mayBeOnlyCopy(node);
 }
 
 /** A bit of the log, or one in both copies of the hard state; none turns a byte into a zero. */

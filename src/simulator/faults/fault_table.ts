@@ -69,6 +69,14 @@ import {
   slowLink,
   slowNetwork,
 } from "./network.ts";
+import {
+  witnessBase,
+  witnessCall,
+  witnessFull,
+  witnessLeads,
+  witnessPromotion,
+  witnessRest,
+} from "./witness.ts";
 
 /** The name of a kind of fault. */
 export type FaultKind =
@@ -116,7 +124,13 @@ export type FaultKind =
   | "late_entries"
   | "damaged_rejoin"
   | "forgotten_connections"
-  | "narrow_link";
+  | "narrow_link"
+  | "witness_call"
+  | "witness_base"
+  | "witness_rest"
+  | "witness_promotion"
+  | "witness_full"
+  | "witness_leads";
 
 /** The kinds of faults by name. The order counts: seeds draw from it. */
 export const faultActions: Readonly<Record<FaultKind, FaultAction>> = {
@@ -165,10 +179,26 @@ export const faultActions: Readonly<Record<FaultKind, FaultAction>> = {
   "damaged_rejoin": damagedRejoin,
   "forgotten_connections": forgottenConnections,
   "narrow_link": narrowLink,
+  "witness_call": witnessCall,
+  "witness_base": witnessBase,
+  "witness_rest": witnessRest,
+  "witness_promotion": witnessPromotion,
+  "witness_full": witnessFull,
+  "witness_leads": witnessLeads,
 };
 
 /** The names of all kinds. */
-export const faultKinds = Object.keys(faultActions) as readonly FaultKind[];
+export const allFaultKinds = Object.keys(faultActions) as readonly FaultKind[];
+
+/** The kinds that do nothing where there is no witness: only seeds with one draw them. */
+export const witnessFaultKinds: readonly FaultKind[] = allFaultKinds.filter((kind) =>
+  kind.startsWith("witness_")
+);
+
+/** The names of the kinds that may happen to any cluster. */
+export const faultKinds: readonly FaultKind[] = allFaultKinds.filter((kind) =>
+  !witnessFaultKinds.includes(kind)
+);
 
 /** The kinds that need every connection to be cut into frames. */
 export const frameFaultKinds: readonly FaultKind[] = [

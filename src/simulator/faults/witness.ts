@@ -1,0 +1,168 @@
+/**
+ * Faults at the moments of a witness: it is called, stores a base, is sent to rest, gets or loses
+ * its vote, is full, or leads. Each brings its moment about, by taking servers away.
+ *
+ * @module
+ */
+import type { Prng } from "../prng.ts";
+import {
+  type ClusterTap,
+  machineName,
+  type SimulatedCluster,
+  type SimulatedNode,
+} from "../cluster/simulated_cluster.ts";
+import { arm, strike } from "./crashes.ts";
+import {
+  crashFor,
+  drawDownMs,
+  drawMomentMs,
+  type FaultAction,
+  type FaultScene,
+  isolate,
+} from "./fault_scene.ts";
+import { memberDemotion, memberRemoval } from "./leadership.ts";
+
+/** How long a fault waits for its moment at most, in milliseconds. */
+const PATIENCE_MS = 4_000;
+
+/** A fault in a cluster that has a witness and a server that leads. */
+interface WitnessScene extends FaultScene {
+  readonly witness: SimulatedNode;
+  readonly leader: SimulatedNode;
+}
+
+/** The witness is called, and it or the leader is struck among the first entries. */
+export const witnessCall: FaultAction = withWitness((scene) => {
+  sendAway(scene, scene.lastsMs);
+  afterAppends(scene, () => strike(scene, scene.prng.pick([scene.witness, scene.leader])));
+});
+
+/** The witness is called, and its power fails while it stores the base or starts its log anew. */
+export const witnessBase: FaultAction = withWitness((scene) => {
+  const { prng, witness } = scene;
+  let left = prng.range(0, 20);
+  arm(scene, witness, {
+    name: "around a base",
+    matches: () => left-- === 0,
+    verdict: prng.pick(["crash-before", "crash-after"] as const),
+    downMs: drawDownMs(scene),
+  });
+  sendAway(scene, scene.lastsMs);
+});
+
+/** Servers go again just as the witness is sent to rest, whose last answers may have been lost. */
+export const witnessRest: FaultAction = withWitness((scene) => {
+  const { prng, witness, leader, world } = scene;
+  const bringBack = sendAway(scene, scene.lastsMs);
+  const unheard = {
+    from: [machineName(witness.id)],
+    to: [machineName(leader.id)],
+    bothWays: false,
+  };
+  afterAppends(scene, () => {
+    bringBack();
+    const isUnheard = prng.chance(0.5);
+    if (isUnheard) world.network.cut(unheard);
+    const hear = (): void => void (isUnheard && world.network.mend(unheard));
+    scene.after(PATIENCE_MS, hear);
+    const isResting = (node: SimulatedNode) =>
+      node === leader && node.running?.status().witness?.isCalled === false;
+    when(scene, isResting, () => {
+      scene.note(`witness ${witness.id} is sent to rest`);
+      sendAway(scene, drawDownMs(scene));
+      scene.after(prng.range(0, 300), hear);
+    });
+  });
+});
+
+/** A member is taken out and comes back: somebody is struck as the witness's vote changes. */
+export const witnessPromotion: FaultAction = withWitness((scene) => {
+  strikeInChange(scene);
+  scene.prng.pick([memberDemotion, memberRemoval])(scene);
+});
+
+/** Servers stay away for long: somebody is struck if that costs them their votes. */
+export const witnessFull: FaultAction = withWitness((scene) => {
+  strikeInChange(scene);
+  sendAway(scene, scene.prng.range(PATIENCE_MS / 4, PATIENCE_MS));
+});
+
+/** The leader goes as those come back who lack what the witness has: that may be struck in turn. */
+export const witnessLeads: FaultAction = withWitness((scene) => {
+  const { prng, witness, leader } = scene;
+  const bringBack = sendAway(scene, PATIENCE_MS);
+  afterAppends(scene, () => {
+    crashFor(scene, leader, { kind: "power_loss", downMs: prng.range(1_000, PATIENCE_MS) });
+    bringBack();
+    if (prng.chance(0.4)) return;
+    when(scene, (node) => node === witness && node.watch.leadingTerm > 0, () => {
+      strike(scene, witness);
+    });
+  });
+});
+
+/** So many servers that the others need the witness; the leader is none of them. */
+export function drawMissed({ servers, leader }: SimulatedCluster, prng: Prng): SimulatedNode[] {
+  return prng.shuffle(servers.filter((node) => node !== leader)).slice(0, servers.length / 2);
+}
+
+function withWitness(action: (scene: WitnessScene) => void): FaultAction {
+  return (scene) => {
+    const { witness, leader } = scene.cluster;
+    if (witness === null || leader === null || leader === witness) return;
+    action({ ...scene, witness, leader });
+  };
+}
+
+/** Has servers away for so long, or until what is returned is called. */
+function sendAway(scene: WitnessScene, awayMs: number): () => void {
+  const { cluster, prng } = scene;
+  const mends: (() => void)[] = [];
+  for (const node of drawMissed(cluster, prng)) {
+    if (prng.chance(0.3)) isolate({ ...scene, mend: (action) => mends.push(action) }, node);
+    else {
+      crashFor(scene, node, { kind: prng.pick(["kill", "power_loss"] as const), downMs: awayMs });
+      mends.push(() => cluster.startAfter(node, 0));
+    }
+  }
+  const bringBack = (): void => mends.splice(0).forEach((action) => action());
+  scene.after(awayMs, bringBack);
+  return bringBack;
+}
+
+function afterAppends(scene: WitnessScene, action: () => void): void {
+  let left = scene.prng.range(0, 3);
+  when(scene, (node) => node === scene.witness && left-- === 0, action);
+}
+
+function strikeInChange(scene: WitnessScene): void {
+  const { cluster, prng, witness, leader } = scene;
+  let { configurationIndex: seenIndex } = leader.watch;
+  let left = prng.range(0, 3);
+  const isChange = (node: SimulatedNode): boolean => {
+    if (node.watch.configurationIndex <= seenIndex) return false;
+    seenIndex = node.watch.configurationIndex;
+    return left-- === 0;
+  };
+  when(scene, isChange, () => {
+    scene.note(`the members change at entry ${seenIndex}`);
+    strike(scene, prng.pick([witness, cluster.leader ?? leader]));
+  });
+}
+
+/** Acts a moment after the first append or change of role of which `isMoment` says so. */
+function when(
+  scene: WitnessScene,
+  isMoment: (node: SimulatedNode) => boolean,
+  action: () => void,
+): void {
+  const { taps } = scene.cluster;
+  const look = (node: SimulatedNode): void => {
+    if (!isMoment(node)) return;
+    taps.delete(tap);
+    scene.after(drawMomentMs(scene.prng), action);
+  };
+  const tap: ClusterTap = { appended: look, roleChanged: look };
+  taps.add(tap);
+  scene.after(PATIENCE_MS, () => taps.delete(tap));
+}
