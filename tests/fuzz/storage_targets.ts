@@ -36,6 +36,7 @@ import {
   kvCommands,
   laterConfiguration,
   records,
+  witnessConfiguration,
 } from "../wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
 
@@ -207,7 +208,8 @@ export const storageTargets: readonly Target[] = [
   },
   {
     name: "configuration-entry",
-    samples: () => [configuration, laterConfiguration].map(encodeConfiguration),
+    samples: () =>
+      [configuration, laterConfiguration, witnessConfiguration].map(encodeConfiguration),
     read: decodeConfiguration,
     write: encodeConfiguration,
     refusals: [ProtocolError],

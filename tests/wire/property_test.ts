@@ -136,6 +136,7 @@ const statusMember: fc.Arbitrary<StatusMember> = record({
 const memberAction = fc.constantFrom(
   "add" as const,
   "addLearner" as const,
+  "addWitness" as const,
   "promote" as const,
   "demote" as const,
   "remove" as const,

@@ -37,6 +37,7 @@ import {
   laterConfiguration,
   peerMessages,
   records,
+  witnessConfiguration,
 } from "./wire_samples.ts";
 
 /** The same message with a word of nothing behind it: no hand-placed reader knows that layout. */
@@ -243,6 +244,41 @@ test("stored state decodes to what was encoded", () => {
   assert.deepEqual(storage.decodeConfiguration(bytes), configuration);
   const later = storage.encodeConfiguration(laterConfiguration);
   assert.deepEqual(storage.decodeConfiguration(later), laterConfiguration);
+});
+
+test("what is stored of a witness decodes to what was encoded, and it must be a member", () => {
+  const bytes = storage.encodeConfiguration(witnessConfiguration);
+  assert.deepEqual(storage.decodeConfiguration(bytes), witnessConfiguration);
+  const stranger = storage.encodeConfiguration({ ...witnessConfiguration, witness: 9 });
+  assert.throws(() => storage.decodeConfiguration(stranger), /witness 9: want the id of a member/);
+  const tooEarly = { ...witnessConfiguration, format: 6 };
+  assert.throws(() => storage.encodeConfiguration(tooEarly), AssertionError);
+  const own = { ...identity, isWitness: true } as const;
+  assert.deepEqual(storage.decodeIdentity(storage.encodeIdentity(own)), own);
+  const base = {
+    formatVersion: 1,
+    clusterId: identity.clusterId,
+    snapshotId: identity.instanceId,
+    lastIncludedIndex: 7,
+    lastIncludedTerm: 2,
+    logTimeMs: 9,
+    configurationIndex: 1,
+    configuration: witnessConfiguration,
+    isBase: true,
+  } as const;
+  assert.deepEqual(storage.decodeSnapshotHeader(storage.encodeSnapshotHeader(base)), base);
+});
+
+test("what is asked and said of a witness decodes to what was encoded", () => {
+  const change = clientMessages.find((message) => message.type === "changeMembership")!;
+  const status = clientMessages.find((message) => message.type === "statusAnswer")!;
+  const witness = { id: 3, storedBytes: 2 ** 33, storeBytesMax: 2 ** 34, storingMs: 5 };
+  const messages = [
+    { ...change, isWitness: true },
+    { ...status, witness: { ...witness, isCalled: true, isFull: false } },
+    { ...status, witness: { ...witness, isCalled: false, isFull: true } },
+  ];
+  for (const one of messages) assert.deepEqual(decodeClientMessage(encodeClient(one)), one);
 });
 
 test("stored state that is cut, long or out of order is a ProtocolError", () => {

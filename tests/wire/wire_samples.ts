@@ -574,6 +574,9 @@ export const laterConfiguration: Configuration = {
   format: 2,
 };
 
+/** What the format of the witness adds. */
+export const witnessConfiguration: Configuration = { ...configuration, witness: 4, format: 7 };
+
 /** An identity before birth. */
 export const identity: Identity = {
   formatVersion: 1,
