@@ -281,6 +281,27 @@ describe("QuorumRule", () => {
     assert.throws(() => rule.onCommit(commitOf(3, 2, three)), /entry 3, which is not durable/);
   });
 
+  it("finds a quorum whose server does not reach the base of its witness", () => {
+    const pair = { ...three, configuration: { ...three.configuration, witness: 3 } };
+    const rule = ruleOf({ 1: [1, 2, 2, 2], 2: [1, 2] });
+    const witness = rule.copyOf(3, "instance 3");
+    const beginAt = (index: number): void => {
+      witness.found(
+        index,
+        index,
+        [3, 4].slice(index - 2).map((at) => ({ index: at, term: 2, payloadHash: "" })),
+      );
+      witness.base = { index, term: 2 };
+    };
+    beginAt(2);
+    rule.onCommit(commitOf(4, 2, pair));
+    beginAt(3);
+    assert.throws(() => rule.checkNothingLost(), /Nothing lost: nodes 2, 3 .* entry 3 of term 2/);
+    // What its base covers, it does not hold.
+    beginAt(4);
+    assert.throws(() => rule.checkNothingLost(), /Nothing lost: nodes 2, 3 .* entry 4 of term 2/);
+  });
+
   it("wants both majorities for a joint configuration, and for it itself", () => {
     const rule = ruleOf({ 1: [1, 2, 2], 2: [1, 2, 2], 3: [1], 4: [1] });
     const joint = configurationAt(2, members(1, 2), members(1, 2, 3, 4));
