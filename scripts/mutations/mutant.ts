@@ -59,9 +59,9 @@ export async function runMutant(
 
 /** The words of run_seeds.ts. */
 function wordsOf(mutation: Mutation | null, run: MutantRun): string[] {
-  const { simulator = "clusters", kinds = [], cores = {} } = mutation ?? {};
+  const { simulator = "clusters", kinds = [], cores = {}, witness = false } = mutation ?? {};
   const words: Record<Simulator, () => readonly unknown[]> = {
-    clusters: () => [run.seconds, ...kinds],
+    clusters: () => [run.seconds, witness, ...kinds],
     releases: () => kinds,
     cores: () => [JSON.stringify(cores)],
     decoders: () => [run.inputs],

@@ -26,6 +26,8 @@ export interface Mutation {
   readonly kinds?: readonly FaultKind[];
   /** Which simulator it is tried under; that of whole clusters unless given. */
   readonly simulator?: Simulator;
+  /** Whether whole clusters have a witness; none has unless given. */
+  readonly witness?: boolean;
   /** What bare cores are tried with; what the seeds draw unless given. */
   readonly cores?: CorePlanOverrides;
   /** A text that the file holds exactly once. */

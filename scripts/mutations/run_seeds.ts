@@ -2,7 +2,7 @@
  * The program that a mutant is tried with: it runs seeds of the simulator that lies beside this
  * file's copy, and prints a JSON object a seed.
  *
- *     bun run_seeds.ts clusters FIRST COUNT SECONDS [KIND…]
+ *     bun run_seeds.ts clusters FIRST COUNT SECONDS HAS_WITNESS [KIND…]
  *     bun run_seeds.ts releases FIRST COUNT [KIND…]
  *     bun run_seeds.ts cores FIRST COUNT [JSON]
  *     bun run_seeds.ts decoders FIRST COUNT INPUTS
@@ -31,11 +31,11 @@ const [simulator, first, count, ...rest] = process.argv.slice(2);
 const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = {
   clusters: async () => {
     const drain = await detectMicrotaskDrain();
-    const [seconds, ...kinds] = rest;
+    const [seconds, hasWitness, ...kinds] = rest;
     const only = kinds.length === 0 ? {} : { kinds: kinds as FaultKind[] };
     const durationMs = Number(seconds) * 1000;
     return async (seed) => {
-      await simulate({ seed, durationMs, ...only }, { drain });
+      await simulate({ seed, durationMs, witness: hasWitness === "true", ...only }, { drain });
     };
   },
   releases: () => {

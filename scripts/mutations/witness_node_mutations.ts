@@ -1,0 +1,54 @@
+/**
+ * Wrong changes to the witness that whole nodes show, with their storage and their clocks.
+ *
+ * @module
+ */
+import type { Mutation } from "./mutation.ts";
+
+const mutations: readonly Mutation[] = [
+  {
+    name: "base_without_log_time",
+    fault: "a base has no log time, from which a witness that leads would go on",
+    file: "src/driver/snapshots/base_sender.ts",
+    find: "logTimeMs: logTime.lastEntryMs",
+    replace: "logTimeMs: 0",
+  },
+  {
+    name: "base_stored_before_judged",
+    fault: "a witness stores a base for an entry that it holds, and begins there after a restart",
+    file: "src/consensus/install_snapshot.ts",
+    kinds: ["witness_rest"],
+    find: "  if (!holds(state, request)) {",
+    replace:
+      "  const isNew = state.isWitness && request.lastIncludedIndex > state.log.baseIndex;\n" +
+      "  if (isNew || !holds(state, request)) {",
+  },
+  {
+    name: "witness_left_at_rest",
+    fault: "a leader never calls a witness that rests",
+    file: "src/consensus/witness_replication.ts",
+    find: "  duty.isCalled = true;\n",
+    replace: "",
+  },
+  {
+    name: "witness_applies",
+    fault: "a witness applies what is committed",
+    file: "src/driver/driver_loop.ts",
+    find: "if (this.witness === null) applyLoop.advance(",
+    replace: "applyLoop.advance(",
+  },
+  {
+    name: "witness_counts_before_sync",
+    fault: "a witness that is called counts for entries before they are on its disk",
+    file: "src/driver/log_writer.ts",
+    find: "    const synced = observer?.syncing?.();\n",
+    replace: "    const synced = observer?.syncing?.();\n" +
+      '    if (this.#written.witness) this.#driver.push({ type: "durable", sequence });\n',
+  },
+];
+
+/** They are tried in whole clusters that have a witness. */
+export const witnessNodeMutations: readonly Mutation[] = mutations.map((mutation) => ({
+  ...mutation,
+  witness: true,
+}));
