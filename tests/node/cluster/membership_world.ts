@@ -36,6 +36,7 @@ export interface MemberStart {
   readonly leaseReads?: boolean;
   /** 1 for a node that speaks and reads as 0.1.0 does. */
   readonly formatMax?: number;
+  readonly witness?: boolean;
   readonly holdFormat?: boolean;
   readonly holdVersion?: boolean;
   readonly version?: string;
