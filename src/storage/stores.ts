@@ -75,7 +75,7 @@ export async function discardStaleLog(log: Log, snapshot: SnapshotMeta): Promise
   if (log.firstIndex === lastIncludedIndex + 1) return false;
   const term = log.lastIndex < lastIncludedIndex ? null : termAt(log, lastIncludedIndex);
   if (term === lastIncludedTerm) return false;
-  await restartLog(log, lastIncludedIndex);
+  await restartLogBehind(log, snapshot);
   return true;
 }
 

@@ -298,7 +298,13 @@ export class SegmentedLog implements Log {
     this.#lastIndex = lastIndex;
     this.#writtenIndex = lastIndex;
     this.#durableIndex = lastIndex;
-    return this.#enqueue(() => this.#restart(firstIndexKept));
+    if (!this.#isOftenEmptied) return this.#enqueue(() => this.#restart(firstIndexKept));
+    // Its own entries may have filled the disk, and nothing else removes them: the room for the
+    // new segment comes from the old ones. What waited for room is gone, or tries again.
+    this.#isWaitingForRoom = false;
+    return this.#enqueue(() =>
+      this.#cutPrefix(firstIndexKept).then(() => this.#restart(firstIndexKept))
+    );
   }
 
   /** Reads records of a range. */
