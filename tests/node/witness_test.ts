@@ -127,7 +127,7 @@ describe("two servers and a witness", () => {
     assert.deepEqual([world.cluster.leader, statusOf(leader).term], [leader, term]);
   });
 
-  it("give a server that comes back the rest from the witness, which has started anew", async () => {
+  it("give a server that comes back the rest from a witness that has started anew", async () => {
     const { world, leader, other } = await WitnessWorld.settled();
     world.end(other);
     const index = await world.write(30);
