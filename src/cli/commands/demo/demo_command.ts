@@ -12,6 +12,7 @@ import {
   text,
   toggle,
 } from "../../../config/settings.ts";
+import { UsageError } from "../../../config/usage_error.ts";
 import { counted } from "../../../counted.ts";
 import type { HostProcess, SignalName } from "../../../runtime/process.ts";
 import type { Address } from "../../../types.ts";
@@ -40,6 +41,7 @@ const demoSettings = settings({
     max: NODES_MAX,
     defaultText: "3",
   }),
+  witness: toggle({ summary: "The last of the nodes is a witness: a vote without the data" }),
   port: optional(integer({
     placeholder: "P",
     summary: "The port of the first node; the others follow in steps of 10 (default 7238, or " +
@@ -69,6 +71,15 @@ async function linesOf(host: HostProcess, script: string): Promise<Lines> {
   return readLines(standardInputOf(host, ["name a file: raft demo --script FILE"]));
 }
 
+/** Refuses a witness that would have no vote, and so nothing to show. */
+function checkWitness({ witness, nodes }: DemoOptions): void {
+  if (!witness || nodes % 2 === 1) return;
+  throw new UsageError(
+    `Cannot show a witness among ${nodes} nodes as it has no vote beside ${nodes - 1} servers: ` +
+      `want --nodes ${nodes - 1} or ${nodes + 1}`,
+  );
+}
+
 /** The failure of the demo, with what the nodes said last. */
 async function explain(error: unknown, cluster: LocalCluster): Promise<unknown> {
   if (error instanceof CommandFailure) return error;
@@ -96,7 +107,7 @@ type Undo = (() => Promise<void> | void)[];
 async function prepare(context: CommandContext, options: DemoOptions, undo: Undo): Promise<Stage> {
   const { host, globals } = context;
   const { files } = host;
-  const { nodes, port, keep, tls } = options;
+  const { nodes, port, keep, tls, witness: hasWitness } = options;
   const runtime = await context.runtime();
   const addresses = await findFreeAddresses(runtime, nodes + 1, port);
   const spareAddress = addresses.pop()!;
@@ -109,7 +120,7 @@ async function prepare(context: CommandContext, options: DemoOptions, undo: Undo
   const isSecured = tls || tlsFilesOf(globals) !== undefined;
   const certificates = isSecured ? `${directory}/tls` : undefined;
   const onStart = (pids: readonly number[]): void => guard.watch(pids);
-  const place = { host, runtime, directory, addresses, certificates, onStart };
+  const place = { host, runtime, directory, addresses, hasWitness, certificates, onStart };
   const cluster = new LocalCluster(place);
   // Where this process ends at once, it kills the nodes first, and then removes what they wrote.
   undo.push(host.onExit(remove), () => cluster.stop());
@@ -151,7 +162,10 @@ async function play(
     throw new Error(`node ${id} ended by itself`);
   });
   for (const promise of [stopped, died]) promise.catch(() => {});
-  context.show(`${counted(nodes.length, "node")} of this same program on this machine:\n`);
+  const cast = cluster.witness === null
+    ? counted(nodes.length, "node")
+    : `${counted(nodes.length - 1, "server")} and a witness`;
+  context.show(`${cast} of this same program on this machine:\n`);
   const stage = { nodes: cluster, cluster: client, spareAddress };
   const over = new AbortController();
   undo.push(() => over.abort());
@@ -160,6 +174,7 @@ async function play(
   const document = {
     ok: true,
     nodes: nodes.map(({ id, address }) => ({ id, address, pid: cluster.pidOf(id) })),
+    ...(cluster.witness === null ? {} : { witness: cluster.witness.id }),
     steps: steps.map((step) => ({ ...step })),
     ...(page === null ? {} : { page: page.link }),
   };
@@ -187,7 +202,8 @@ export const demo = declareCommand({
     "first and last, shows all of it live.\n\nThen the cluster is yours until Ctrl-C: the prompt " +
     "takes the commands of raft shell, and kill, restart, pause, resume and isolate, each with " +
     "ids or the word leader, heal, story, and link, which says the link again. So does a script. " +
-    "Everything is removed at the end.",
+    "Everything is removed at the end.\n\nWith --witness the last node has a vote and no data. " +
+    "It stores what is written while a server is away, and the word witness names it.",
   examples: {
     "raft demo": "then, at its prompt: kill leader",
     "raft demo --headless": "the same, then exit: with 0 if no step failed",
@@ -195,6 +211,7 @@ export const demo = declareCommand({
     "raft demo --script -": "the same for commands that another program writes, one by one",
     "raft demo --port 17238": "beside a cluster that runs on the usual ports",
     "raft demo --tls": "the same, encrypted",
+    "raft demo --witness": "two servers and a witness; with --nodes 5 four and a witness",
     "raft demo --nodes 5 --keep ./demo": "five nodes; data and logs are kept",
   },
   isForShell: false,
@@ -203,6 +220,7 @@ export const demo = declareCommand({
   async run(context, { options }) {
     const { host } = context;
     const { script, headless } = options;
+    checkWitness(options);
     const lines = script === undefined ? null : await linesOf(host, script);
     let stop: (signal: SignalName) => void = () => {};
     const signaled = new Promise<SignalName>((resolve) => stop = resolve);

@@ -6,6 +6,7 @@
  */
 import { settings, texts } from "../../../config/settings.ts";
 import { UsageError } from "../../../config/usage_error.ts";
+import { wordFor } from "../../../counted.ts";
 import type { ClusterPages } from "../../../pages/cluster_pages.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import type { Address, NodeId } from "../../../types.ts";
@@ -33,6 +34,9 @@ const STORY_PAUSE_MS = 2_000;
 /** The word for whoever leads. */
 const LEADER = "leader";
 
+/** The word for the witness, where there is one. */
+const WITNESS = "witness";
+
 /** What the commands work with. */
 export interface DemoStage {
   readonly nodes: LocalCluster;
@@ -51,26 +55,46 @@ function subject(ids: readonly NodeId[], [one, many]: readonly [string, string])
     : `nodes ${listIds(ids, "and")} ${many}`;
 }
 
+/** The words that name a node, beside its id. */
+function namesOf({ witness }: LocalCluster): string[] {
+  return witness === null ? [LEADER] : [LEADER, WITNESS];
+}
+
 /** The nodes that words name, each once. */
 async function named(words: readonly string[], { nodes, cluster }: DemoStage): Promise<NodeId[]> {
   const ids = new Set<NodeId>();
-  const known = [...nodes.nodes.map(({ id }) => String(id)), LEADER];
+  const known = [...nodes.nodes.map(({ id }) => String(id)), ...namesOf(nodes)];
   for (const word of words) {
     if (!known.includes(word)) {
       throw new UsageError(`There is no node "${word}": want ${known.join(", ")}`);
     }
-    ids.add(word === LEADER ? (await cluster.leader({ timeoutMs: 5_000 })).id : Number(word));
+    if (word === LEADER) ids.add((await cluster.leader({ timeoutMs: 5_000 })).id);
+    else ids.add(word === WITNESS ? nodes.witness!.id : Number(word));
   }
   return [...ids].sort((a, b) => a - b);
 }
 
 /** What people should know of the cluster as it is now. */
-function consequences({ nodes }: DemoStage): string[] {
-  const all = nodes.nodes.length;
-  const together = nodes.largestSide();
-  return 2 * together > all
-    ? []
-    : [`no majority is left (${together} of ${all}): writes wait until more nodes work together`];
+export function consequences(
+  nodes: Pick<LocalCluster, "nodes" | "witness" | "largestSide">,
+): string[] {
+  const servers = nodes.nodes.map(({ id }) => id).filter((id) => id !== nodes.witness?.id);
+  // Beside an odd number of servers it has no vote.
+  const witness = servers.length % 2 === 0 ? nodes.witness?.id : undefined;
+  const voters = witness === undefined ? servers : [...servers, witness];
+  const side = nodes.largestSide();
+  const away = voters.filter((id) => !side.includes(id));
+  const [together, all] = [voters.length - away.length, voters.length];
+  if (2 * together <= all) {
+    return [
+      `no majority is left (${together} of ${all}): writes wait until more nodes work together`,
+    ];
+  }
+  if (witness === undefined || away.length === 0) return [];
+  const isNeeded = !away.includes(witness) && 2 * (together - 1) <= all;
+  if (!isNeeded) return ["the servers are a majority without the witness: writes go on"];
+  const whom = `${wordFor(away.length, "node")} ${listIds(away, "and")}`;
+  return [`the witness is called: writes go on, and it stores them for ${whom}`];
 }
 
 /** Refuses what needs a process where there is none. */
@@ -210,19 +234,21 @@ export function standingFaults(nodes: LocalCluster): string[] {
 /** The command that does it to the nodes that are named. */
 function faultCommand(declaration: FaultDeclaration, stage: DemoStage): Command {
   const { name, summary, description, examples, outcome, state, act } = declaration;
-  const choices = [...stage.nodes.nodes.map(({ id }) => String(id)), LEADER];
+  const names = namesOf(stage.nodes);
+  const choices = [...stage.nodes.nodes.map(({ id }) => String(id)), ...names];
   return declareCommand({
     name,
     summary,
     description,
     examples,
     arguments: settings({
-      nodes: texts({ placeholder: "NODE", summary: `Its id, or ${LEADER}`, choices }),
+      nodes: texts({ placeholder: "NODE", summary: `Its id, or ${names.join(" or ")}`, choices }),
     }),
     async run(_context: CommandContext, { arguments: { nodes } }): Promise<CommandResult> {
       const ids = await named(nodes, stage);
       await act(ids, stage);
-      return { document: { nodes: ids, state }, text: outcome(ids), notes: consequences(stage) };
+      const notes = consequences(stage.nodes);
+      return { document: { nodes: ids, state }, text: outcome(ids), notes };
     },
   });
 }
@@ -238,7 +264,11 @@ function healCommand(stage: DemoStage): Command {
       const text = healed.length === 0
         ? "no node was cut off"
         : `${subject(healed, ["reaches", "reach"])} the others again`;
-      return Promise.resolve({ document: { nodes: healed }, text, notes: consequences(stage) });
+      return Promise.resolve({
+        document: { nodes: healed },
+        text,
+        notes: consequences(stage.nodes),
+      });
     },
   });
 }

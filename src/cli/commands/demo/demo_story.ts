@@ -1,20 +1,23 @@
 /**
  * The story of a demo, step by step: start, elect, write, read through every node, kill the leader,
  * nothing lost, come back, hand leadership over, take a node in and let it go. Every line says what
- * was seen, not what should have been.
+ * was seen, not what should have been. A witness adds three steps: it has its vote, it stands in
+ * for the dead leader, and it rests again.
  *
  * @module
  */
 import { splitAddress } from "../../../address.ts";
 import type { Leader } from "../../../client/operations/leader_operation.ts";
+import { formatSize } from "../../../config/units.ts";
 import { RaftError } from "../../../errors.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import type { Address, NodeId } from "../../../types.ts";
+import type { WitnessStatus } from "../../../wire/messages/node_status.ts";
 import type { Cluster } from "../../cluster/cluster.ts";
 import type { CommandContext } from "../../command.ts";
 import { pause } from "../../output/repeated_view.ts";
 import { type Style, wrapText } from "../../output/style.ts";
-import type { LocalCluster } from "./local_cluster.ts";
+import type { LocalCluster, LocalNode } from "./local_cluster.ts";
 
 /** A step that is over. */
 export interface DemoStep {
@@ -69,15 +72,19 @@ export class DemoStory {
   /** Tells the story; rejects at the first step that does not show what it should. */
   async tell(): Promise<readonly DemoStep[]> {
     const { nodes } = this.#options;
+    const { witness } = nodes;
     await this.#step("start", () => this.#start());
     await this.#step("elect", () => this.#elect());
+    if (witness !== null) await this.#step("witness", () => this.#meet(witness));
     await this.#step("write", () => this.#write());
     await this.#step("read", () => this.#readThroughAll());
     await this.#step("crash", () => this.#crash());
     const dead = this.#leader;
     await this.#step("fail over", () => this.#failOver(dead));
+    if (witness !== null) await this.#step("stand in", () => this.#standIn(witness, dead.id));
     await this.#step("nothing lost", () => this.#countKeys());
     await this.#step("restart", () => this.#restart(dead.id));
+    if (witness !== null) await this.#step("rest", () => this.#rest(witness));
     await this.#step("hand over", () => this.#handOver(dead.id));
     await this.#step("grow", () => this.#grow());
     await this.#step("read", () => this.#readThroughAll());
@@ -125,6 +132,59 @@ export class DemoStory {
     return `node ${id} leads in term ${term}`;
   }
 
+  /** Until it has its vote, one of two servers must not die. */
+  async #meet(witness: LocalNode): Promise<string> {
+    await this.#voters(witness, { hasVote: true });
+    await this.#atRest(witness);
+    return `node ${witness.id} has a vote and no data; it is at rest`;
+  }
+
+  /** Of four servers three are a majority still: it is called for the election alone. */
+  async #standIn(witness: LocalNode, dead: NodeId): Promise<string> {
+    const { nodes } = this.#options;
+    const left = nodes.nodes.length - 2;
+    if (2 * left > nodes.nodes.length) {
+      await this.#atRest(witness);
+      return `the witness is at rest: the ${left} servers that are left are a majority without it`;
+    }
+    const { storedBytes } = await this.#eventually(() => this.#ask(witness));
+    if (storedBytes === 0) throw new DemoError("The witness stores nothing, want the last write");
+    return `the witness is called, and stores ${formatSize(storedBytes)} for node ${dead}`;
+  }
+
+  async #rest(witness: LocalNode): Promise<string> {
+    await this.#atRest(witness);
+    return "the servers have everything: the witness is at rest, and stores nothing";
+  }
+
+  /** Waits until the witness has let go of what it stored. */
+  #atRest(witness: LocalNode): Promise<void> {
+    return this.#eventually(async () => {
+      const { isCalled, storedBytes } = await this.#ask(witness);
+      if (isCalled) throw new DemoError(`The witness stores ${storedBytes} bytes, want none`);
+    });
+  }
+
+  /** What the witness says of itself. */
+  async #ask({ id, address: endpoint }: LocalNode): Promise<WitnessStatus> {
+    const { cluster } = this.#options;
+    const { witness } = await cluster.status({ endpoint, timeoutMs: READ_TIMEOUT_MS });
+    if (witness?.id !== id) throw new DemoError(`Node ${id} is no witness yet`);
+    return witness;
+  }
+
+  /** Waits until a member has a vote, or has none; returns how many have one. */
+  #voters({ id }: LocalNode, { hasVote }: { readonly hasVote: boolean }): Promise<number> {
+    const { cluster } = this.#options;
+    return this.#eventually(async () => {
+      const { members, isJoint } = await cluster.members({ timeoutMs: READ_TIMEOUT_MS });
+      if (isJoint || members.find((member) => member.id === id)?.voter !== hasVote) {
+        throw new DemoError(`Node ${id} has ${hasVote ? "no vote yet" : "a vote still"}`);
+      }
+      return members.filter(({ voter }) => voter).length;
+    });
+  }
+
   async #write(): Promise<string> {
     const { keyValue } = this.#options.cluster;
     const { revision } = await keyValue.put("greeting", GREETING, { timeoutMs: STEP_TIMEOUT_MS });
@@ -140,7 +200,7 @@ export class DemoStory {
     const { nodes, cluster } = this.#options;
     const servers: NodeId[] = [];
     for (const { id, address } of nodes.nodes) {
-      if (nodes.pidOf(id) === null) continue;
+      if (nodes.pidOf(id) === null || id === nodes.witness?.id) continue;
       const read = await this.#eventually(() =>
         cluster.keyValue.get("greeting", { endpoint: address, timeoutMs: READ_TIMEOUT_MS })
       );
@@ -218,16 +278,14 @@ export class DemoStory {
 
   /** One more node, while the others run. */
   async #grow(): Promise<string> {
-    const { nodes, cluster, spareAddress } = this.#options;
-    const { id } = nodes.add(spareAddress);
-    nodes.start(id);
-    const voters = await this.#eventually(async () => {
-      const { members, isJoint } = await cluster.members({ timeoutMs: READ_TIMEOUT_MS });
-      const isVoter = members.some((member) => member.id === id && member.voter);
-      if (!isVoter || isJoint) throw new DemoError(`Node ${id} has no vote yet`);
-      return members.filter(({ voter }) => voter).length;
-    });
-    return `node ${id} has joined and caught up: ${voters} voters`;
+    const { nodes, spareAddress } = this.#options;
+    const node = nodes.add(spareAddress);
+    nodes.start(node.id);
+    const voters = await this.#voters(node, { hasVote: true });
+    const joined = `node ${node.id} has joined and caught up: ${voters} voters`;
+    if (nodes.witness === null) return joined;
+    await this.#voters(nodes.witness, { hasVote: false });
+    return `${joined}, all servers; the witness has no vote while they are odd`;
   }
 
   /** The newest node goes again. */
@@ -239,7 +297,10 @@ export class DemoStory {
     await this.#eventually(() => cluster.changeMembership(changes, { timeoutMs: STEP_TIMEOUT_MS }));
     const { members } = await cluster.members({ timeoutMs: STEP_TIMEOUT_MS });
     await ended;
-    return `node ${id} was removed, and has stopped: ${members.length} voters`;
+    const removed = `node ${id} was removed, and has stopped`;
+    if (nodes.witness === null) return `${removed}: ${members.length} voters`;
+    const voters = await this.#voters(nodes.witness, { hasVote: true });
+    return `${removed}: ${voters} voters, as the witness has its vote again`;
   }
 
   /** Tries until it works: a node that has just started needs a moment to know its leader. */

@@ -88,11 +88,15 @@ export async function openPrompt(
   options: DemoVisitOptions,
   ended: Promise<unknown>,
 ): Promise<void> {
-  const { context: { style } } = options;
+  const { context: { style }, nodes } = options;
   const { runInteractive } = await import("../shell/run_interactive.ts");
   const examples = [
     ["story", "once more, slowly: watch it on the page"],
     ["kill leader", "another one takes over"],
+    ...nodes.witness === null ? [] : [
+      ["status", "what the witness stores, and for whom"],
+      ["kill witness", "the servers need it only when one of them is away"],
+    ] as const,
     ["isolate 2", "it is cut off from the others, until: heal"],
     ["put color green", "and whatever else raft can do"],
     ["link", "says where the page is"],

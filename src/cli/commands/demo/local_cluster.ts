@@ -46,6 +46,8 @@ export interface LocalClusterOptions {
   readonly directory: string;
   /** Where the nodes are that found the cluster. */
   readonly addresses: readonly Address[];
+  /** Whether the last of them is a witness, which joins the others; none is unless given. */
+  readonly hasWitness?: boolean;
   /** Where the certificates of the nodes are; they speak plainly unless given. */
   readonly certificates?: string | undefined;
   /** Called with the process of each node whenever one has started. */
@@ -80,11 +82,15 @@ export class LocalCluster {
   /** Creates a cluster of which no node runs. */
   constructor(options: LocalClusterOptions) {
     this.#options = options;
-    const peers = options.addresses.map((address, position) => `${position + 1}=${address}`);
-    const formation = ["--peers", peers.join(",")];
-    this.#nodes = options.addresses.map((address, position) =>
-      this.#describe(position + 1, { address, formation })
-    );
+    const { addresses, hasWitness = false } = options;
+    const servers = hasWitness ? addresses.slice(0, -1) : addresses;
+    const peers = servers.map((address, position) => `${position + 1}=${address}`);
+    this.#nodes = addresses.map((address, position) => {
+      const formation = position < servers.length
+        ? ["--peers", peers.join(",")]
+        : ["--witness", "--join", servers.join(",")];
+      return this.#describe(position + 1, { address, formation });
+    });
     this.endedByItself = new Promise((resolve) => this.#reportEnd = resolve);
     this.#releaseExit = options.host.onExit(() => this.killAll());
   }
@@ -92,6 +98,11 @@ export class LocalCluster {
   /** Those that belong to the cluster, by ascending id. */
   get nodes(): readonly LocalNode[] {
     return this.#nodes;
+  }
+
+  /** The witness; null where there is none, or none any more. */
+  get witness(): LocalNode | null {
+    return this.#nodes.find(({ formation }) => formation.includes("--witness")) ?? null;
   }
 
   /** Every address. */
@@ -104,11 +115,12 @@ export class LocalCluster {
     return this.#children.get(id)?.pid ?? null;
   }
 
-  /** How many nodes work and reach each other at most. */
-  largestSide(): number {
-    const sides = this.running().filter((id) => !this.#paused.has(id))
-      .map((id) => this.#sides.get(id) ?? 0);
-    return Math.max(0, ...sides.map((side) => sides.filter((one) => one === side).length));
+  /** The most nodes that work and reach each other. */
+  largestSide(): readonly NodeId[] {
+    const working = this.running().filter((id) => !this.#paused.has(id));
+    const sideOf = (id: NodeId): number => this.#sides.get(id) ?? 0;
+    const sides = working.map((id) => working.filter((other) => sideOf(other) === sideOf(id)));
+    return sides.sort((a, b) => b.length - a.length)[0] ?? [];
   }
 
   /** Starts a node; nothing is started any more once the cluster was stopped. */
