@@ -15,9 +15,14 @@ import type { RaftClient } from "../../client/raft_client.ts";
 import type { Clock, TimerHandle } from "../../runtime/runtime.ts";
 import type { Address, NodeId } from "../../types.ts";
 import { type LiveMember, liveStatusOf, type LiveView } from "../../wire/messages/live_view.ts";
-import type { NodeStatus, StatusMember } from "../../wire/messages/node_status.ts";
+import {
+  isOfWitness,
+  type NodeStatus,
+  type StatusMember,
+} from "../../wire/messages/node_status.ts";
 import { ChangeFeed } from "./change_feed.ts";
 import { EventFeed } from "./event_feed.ts";
+import { liveWitnessOf, notesBesideWitness } from "./live_witness.ts";
 
 /** How often each member is asked, in milliseconds. */
 const LOOK_MS = 250;
@@ -139,7 +144,7 @@ export class ClusterWatcher {
 
   /** Whether so much was written since the last look. */
   #isBusy(): boolean {
-    const lastIndex = this.#newest?.lastIndex ?? Infinity;
+    const lastIndex = this.#newestServer?.lastIndex ?? Infinity;
     const entries = lastIndex - this.#lastIndex;
     this.#lastIndex = lastIndex;
     return entries >= BUSY_ENTRIES_MIN;
@@ -243,9 +248,18 @@ export class ClusterWatcher {
 
   /** Of what nodes have said that with the newest configuration. */
   get #newest(): NodeStatus | null {
+    return this.#newestOf(() => true);
+  }
+
+  /** The same without a witness, whose log and program say nothing of those of the servers. */
+  get #newestServer(): NodeStatus | null {
+    return this.#newestOf((status) => !isOfWitness(status));
+  }
+
+  #newestOf(counts: (status: NodeStatus) => boolean): NodeStatus | null {
     let newest: NodeStatus | null = null;
     for (const { status } of this.#answerers.values()) {
-      if (status === null) continue;
+      if (status === null || !counts(status)) continue;
       const difference = status.configurationIndex - (newest?.configurationIndex ?? -1);
       if (difference > 0 || (difference === 0 && status.term > newest!.term)) newest = status;
     }
@@ -254,7 +268,7 @@ export class ClusterWatcher {
 
   /** Whether the nodes run the key-value store: the version names any other state machine. */
   get #hasStore(): boolean {
-    return this.#newest?.version.includes("+") === false;
+    return this.#newestServer?.version.includes("+") === false;
   }
 
   #draw(nowMs: number): LiveView {
@@ -268,6 +282,7 @@ export class ClusterWatcher {
     const statuses = [...told].sort((a, b) => a.nodeId - b.nodeId);
     const leader =
       statuses.filter(({ role }) => role === "leader").sort((a, b) => b.term - a.term)[0];
+    const { witness, alarms } = liveWitnessOf(statuses);
     return {
       look: this.#look,
       atMs: clock.wallMs(),
@@ -278,9 +293,10 @@ export class ClusterWatcher {
         ...this.#drawMember(member, nowMs),
         lag: leader === undefined ? null : lagOf(member.id, leader),
       })).sort((a, b) => a.id - b.id),
-      alarms: alarmMessages(statuses),
-      notes: statuses.flatMap(({ nodeId, notes }) =>
-        notes.map((note) => `node ${nodeId}: ${note}`)
+      ...(witness && { witness }),
+      alarms: [...alarmMessages(statuses), ...alarms],
+      notes: statuses.flatMap((status) =>
+        notesBesideWitness(status).map((note) => `node ${status.nodeId}: ${note}`)
       ),
       events: this.#events.events,
       changes: this.#hasStore ? this.#changes.changes : null,
@@ -311,9 +327,11 @@ export class ClusterWatcher {
 }
 
 /** How many entries a member is behind, as its leader knows it; null for one it does not lead. */
-function lagOf(id: NodeId, { nodeId, lastIndex, members }: NodeStatus): number | null {
+function lagOf(id: NodeId, { nodeId, lastIndex, members, witness }: NodeStatus): number | null {
   if (id === nodeId) return 0;
   const member = members.find((member) => member.id === id);
+  // A witness lacks nothing that it is not sent.
+  if (id === witness?.id && !(witness.isCalled && member?.reachable)) return null;
   // A new leader has not heard yet what the log of a silent member holds.
   if (member === undefined || (member.matchIndex === 0 && !member.reachable)) return null;
   return Math.max(0, lastIndex - member.matchIndex);

@@ -48,7 +48,10 @@ export interface LiveMember {
   readonly isVoter: boolean;
   /** Null where it does not answer now. */
   readonly status: LiveStatus | null;
-  /** How many entries it is behind, by the leader's own word; null where nobody knows. */
+  /**
+   * How many entries it is behind, by the leader's own word; null where nobody knows, and of a
+   * witness that is not meant to have them.
+   */
   readonly lag: number | null;
   /** Null from a node of an older version. */
   readonly activity: NodeActivity | null;
@@ -56,6 +59,19 @@ export interface LiveMember {
   readonly problem: string | null;
   /** Milliseconds since its last answer; null where there was none. */
   readonly ageMs: number | null;
+}
+
+/** The member that has a vote and no data. */
+export interface LiveWitness {
+  readonly id: NodeId;
+  /** Whether it stores entries, as the servers alone are no majority. */
+  readonly isCalled: boolean;
+  /** What it stores and for whom, or that it is at rest, in the words of `raft status`. */
+  readonly doing: string;
+  /** What is missing and what the next failure would cost, as `raft health` says it; or null. */
+  readonly risk: string | null;
+  /** Whether one server alone has what is written, until another one has caught up. */
+  readonly hasOneCopy: boolean;
 }
 
 /** Something that happened, as `raft events` tells it. */
@@ -91,6 +107,8 @@ export interface LiveView {
   /** Where the commands of the page are to be sent: the value of RAFT_ENDPOINTS. */
   readonly endpoints: readonly Address[];
   readonly members: readonly LiveMember[];
+  /** Left out where there is none. */
+  readonly witness?: LiveWitness;
   /** What somebody must act upon, for people. */
   readonly alarms: readonly string[];
   /** What a person should know, for people. */
