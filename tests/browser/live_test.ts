@@ -82,6 +82,26 @@ describeInBrowser("the live page", (test) => {
     await close();
   });
 
+  test("shows a witness as a small disc, and its log while it is called", async (browser) => {
+    const cluster = new PaperCluster({ leader: 1, entriesPerSecond: 0 });
+    cluster.witness();
+    const { page, close } = await look(browser, cluster);
+    const widthOf = async (name: string): Promise<number> =>
+      (await page.getByRole("button", { name }).locator(".body").boundingBox())!.width;
+    const share = await widthOf("Node 3: witness, at rest") / await widthOf("Node 2: follower");
+    assert.ok(share < 0.8, `the witness is ${share} of a server`);
+    const logs = page.getByRole("region", { name: "The logs" });
+    assert.equal(await logs.getByRole("rowheader").count(), 2);
+    cluster.silence([2]);
+    cluster.witness({ isCalled: true, doing: "stores 1KiB for node 2", risk: "node 2 is away" });
+    await logs.getByText("Node 3, the witness: stores 1KiB for node 2.").waitFor();
+    assert.equal(await logs.getByRole("row", { name: "Node 3" }).locator(".entry").count(), 3);
+    await page.getByRole("button", { name: "Node 3: witness, called" }).click();
+    await page.getByText("As the witness").waitFor();
+    assert.equal(await page.getByText(/raft (transfer|drain) 3/).count(), 0);
+    await close();
+  });
+
   test("tells who leads, and who does after a leader has died", async (browser) => {
     const cluster = new PaperCluster({ members: 3, leader: 2 });
     const { page, close } = await look(browser, cluster);

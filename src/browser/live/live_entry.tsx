@@ -79,7 +79,7 @@ function Cluster({ seen, isSilent, token, setToken }: ClusterProps): JSX.Element
               ? <p class="hint">Choose a node to see more of it.</p>
               : <NodeDetails view={view} id={selected} />}
           </Panel>
-          <Members members={view.members} command={commandFor("raft member ls")} />
+          <Members view={view} command={commandFor("raft member ls")} />
         </div>
         <div class="column">
           <LiveLogs {...{ view, picture, entriesPerBox }} />

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { LiveMember, LiveView } from "../../wire/messages/live_view.ts";
+import type { LiveMember, LiveView, LiveWitness } from "../../wire/messages/live_view.ts";
 import type { ShownMessage } from "../../wire/messages/node_activity.ts";
 import type { DrawnEntry, DrawnMessage, DrawnNode, Picture } from "../parts/picture.ts";
 import { leaderOf } from "./situation.ts";
@@ -43,7 +43,8 @@ export class LivePicture {
     ];
     const nodes = view.members.map((member) => {
       const known = this.#known.get(member.id) ?? { status: null, activity: null };
-      return drawNode(member, known, { entriesPerBox, leader: leaderOf(view) });
+      const node = drawNode(member, known, { entriesPerBox, leader: leaderOf(view) });
+      return member.id === view.witness?.id ? asWitness(node, view.witness, known) : node;
     });
     return { nowMs, nodes: nodes.sort((a, b) => a.id - b.id), messages: this.#messages };
   }
@@ -83,6 +84,16 @@ function sayMessage({ kind, entries, firstIndex, agrees }: ShownMessage): string
   if (kind === "vote" && agrees !== null) return agrees ? "gives its vote" : "refuses its vote";
   if (kind !== "entries") return kind;
   return entries === 1 ? `entry ${firstIndex}` : `${entries} entries from ${firstIndex} on`;
+}
+
+/** The log of a witness is what it stores: nothing up to its base. */
+function asWitness(node: DrawnNode, { isCalled }: LiveWitness, { status }: Known): DrawnNode {
+  const stores = status !== null && status.lastIndex >= status.firstIndex;
+  return {
+    ...node,
+    duty: !node.isVoter ? "no vote" : isCalled ? "called" : "at rest",
+    entries: stores ? node.entries.filter(({ index }) => index >= node.firstIndex) : [],
+  };
 }
 
 function drawNode(

@@ -4,17 +4,17 @@
  * @module
  */
 import type { JSX } from "preact";
-import type { LiveMember } from "../../wire/messages/live_view.ts";
+import type { LiveMember, LiveView, LiveWitness } from "../../wire/messages/live_view.ts";
 import { Panel } from "../parts/panel.tsx";
 import { countOf } from "./measures.ts";
 import "./members.css";
 
 interface MembersProps {
-  readonly members: readonly LiveMember[];
+  readonly view: LiveView;
   readonly command: string;
 }
 
-export function Members({ members, command }: MembersProps): JSX.Element {
+export function Members({ view: { members, witness }, command }: MembersProps): JSX.Element {
   return (
     <Panel title="Members" command={command} class="members">
       <table>
@@ -26,14 +26,29 @@ export function Members({ members, command }: MembersProps): JSX.Element {
             <th scope="col" class="more">Running</th>
           </tr>
         </thead>
-        <tbody>{members.map((member) => <Row key={member.id} member={member} />)}</tbody>
+        <tbody>
+          {members.map((member) => (
+            <Row
+              key={member.id}
+              member={member}
+              witness={member.id === witness?.id ? witness : null}
+            />
+          ))}
+        </tbody>
       </table>
     </Panel>
   );
 }
 
-function Row({ member }: { readonly member: LiveMember }): JSX.Element {
+interface RowProps {
+  readonly member: LiveMember;
+  /** Null of a server. */
+  readonly witness: LiveWitness | null;
+}
+
+function Row({ member, witness }: RowProps): JSX.Element {
   const { id, address, status, isVoter, lag, problem } = member;
+  const isIdle = witness?.isCalled === false;
   return (
     <tr class={status?.role ?? "silent"}>
       <th scope="row">
@@ -43,19 +58,19 @@ function Row({ member }: { readonly member: LiveMember }): JSX.Element {
       {status === null
         ? (
           <td colSpan={3}>
-            <b>silent</b>
+            <b>{witness === null ? "silent" : "witness, silent"}</b>
             <small>{problem}</small>
           </td>
         )
         : (
           <>
             <td>
-              <b>{status.role}</b>
+              <b>{witness === null ? status.role : "witness"}</b>
               <small>term {status.term}{isVoter ? "" : ", no vote"}</small>
             </td>
             <td>
-              {status.lastIndex.toLocaleString("en")}
-              <small>{sayLag(member, lag)}</small>
+              {isIdle ? "–" : status.lastIndex.toLocaleString("en")}
+              <small>{isIdle ? witness.doing : sayLag(member, lag)}</small>
             </td>
             <td class="more">
               {durationOf(status.uptimeMs)}

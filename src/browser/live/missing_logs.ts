@@ -31,10 +31,16 @@ const reasons: readonly Reason[] = [
   { holds: () => true, words: ["has no entries yet", "have no entries yet"] },
 ];
 
+/** What the log of the witness is for, or why it has none; null without a witness. */
+export function sayWitness({ witness }: LiveView): string | null {
+  return witness === undefined ? null : `Node ${witness.id}, the witness: ${witness.doing}.`;
+}
+
 /** A sentence for each reason why some logs are not in the picture. */
 export function sayMissing(view: LiveView, { nodes }: Pick<Picture, "nodes">): string[] {
   const empty = nodes.filter(({ entries }) => entries.length === 0).map(({ id }) => id);
-  const missing = view.members.filter(({ id }) => empty.includes(id));
+  // That of a witness is empty where all is well: see `sayWitness`.
+  const missing = view.members.filter(({ id }) => empty.includes(id) && id !== view.witness?.id);
   return reasons.flatMap((reason) => {
     const ids = missing.filter((member) => reasons.find(({ holds }) => holds(member)) === reason)
       .map(({ id }) => id);

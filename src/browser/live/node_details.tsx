@@ -22,7 +22,7 @@ export function NodeDetails({ view, id }: NodeDetailsProps): JSX.Element | null 
   const facts: [string, string][] = status === null ? [] : [
     ["Voted for", activity?.votedFor ? `node ${activity.votedFor}` : "nobody"],
     ["Connected to", status.reaches.length === 0 ? "nobody" : listOf(status.reaches)],
-    [
+    id === view.witness?.id ? ["As the witness", view.witness.doing] : [
       "Snapshot up to",
       status.snapshotIndex === 0 ? "none" : status.snapshotIndex.toLocaleString("en"),
     ],
@@ -53,9 +53,10 @@ export function NodeDetails({ view, id }: NodeDetailsProps): JSX.Element | null 
 /** What an operator does with a member that answers, and what for. */
 function commandsFor(
   { id, isVoter, status }: LiveMember,
-  { members }: LiveView,
+  { members, witness }: LiveView,
 ): [string, string][] {
-  if (status === null) return [];
+  // A witness cannot lead, and nobody gives or takes its vote.
+  if (status === null || id === witness?.id) return [];
   if (!isVoter) return [["Give it a vote", `raft member promote ${id}`]];
   if (members.filter((member) => member.isVoter).length === 1) return [];
   const drain: [string, string] = ["Make it dispensable, before you stop it", `raft drain ${id}`];

@@ -66,7 +66,8 @@ export function judge(view: LiveView, { nodes }: Pick<Picture, "nodes">): Situat
   const isLed = leader !== null && votes.together.includes(leader.id) &&
     votes.together.length >= votes.needed;
   const troubles = [
-    ...view.alarms.map(sayAlarm),
+    // That of the witness stands beneath the headline.
+    ...view.alarms.filter((alarm) => !isLed || alarm !== view.witness?.risk).map(sayAlarm),
     ...cutOff(view, votes),
     ...votes.silent.map((member) => silence(member, view, isLed)),
     ...lostMajority(view, votes),
@@ -147,25 +148,28 @@ export function leaderOf({ members }: Pick<LiveView, "members">): LiveMember | n
 
 type Judgement = Omit<Situation, "troubles">;
 
+const HANDING_OVER: Judgement = {
+  tone: "waiting",
+  headline: "The witness leads, and hands over",
+  meaning: "It brings a server up to date, which then leads. Writes wait, and nothing is lost.",
+};
+
 function led(
   leader: LiveMember,
-  { voters, needed, together, sides, silent }: Votes,
+  votes: Votes,
   { view, troubles }: { readonly view: LiveView; readonly troubles: readonly Trouble[] },
 ): Judgement {
+  const { witness } = view;
+  if (leader.id === witness?.id) return HANDING_OVER;
   const leads = `Node ${leader.id} leads`;
-  const spare = together.length - needed;
-  const count = together.length < voters.length
-    ? `${together.length} of ${voters.length} voters are together`
-    : voters.length === 2
-    ? "Both voters answer"
-    : `All ${voters.length} voters answer`;
-  const meaning = voters.length === 1
-    ? "It is the only voter: each write is on one disk."
-    : spare === 0
-    ? `${count}: the loss of one${
-      together.length < voters.length ? " more" : ""
-    } would stop all writes.`
-    : `${count}: the cluster would survive the loss of ${spare === 1 ? "one" : spare}.`;
+  const meaning = witness?.risk ? `${capital(witness.risk)}.` : sayMargin(votes);
+  if (witness?.hasOneCopy) {
+    return { tone: "alarm", headline: `${leads}, but there is only one copy`, meaning };
+  }
+  if (troubles.length === 0 && witness?.risk) {
+    const but = witness.isCalled ? "the witness stands in" : "not all is well";
+    return { tone: "warning", headline: `${leads}, but ${but}`, meaning };
+  }
   if (troubles.length === 0) {
     const headline = view.notes.length === 0 ? `${leads}, all is well` : leads;
     return { tone: "well", headline, meaning };
@@ -173,13 +177,36 @@ function led(
   if (view.alarms.length > 0) {
     return { tone: "alarm", headline: `${leads}, but something needs you`, meaning };
   }
+  const { sides, silent } = votes;
   const apart = sides.filter((side) => !side.includes(leader.id)).flat().sort((a, b) => a - b);
   const [who, what] = silent.length > 0
     ? [silent.map(({ id }) => id), ["does not answer", "do not answer"]]
     : [apart, ["is cut off", "are cut off"]];
-  const subject = who.length > NAMED_MAX ? `${who.length} nodes` : nodesOf(who);
+  const isWitness = who.length === 1 && who[0] === witness?.id;
+  const subject = isWitness
+    ? "the witness"
+    : who.length > NAMED_MAX
+    ? `${who.length} nodes`
+    : nodesOf(who);
   const but = `${subject} ${what[who.length === 1 ? 0 : 1]}`;
   return { tone: "warning", headline: `${leads}, but ${but}`, meaning };
+}
+
+/** How many voters there are to lose. */
+function sayMargin({ voters, needed, together }: Votes): string {
+  const spare = together.length - needed;
+  const count = together.length < voters.length
+    ? `${together.length} of ${voters.length} voters are together`
+    : voters.length === 2
+    ? "Both voters answer"
+    : `All ${voters.length} voters answer`;
+  return voters.length === 1
+    ? "It is the only voter: each write is on one disk."
+    : spare === 0
+    ? `${count}: the loss of one${
+      together.length < voters.length ? " more" : ""
+    } would stop all writes.`
+    : `${count}: the cluster would survive the loss of ${spare === 1 ? "one" : spare}.`;
 }
 
 function leaderless({ members }: LiveView, votes: Votes): Judgement {
@@ -230,6 +257,7 @@ function atPrompt({ id, problem }: LiveMember): Remedy {
 
 function silence(member: LiveMember, view: LiveView, isLed: boolean): Trouble {
   const { id, address, problem } = member;
+  const isWitness = id === view.witness?.id;
   const remedies = isDemo(view) ? [atPrompt(member)] : [{
     text: "Start it again on its data directory: it catches up by itself",
     command: `raft start --id ${id} --data DIR`,
@@ -237,14 +265,18 @@ function silence(member: LiveMember, view: LiveView, isLed: boolean): Trouble {
   // Where nobody leads, none can be replaced; and whom another member reaches is not lost.
   const isReached = view.members.some(({ status }) => status?.reaches.includes(id));
   if (isLed && !isDemo(view) && !isReached) {
+    const [what, command] = isWitness
+      ? ["remove it, and have a new witness join", `raft member remove ${id}`]
+      : ["put a new node in its place", `raft member replace ${id} NEW HOST:PORT`];
     remedies.push({
-      text: "Only if its disk is lost for good, put a new node in its place",
-      command: atCluster(`raft member replace ${id} NEW HOST:PORT`, view),
+      text: `Only if its disk is lost for good, ${what}`,
+      command: atCluster(command, view),
     });
   }
+  const who = isWitness ? `Node ${id}, the witness,` : `Node ${id}`;
   return {
     key: `silent ${id}`,
-    what: `Node ${id} at ${address} does not answer${problem === null ? "" : `: ${problem}`}.`,
+    what: `${who} at ${address} does not answer${problem === null ? "" : `: ${problem}`}.`,
     remedies,
   };
 }
@@ -279,9 +311,12 @@ function lostMajority(view: LiveView, { voters, silent, needed }: Votes): Troubl
 const DEFAULT_ENDPOINT = "127.0.0.1:7238";
 
 /** A command line for this cluster: it names a member that answers, which knows the others. */
-export function atCluster(command: string, { endpoints, members }: LiveView): string {
+export function atCluster(command: string, { endpoints, members, witness }: LiveView): string {
   const answers = (address: string) =>
     members.some((member) => member.address === address && member.status !== null);
-  const endpoint = endpoints.find(answers) ?? endpoints[0] ?? DEFAULT_ENDPOINT;
+  const witnessAddress = members.find(({ id }) => id === witness?.id)?.address;
+  const answering = endpoints.filter(answers);
+  const endpoint = answering.find((address) => address !== witnessAddress) ?? answering[0] ??
+    endpoints[0] ?? DEFAULT_ENDPOINT;
   return endpoint === DEFAULT_ENDPOINT ? command : `${command} -e ${endpoint}`;
 }

@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import type { DrawnNode } from "./picture.ts";
-import type { RingLayout } from "./ring_layout.ts";
+import { radiusOf, type RingLayout } from "./ring_layout.ts";
 
 interface BallotsProps {
   readonly nodes: readonly DrawnNode[];
@@ -13,7 +13,7 @@ interface BallotsProps {
 }
 
 /** Each node says the same in its sentence. */
-export function Ballots({ nodes, layout: { places, radius } }: BallotsProps): JSX.Element {
+export function Ballots({ nodes, layout }: BallotsProps): JSX.Element {
   const isDecided = (term: number) =>
     nodes.some((other) => other.role === "leader" && other.term === term);
   const shown = nodes.filter(({ role, term, votedFor }) =>
@@ -21,8 +21,10 @@ export function Ballots({ nodes, layout: { places, radius } }: BallotsProps): JS
   );
   return (
     <g aria-hidden="true">
-      {shown.map(({ id, votedFor }) => {
-        const { x, y } = places.get(id)!;
+      {shown.map((node) => {
+        const { id, votedFor } = node;
+        const { x, y } = layout.places.get(id)!;
+        const radius = radiusOf(node, layout);
         const away = 1.04 * radius;
         return (
           <g

@@ -6,7 +6,7 @@
  */
 import type { JSX } from "preact";
 import { type DrawnNode, isConnected } from "./picture.ts";
-import type { Place, RingLayout, Side } from "./ring_layout.ts";
+import { type Place, radiusOf, type RingLayout, type Side } from "./ring_layout.ts";
 
 /** An island for each side of a split. */
 export function Sides({ layout }: { readonly layout: RingLayout }): JSX.Element {
@@ -56,7 +56,7 @@ interface ConnectionsProps {
 
 /** A line between each two that reach each other; those of a leader stand out. */
 export function Connections({ nodes, layout }: ConnectionsProps): JSX.Element {
-  const { places, sides, radius } = layout;
+  const { places, sides } = layout;
   const standing = sides.map((side) => side.nodes.join()).join("|");
   const speaking = nodes.filter(({ role }) => role !== "silent");
   const pairs = speaking.flatMap((one, i) =>
@@ -66,7 +66,9 @@ export function Connections({ nodes, layout }: ConnectionsProps): JSX.Element {
   return (
     <g class="connections">
       {pairs.map(([one, other]) => {
-        const [from, to] = shorten(places.get(one.id)!, places.get(other.id)!, 1.2 * radius);
+        const [start, end] = [places.get(one.id)!, places.get(other.id)!];
+        const from = towards(start, end, 1.2 * radiusOf(one, layout));
+        const to = towards(end, start, 1.2 * radiusOf(other, layout));
         const isMain = one.role === "leader" || other.role === "leader";
         return (
           <line
@@ -84,9 +86,8 @@ export function Connections({ nodes, layout }: ConnectionsProps): JSX.Element {
   );
 }
 
-/** Takes so much from both ends of a line. */
-function shorten(from: Place, to: Place, by: number): [Place, Place] {
+/** The point so far along a line. */
+function towards(from: Place, to: Place, by: number): Place {
   const share = by / Math.hypot(to.x - from.x, to.y - from.y);
-  const [x, y] = [(to.x - from.x) * share, (to.y - from.y) * share];
-  return [{ x: from.x + x, y: from.y + y }, { x: to.x - x, y: to.y - y }];
+  return { x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share };
 }

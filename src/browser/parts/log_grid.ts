@@ -9,7 +9,7 @@ import { type DrawnEntry, type DrawnNode, leaderOf } from "./picture.ts";
 /**
  * What is at an index of a log: an entry, committed as far as its node knows, or not yet; one that
  * differs from the log that counts; one that is in a snapshot by now; one that is missing; or
- * nothing, where the log that counts ends, too.
+ * nothing, where the log that counts ends, too, or where a witness is not meant to have it.
  */
 export type CellState = "committed" | "uncommitted" | "different" | "snapshot" | "missing" | "none";
 
@@ -56,9 +56,10 @@ export function gridOf(nodes: readonly DrawnNode[], columnsMax: number): LogGrid
   const counted = new Map(counts?.entries.map(({ index, term }) => [index, term]));
   const rows = nodes.map((node) => {
     const entries = new Map(node.entries.map((entry) => [entry.index, entry]));
+    const wantedIndex = (node.duty ?? "called") === "called" ? counts?.lastIndex ?? 0 : 0;
     const stateAt = (index: number): CellState => {
-      if (index < node.firstIndex) return "snapshot";
-      if (index > node.lastIndex) return index <= (counts?.lastIndex ?? 0) ? "missing" : "none";
+      if (index < node.firstIndex) return node.duty === undefined ? "snapshot" : "none";
+      if (index > node.lastIndex) return index <= wantedIndex ? "missing" : "none";
       const term = entries.get(index)?.term;
       if (index <= node.commitIndex) return "committed";
       const isDifferent = index > (counts?.lastIndex ?? 0) ||
@@ -72,7 +73,7 @@ export function gridOf(nodes: readonly DrawnNode[], columnsMax: number): LogGrid
         state: stateAt(index),
         entry: entries.get(index) ?? null,
       })),
-      behind: Math.max(0, (counts?.lastIndex ?? 0) - node.lastIndex),
+      behind: Math.max(0, wantedIndex - node.lastIndex),
     };
   });
   return { indexes, commitIndex: Math.max(0, ...nodes.map((node) => node.commitIndex)), rows };

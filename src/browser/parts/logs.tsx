@@ -67,8 +67,9 @@ export function Logs(
  * Tells a log from all others as it is drawn. Two logs whose last entries have the same index and
  * term are the same up to there (§5.3).
  */
-function logKey({ id, role, firstIndex, lastIndex, commitIndex, entries }: DrawnNode): string {
-  return [id, role, firstIndex, lastIndex, commitIndex, entries.length, entries.at(-1)?.term]
+function logKey(node: DrawnNode): string {
+  const { id, role, duty, firstIndex, lastIndex, commitIndex, entries } = node;
+  return [id, role, duty, firstIndex, lastIndex, commitIndex, entries.length, entries.at(-1)?.term]
     .join();
 }
 

@@ -10,7 +10,7 @@ import { MessageMark } from "./message_mark.tsx";
 import { useCalm, useFrames } from "./motion.ts";
 import { placeMessages, placeTimers } from "./moving_parts.ts";
 import type { DrawnMessage, Picture } from "./picture.ts";
-import type { RingLayout } from "./ring_layout.ts";
+import { radiusOf, type RingLayout } from "./ring_layout.ts";
 
 interface MovingLayerProps {
   readonly picture: Picture;
@@ -32,11 +32,12 @@ export function MovingLayer({ picture, layout, scale, now }: MovingLayerProps): 
     placeTimers(timers.current!.children, picture, nowMs);
     placeMessages(marks.current!.children, { messages, layout, scale, nowMs });
   }, now !== undefined && !isStill);
-  const size = 2.4 * layout.radius * scale;
   return (
     <div class="moving" aria-hidden="true">
       <div ref={timers}>
-        {picture.nodes.map(({ id, role, timer }) => {
+        {picture.nodes.map((node) => {
+          const { id, role, timer } = node;
+          const size = 2.4 * radiusOf(node, layout) * scale;
           const { x, y } = layout.places.get(id)!;
           const [left, top] = [x * scale - size / 2, y * scale - size / 2];
           return (

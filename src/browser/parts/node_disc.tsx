@@ -31,7 +31,7 @@ const LETTER_WIDTH = 0.56;
 export function NodeDisc(
   { node, nodes, place: { x, y }, radius, isSelected, isTabStop }: NodeDiscProps,
 ): JSX.Element {
-  const { id, role, term } = node;
+  const { id, role, term, duty } = node;
   const votes = nodes.filter((other) => other.isVoter)
     .map((other) => other.votedFor === id && other.term === term);
   const sentence = nodeSentence(node);
@@ -39,11 +39,12 @@ export function NodeDisc(
   // What has not changed is the same element, and costs nothing to render.
   return useMemo(() => {
     const last = lastLineOf(node);
-    const size = Math.min(isSmall ? 14.5 : 13, LINE_WIDTH_MAX / LETTER_WIDTH / last.length);
+    const sizeMax = duty !== undefined ? 18 : isSmall ? 14.5 : 13;
+    const size = Math.min(sizeMax, LINE_WIDTH_MAX / LETTER_WIDTH / last.length);
     const length = last.length * size * LETTER_WIDTH + 10;
     return (
       <g
-        class={`node ${role} ${isSmall ? "small" : ""}`}
+        class={`node ${role} ${isSmall ? "small" : ""}${duty ? " witness" : ""}`}
         data-node={id}
         role="button"
         tabindex={isTabStop ? 0 : -1}
@@ -54,7 +55,7 @@ export function NodeDisc(
         <g style={{ transform: `scale(${radius / 50})` }}>
           <circle class="mark" r="64" />
           <circle class="track" r="56.5" />
-          {bodies[role]}
+          {bodies[duty !== undefined && role === "learner" ? "follower" : role]}
           <text class="id" y="-14" font-size={Math.min(26, 110 / `${id}`.length)}>{id}</text>{" "}
           <text class="role" y="6">{roleWord(node)}</text>
           {last.startsWith("term") && (

@@ -16,6 +16,9 @@ export interface DrawnEntry {
   readonly text: string;
 }
 
+/** What a witness does: it is sent no entries, it stores them for a server, or has no vote. */
+export type DrawnDuty = "at rest" | "called" | "no vote";
+
 /** A node. */
 export interface DrawnNode {
   readonly id: number;
@@ -29,6 +32,8 @@ export interface DrawnNode {
   readonly timer: { readonly leftMs: number; readonly durationMs: number } | null;
   /** Whether its vote counts. */
   readonly isVoter: boolean;
+  /** Of a witness, whose log is only what it stores for others; left out of a server. */
+  readonly duty?: DrawnDuty;
   readonly firstIndex: number;
   readonly lastIndex: number;
   readonly commitIndex: number;

@@ -11,7 +11,7 @@ import { MovingLayer } from "./moving_layer.tsx";
 import { NodeDisc } from "./node_disc.tsx";
 import { Ballots } from "./ballots.tsx";
 import type { DrawnNode, Picture } from "./picture.ts";
-import { layOutRing } from "./ring_layout.ts";
+import { layOutRing, radiusOf } from "./ring_layout.ts";
 import { useWidth } from "./use_width.ts";
 import "./ring.css";
 
@@ -60,7 +60,7 @@ export function Ring({ picture, selected, onSelect, now }: RingProps): JSX.Eleme
                   node={node}
                   nodes={nodes}
                   place={layout.places.get(node.id)!}
-                  radius={layout.radius}
+                  radius={radiusOf(node, layout)}
                   isSelected={node.id === selected}
                   isTabStop={node.id === tabStop}
                 />

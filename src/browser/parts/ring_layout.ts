@@ -62,6 +62,14 @@ const [SHARE, SHARE_MAX] = [0.3, 0.4];
 /** Nodes smaller than this take a larger part, so that they can be read. */
 const RADIUS_WANTED_PX = 36;
 
+/** A witness is drawn so much smaller than a server. */
+const WITNESS_SHARE = 0.72;
+
+/** The radius of a node, where that of a server is `radius`. */
+export function radiusOf({ duty }: DrawnNode, { radius }: Pick<RingLayout, "radius">): number {
+  return duty === undefined ? radius : WITNESS_SHARE * radius;
+}
+
 type Points = ReadonlyMap<number, Place>;
 
 /** Lays out a ring that is `width` pixels wide. Its height follows from the number of nodes. */

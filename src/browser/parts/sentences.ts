@@ -13,16 +13,18 @@ const roleWords: Readonly<Record<DrawnRole, string>> = {
   silent: "Silent",
 };
 
-/** The role of a node in a word. */
-export function roleWord({ role }: Pick<DrawnNode, "role">): string {
-  return roleWords[role];
+/** The role of a node in a word. A witness is called that, but for the moments of an election. */
+export function roleWord({ role, duty }: Pick<DrawnNode, "role" | "duty">): string {
+  const isStanding = role === "leader" || role === "candidate";
+  return duty === undefined || isStanding ? roleWords[role] : "Witness";
 }
 
 /** What fits into a node as its last line. */
 const CHARACTERS_MAX = 10;
 
-/** What a node says last: its term; or why it is silent, where that is short. */
-export function lastLineOf({ role, note, term }: DrawnNode): string {
+/** What a node says last: its term; why it is silent, where that is short; a witness its duty. */
+export function lastLineOf({ role, note, term, duty }: DrawnNode): string {
+  if (duty !== undefined && (role === "follower" || role === "learner")) return duty;
   if (role === "silent" && note !== "" && note.length <= CHARACTERS_MAX) return note;
   // Of a node that never answered nobody knows the term.
   return role === "silent" && term === 0 ? "" : `term ${term}`;
@@ -34,7 +36,7 @@ export function nodeSentence(node: DrawnNode): string {
   const last = lastLineOf(node);
   const voted = votedFor === id ? "voted for itself" : `voted for node ${votedFor}`;
   return [
-    `Node ${id}: ${roleWords[role].toLowerCase()}`,
+    `Node ${id}: ${roleWord(node).toLowerCase()}`,
     last,
     votedFor === null || role === "silent" ? "" : voted,
     note === last ? "" : note,

@@ -4,7 +4,12 @@
  *
  * @module
  */
-import type { LiveEvent, LiveMember, LiveView } from "../../../src/wire/messages/live_view.ts";
+import type {
+  LiveEvent,
+  LiveMember,
+  LiveView,
+  LiveWitness,
+} from "../../../src/wire/messages/live_view.ts";
 import type { ShownMessage } from "../../../src/wire/messages/node_activity.ts";
 
 /** What a paper cluster does. */
@@ -29,6 +34,7 @@ export class PaperCluster {
   readonly ids: number[];
   readonly #silent = new Map<number, string>();
   #sides: readonly (readonly number[])[];
+  #witness: LiveWitness | null = null;
   /** What the next answers say besides. */
   also: Partial<LiveView> = {};
 
@@ -65,6 +71,12 @@ export class PaperCluster {
     this.#sides = sides;
   }
 
+  /** The last member is a witness: at rest unless told, and else with the last three entries. */
+  witness(fields: Partial<LiveWitness> = {}): void {
+    const atRest = { isCalled: false, doing: "at rest", risk: null, hasOneCopy: false };
+    this.#witness = { id: this.ids.length, ...atRest, ...fields };
+  }
+
   /** What `/live` answers now. */
   view(): LiveView {
     this.#look += 1;
@@ -74,7 +86,8 @@ export class PaperCluster {
       clusterName: "orders",
       servedBy: 1,
       endpoints: this.ids.slice(0, 3).map(addressOf),
-      members: this.ids.map((id) => this.#member(id)),
+      members: this.ids.map((id) => this.#asWitness(this.#member(id))),
+      ...(this.#witness && { witness: this.#witness }),
       alarms: [],
       notes: [],
       events: this.#events,
@@ -87,6 +100,14 @@ export class PaperCluster {
 
   #lastIndex(): number {
     return 1_200 + Math.floor((Date.now() - this.#startMs) * this.#entriesPerSecond / 1000);
+  }
+
+  #asWitness(member: LiveMember): LiveMember {
+    const { id, status } = member;
+    if (id !== this.#witness?.id || status === null) return member;
+    return this.#witness.isCalled
+      ? { ...member, status: { ...status, firstIndex: status.lastIndex - 2 } }
+      : { ...member, lag: null, status: { ...status, firstIndex: 1_101, lastIndex: 1_100 } };
   }
 
   #member(id: number): LiveMember {
