@@ -10,12 +10,14 @@ import { nodeMutations } from "./node_mutations.ts";
 import { storeMutations } from "./store_mutations.ts";
 import { versionMutations } from "./version_mutations.ts";
 import { witnessMutations } from "./witness_mutations.ts";
+import { witnessNodeMutations } from "./witness_node_mutations.ts";
 
 /** All mutations, in the order of the report. */
 export const catalogue: readonly Mutation[] = [
   ...consensusMutations,
   ...witnessMutations,
   ...nodeMutations,
+  ...witnessNodeMutations,
   ...storeMutations,
   ...versionMutations,
   ...decoderMutations,
