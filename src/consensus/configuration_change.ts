@@ -220,8 +220,9 @@ function apply(drafts: Drafts, change: MemberChange, facts: ChangeFacts): Change
       return null;
     }
     case "demote": {
-      // The witness steps in when one of two servers stops: without its vote nobody could.
-      if (facts.isDrain && known.voter && isPairWithWitness(drafts)) return null;
+      if (facts.isDrain && known.voter && isPairWithWitness(drafts)) {
+        return checkDrainOfPair(drafts, id, facts);
+      }
       // A learner that never had a vote has none to get back.
       const drained = facts.isDrain && (known.voter || known.promote || known.drained);
       drafts.set(id, { member, voter: false, promote: false, drained });
@@ -241,6 +242,17 @@ function apply(drafts: Drafts, change: MemberChange, facts: ChangeFacts): Change
 function isPairWithWitness(drafts: Drafts): boolean {
   const voters = [...drafts.values()].filter(({ voter }) => voter);
   return voters.length === 3 && voters.some(({ isWitness }) => isWitness);
+}
+
+/** One of two servers keeps its vote when it is drained: the other two go on when it stops. */
+function checkDrainOfPair(drafts: Drafts, id: NodeId, facts: ChangeFacts): ChangeRefusal | null {
+  const down = [...drafts].find(([other, { voter }]) =>
+    voter && other !== id && !facts.isUp(other)
+  );
+  if (down === undefined || facts.force) return null;
+  const [other] = down;
+  if (facts.isAwaited(other)) return notHeardYet([other]);
+  return refuse("refused", `Cannot drain node ${id} as node ${other} is down: start that first`);
 }
 
 /** A cluster has one witness at most, and a member stays what it is. */

@@ -252,4 +252,13 @@ describe("stepChangeMembership with a witness", () => {
     stop(cluster, 2);
     assert.ok(write(cluster, "a"));
   });
+
+  it("refuses the drain of one of two servers while the witness is down", () => {
+    const cluster = restingWitness();
+    const leader = cluster.node(1);
+    stop(cluster, 3);
+    const changes = [memberChange({ action: "demote", id: 2 })];
+    leader.run({ type: "changeMembership", changes, force: false, isDrain: true, source: null });
+    assert.match(leader.changes.map(wordsOf).join(), /Cannot drain node 2 as node 3 is down/);
+  });
 });

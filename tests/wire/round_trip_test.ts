@@ -272,7 +272,10 @@ test("what is stored of a witness decodes to what was encoded, and it must be a 
 test("what is asked and said of a witness decodes to what was encoded", () => {
   const change = clientMessages.find((message) => message.type === "changeMembership")!;
   const status = clientMessages.find((message) => message.type === "statusAnswer")!;
-  const witness = { id: 3, storedBytes: 2 ** 33, storeBytesMax: 2 ** 34, storingMs: 5 };
+  const witness = {
+    ...{ id: 3, storedBytes: 2 ** 33, storeBytesMax: 2 ** 34, storingMs: 5, standsInFor: [2] },
+    ...{ oneCopySinceMs: 2 ** 40, isOneCopyOlder: true, roundTripMs: 30, electionTimeoutMs: 900 },
+  };
   const messages = [
     { ...change, isWitness: true },
     { ...status, witness: { ...witness, isCalled: true, isFull: false } },
