@@ -152,7 +152,9 @@ export class WitnessWatch {
     }
     ends("called", state === "no_vote");
     // No events: the change of the members is one.
-    for (const { id: node, voter } of status.members) {
+    for (const { id: node, voter: isListed } of status.members) {
+      // While its vote is being taken, it is still a voter of the old configuration.
+      const voter = isListed && !status.promotions.includes(node);
       const wasMissed = this.#told.has(`missed ${node}`);
       if (begins(`vote ${node}`, wasMissed && status.promotions.includes(node))) {
         logger.warn("The witness stands in no more: a server has no vote until it catches up", {
