@@ -327,6 +327,15 @@ export function joinAnewFix(id: NodeId, member: Address): Words[] {
   ];
 }
 
+/** For a node that was started as a witness and added as a server, or the other way round. */
+export function otherKindFix(id: NodeId, member: Address, isWitness: boolean): readonly Words[] {
+  const before = `to be ${isWitness ? "the witness" : "a server"}, with an empty directory`;
+  return [
+    ...keepingKind({ isWitness }, [startJoining(before, { id, data: "NEW_DIR", join: member })]),
+    byCommand("if it was added as the wrong kind, remove it first", `raft member remove ${id}`),
+  ];
+}
+
 /** For a node whose cluster is over, and has a new one in its place; `why` it may matter still. */
 export function joinSuccessorFix(id: NodeId, member: Address, why: string): Words[] {
   return [

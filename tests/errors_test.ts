@@ -156,6 +156,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   joinAnewFix: advice.joinAnewFix(3, "a:1"),
   joinSuccessorFix: advice.joinSuccessorFix(3, "a:1", "it may matter"),
   keepingKind: advice.keepingKind({ isWitness: true }, advice.joinAnewFix(3, "a:1")),
+  otherKindFix: [true, false].flatMap((isWitness) => advice.otherKindFix(3, "a:1", isWitness)),
   LISTEN_FIX: [...advice.LISTEN_FIX.values()],
   lostDirectoryFix: advice.lostDirectoryFix(3, "a:1"),
   MAKE_CERTIFICATES_FIX: [advice.MAKE_CERTIFICATES_FIX],

@@ -1,7 +1,7 @@
 /** Two servers and a witness, as whole nodes: what happens when each is gone, and what it costs. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { RefusedError } from "../../src/errors.ts";
+import { type RaftError, RefusedError } from "../../src/errors.ts";
 import type {
   SimulatedClusterOptions,
   SimulatedNode,
@@ -12,7 +12,7 @@ import { WITNESS_FORMAT } from "../../src/types.ts";
 import { encodeKvCommand, encodeKvQuery } from "../../src/wire/messages/kv_codec.ts";
 import { NO_CONDITION } from "../../src/wire/messages/kv_messages.ts";
 import { bytesOf, configuration, identity } from "../wire/wire_samples.ts";
-import type { MemberStart } from "./cluster/membership_world.ts";
+import { addressOf, MembershipWorld, type MemberStart } from "./cluster/membership_world.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 import { release, ReleaseWorld, silentRelease } from "./release_world.ts";
 import { WaitingWorld } from "./waiting_world.ts";
@@ -296,4 +296,19 @@ describe("a witness among releases", () => {
     assert.match(alarms[0]!.message, /No node has got past that entry/);
     await assert.rejects(world.read(1), RefusedError);
   });
+});
+
+describe("a node that was added as the other kind", () => {
+  for (const [action, witness] of [["addWitness", false], ["add", true]] as const) {
+    it(`by ${action} is told how to start as what it is`, async () => {
+      const world = await MembershipWorld.grown("kind", 2);
+      await world.pass(ELECTION_TIMEOUT_MS);
+      await world.change({ action, id: 3, address: addressOf(3), instanceId: "" });
+      const node = world.start(3, { witness, isForeign: true });
+      await world.until(() => node.ended !== null);
+      const [fix = ""] = (node.ended!.error as RaftError).fix;
+      assert.match(fix, /with an empty directory: start it with/);
+      assert.equal(fix.includes("witness: true"), !witness);
+    });
+  }
 });

@@ -17,6 +17,7 @@ import {
   findMembersFix,
   joinAnewFix,
   keepingKind,
+  otherKindFix,
   type Words,
   WRONG_JOIN_FIX,
 } from "../../advice.ts";
@@ -207,6 +208,11 @@ export class Joiner {
     const what = "The cluster refuses this node";
     if (message.includes(ANOTHER_DIRECTORY)) {
       throw await idInUseError(this.#node, { what, reason: message, member: endpoint });
+    }
+    const kind = /as it is (the witness|a server): /.exec(message)?.[1];
+    if (kind !== undefined && this.#identity.replaces.length === 0) {
+      const fix = otherKindFix(this.#identity.nodeId, endpoint, kind === "the witness");
+      throw new DeniedError(`${what}: ${message}`, { fix });
     }
     const isGone = code === "notFound" && this.#identity.replaces.length > 0;
     throw new DeniedError(`${what}: ${message}`, {
