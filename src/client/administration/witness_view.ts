@@ -6,7 +6,7 @@
  */
 import { formatDuration, formatSize } from "../../config/units.ts";
 import { isOrAre, namedNodes } from "../../counted.ts";
-import type { JsonObject, NodeId } from "../../types.ts";
+import type { Index, JsonObject, NodeId } from "../../types.ts";
 import {
   hasOneCopy,
   isFilling,
@@ -17,6 +17,7 @@ import type { Membership } from "./membership.ts";
 
 interface Answer
   extends Pick<ToldStatus, "nodeId" | "role" | "term" | "promotions" | "drained" | "witness"> {
+  readonly commitIndex: Index;
   readonly members: readonly Pick<StatusMember, "id" | "voter" | "reachable">[];
 }
 
@@ -59,8 +60,9 @@ export interface WitnessView {
 /** The witness by the answers of one node or several; null where the cluster has none. */
 export function viewWitness(answers: readonly Answer[]): WitnessView | null {
   const leads = ({ role }: Answer): number => Number(role === "leader");
+  // A server that was away may not know that it and the witness have lost their votes.
   const [chosen] = answers.filter(({ term }) => term > 0).sort((a, b) =>
-    b.term - a.term || leads(b) - leads(a)
+    b.term - a.term || leads(b) - leads(a) || b.commitIndex - a.commitIndex
   );
   const member = chosen?.members.find(({ id }) => id === chosen.witness?.id);
   if (chosen?.witness === undefined || member === undefined) return null;
@@ -143,7 +145,7 @@ export function witnessReasons(view: WitnessView | null): string[] {
 
 /** The witness by the leader's word of the members. */
 export function witnessOf({ leaderId, term, members, witness }: Membership): WitnessView | null {
-  const none = { promotions: [], drained: [] };
+  const none = { commitIndex: 0, promotions: [], drained: [] };
   return viewWitness([{ nodeId: leaderId, role: "leader", term, members, witness, ...none }]);
 }
 

@@ -1,0 +1,21 @@
+/** Whose word of the witness counts where the answers differ. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { viewWitness } from "../../../src/client/administration/witness_view.ts";
+import { UNKNOWN_WITNESS } from "../../../src/node/status/witness_watch.ts";
+
+describe("viewWitness", () => {
+  it("does not go by a server that has missed the loss of its vote", () => {
+    // Node 1, which has the one copy, is down.
+    const members = (voters: number[]) =>
+      [1, 2, 3].map((id) => ({ id, voter: voters.includes(id), reachable: id !== 1 }));
+    const both = { term: 3, drained: [], witness: { ...UNKNOWN_WITNESS, id: 3 } };
+    const behind = { commitIndex: 8, members: members([1, 2, 3]), promotions: [] };
+    const newer = { commitIndex: 72, members: members([1]), promotions: [2] };
+    const { state, risks, alarms } = viewWitness([
+      { nodeId: 2, role: "candidate", ...both, ...behind },
+      { nodeId: 3, role: "learner", ...both, ...newer },
+    ])!;
+    assert.deepEqual([state, risks, alarms.map(({ name }) => name)], ["no_vote", [], ["one_copy"]]);
+  });
+});
