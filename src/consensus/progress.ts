@@ -29,6 +29,8 @@ export class WitnessDuty {
   /** Where the leader's log ended at the last heartbeat, and at the last quorum check but one. */
   heartbeatIndex: Index = 0;
   checkedIndex: Index = 0;
+  /** The no-op that has sent it to rest, until the next quorum check; else 0. */
+  restIndex: Index = 0;
   /** At rest it hears the heartbeats of the timer, and none that reads bring about. */
   isHeartbeatDue = true;
 

@@ -71,7 +71,9 @@ export function checkWitnessNeed(
   progress: WitnessProgress,
 ): void {
   const { witness: duty } = progress;
-  const { heartbeatIndex } = duty;
+  // Nobody waits for that no-op. Were it called for it, a slow server would bring about the next.
+  const isNoop = duty.restIndex > 0 && duty.heartbeatIndex === duty.restIndex;
+  const heartbeatIndex = duty.heartbeatIndex - (isNoop ? 1 : 0);
   duty.heartbeatIndex = state.log.lastIndex;
   duty.sentIndex = 0;
   duty.isHeartbeatDue = true;
@@ -91,6 +93,7 @@ export function callWitnessIfNeeded(state: ConsensusState): void {
 
 /** At a quorum check: the witness rests where it was not needed for an election timeout. */
 export function checkWitnessRest(state: ConsensusState, duty: WitnessDuty): void {
+  duty.restIndex = 0;
   if (!duty.wasNeeded) rest(state, duty);
   duty.wasNeeded = false;
   duty.checkedIndex = state.roundTarget;
@@ -120,6 +123,7 @@ function rest(state: ConsensusState, duty: WitnessDuty): void {
   if (!duty.isCalled || state.transfer !== null) return;
   duty.isCalled = false;
   duty.wantedIndex = appendNoop(state);
+  duty.restIndex = duty.wantedIndex;
 }
 
 function serversHave(state: ConsensusState, index: Index): boolean {

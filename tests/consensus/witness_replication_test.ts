@@ -89,6 +89,21 @@ describe("steerWitness", () => {
     assert.equal(cluster.checker.committed.at(-1)?.payload, "a");
   });
 
+  it("gives a slow server an election timeout for the no-op that sends it to rest", () => {
+    const cluster = calledWitness();
+    const leader = cluster.node(1);
+    cluster.restart(2);
+    passTimeout(cluster);
+    cluster.heartbeat(1);
+    cluster.isolate(2);
+    leader.fire("quorum");
+    for (let beat = 0; beat < 3; beat += 1) cluster.heartbeat(1);
+    assert.equal(isCalled(cluster), false);
+    passTimeout(cluster);
+    cluster.heartbeat(1);
+    assert.deepEqual([isCalled(cluster), leader.core.commitIndex], [true, leader.core.lastIndex]);
+  });
+
   it("repeats a base that was lost with the next heartbeat", () => {
     const cluster = restingWitness();
     write(cluster, "a");
