@@ -106,6 +106,9 @@ export const INFLIGHT_BYTES_MAX = 16 * MIB;
 /** The most bytes of entries that a leader holds appended and not committed. */
 export const UNCOMMITTED_BYTES_MAX = 64 * MIB;
 
+/** The most heartbeats for which the commit index waits for a server that is to get a vote. */
+export const CHANGE_WAIT_HEARTBEATS_MAX = 8;
+
 /** The most proposals that wait at a leader for the log; one more is refused as overload. */
 export const PROPOSALS_WAITING_MAX = 64 * 1024;
 

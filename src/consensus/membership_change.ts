@@ -9,13 +9,15 @@
  *
  * Where a witness is among the new voters, a majority of them without it must have all that is
  * committed (witness.ts, rule 7). Under load a server may always be one batch behind, so the commit
- * index waits for it, a heartbeat at most.
+ * index waits for it: a heartbeat, and longer each time where that was not enough, or a server that
+ * is slow or far away would get no vote as long as somebody writes.
  *
  * Between changes the cluster gets its next format or version, where every member is ready for it.
  *
  * @module
  */
 import { assert } from "../assert.ts";
+import { CHANGE_WAIT_HEARTBEATS_MAX } from "../limits.ts";
 import type { Configuration, Index, NodeId } from "../types.ts";
 import {
   hasSameVoters,
@@ -81,6 +83,7 @@ function attempt(state: ConsensusState, change: WaitingChange): void {
   if (!keepUp || (asker === null && !state.mayWaitUnasked)) {
     return refuseWaitingChange(state, serversBehind(state, target));
   }
+  state.waitHeartbeatsLeft = state.waitHeartbeats;
   state.heartbeatDue = true;
   state.outbox.arm("heartbeat");
 }
@@ -93,15 +96,20 @@ export function beginWaitingChange(state: ConsensusState): boolean {
     hasQuorumOfServers(target, (id) => storedIndex(state, id) >= state.commitIndex);
   if (!isBacked) return false;
   state.waitingChange = null;
+  state.waitHeartbeats = 1;
   const index = begin(state, target);
   if (asker !== null) state.change = { source: asker.source, index };
   return true;
 }
 
-/** A heartbeat has passed: writes wait no longer. */
-export function giveUpWaitingChange(state: ConsensusState): void {
+/** A heartbeat has passed: after the last one, or for a server that is gone, writes do not wait. */
+export function checkWaitingChange(state: ConsensusState): void {
+  const { target } = state.waitingChange!;
+  state.waitHeartbeatsLeft -= 1;
+  if (state.waitHeartbeatsLeft > 0 && hasQuorumOfServers(target, (id) => isUp(state, id))) return;
+  state.waitHeartbeats = Math.min(2 * state.waitHeartbeats, CHANGE_WAIT_HEARTBEATS_MAX);
   state.mayWaitUnasked = false;
-  refuseWaitingChange(state, serversBehind(state, state.waitingChange!.target));
+  refuseWaitingChange(state, serversBehind(state, target));
 }
 
 function serversBehind(state: ConsensusState, target: Configuration): ChangeRefusal {

@@ -9,7 +9,7 @@ import { maybeCommit } from "./commit.ts";
 import { failReads, roundAnswered, startAgeProof, startRound } from "./confirmation.ts";
 import { dropLeaver } from "./followers.ts";
 import { advanceTransfer } from "./leadership_transfer.ts";
-import { giveUpWaitingChange, maybePromote } from "./membership_change.ts";
+import { checkWaitingChange, maybePromote } from "./membership_change.ts";
 import type { AppendEntriesRequest, AppendEntriesResponse } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { hasQuorum } from "./quorum.ts";
@@ -90,7 +90,7 @@ function whoAnswers(state: ConsensusState): ReadonlySet<NodeId> | null {
 export function stepHeartbeatTimer(state: ConsensusState): void {
   if (state.role !== "leader") return;
   if (state.waitingChange !== null) {
-    giveUpWaitingChange(state);
+    checkWaitingChange(state);
     maybeCommit(state);
   }
   for (const [id, progress] of state.progress) {

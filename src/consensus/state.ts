@@ -246,8 +246,11 @@ export class ConsensusState {
   roundTarget: Index = 0;
   /** A change of the members that somebody waits for, and the entry whose commitment ends it. */
   change: { readonly source: unknown; readonly index: Index } | null = null;
-  /** The commit index stands still for it, until the next heartbeat at most. */
+  /** The commit index stands still for it, as long as heartbeats are left. */
   waitingChange: WaitingChange | null = null;
+  waitHeartbeatsLeft = 0;
+  /** How many the next wait gets: one, and twice as many after each wait in vain. */
+  waitHeartbeats = 1;
   /** No change has waited in vain since the last quorum check. */
   mayWaitUnasked = true;
   /** At a witness: the heartbeat after which it last asked a server to stand. */

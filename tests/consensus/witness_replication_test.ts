@@ -200,6 +200,29 @@ describe("stepChangeMembership with a witness", () => {
     assert.equal(leader.core.configuration.voters.length, 3);
   });
 
+  /** The same, asked once more after a wait in vain. */
+  function waitingAgain(): CoreCluster {
+    const cluster = waiting();
+    cluster.node(1).fire("heartbeat");
+    assert.equal(cluster.change(1, [{ action: "remove", id: 3 }], true), undefined);
+    return cluster;
+  }
+
+  it("waits longer the next time, for a server may always be more than a heartbeat behind", () => {
+    const cluster = waitingAgain();
+    cluster.node(1).fire("heartbeat");
+    cluster.stabilize();
+    assert.deepEqual(votersSoFar(cluster), ["1 2 and the witness"]);
+  });
+
+  it("ends a longer wait with the first heartbeat after the server is lost", () => {
+    const cluster = waitingAgain();
+    cluster.crash(2);
+    cluster.disconnect(1, 2);
+    cluster.node(1).fire("heartbeat");
+    assert.match(wordsOf(cluster.node(1).changes[1])!, /^refused: .* start it first$/);
+  });
+
   it("refuses a change that waits when it is deposed, and holds nothing back later", () => {
     const cluster = waiting();
     cluster.node(1).fire("quorum");
