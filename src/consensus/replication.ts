@@ -184,6 +184,8 @@ function receiveRejection(
 ): void {
   // It has to reject until the snapshot or the base is installed.
   if (!progress.takesEntries) return;
+  // This very answer may have sent a witness to rest: the base that clears its log stays due.
+  if (progress.witness?.isCalled === false) return;
   const refused = response.prevLogIndex;
   // An answer that an acknowledgement or another probe has overtaken.
   if (refused <= progress.matchIndex) return;

@@ -151,6 +151,23 @@ describe("steerWitness", () => {
     assert.deepEqual(votersSoFar(cluster), ["1", "1 2 and the witness"]);
   });
 
+  it("gives a full one the base of its no-op, also where it says so by a refusal", () => {
+    const cluster = calledWitness();
+    cluster.restart(2);
+    cluster.heartbeat(1);
+    cluster.isolate(3);
+    write(cluster, "b");
+    cluster.heartbeat(1);
+    cluster.node(3).run({ type: "storageRoom", isFull: true });
+    cluster.drop();
+    cluster.heal();
+    cluster.node(1).run({ type: "transferLeadership", target: 2, source: null });
+    while (!cluster.node(2).core.isLeader) cluster.deliver();
+    settleWithout(cluster, 1);
+    cluster.stabilize();
+    assert.equal(cluster.node(3).baseIndex, cluster.node(2).core.lastIndex);
+  });
+
   it("rests a full one at once where the server is back, and takes no vote", () => {
     const cluster = calledWitness();
     cluster.restart(2);
