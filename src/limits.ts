@@ -479,6 +479,12 @@ export const SNAPSHOT_BYTES_DEFAULT = 256 * MIB;
 /** How many bytes of entries a witness stores for a server that is away, unless told otherwise. */
 export const WITNESS_STORE_BYTES_DEFAULT = 4096 * MIB;
 
+/** With less free on its disk a witness says that it may be unable to stand in. */
+export const WITNESS_FREE_BYTES_MIN = MIB;
+
+/** How often it looks, in milliseconds. */
+export const WITNESS_LOOK_MS = 10_000;
+
 /** The smallest number of bytes between two snapshots that may be asked for. */
 export const SNAPSHOT_BYTES_MIN = 64 * KIB;
 

@@ -198,9 +198,11 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   start(): void {
     this.states.start();
     this.#options.log.watchShortage?.(() => this.#roomChanged());
-    if (this.witness !== null) this.taker.stop();
+    if (this.witness !== null) {
+      this.taker.stop();
+      void this.witness.watchDisk().then(() => this.writer.tellRoom());
+    }
     if (this.writer.isFull) this.#roomChanged();
-    else if (this.witness?.isFull === true) this.writer.tellRoom();
     this.wake();
   }
 
@@ -460,6 +462,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.timers.close();
     this.ticks.close();
     this.writer.close();
+    this.witness?.close();
     if (this.#readTimer !== null) this.#options.clock.clearTimer(this.#readTimer);
     proposals.failWaiting(shutdown);
     proposals.failLogged(

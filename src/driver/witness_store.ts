@@ -2,10 +2,15 @@
  * The store of a witness (consensus/witness.ts): how much its log holds, measured against the room
  * that it was given. That is no hard limit: what comes is stored, and its leader is told.
  *
+ * At rest it writes nothing, so no write would show that another program has filled its disk: it
+ * looks. Its room is half of what is free at most, as files take more than their entries, and the
+ * change of the voters must still fit.
+ *
  * @module
  */
 import { formatSize } from "../config/units.ts";
-import { WITNESS_STORE_BYTES_DEFAULT } from "../limits.ts";
+import { WITNESS_FREE_BYTES_MIN, WITNESS_LOOK_MS, WITNESS_STORE_BYTES_DEFAULT } from "../limits.ts";
+import type { TimerHandle } from "../runtime/runtime.ts";
 import type { RecordBatch } from "../storage/log/log.ts";
 import { recordHeader } from "../storage/log/record.ts";
 import type { LogTimeMs } from "../types.ts";
@@ -15,13 +20,17 @@ import type { LogTime } from "./log_time.ts";
 
 type WitnessStoreOptions = Pick<
   DriverOptions,
-  "log" | "logger" | "snapshots" | "witnessStoreBytes"
+  "clock" | "log" | "logger" | "snapshots" | "witnessStoreBytes"
 >;
 
 export class WitnessStore {
   readonly #options: WitnessStoreOptions;
   readonly #logTime: LogTime;
-  readonly #bytesMax: number;
+  readonly #givenBytes: number;
+  /** What was free on its disk when it stored nothing, or would have been. */
+  #freeBytes = Infinity;
+  #timer: TimerHandle | null = null;
+  #isClosed = false;
   /** Entries that a leader has replaced count on until the next base. */
   #bytes = 0;
   /** The log time of the first entry. */
@@ -32,12 +41,52 @@ export class WitnessStore {
     const { log, snapshots, witnessStoreBytes = WITNESS_STORE_BYTES_DEFAULT } = options;
     this.#options = options;
     this.#logTime = logTime;
-    this.#bytesMax = witnessStoreBytes;
+    this.#givenBytes = witnessStoreBytes;
     if (log.lastIndex < log.firstIndex) return;
     // Of a program's own log there may be no more than an estimate.
     const { held } = log.recovery;
     this.#bytes = held?.bytes ?? log.usage?.bytes ?? 0;
     this.#sinceMs = held?.firstTimestampMs ?? snapshots.latest?.meta.logTimeMs ?? 0;
+  }
+
+  /** Looks how much is free on its disk, now and from time to time. */
+  async watchDisk(): Promise<void> {
+    const { clock, logger, snapshots } = this.#options;
+    const freeBytes = await snapshots.freeBytes();
+    if (this.#isClosed) return;
+    const wasShort = this.isDiskShort;
+    // What it has stored since is counted entry by entry.
+    const isDue = this.#bytes === 0 || this.#timer === null;
+    if (isDue && freeBytes !== null) this.#freeBytes = freeBytes + 2 * this.#bytes;
+    if (this.isDiskShort && !wasShort) {
+      const fields = { event: "disk_full", freeBytes: this.#freeBytes };
+      logger.error("The disk of the witness is full: it cannot stand in", fields);
+    }
+    this.#timer = clock.setTimer(() => void this.watchDisk(), WITNESS_LOOK_MS);
+  }
+
+  /** Looks no more. */
+  close(): void {
+    this.#isClosed = true;
+    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
+  }
+
+  /** Whether it may be unable to store as much as a base. */
+  get isDiskShort(): boolean {
+    return this.#freeBytes < WITNESS_FREE_BYTES_MIN;
+  }
+
+  /** What people should know of it, a sentence each. */
+  get notes(): readonly string[] {
+    if (!this.isDiskShort) return [];
+    const free = formatSize(this.#freeBytes);
+    return [
+      `the disk of the witness has ${free} free: if a server fails, nobody may be able to write`,
+    ];
+  }
+
+  get #bytesMax(): number {
+    return Math.min(this.#givenBytes, Math.max(1, Math.floor(this.#freeBytes / 2)));
   }
 
   /** Whether its room is used up. */

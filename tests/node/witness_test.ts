@@ -1,6 +1,7 @@
 /** Two servers and a witness, as whole nodes: what happens when each is gone, and what it costs. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { WITNESS_LOOK_MS } from "../../src/limits.ts";
 import { type RaftError, RefusedError } from "../../src/errors.ts";
 import type {
   SimulatedClusterOptions,
@@ -218,6 +219,20 @@ describe("a witness", () => {
       assert.ok(world.stores(await world.write()));
     });
   }
+
+  it("takes half of what is free as its room, and tells of a disk that fills at rest", async () => {
+    const { world } = await WitnessWorld.settled();
+    const { disk } = world.witness.machine;
+    const withFree = async (bytes: number) => {
+      disk.faults.capacityBytes = disk.usedBytes + bytes;
+      await world.pass(WITNESS_LOOK_MS);
+      return statusOf(world.witness);
+    };
+    await world.pass(ELECTION_TIMEOUT_MS);
+    assert.match((await withFree(0)).notes.join(), /disk of the witness has 0B free/);
+    const { notes, witness } = await withFree(8_000_000);
+    assert.deepEqual([notes, witness?.storeBytesMax], [[], 4_000_000]);
+  });
 
   it("takes no snapshot, and a server no base", async () => {
     const world = new WaitingWorld("kinds");

@@ -39,7 +39,13 @@ export function runningStatus(
   const leader = members.find((member) => member.id === core.leaderId);
   const status: RaftStatus = {
     ...common(node),
-    notes: [...notes, ...writer.notes, ...trouble.notes, ...certificateNotes(node)],
+    notes: [
+      ...notes,
+      ...writer.notes,
+      ...driver.witness?.notes ?? [],
+      ...trouble.notes,
+      ...certificateNotes(node),
+    ],
     role: hasJoined ? roleName(core) : "learner",
     term: core.term,
     leaderId: core.leaderId ?? 0,
@@ -162,7 +168,7 @@ export function readRaft({ consensus, driver, gate }: Running): RaftReadings {
     deviates: states.deviatesSince > 0,
     isStuck: driver.stuckNodes.isStuck,
     isStalled: writer.isStalled,
-    isFull: writer.isFull && !writer.isDirectoryGone,
+    isFull: (writer.isFull && !writer.isDirectoryGone) || driver.witness?.isDiskShort === true,
     isDirectoryGone: writer.isDirectoryGone,
     isRestoring: driver.isRestoring,
     sessions: gate.sessionCount,
