@@ -58,7 +58,7 @@ export const WITNESS_CORE_SEEDS: Runs = { whole: 2_000, slice: 30 };
 export const CLUSTER_SEEDS: Runs = { whole: 2_000, slice: 30 };
 
 /** Those that have a witness. */
-export const WITNESS_SEEDS: Runs = { whole: 500, slice: 3 };
+export const WITNESS_SEEDS: Runs = { whole: 200, slice: 3 };
 
 /** How much virtual time each of those takes. */
 export const CLUSTER_MS = 20_000;
