@@ -5,7 +5,8 @@
  * Usage: bun scripts/write_format_fixture.ts --write
  *
  * A fixture stays as it is once its format was released: this is for the newest format. It writes
- * tests/testdata/formats/vN, and what a program finds in it, as expected.json beside it.
+ * tests/testdata/formats/vN/data, and what a program finds in it, as expected.json beside it; and
+ * the same of a witness that stands in for a server, as witness and witness.json.
  */
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -14,14 +15,21 @@ import { fileURLToPath } from "node:url";
 import { KeyValueClient } from "../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../src/client/raft_client.ts";
 import type { Runtime } from "../src/runtime/runtime.ts";
-import { SimulatedCluster } from "../src/simulator/cluster/simulated_cluster.ts";
+import {
+  SimulatedCluster,
+  type SimulatedNode,
+} from "../src/simulator/cluster/simulated_cluster.ts";
 import { SimulatedWorld } from "../src/simulator/world/simulated_runtime.ts";
 import { FORMAT_MAX } from "../src/types.ts";
 import { CrashDisk } from "../tests/kit/crash_disk.ts";
 import { decodeKvResult, encodeKvCommand } from "../src/wire/messages/kv_codec.ts";
 import type { KvAccessResult, KvCommand, KvResult } from "../src/wire/messages/kv_messages.ts";
 import { drain } from "../tests/microtask_drain.ts";
-import { describeDirectory, FIXTURE_SEGMENT_BYTES } from "../tests/storage/format_fixture.ts";
+import {
+  describeDirectory,
+  describeWitness,
+  FIXTURE_SEGMENT_BYTES,
+} from "../tests/storage/format_fixture.ts";
 import { readOptions } from "./command_line.ts";
 
 /** The longest run, in milliseconds of the simulation. */
@@ -60,11 +68,23 @@ async function work(client: RaftClient, cluster: SimulatedCluster): Promise<void
   await store.delete("key 5");
 }
 
-/** The files of a data directory as a cluster has left them. */
-async function makeFiles(): Promise<Map<string, Uint8Array>> {
+/** Some writes while the witness rests, and some that it stores for a server that is gone. */
+async function workWithoutServer(client: RaftClient, cluster: SimulatedCluster): Promise<void> {
+  const store = new KeyValueClient(client);
+  const { watch } = cluster.nodes.at(-1)!;
+  while (watch.configuration?.voters.length !== 3 || watch.configuration.votersOld.length > 0) {
+    await store.put("before", "the witness has its vote");
+  }
+  for (let i = 1; i <= 4; i += 1) await store.put(`key ${i}`, "on both servers");
+  cluster.crash(cluster.nodes[2 - cluster.leader!.id]!, "power_loss");
+  for (let i = 5; i <= 8; i += 1) await store.put(`key ${i}`, "on one server and the witness");
+}
+
+/** The files of a data directory as a cluster has left them: a server's, or the witness's. */
+async function makeFiles({ witness }: { witness: boolean }): Promise<Map<string, Uint8Array>> {
   const world = new SimulatedWorld({ seed: "format fixture", drain });
   const cluster = new SimulatedCluster({
-    ...{ world, nodeCount: 3, segmentBytes: FIXTURE_SEGMENT_BYTES },
+    ...{ world, nodeCount: 3, witness, segmentBytes: FIXTURE_SEGMENT_BYTES },
     ...{ snapshotEvery: 10_000, trailingEntries: 10_000 },
   });
   cluster.startAll();
@@ -73,22 +93,24 @@ async function makeFiles(): Promise<Map<string, Uint8Array>> {
   let isDone = false;
   const worked = (async () => {
     await runUntilFormed(cluster, runtime);
-    await work(client, cluster);
+    await (witness ? workWithoutServer : work)(client, cluster);
   })();
   worked.then(() => isDone = true, () => isDone = true);
   await world.scheduler.run({ untilMs: RUN_MS_MAX, until: () => isDone });
   await worked;
   // What was written a moment ago reaches the first node, and is synced there.
   await world.scheduler.run({ untilMs: world.scheduler.nowMs + 2_000 });
-  const [first] = cluster.nodes;
-  const { disk } = first!.machine;
+  return filesOf(cluster.nodes.at(witness ? -1 : 0)!);
+}
+
+function filesOf({ machine: { disk }, dataPath }: SimulatedNode): Map<string, Uint8Array> {
   const files = new Map<string, Uint8Array>();
   for (const name of ["identity", "hard_state"]) {
-    files.set(name, disk.content(`${first!.dataPath}/${name}`)!);
+    files.set(name, disk.content(`${dataPath}/${name}`)!);
   }
   for (const folder of ["log", "snapshots"]) {
-    for (const name of disk.list(`${first!.dataPath}/${folder}`)) {
-      files.set(`${folder}/${name}`, disk.content(`${first!.dataPath}/${folder}/${name}`)!);
+    for (const name of disk.list(`${dataPath}/${folder}`)) {
+      files.set(`${folder}/${name}`, disk.content(`${dataPath}/${folder}/${name}`)!);
     }
   }
   return files;
@@ -105,7 +127,10 @@ async function runUntilFormed(
 }
 
 /** What is found in these files. */
-async function describeFiles(files: ReadonlyMap<string, Uint8Array>): Promise<unknown> {
+async function describeFiles(
+  files: ReadonlyMap<string, Uint8Array>,
+  describe: typeof describeDirectory,
+): Promise<unknown> {
   const runtime = new CrashDisk().boot("fixture");
   for (const folder of ["/data/log", "/data/snapshots", "/data/spare"]) {
     await runtime.files.makeDirectory(folder);
@@ -113,22 +138,24 @@ async function describeFiles(files: ReadonlyMap<string, Uint8Array>): Promise<un
   for (const [name, bytes] of files) {
     (await runtime.files.open(`/data/${name}`, "create")).write([bytes], 0);
   }
-  return await describeDirectory(runtime, "/data");
+  return await describe(runtime, "/data");
 }
 
 const values = readOptions(import.meta.url, { write: { type: "boolean", default: false } });
-const files = await makeFiles();
-const described = await describeFiles(files);
-console.log(JSON.stringify(described, null, 2));
-if (values.write) {
-  const root = dirname(dirname(fileURLToPath(import.meta.url)));
-  const folder = join(root, `tests/testdata/formats/v${FORMAT_MAX}`);
-  rmSync(folder, { recursive: true, force: true });
+const root = dirname(dirname(fileURLToPath(import.meta.url)));
+const folder = join(root, `tests/testdata/formats/v${FORMAT_MAX}`);
+if (values.write) rmSync(folder, { recursive: true, force: true });
+for (const witness of [false, true]) {
+  const files = await makeFiles({ witness });
+  const described = await describeFiles(files, witness ? describeWitness : describeDirectory);
+  const document = `${JSON.stringify(described, null, 2)}\n`;
+  process.stdout.write(document);
+  if (!values.write) continue;
   for (const [name, bytes] of files) {
-    const path = join(folder, "data", name);
+    const path = join(folder, witness ? "witness" : "data", name);
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, bytes);
   }
-  writeFileSync(join(folder, "expected.json"), `${JSON.stringify(described, null, 2)}\n`);
+  writeFileSync(join(folder, witness ? "witness.json" : "expected.json"), document);
 }
 process.exit(0);

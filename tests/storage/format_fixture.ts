@@ -17,6 +17,9 @@ export const FIXTURES = "tests/testdata/formats";
 /** The node whose directory it is. */
 export const FIXTURE_NODE_ID = 1;
 
+/** The witness whose directory lies beside that of a server, from its format on. */
+const FIXTURE_WITNESS_ID = 3;
+
 /** The size of the segments in it. */
 export const FIXTURE_SEGMENT_BYTES = 64 * 1024;
 
@@ -51,10 +54,27 @@ export async function describeDirectory(runtime: Runtime, path: string): Promise
   return JSON.parse(JSON.stringify(described));
 }
 
-/** Every entry in a line; those behind the snapshot are applied. */
+/** Opens the data directory of a witness, and describes its base and what it stores behind that. */
+export async function describeWitness(runtime: Runtime, path: string): Promise<unknown> {
+  const directory = await openDataDirectory(runtime, { path, nodeId: FIXTURE_WITNESS_ID });
+  const hardState = await directory.openHardState();
+  const log = await directory.openLog({ segmentBytes: FIXTURE_SEGMENT_BYTES });
+  const snapshots = await directory.openSnapshots();
+  const { formatVersion, clusterId, nodeId, instanceId, born, isWitness } = directory.identity;
+  const described = {
+    identity: { formatVersion, clusterId, nodeId, instanceId, born, isWitness },
+    hardState: hardState.state,
+    base: snapshots.latest,
+    entries: await describeEntries(log, { gate: null, after: 0 }),
+  };
+  for (const part of [log, hardState, snapshots, directory]) await part.close();
+  return JSON.parse(JSON.stringify(described));
+}
+
+/** Every entry in a line; those behind the snapshot are applied, where there is a gate. */
 async function describeEntries(
   log: Log,
-  { gate, after }: { readonly gate: CommandGate; readonly after: number },
+  { gate, after }: { readonly gate: CommandGate | null; readonly after: number },
 ): Promise<string[]> {
   const { bytes } = await readRange(log, log.firstIndex, log.lastIndex);
   const lines: string[] = [];
@@ -63,7 +83,7 @@ async function describeEntries(
     const payload = recordPayload(bytes, offset);
     const content = `${payload.length} bytes, ${crc32(payload).toString(16)}`;
     lines.push(`${index}: term ${term}, kind ${kind}, ${timestampMs} ms, ${content}`);
-    if (index <= after) continue;
+    if (gate === null || index <= after) continue;
     const context = { index, term, logTimeMs: timestampMs };
     if (kind === EntryKind.command) gate.applyEntry(payload, context);
     if (kind === EntryKind.tick) gate.tick(context);

@@ -18,10 +18,11 @@ import {
   encodeHeader,
   headerBytes,
 } from "../../src/storage/snapshots/snapshot_format.ts";
-import { FORMAT_MAX } from "../../src/types.ts";
+import { FORMAT_MAX, WITNESS_FORMAT } from "../../src/types.ts";
 import { decodeConfiguration, encodeConfiguration } from "../../src/wire/messages/storage_codec.ts";
 import {
   describeDirectory,
+  describeWitness,
   FIXTURE_NODE_ID,
   FIXTURE_SEGMENT_BYTES,
   FIXTURES,
@@ -30,10 +31,13 @@ import {
 const fixtures = join(dirname(dirname(dirname(fileURLToPath(import.meta.url)))), FIXTURES);
 
 /** Runs `body` with a copy of the directory of a version, the first unless told. */
-async function withCopy(body: (path: string) => Promise<void>, version = 1): Promise<void> {
+async function withCopy(
+  body: (path: string) => Promise<void>,
+  { version = 1, folder = "data" } = {},
+): Promise<void> {
   const path = mkdtempSync(join(tmpdir(), "raft-format-"));
   try {
-    cpSync(join(fixtures, `v${version}`, "data"), path, { recursive: true });
+    cpSync(join(fixtures, `v${version}`, folder), path, { recursive: true });
     await body(path);
   } finally {
     rmSync(path, { recursive: true, force: true });
@@ -81,7 +85,7 @@ function makeNewer(path: string, { folder, match, ...file }: VersionedFile): voi
 }
 
 describe("the formats on disk", () => {
-  for (const version of [1, 2, 3, 4, 5]) {
+  for (let version = 1; version <= FORMAT_MAX; version += 1) {
     it(`opens a directory of version ${version}, with everything in it, and again`, () =>
       withCopy(async (path) => {
         const runtime = await detectRuntime();
@@ -95,7 +99,19 @@ describe("the formats on disk", () => {
         assert.equal(identity.born, true);
         assert.equal(identity.members.length, 3);
         assert.ok(stateAtTheEnd.sessions >= 1 && stateAtTheEnd.leases.length >= 1);
-      }, version));
+      }, { version }));
+  }
+
+  for (let version = WITNESS_FORMAT; version <= FORMAT_MAX; version += 1) {
+    it(`opens a witness's directory of version ${version}, with its base and its entries`, () =>
+      withCopy(async (path) => {
+        const document = join(fixtures, `v${version}`, "witness.json");
+        const expected = JSON.parse(readFileSync(document, "utf8"));
+        assert.deepEqual(await describeWitness(await detectRuntime(), path), expected);
+        assert.equal(expected.identity.isWitness, true);
+        assert.equal(expected.base.meta.isBase, true);
+        assert.ok(expected.entries.length >= 3, "it stores for a server that is away");
+      }, { version, folder: "witness" }));
   }
 
   it("knows no promise of a node whose version noted none", () =>
