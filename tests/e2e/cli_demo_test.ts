@@ -78,6 +78,14 @@ describe("raft demo", () => {
     });
   }
 
+  it("shows with --witness how the witness stands in for a server, and rests again", async () => {
+    const words = ["--witness", "--headless", "-o", "json"];
+    const { ok, steps } = documentOf(await answerOf(demo(words), ["demo", ...words]));
+    assert.equal(ok, true);
+    const names = steps.map(({ name }: { name: string }) => name).join(", ");
+    assert.match(names, /witness, .*crash, fail over, stand in, nothing lost, restart, rest, /);
+  });
+
   it("shows every step, ends with 0 and leaves nothing behind", async () => {
     const words = ["--headless", "-o", "json"];
     const { ok, nodes, steps } = documentOf(await answerOf(demo(words), ["demo", ...words]));
