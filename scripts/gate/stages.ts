@@ -94,6 +94,7 @@ export const stages: readonly Stage[] = [
   packageStage,
   // The longest first: beside them the two cores have work to the end.
   endToEndStage,
+  simulatorStage("bun"),
   ...unitStages,
   {
     name: "browser",
@@ -106,7 +107,8 @@ export const stages: readonly Stage[] = [
   },
   bareStage,
   sameTestsStage,
-  ...runtimes.map(simulatorStage),
+  simulatorStage("deno"),
+  simulatorStage("node"),
   {
     name: "traces",
     summary: "One seed gives one trace on the three runtimes",
