@@ -1,5 +1,5 @@
 /**
- * Settings of Bun's allocator and compiler for a process that runs for long, as a node does.
+ * Settings of Bun's allocator and compiler for a process that lasts: a node, or a benchmark.
  *
  * Both read them from the environment before the program's first line, so the program is executed
  * once more in its own process, with the settings. cli.ts loads this before the rest of the
@@ -70,13 +70,18 @@ function hasWord(word: string): boolean {
   return (end < 0 ? process.argv : process.argv.slice(0, end)).includes(word);
 }
 
+/** Whether this may be a node or a benchmark: its command may stand behind flags. */
+function mayLast(): boolean {
+  return hasWord("start") || hasWord("bench");
+}
+
 /**
- * Executes a compiled binary on Linux once more where it may be a node: where `start` is among its
- * words, with flags before it or not. For a key of that name it costs a client some milliseconds.
- * Returns only if nothing was done: also where the settings are there, or the system refuses.
+ * Executes a compiled binary on Linux once more where it may last. For a key that is named like
+ * such a command it costs a client some milliseconds. Returns only if nothing was done: also where
+ * the settings are there, or the system refuses.
  */
 export function applyEngineSettings(): void {
-  if (!hasWord("start") || !isCompiled() || process.platform !== "linux") return;
+  if (!mayLast() || !isCompiled() || process.platform !== "linux") return;
   // They buy speed with memory, and a witness is to be small. Its data directory is not known yet.
   if (hasWord("--witness") || ["1", "true"].includes(process.env["RAFT_WITNESS"] ?? "")) return;
   if (Object.keys(SETTINGS).every((name) => process.env[name] !== undefined)) return;
@@ -103,6 +108,6 @@ export function endReluctanceToCompile(): void {
   if (!isCompiled()) return;
   const { Bun } = globalThis as unknown as { Bun: Compiling };
   const compileAsUsual = (): void => Bun.unsafe.setJITPolicy(1);
-  if (hasWord("start") || hasWord("bench")) compileAsUsual();
+  if (mayLast()) compileAsUsual();
   else setTimeout(compileAsUsual, RELUCTANCE_MS).unref();
 }
