@@ -1,13 +1,15 @@
 /**
  * TCP on Bun: Bun's own listener, which costs 10 to 15 % less processor time a message than
- * node:net, with TLS as well; and node:net for dialling, where it makes no difference and where,
- * unlike with Bun's own call, a dial that takes too long can be given up.
+ * node:net, with TLS as well; and node:net for dialling, where, unlike with Bun's own call, a dial
+ * that takes too long can be given up. What was dialed without TLS is then taken from node:net.
  *
  * The few of Bun's own calls are typed here and in bun_stream.ts, so that the other runtimes' type
  * checkers pass.
  *
  * @module
  */
+import type * as net from "node:net";
+import process from "node:process";
 import type {
   ByteStream,
   ConnectOptions,
@@ -17,16 +19,34 @@ import type {
   Routes,
 } from "../runtime.ts";
 import { cannotListen, examineTls, SocketNetwork } from "../shared/socket_network.ts";
+import { SocketStream } from "../shared/socket_stream.ts";
 import { openFilesMax } from "../shared/system_machine.ts";
 import { BunLookUp } from "./bun_look_up.ts";
-import { type BunSocketHandler, BunStream, socketHandler } from "./bun_stream.ts";
+import { type BunSocket, type BunSocketHandler, BunStream, socketHandler } from "./bun_stream.ts";
 
 /** The names of this process. */
 const names = new BunLookUp();
 
+/** The versions of Bun of which the gate shows that node:net leaves a socket to its new callbacks. */
+const TRIED_VERSIONS = /^1\.4\./;
+
+/** A socket of node:net as Bun makes it; nobody has promised that. */
+interface WrappedSocket {
+  readonly _handle?: BunSocket & { reload?(options: { readonly socket: BunSocketHandler }): void };
+}
+
+/** The connection of a socket that node:net has dialed: Bun's own below it, where that is known. */
+function streamOfDialed(socket: net.Socket): ByteStream {
+  const own = (socket as WrappedSocket)._handle;
+  const isTried = TRIED_VERSIONS.test(process.versions["bun"] ?? "");
+  if (!isTried || own?.reload === undefined) return new SocketStream(socket);
+  own.reload({ socket: socketHandler(() => {}) });
+  return new BunStream(own, { isDialed: true });
+}
+
 /** The network of this machine, seen from Bun. */
 export class BunNetwork implements Network {
-  readonly #sockets = new SocketNetwork((host) => names.find(host));
+  readonly #sockets = new SocketNetwork((host) => names.find(host), streamOfDialed);
   readonly examineTls = examineTls;
   readonly routes: Routes = this.#sockets.routes;
 

@@ -1,6 +1,6 @@
 /**
- * A connection that Bun's own listener has accepted. It ends as socket_stream.ts describes; the two
- * share no code but keep one contract.
+ * A connection over a socket of Bun's own. It ends as socket_stream.ts describes; the two share no
+ * code but keep one contract.
  *
  * @module
  */
@@ -12,6 +12,13 @@ import type { ByteStream, ByteStreamHandler, PeerCertificate } from "../runtime.
 import { LINGER_MS } from "../shared/socket_stream.ts";
 import { watchSocket } from "../shared/stalled_connections.ts";
 import { networkError } from "../shared/system_error.ts";
+
+interface BunStreamOptions {
+  /** Who the other side is, where the socket encrypts. */
+  readonly certificate?: PeerCertificate | null;
+  /** Only one that was accepted ends where the other side takes nothing any more. */
+  readonly isDialed?: boolean;
+}
 
 export class BunStream implements ByteStream, BunSocketEvents {
   readonly remoteAddress: string;
@@ -33,16 +40,20 @@ export class BunStream implements ByteStream, BunSocketEvents {
   #lingerTimer: ReturnType<typeof setTimeout> | null = null;
   /** Ends the watch over a stalled connection. */
   readonly #unwatch: () => void;
+  /** What came before anybody listened; reading pauses then. */
+  readonly #early: Uint8Array[] = [];
+  /** Set once the stream ended by itself; kept until there is a handler to tell. */
+  #ending: { readonly error: Error | null } | null = null;
 
   /** Takes over an open socket, and hears its events; see {@linkcode BunSocket.data}. */
-  constructor(socket: BunSocket, certificate: PeerCertificate | null = null) {
+  constructor(socket: BunSocket, { certificate = null, isDialed = false }: BunStreamOptions = {}) {
     this.#socket = socket;
     socket.data = this;
     this.certificate = certificate;
     this.remoteAddress = joinAddress({ host: socket.remoteAddress, port: socket.remotePort });
     socket.setNoDelay(true);
     socket.setKeepAlive(true, KEEP_ALIVE_MS);
-    this.#unwatch = watchSocket(socket, () => this.destroy());
+    this.#unwatch = isDialed ? () => {} : watchSocket(socket, () => this.destroy());
   }
 
   /** Bytes that the kernel has not taken yet. */
@@ -50,18 +61,30 @@ export class BunStream implements ByteStream, BunSocketEvents {
     return this.#queuedBytes;
   }
 
-  /** Starts delivery; the listener's `onConnection` calls it before it returns. */
+  /** Starts delivery. */
   start(handler: ByteStreamHandler): void {
-    this.#handler = handler;
+    if (this.#early.length === 0 && this.#ending === null) return void (this.#handler = handler);
+    // Not from within start, which its caller has to finish.
+    queueMicrotask(() => {
+      this.#handler = handler;
+      this.resume();
+      for (const chunk of this.#early.splice(0)) this.received(chunk);
+      if (this.#ending !== null) this.#end(this.#ending.error);
+    });
   }
 
   /** Sends bytes; ignored after the end. */
   write(bytes: Uint8Array): boolean {
-    if (this.#closing || this.#ended || bytes.length === 0) return true;
+    if (this.#closing || this.#ending !== null || bytes.length === 0) return true;
     this.#queue.push(bytes);
     this.#queuedBytes += bytes.length;
     if (this.#queue.length === 1) this.drained();
     return this.#queue.length === 0;
+  }
+
+  /** Has the process end without waiting for the connection. */
+  unref(): void {
+    if (!this.#closing) this.#socket.unref();
   }
 
   /** Stops reading. */
@@ -78,6 +101,8 @@ export class BunStream implements ByteStream, BunSocketEvents {
   close(): void {
     if (this.#closing) return;
     this.#closing = true;
+    // What was written is still to be sent.
+    this.#socket.ref();
     this.#socket.resume();
     this.#linger();
     this.#finish();
@@ -91,7 +116,10 @@ export class BunStream implements ByteStream, BunSocketEvents {
 
   /** Bytes have come. */
   received(chunk: Uint8Array): void {
-    if (!this.#closing && !this.#ended) this.#handler?.data(plainBytes(chunk));
+    if (this.#closing || this.#ended) return;
+    if (this.#handler !== null) return this.#handler.data(plainBytes(chunk));
+    this.#early.push(chunk);
+    this.pause();
   }
 
   /** The kernel takes bytes again. */
@@ -149,9 +177,10 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   #end(error: Error | null): void {
+    this.#ending ??= { error };
     if (this.#ended || this.#handler === null) return;
     this.#ended = true;
-    this.#handler.closed(error);
+    this.#handler.closed(this.#ending.error);
   }
 }
 
@@ -206,6 +235,8 @@ export interface BunSocket {
   write(bytes: Uint8Array): number;
   pause(): void;
   resume(): void;
+  ref(): void;
+  unref(): void;
   /** Sends the FIN. Where the other side's was seen, this closes. */
   shutdown(): void;
   /** Closes, and leaves what the kernel has taken to it. */

@@ -167,7 +167,7 @@ class Entrance implements BunSocketEvents {
       side: "dialer",
     });
     if (isFailure(judgement)) this.opening.refuse(new BunTlsStream(socket), judgement);
-    else this.opening.become(new BunTlsStream(socket, judgement));
+    else this.opening.become(new BunTlsStream(socket, { certificate: judgement }));
   }
 }
 

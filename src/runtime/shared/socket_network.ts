@@ -28,16 +28,24 @@ import type { TlsAcceptor } from "./tls.ts";
 /** Connections that wait in the kernel to be accepted. */
 const BACKLOG = 511;
 
+/** Makes the connection of a socket that has connected just now. */
+type StreamOf = (socket: net.Socket) => ByteStream;
+
 /** The network of this machine. */
 export class SocketNetwork implements Network {
   readonly #names: NameDialer;
+  readonly #streamOf: StreamOf;
   readonly examineTls = examineTls;
   readonly routes: Routes;
 
-  /** Finds hosts by `lookUp`. */
-  constructor(lookUp: LookUp = lookUpBySystem) {
+  /** Finds hosts by `lookUp`; `streamOf` takes over what was dialed without TLS. */
+  constructor(
+    lookUp: LookUp = lookUpBySystem,
+    streamOf: StreamOf = (socket) => new SocketStream(socket),
+  ) {
+    this.#streamOf = streamOf;
     this.routes = systemRoutes(lookUp);
-    this.#names = new NameDialer(this.routes.lookUp, dialAddress);
+    this.#names = new NameDialer(this.routes.lookUp, (options) => dialAddress(options, streamOf));
   }
 
   /** Listens; connections are given to `onConnection` with TCP_NODELAY on. */
@@ -65,7 +73,7 @@ export class SocketNetwork implements Network {
   /** Dials an address, or a host by its name. */
   connect(options: ConnectOptions): Promise<ByteStream> {
     const { host, tls } = options;
-    if (net.isIP(host) !== 0) return dialAddress(options);
+    if (net.isIP(host) !== 0) return dialAddress(options, this.#streamOf);
     // Whichever address answers, its certificate is that of the name.
     return this.#names.dial(
       tls === undefined ? options : { ...options, tls: { serverName: host, ...tls } },
@@ -92,10 +100,10 @@ function stop(server: net.Server): Promise<void> {
 }
 
 /** Dials an address. */
-async function dialAddress(options: ConnectOptions): Promise<ByteStream> {
+async function dialAddress(options: ConnectOptions, streamOf: StreamOf): Promise<ByteStream> {
   const { host, port, timeoutMs, signal } = options;
   const what = `Cannot connect to "${joinAddress({ host, port })}"`;
-  const dial = await dialler(options).catch((error) => {
+  const dial = await dialler(options, streamOf).catch((error) => {
     throw networkError(what, error);
   });
   if (signal?.aborted === true) throw new NetworkError("ECANCELED", `${what}: given up`);
@@ -134,12 +142,15 @@ async function dialAddress(options: ConnectOptions): Promise<ByteStream> {
 }
 
 /** How to dial. What TLS takes is loaded where it is used: a command would wait for it. */
-async function dialler({ tls, ...options }: ConnectOptions): Promise<() => Dialing> {
+async function dialler(
+  { tls, ...options }: ConnectOptions,
+  streamOf: StreamOf,
+): Promise<() => Dialing> {
   if (tls !== undefined) return (await import("./tls.ts")).tlsDialler({ ...options, tls });
   const { host, port } = options;
   return () => {
     const socket = net.connect({ host, port, noDelay: true });
-    return { socket, opened: "connect", open: () => new SocketStream(socket) };
+    return { socket, opened: "connect", open: () => streamOf(socket) };
   };
 }
 

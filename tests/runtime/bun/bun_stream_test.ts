@@ -1,10 +1,11 @@
-/** The end of a connection that Bun's own listener has accepted. */
+/** Connections over sockets of Bun's own: which ones are, and how they end. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import * as net from "node:net";
 import process from "node:process";
 import { describe, it } from "node:test";
 import * as tls from "node:tls";
+import { BunStream } from "../../../src/runtime/bun/bun_stream.ts";
 import { detectRuntime } from "../../../src/runtime/detect.ts";
 import type { TlsOptions } from "../../../src/runtime/runtime.ts";
 import { TestAuthority } from "../../e2e/kit/certificates.ts";
@@ -44,6 +45,22 @@ async function readLate(own: TlsOptions | null): Promise<number> {
 
 describe("BunStream", () => {
   const skip = (runningRuntime !== "bun" || process.platform !== "linux") && "needs Bun on Linux";
+
+  it("takes what was dialed from node:net, and no other socket of it", { skip }, async () => {
+    const server = net.createServer((socket) => socket.end("early"));
+    await once(server.listen(0, HOST), "listening");
+    const to = { host: HOST, port: (server.address() as net.AddressInfo).port };
+    const stream = await (await detectRuntime()).network.connect({ ...to, timeoutMs: 60_000 });
+    assert.ok(stream instanceof BunStream, "is this version of Bun among those that were tried?");
+    const other = net.connect(to);
+    assert.equal(String(await once(other, "data")), "early");
+    other.destroy();
+    let text = "";
+    const data = (chunk: Uint8Array): void => void (text += new TextDecoder().decode(chunk));
+    assert.equal(await new Promise((closed) => stream.start({ data, closed })), null);
+    assert.equal(text, "early");
+    await once(server.close(), "close");
+  });
 
   it("leaves to the kernel what a slow reader has not taken when it ends", { skip }, async () => {
     const own = await (await TestAuthority.create()).issue({ name: "node-1", isForServers: true });
