@@ -309,6 +309,9 @@ struct StatusAnswer {
 
   witness @32 :WitnessStatus;
   # The witness of the cluster; null where it has none.
+
+  spares @33 :List(Storage.MemberId);
+  # The learners that may be given a vote where one is lacking.
 }
 
 struct WitnessStatus {
@@ -673,7 +676,8 @@ struct MemberChange {
   # What to do.
 
   id @1 :UInt64;
-  # The member.
+  # The member. From protocol version 9 on, 0 with an action that adds a data directory: the id that
+  # this directory has already, or else one that no member has ever had.
 
   address @2 :Text;
   # HOST:PORT, for add and setAddress.
@@ -710,6 +714,13 @@ enum MemberAction {
   addWitness @7;
   # A member without a state machine, which has a vote while the other voters are even. From protocol
   # version 8 on.
+
+  addSpare @8;
+  # A learner that may be given a vote where one is lacking. From protocol version 9 on.
+
+  suspend @9;
+  # The data directory named here is damaged: its member has no vote until it has rejoined and caught
+  # up. From protocol version 9 on.
 }
 
 struct MembershipAnswer {
@@ -717,6 +728,9 @@ struct MembershipAnswer {
 
   configurationIndex @0 :UInt64;
   # The index of the configuration that holds now.
+
+  givenId @1 :UInt64;
+  # The id of a data directory that has asked for any; else 0.
 }
 
 struct TransferLeadership {

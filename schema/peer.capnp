@@ -21,6 +21,7 @@
 @0xcf8ae336715091fe;
 
 using Cpp = import "namespace.capnp";
+using Storage = import "storage.capnp";
 $Cpp.namespace("raft::peer");
 
 struct PeerMessage {
@@ -210,6 +211,9 @@ struct HelloReply {
   holdsVersion @16 :Bool;
   code @17 :Text;
   # As in the hello.
+
+  newcomer @18 :Storage.Newcomer;
+  # With notReady, of a node that has no id yet; else null. From protocol version 9 on.
 }
 
 enum Refusal {

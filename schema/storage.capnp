@@ -86,6 +86,29 @@ struct Identity {
 
   isWitness @20 :Bool;
   # From format 7 on: the node has no state machine; its snapshot is a base. It never changes.
+
+  isAgreed @21 :Bool;
+  # Each of the members had written down the list of them before this directory was made: the node is
+  # born without waiting for their hellos.
+}
+
+struct Newcomer {
+  # A data directory that has no id yet. It is the file `newcomer`, and part of a reply to a hello.
+
+  instanceId @0 :Data;
+  # 16 random bytes: those that its identity will have.
+
+  founders @1 :List(Member);
+  # Those with whom it would found a cluster, by ascending id; empty for none.
+
+  isWritten @2 :Bool;
+  # It has written the founders down, and founds no other cluster.
+
+  restores @3 :Bool;
+  # The first of the founders begins with a backup, and the others join it.
+
+  knownClusterId @4 :Data;
+  # A cluster of its name that it has met, 16 bytes: it founds none. Empty where it has met none.
 }
 
 struct CodeRun {
@@ -164,6 +187,13 @@ struct Configuration {
   witness @8 :UInt64;
   # From format 7 on: the id of the member that has no state machine; 0 for none. Earlier formats have
   # one word of data.
+
+  spares @9 :List(MemberId);
+  # From format 8 on: the ids of the learners that may be given a vote where one is lacking, ascending.
+  # Format 7 has two words of data and five pointers.
+
+  lastId @10 :UInt64;
+  # From format 8 on: the highest id that a member has had since; 0 while one still has it.
 }
 
 struct SnapshotHeader {

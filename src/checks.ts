@@ -8,19 +8,17 @@
 import { splitAddress } from "./address.ts";
 import { counted } from "./counted.ts";
 import { InvalidRequestError } from "./errors.ts";
-import type { Bytes, BytesOrText, MemberChange, MemberChangeRequest, NodeId } from "./types.ts";
+import {
+  ANY_ID,
+  type Bytes,
+  type BytesOrText,
+  MEMBER_ACTIONS,
+  type MemberChange,
+  type MemberChangeRequest,
+  type NodeId,
+} from "./types.ts";
 
 const CONSISTENCIES = ["linearizable", "lease", "stale"];
-const ACTIONS = [
-  "add",
-  "addLearner",
-  "promote",
-  "demote",
-  "remove",
-  "setAddress",
-  "rejoin",
-  "addWitness",
-];
 
 const encoder = new TextEncoder();
 
@@ -260,8 +258,9 @@ export function checkMemberChanges(changes: readonly MemberChangeRequest[]): Mem
   return changes.map((change: MemberChangeRequest) => {
     checkObject("a change", change, 'an object such as { action: "remove", id: 3 }');
     const { action, id, address = "", instanceId = "" } = change;
-    checkWord("the action of a change", action, ACTIONS);
-    checkNumber("the id of a member", id, { min: 1, isInteger: true });
+    checkWord("the action of a change", action, MEMBER_ACTIONS);
+    const min = instanceId === "" ? 1 : ANY_ID;
+    checkNumber("the id of a member", id, { min, isInteger: true });
     if (address !== "") checkAddress("the address of a member", address);
     if (instanceId !== "" && !/^[0-9a-f]{32}$/.test(instanceId)) {
       throw invalid("the instanceId of a member", instanceId, "32 hexadecimal digits");

@@ -103,6 +103,16 @@ export interface Configuration {
    * out where there is none. It is a voter while the other voters are even, else a learner.
    */
   readonly witness?: NodeId;
+  /**
+   * The ids of the learners that may be given a vote where one is lacking, ascending; from format 8
+   * on, and left out where there are none.
+   */
+  readonly spares?: readonly NodeId[];
+  /**
+   * The highest id that a member has had since format 8; left out while one still has it. The ids
+   * that the cluster gives are above it, so none is given twice.
+   */
+  readonly lastId?: NodeId;
 }
 
 /** A configuration of these voters alone. */
@@ -160,13 +170,33 @@ export const FORMAT_MIN: Format = 1;
  * says in docs/FORMATS.md what the new one adds, and in docs/UPGRADES.md what waits for it, and
  * makes a data directory of it for the tests: scripts/write_format_fixture.ts.
  */
-export const FORMAT_MAX: Format = 7;
+export const FORMAT_MAX: Format = 8;
 
 /** The format from which on a configuration has a version of the state machine. */
 export const VERSIONED_FORMAT: Format = 6;
 
 /** The format from which on a cluster may have a witness. */
 export const WITNESS_FORMAT: Format = 7;
+
+/** The format from which on a cluster gives ids, and has spares. */
+export const SPARE_FORMAT: Format = 8;
+
+/** In a change that adds a data directory: the cluster is to choose its id. */
+export const ANY_ID: NodeId = 0;
+
+/** Every {@linkcode MemberAction}, in the order of the schema. */
+export const MEMBER_ACTIONS: readonly MemberAction[] = [
+  "add",
+  "addLearner",
+  "promote",
+  "demote",
+  "remove",
+  "setAddress",
+  "rejoin",
+  "addWitness",
+  "addSpare",
+  "suspend",
+];
 
 /**
  * What becomes of a member: `add` makes a learner that becomes a voter once it has caught up,
@@ -183,7 +213,11 @@ export type MemberAction =
   /** The member comes back on another data directory; only a node asks for that, of itself. */
   | "rejoin"
   /** A member without a state machine, which has a vote while the other voters are even. */
-  | "addWitness";
+  | "addWitness"
+  /** A learner that may be given a vote where one is lacking. */
+  | "addSpare"
+  /** It has no vote until it has rejoined and caught up; only a node asks for that, of itself. */
+  | "suspend";
 
 /** One change of the members; several can be made at once (joint consensus, §6 of the paper). */
 export interface MemberChange {

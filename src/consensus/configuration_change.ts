@@ -7,6 +7,9 @@
  *
  * Nobody gives or takes the vote of a witness: every configuration that is made here settles it.
  *
+ * A data directory that asks for any id gets the one that it has, or else one above all that there
+ * were: the configuration remembers the highest when its member leaves.
+ *
  * @module
  */
 import { splitAddress } from "../address.ts";
@@ -14,6 +17,7 @@ import { freeId, idInUse, idInUseFix, notCaughtUpFix, setAddressFix } from "../a
 import { counted, isOrAre } from "../counted.ts";
 import { MEMBERS_MAX } from "../limits.ts";
 import {
+  ANY_ID,
   type Configuration,
   type Format,
   type Index,
@@ -21,11 +25,12 @@ import {
   type Member,
   type MemberChange,
   type NodeId,
+  SPARE_FORMAT,
   WITNESS_FORMAT,
 } from "../types.ts";
 import type { ChangeRefusal } from "./effects.ts";
 import type { FormatWait } from "./format_switch.ts";
-import { isSameMembers, majority, memberOf } from "./quorum.ts";
+import { allMembers, isSameMembers, majority, memberOf } from "./quorum.ts";
 
 /** The format from which on a configuration says who is drained. */
 const DRAINED_FORMAT: Format = 2;
@@ -69,6 +74,8 @@ interface Draft {
   /** A learner that gave its vote away for a while. */
   readonly drained: boolean;
   readonly isWitness?: true;
+  /** A learner that may be given a vote where one is lacking. */
+  readonly isSpare?: true;
 }
 
 type Drafts = Map<NodeId, Draft>;
@@ -76,9 +83,12 @@ type Drafts = Map<NodeId, Draft>;
 /** Works out what `changes` make of `current`, which is not joint. */
 export function planChange(
   current: Configuration,
-  changes: readonly MemberChange[],
+  asked: readonly MemberChange[],
   facts: ChangeFacts,
 ): ChangePlan {
+  const noId = checkAnyId(current, asked, facts);
+  if (noId !== null) return { target: null, refusal: noId };
+  const changes = asked.map((change) => withId(current, change));
   const { joinerFormatMax } = facts;
   if (joinerFormatMax !== null && joinerFormatMax < current.format) {
     return { target: null, refusal: tooOld(changes, joinerFormatMax, current.format) };
@@ -101,8 +111,38 @@ export function planChange(
   const refusal = changes.length === 0
     ? invalid("Cannot change the members: want at least one change")
     : checkAddressKnown(current, changes) ?? checkTarget(target) ??
+      checkAddresses(current, target, { asked, facts }) ??
       checkVoters(current, target, { changes, facts });
   return refusal === null ? { target, refusal } : { target: null, refusal };
+}
+
+/** Only a data directory that is added can ask for any id, and only by itself. */
+function checkAnyId(
+  { format }: Configuration,
+  changes: readonly MemberChange[],
+  { formatWaits = [] }: ChangeFacts,
+): ChangeRefusal | null {
+  const asking = changes.find(({ id }) => id === ANY_ID);
+  if (asking !== undefined) {
+    const isAdded = asking.action.startsWith("add") && asking.instanceId !== "";
+    if (!isAdded || changes.length > 1) {
+      return invalid("Cannot choose an id: want one data directory to add, and no other change");
+    }
+  } else if (!changes.some(({ action }) => action === "addSpare")) return null;
+  const what = asking === undefined ? "add a spare" : "give an id";
+  return format < SPARE_FORMAT ? tooEarly(what, { format: SPARE_FORMAT, formatWaits }) : null;
+}
+
+/** The change with the id that its data directory has, or gets. */
+function withId(current: Configuration, change: MemberChange): MemberChange {
+  if (change.id !== ANY_ID) return change;
+  const known = allMembers(current).find(({ instanceId }) => instanceId === change.instanceId);
+  return { ...change, id: known?.id ?? lastIdOf(current) + 1 };
+}
+
+/** The highest id that a member has had, as far as the configuration remembers. */
+function lastIdOf(configuration: Configuration): NodeId {
+  return Math.max(configuration.lastId ?? 0, ...allMembers(configuration).map(({ id }) => id));
 }
 
 /** Whether the same nodes vote in both: then no joint configuration is needed in between. */
@@ -116,7 +156,7 @@ export function isSame(a: Configuration, b: Configuration): boolean {
   const lists = (one: Configuration) => [one.voters, one.votersOld, one.learners];
   return lists(a).every((list, i) => isSameMembers(list, lists(b)[i]!)) &&
     isSameIds(a.promotions, b.promotions) && isSameIds(a.drained, b.drained) &&
-    a.format === b.format && a.witness === b.witness;
+    isSameIds(a.spares ?? [], b.spares ?? []) && a.format === b.format && a.witness === b.witness;
 }
 
 /** The first entry of a change of voters. A witness that leaves is one until the second. */
@@ -152,7 +192,8 @@ export function withPromoted(
   return configurationOf(drafts, current, isWitnessReady);
 }
 
-function draftsOf({ voters, learners, promotions, drained, witness }: Configuration): Drafts {
+function draftsOf(configuration: Configuration): Drafts {
+  const { voters, learners, promotions, drained, witness, spares = [] } = configuration;
   const drafts: Drafts = new Map();
   for (const member of voters) {
     drafts.set(member.id, { member, voter: true, promote: false, drained: false });
@@ -162,6 +203,7 @@ function draftsOf({ voters, learners, promotions, drained, witness }: Configurat
     const promote = promotions.includes(id);
     drafts.set(id, { member, voter: false, promote, drained: drained.includes(id) });
   }
+  for (const id of spares) drafts.set(id, { ...drafts.get(id)!, isSpare: true });
   if (witness !== undefined) drafts.set(witness, { ...drafts.get(witness)!, isWitness: true });
   return drafts;
 }
@@ -172,9 +214,10 @@ function draftsOf({ voters, learners, promotions, drained, witness }: Configurat
  */
 function configurationOf(
   drafts: Drafts,
-  { witness: _, ...current }: Configuration,
+  before: Configuration,
   isWitnessReady: boolean,
 ): Configuration {
+  const { witness: _witness, spares: _spares, lastId: _lastId, ...current } = before;
   const sorted = [...drafts.values()].sort((a, b) => a.member.id - b.member.id);
   const serverCount = sorted.filter(({ voter, isWitness }) => voter && !isWitness).length;
   const isEven = serverCount > 0 && serverCount % 2 === 0;
@@ -182,9 +225,14 @@ function configurationOf(
     draft.isWitness ? { ...draft, voter: isEven && (draft.voter || isWitnessReady) } : draft
   );
   const witness = all.find(({ isWitness }) => isWitness)?.member.id;
+  const spares = all.filter(({ isSpare }) => isSpare).map(({ member }) => member.id);
+  const lastId = lastIdOf(before);
+  const isLastGone = current.format >= SPARE_FORMAT && lastId > (all.at(-1)?.member.id ?? 0);
   return {
     // Format and version stay.
     ...current,
+    ...(spares.length > 0 && { spares }),
+    ...(isLastGone && { lastId }),
     ...(witness !== undefined && { witness }),
     voters: all.filter(({ voter }) => voter).map(({ member }) => member),
     votersOld: [],
@@ -205,7 +253,9 @@ function apply(drafts: Drafts, change: MemberChange, facts: ChangeFacts): Change
     const since = `index ${facts.joinIndex}`;
     return refuse("not_found", `Node ${id} was a member from ${since} on, and was removed since`);
   }
-  if (action === "add" || action === "addLearner" || action === "addWitness") {
+  if (
+    action === "add" || action === "addLearner" || action === "addWitness" || action === "addSpare"
+  ) {
     return add(drafts, change, facts);
   }
   if (known === undefined) {
@@ -233,6 +283,8 @@ function apply(drafts: Drafts, change: MemberChange, facts: ChangeFacts): Change
       return null;
     case "rejoin":
       return rejoin(drafts, { known, change, facts });
+    case "suspend":
+      return suspend(drafts, { known, change, facts });
     case "setAddress":
       drafts.set(id, { ...known, member: { ...member, address: change.address } });
       return null;
@@ -284,18 +336,21 @@ function checkWitness(
         `Cannot add node ${id} as a witness as node ${witness} is one: remove that first`;
       return refuse("refused", message);
     }
-    if (current.format < WITNESS_FORMAT) return witnessTooEarly(facts.formatWaits ?? []);
+    if (current.format < WITNESS_FORMAT) {
+      const { formatWaits = [] } = facts;
+      return tooEarly("add a witness", { format: WITNESS_FORMAT, formatWaits });
+    }
     witness = id;
   }
   return null;
 }
 
-function witnessTooEarly(waits: readonly FormatWait[]): ChangeRefusal {
-  const whom = waits.map(({ id, reason }) => `; node ${id}: ${reason}`).join("");
-  return refuse(
-    "in_progress",
-    `Cannot add a witness before the cluster has format ${WITNESS_FORMAT}${whom}`,
-  );
+function tooEarly(
+  what: string,
+  { format, formatWaits }: { readonly format: Format; readonly formatWaits: readonly FormatWait[] },
+): ChangeRefusal {
+  const whom = formatWaits.map(({ id, reason }) => `; node ${id}: ${reason}`).join("");
+  return refuse("in_progress", `Cannot ${what} before the cluster has format ${format}${whom}`);
 }
 
 /** A new learner; or a known member says which data directory holds its id, and where it is. */
@@ -312,6 +367,7 @@ function add(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRe
       promote,
       drained: false,
       ...(isWitness && { isWitness }),
+      ...(action === "addSpare" && { isSpare: true }),
     });
     return null;
   }
@@ -402,6 +458,32 @@ function rejoin(
   return null;
 }
 
+/**
+ * The data directory of a member is damaged, and about to be set up anew: it loses its vote before
+ * that, and waits for it as one that rejoins. Only one member at a time does.
+ */
+function suspend(
+  drafts: Drafts,
+  { known, change: { id, instanceId }, facts }: {
+    readonly known: Draft;
+    readonly change: MemberChange;
+    readonly facts: ChangeFacts;
+  },
+): ChangeRefusal | null {
+  const what = `Cannot suspend node ${id}`;
+  if (known.member.instanceId !== instanceId) {
+    return refuse("refused", `${what} as it is known with another data directory`);
+  }
+  if (!known.voter) return null;
+  if (facts.isUp(id)) return refuse("in_progress", `${what} as it has answered just now`);
+  const other = [...drafts.values()].find((draft) => draft.promote && !isFree(draft));
+  if (other !== undefined) {
+    return refuse("in_progress", `${what} before node ${other.member.id} has its vote`);
+  }
+  drafts.set(id, { ...known, voter: false, promote: !known.isWitness });
+  return null;
+}
+
 /** A node that was restored says where it is reached once it leads: others may ask before that. */
 function checkAddressKnown(
   { voters }: Configuration,
@@ -423,16 +505,36 @@ function checkTarget({ voters, learners }: Configuration): ChangeRefusal | null 
   if (members.length > MEMBERS_MAX) {
     return refuse("refused", `Cannot have ${members.length} members: want at most ${MEMBERS_MAX}`);
   }
-  const holders = new Map<string, NodeId>();
-  for (const { id, address } of members) {
-    if (splitAddress(address) === null) {
-      return invalid(`Cannot use the address "${address}" of node ${id}: want HOST:PORT`);
-    }
-    const holder = holders.get(address);
-    if (holder !== undefined) {
-      return refuse("refused", `Nodes ${holder} and ${id} cannot both be at ${address}`);
-    }
-    holders.set(address, id);
+  const wrong = members.find(({ address }) => splitAddress(address) === null);
+  if (wrong === undefined) return null;
+  return invalid(`Cannot use the address "${wrong.address}" of node ${wrong.id}: want HOST:PORT`);
+}
+
+/**
+ * No member comes to the address of another. But machines that nobody names inherit addresses: one
+ * that asks for any id may be where a member was that is down, and so may one that is reached there.
+ */
+function checkAddresses(
+  current: Configuration,
+  target: Configuration,
+  { asked, facts }: { readonly asked: readonly MemberChange[]; readonly facts: ChangeFacts },
+): ChangeRefusal | null {
+  const members = allMembers(target);
+  for (const { id, address, instanceId } of members) {
+    if (memberOf(current, id)?.address === address) continue;
+    if (current.format >= SPARE_FORMAT && facts.isReached(id)) continue;
+    const holders = members.filter((other) => other.id !== id && other.address === address);
+    const inherits = asked.some((change) =>
+      change.instanceId === instanceId && instanceId !== "" &&
+      (change.id === ANY_ID || current.spares?.includes(id) === true)
+    );
+    const holder = holders.find((other) => !inherits || facts.isUp(other.id));
+    if (holder === undefined) continue;
+    const ids = [holder.id, id].sort((a, b) => a - b).join(" and ");
+    return refuse(
+      inherits ? "in_progress" : "refused",
+      `Nodes ${ids} cannot both be at ${address}`,
+    );
   }
   return null;
 }

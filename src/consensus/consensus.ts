@@ -56,7 +56,7 @@ import {
 import { checkBasic, checkDelta, observe } from "./invariants.ts";
 import { stepTransferLeadership, stepTransferTimer } from "./leadership_transfer.ts";
 import type { IndexedConfiguration } from "./membership.ts";
-import { maybeRaiseFormat, stepChangeMembership } from "./membership_change.ts";
+import { isCaughtUp, isUp, maybeRaiseFormat, stepChangeMembership } from "./membership_change.ts";
 import type { AppendEntriesRequest, Message } from "./messages.ts";
 import { stepPropose } from "./own_entries.ts";
 import {
@@ -273,6 +273,16 @@ export class Consensus {
   /** Whom a later version of the state machine waits for, the next one unless given. */
   versionWaits(version: MachineVersion = machineVersionOf(this.configuration) + 1): FormatWait[] {
     return versionWaits(this.#state, version);
+  }
+
+  /** At a leader: whether a member has answered within the last election timeout or two. */
+  isUp(id: NodeId): boolean {
+    return isUp(this.#state, id);
+  }
+
+  /** At a leader: whether a learner could be given a vote now. */
+  isCaughtUp(id: NodeId): boolean {
+    return isCaughtUp(this.#state, id);
   }
 
   /** What people and tests may know. */

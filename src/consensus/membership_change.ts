@@ -226,7 +226,8 @@ function handOver(state: ConsensusState): void {
   becomeFollower(state, state.currentTerm, null);
 }
 
-function isUp(state: ConsensusState, id: NodeId): boolean {
+/** Whether the leader takes a member to be there. */
+export function isUp(state: ConsensusState, id: NodeId): boolean {
   return id === state.nodeId || (state.progress.get(id)?.isUp ?? false);
 }
 
@@ -237,7 +238,7 @@ function isUp(state: ConsensusState, id: NodeId): boolean {
  * witness at rest gets nothing else than that, and need not know who has come since: it would miss
  * the change that makes the servers even, and leave them without its vote until the next.
  */
-function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
+export function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
   const progress = state.progress.get(id);
   if (progress === undefined || progress.leavingIndex !== null || !progress.isUp) return false;
   // A place that no data directory has taken yet: whoever answers there may answer for another.

@@ -120,6 +120,7 @@ function isMade({ members }: Membership, { action, id, address }: MemberChange):
     case "add":
     case "addLearner":
     case "addWitness":
+    case "addSpare":
     case "setAddress":
     case "rejoin":
       return member.address === address;
@@ -127,6 +128,8 @@ function isMade({ members }: Membership, { action, id, address }: MemberChange):
       return member.voter || member.isPromoted;
     case "demote":
       return !member.voter && !member.isPromoted;
+    case "suspend":
+      return !member.voter;
   }
 }
 

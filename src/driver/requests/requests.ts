@@ -108,6 +108,14 @@ export interface WatchSink extends Sink {
   watchFailed(requestId: number, error: RaftError): void;
 }
 
+/** A change of the members that is committed. */
+export interface MembershipOutcome {
+  /** The configuration that holds now. */
+  readonly configurationIndex: Index;
+  /** The id of a data directory that has asked for any; left out elsewhere. */
+  readonly givenId?: NodeId;
+}
+
 /** A change of the members, all at once. */
 export interface MembershipRequest {
   readonly changes: readonly MemberChange[];
@@ -189,7 +197,7 @@ export interface Requests {
   /** Changes the members, all at once; resolves when the change is committed. */
   changeMembership(
     request: MembershipRequest,
-  ): Promise<{ readonly configurationIndex: Index }>;
+  ): Promise<MembershipOutcome>;
   /** Has another voter lead, with null the one whose log is furthest. */
   transferLeadership(target: NodeId | null): Promise<TransferResult>;
   /** Takes a snapshot of what is applied at the node. */

@@ -47,6 +47,6 @@ export function isOfJoiner(
   members: readonly { readonly id: NodeId; readonly address: Address }[],
 ): boolean {
   const address = members.find((member) => member.id === id)?.address ?? told;
-  return ["add", "addLearner", "addWitness", "rejoin"].includes(action) &&
+  return (action.startsWith("add") || action === "rejoin" || action === "suspend") &&
     isOfNode(certificate, [{ id, address }]);
 }

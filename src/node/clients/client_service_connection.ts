@@ -567,10 +567,10 @@ export class ClientServiceConnection
         // Only a node that joins names its data directory: the leader must know what it can read.
         const isJoining = request.changes.some(({ instanceId }) => instanceId !== "");
         const { formatMax, machineVersions } = this.#options.program;
-        const { configurationIndex } = await this.#node.changeMembership(
+        const outcome = await this.#node.changeMembership(
           isJoining ? { ...request, formatMax, machineVersions } : request,
         );
-        return { type: "membershipAnswer", requestId, configurationIndex };
+        return { type: "membershipAnswer", requestId, ...outcome };
       }
       case "transferLeadership": {
         const target = request.target === 0 ? null : request.target;

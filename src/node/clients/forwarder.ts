@@ -21,6 +21,7 @@ import {
 } from "../../client/connections/client_connection.ts";
 import type {
   LeaderHint,
+  MembershipOutcome,
   MembershipRequest,
   ProposalSink,
   QuerySink,
@@ -41,7 +42,7 @@ import {
 import { PROPOSALS_WAITING_BYTES_MAX } from "../../limits.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { SnapshotReader, StoredSnapshot } from "../../storage/snapshots/snapshot_store.ts";
-import type { Address, Index, LogTimeMs, NodeId } from "../../types.ts";
+import type { Address, LogTimeMs, NodeId } from "../../types.ts";
 import type {
   ClientAnswer,
   Consistency,
@@ -164,7 +165,7 @@ class Forwarder implements Requests {
   /** Changes the members, here or at the leader. */
   async changeMembership(
     request: MembershipRequest,
-  ): Promise<{ readonly configurationIndex: Index }> {
+  ): Promise<MembershipOutcome> {
     // A node that joins says in its own hello what it reads: the leader has to hear that from it.
     const line = request.formatMax === undefined ? this.#lineToLeader() : null;
     if (line === null) return await this.#node.changeMembership(request);

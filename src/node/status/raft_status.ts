@@ -69,6 +69,7 @@ export function runningStatus(
     ...(witness && { witness }),
     ...(warnings.length > 0 && { warnings }),
     drained: core.configuration.drained,
+    ...(core.configuration.spares && { spares: core.configuration.spares }),
     members: members.map((member) => ({
       id: member.id,
       address: member.address,

@@ -236,6 +236,8 @@ export interface MembershipAnswer {
   readonly requestId: number;
   /** The index of the configuration that holds now. */
   readonly configurationIndex: Index;
+  /** The id of a data directory that has asked for any; left out elsewhere. */
+  readonly givenId?: NodeId | undefined;
 }
 
 /** The leader is to hand leadership over. */

@@ -11,7 +11,7 @@ import { getUint64 } from "../../bytes.ts";
 import { counted } from "../../counted.ts";
 import { ProtocolError } from "../../errors.ts";
 import { MEMBERS_MAX, SNAPSHOT_SEND_BYTES_MAX } from "../../limits.ts";
-import { INTEGER_MAX } from "../../types.ts";
+import { INTEGER_MAX, MEMBER_ACTIONS } from "../../types.ts";
 import * as layouts from "../format/generated/layouts.ts";
 import { ClientMessage_Which as Which } from "../format/generated/tags.ts";
 import { putInteger } from "../format/hot_frame.ts";
@@ -46,6 +46,7 @@ import type {
   ClientMessage,
   ErrorAnswer,
   MemberChange,
+  MembershipAnswer,
   StatusAnswer,
 } from "./client_messages.ts";
 import type { Greeting } from "./hello.ts";
@@ -75,19 +76,9 @@ const LACKS = ["nothing", "room", "share", "upgrade"] as const;
 const APPLIED = ["no", "yes", "unknown"] as const;
 
 const NODE_ROLES = ["follower", "candidate", "leader", "learner"] as const;
-const ACTIONS = [
-  "add",
-  "addLearner",
-  "promote",
-  "demote",
-  "remove",
-  "setAddress",
-  "rejoin",
-  "addWitness",
-] as const;
 
 const CHANGES = listOf<MemberChange>(0, layouts.clientMemberChangeLayout, {
-  action: choice(0, ACTIONS),
+  action: choice(0, MEMBER_ACTIONS),
   id: integer(8),
   address: text(0),
   instanceId: id(1),
@@ -101,8 +92,10 @@ const checkedChanges: Field<readonly MemberChange[]> = {
       throw new ProtocolError(`Cannot make ${length} changes at once: want 1 to ${MEMBERS_MAX}`);
     }
     const changes = CHANGES.read(struct);
-    for (const { id } of changes) {
-      if (id < 1) throw new ProtocolError(`Cannot use the member id ${id}: want one from 1 on`);
+    for (const { id, instanceId } of changes) {
+      // Only a data directory can be given an id.
+      if (id >= 1 || instanceId !== "") continue;
+      throw new ProtocolError(`Cannot use the member id ${id}: want one from 1 on`);
     }
     return changes;
   },
@@ -313,6 +306,7 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
     code: optional(text(13), ""),
     warnings: unlessEmpty(texts(14)),
     witness: optional(nullable(15, WITNESS), null) as Field<WitnessStatus | undefined>,
+    spares: unlessEmpty(integers(16, layouts.storageMemberIdLayout)),
   },
 );
 
@@ -386,9 +380,14 @@ export const MESSAGES: Codec<Exclude<ClientMessage, Greeting>> = unionOf<
         },
       ),
       triggerSnapshot: group(Which.TRIGGER_SNAPSHOT, {}),
-      membershipAnswer: member(Which.MEMBERSHIP_ANSWER, layouts.clientMembershipAnswerLayout, {
-        configurationIndex: integer(0),
-      }),
+      membershipAnswer: member<Omit<MembershipAnswer, "type" | "requestId">>(
+        Which.MEMBERSHIP_ANSWER,
+        layouts.clientMembershipAnswerLayout,
+        {
+          configurationIndex: integer(0),
+          givenId: optional(integer(8), 0),
+        },
+      ),
       transferAnswer: member(Which.TRANSFER_ANSWER, layouts.clientTransferAnswerLayout, {
         leaderId: integer(0),
         term: integer(8),

@@ -14,6 +14,7 @@ import {
   type MachineVersions,
   type NodeId,
 } from "../../types.ts";
+import type { Newcomer } from "./newcomer.ts";
 
 /** The first eight bytes of a hello read "RAFT2026"; this is "RAFT" as a little-endian number. */
 export const HELLO_MAGIC_FIRST = 0x54464152;
@@ -26,7 +27,7 @@ export const PROTOCOL_VERSION_MIN = 1;
  * The newest protocol version that this build speaks. A union member or an enum value that a node
  * does not know ends its connection: so nothing new is sent before both sides speak its version.
  */
-export const PROTOCOL_VERSION_MAX = 8;
+export const PROTOCOL_VERSION_MAX = 9;
 
 /** The protocol version from which on a leader lets a member rejoin on another data directory. */
 export const REJOIN_PROTOCOL = 2;
@@ -63,6 +64,9 @@ export const EVERY_WATCH_PROTOCOL = 8;
 
 /** The protocol version from which on a leader knows what a witness is. */
 export const WITNESS_PROTOCOL = 8;
+
+/** The protocol version from which on a leader gives ids, takes spares, and suspends a vote. */
+export const SPARE_PROTOCOL = 9;
 
 /** What a node says of its state machine when it greets. */
 export interface MachineWord {
@@ -166,6 +170,8 @@ export interface HelloReply extends MachineWord {
   readonly holdsFormat: boolean;
   /** Where the answering node serves the API of etcd, for its clients; left out for nowhere. */
   readonly etcdUrl?: string;
+  /** What a node that has no id yet says of itself; left out by any other. */
+  readonly newcomer?: Newcomer | undefined;
 }
 
 /** Refuses a hello, and says nothing of whoever answers. */

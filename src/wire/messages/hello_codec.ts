@@ -19,6 +19,7 @@ import {
   formatMax,
   id,
   integer,
+  nullable,
   optional,
   structAt,
   structOf,
@@ -35,6 +36,7 @@ import {
   HELLO_MAGIC_SECOND,
   type HelloReply,
 } from "./hello.ts";
+import { NEWCOMER, type Newcomer } from "./newcomer.ts";
 
 /** Greetings lie at one place in both root structs; that of clients is what each client has. */
 const ROOT = clientClientMessageLayout;
@@ -128,6 +130,7 @@ const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {
   machineVersions: machineVersions(32),
   holdsVersion: optional(bool(49), false),
   code: optional(text(7), ""),
+  newcomer: optional(nullable(8, NEWCOMER), null) as Field<Newcomer | undefined>,
 });
 
 /** Whoever dials says in place of a hello why it does not trust this node. */

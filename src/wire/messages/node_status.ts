@@ -98,6 +98,8 @@ export interface NodeStatus {
   readonly code?: Code | undefined;
   /** The learners that gave their vote away for a while. */
   readonly drained: readonly NodeId[];
+  /** The learners that may be given a vote where one is lacking; left out where there are none. */
+  readonly spares?: readonly NodeId[] | undefined;
   /** What it is doing, where that was asked and the node is not of an older version; else null. */
   readonly activity: NodeActivity | null;
   /**

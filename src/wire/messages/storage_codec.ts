@@ -22,6 +22,7 @@ import {
   type Member,
   type NodeId,
   type SnapshotId,
+  SPARE_FORMAT,
   type Term,
   withMachineVersion,
   WITNESS_FORMAT,
@@ -33,11 +34,13 @@ import {
   storageIdentityLayout,
   storageMemberIdLayout,
   storageMemberLayout,
+  storageNewcomerLayout,
   storageSnapshotHeaderLayout,
 } from "../format/generated/layouts.ts";
 import { bytesToId, bytesToIds, idsToBytes, idToBytes } from "../format/id_bytes.ts";
 import { type StructView, viewFramed } from "../format/struct_view.ts";
 import { buildFramed, type StructSize, type StructWriter } from "../format/struct_writer.ts";
+import { NEWCOMER, type Newcomer } from "./newcomer.ts";
 
 /** Who a node is: written when its data directory is made, and again when it is born. */
 export interface Identity {
@@ -95,6 +98,11 @@ export interface Identity {
   readonly codes?: readonly CodeRun[];
   /** The node has no state machine; left out for a server. */
   readonly isWitness?: true;
+  /**
+   * Each of the members had written down the list of them before this directory was made; left out
+   * where they have to meet first.
+   */
+  readonly isAgreed?: true;
 }
 
 /** A stretch of the log that one code has written: it ends where the next one begins. */
@@ -164,6 +172,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
     root.integer(24, identity.joinIndex);
     root.bool(34, promiseMs === 0);
     root.bool(35, identity.isWitness === true);
+    root.bool(36, identity.isAgreed === true);
     root.uint16(6, promiseMs ?? 0);
     root.integer(32, identity.renumberTo);
     if (codes !== undefined) {
@@ -205,6 +214,7 @@ export function decodeIdentity(bytes: Uint8Array): Identity {
     renumberTo: root.integer(32),
     ...(codes.length > 0 && { codes }),
     ...(root.bool(35) && { isWitness: true }),
+    ...(root.bool(36) && { isAgreed: true }),
   };
 }
 
@@ -228,6 +238,20 @@ function readRecovery(root: StructView): IdentityRecovery | null {
   throw new ProtocolError(
     `Cannot read a recovery of cluster "${clusterId}" and instance "${instanceId}": want both`,
   );
+}
+
+/** Encodes a newcomer. */
+export function encodeNewcomer(newcomer: Newcomer): Uint8Array {
+  return buildFramed(NEWCOMER.size, (root) => NEWCOMER.write(root, newcomer));
+}
+
+/**
+ * Decodes a newcomer.
+ *
+ * @throws {ProtocolError} If the bytes are none.
+ */
+export function decodeNewcomer(bytes: Uint8Array): Newcomer {
+  return NEWCOMER.read(viewFramed(wholeFrame(bytes), storageNewcomerLayout));
 }
 
 /** Encodes a hard state. */
@@ -256,7 +280,8 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
 /** The size of a configuration: that of an earlier format is without the fields that came later. */
 function sizeOf({ format }: Configuration): StructSize {
   if (format === FORMAT_MIN) return { dataWords: 0, pointers: 4 };
-  return format < WITNESS_FORMAT ? { dataWords: 1, pointers: 5 } : storageConfigurationLayout;
+  if (format < WITNESS_FORMAT) return { dataWords: 1, pointers: 5 };
+  return format < SPARE_FORMAT ? { dataWords: 2, pointers: 5 } : storageConfigurationLayout;
 }
 
 /**
@@ -323,6 +348,11 @@ function writeConfiguration(struct: StructWriter, configuration: Configuration):
   const { witness = 0 } = configuration;
   assert(witness === 0 || format >= WITNESS_FORMAT, () => `format ${format} has no witness`);
   if (witness !== 0) struct.integer(8, witness);
+  const { spares = [], lastId = 0 } = configuration;
+  if (spares.length === 0 && lastId === 0) return;
+  assert(format >= SPARE_FORMAT, () => `format ${format} has no spares and no last id`);
+  writeIds(struct, 5, spares);
+  struct.integer(16, lastId);
 }
 
 function writeIds(struct: StructWriter, slot: number, values: readonly NodeId[]): void {
@@ -337,7 +367,9 @@ function readConfiguration(root: StructView): Configuration {
   const promotions = idsAt(3);
   const format = root.uint32(0) || FORMAT_MIN;
   const drained = format === FORMAT_MIN ? [] : idsAt(4);
-  for (const id of [...promotions, ...drained]) {
+  const spares = format < SPARE_FORMAT ? [] : idsAt(5);
+  const lastId = format < SPARE_FORMAT ? 0 : root.integer(16);
+  for (const id of [...promotions, ...drained, ...spares]) {
     if (learners.some((learner) => learner.id === id)) continue;
     throw new ProtocolError(`Cannot promote member ${id}: want the id of a learner`);
   }
@@ -351,6 +383,8 @@ function readConfiguration(root: StructView): Configuration {
   return withMachineVersion({
     ...(firstMachineVersion > 0 && { firstMachineVersion }),
     ...(witness !== 0 && { witness }),
+    ...(spares.length > 0 && { spares }),
+    ...(lastId > 0 && { lastId }),
     voters,
     votersOld,
     learners,

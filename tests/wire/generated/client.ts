@@ -2,7 +2,7 @@
 import * as capnp from "capnp-ts";
 import { ObjectSize as __O, Struct as __S } from 'capnp-ts';
 import { PeerMessage, Hello, CallerRole, Forwarding, Role, HelloReply, Refusal, RequestVoteRequest, RequestVoteResponse, AppendEntriesRequest, AppendEntriesResponse, ReadIndexRequest, ReadIndexResponse, InstallSnapshotRequest, InstallSnapshotResponse, SnapshotStatus, StateHash, Stuck, SignOfLife } from "./peer.ts";
-import { Identity, CodeRun, Member, MemberId, HardState, Configuration, SnapshotHeader } from "./storage.ts";
+import { Identity, Newcomer, CodeRun, Member, MemberId, HardState, Configuration, SnapshotHeader } from "./storage.ts";
 export const _capnpFileId = "f4e8e61c1d0079ff";
 export enum ClientMessage_Which {
     HELLO = 0,
@@ -656,13 +656,14 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 16) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 17) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
     static _FormatWaits: capnp.ListCtor<FormatWait>;
     static _Drained: capnp.ListCtor<MemberId>;
     static _Stuck: capnp.ListCtor<StuckNode>;
+    static _Spares: capnp.ListCtor<MemberId>;
     getNodeId(): bigint { return __S.getUint64(0, this); }
     setNodeId(value: bigint): void { __S.setUint64(0, value, this); }
     getRole(): NodeRole { return __S.getUint16(8, this); }
@@ -777,6 +778,12 @@ export class StatusAnswer extends __S {
     hasWitness(): boolean { return !__S.isNull(__S.getPointer(15, this)); }
     initWitness(): WitnessStatus { return __S.initStructAt(15, WitnessStatus, this); }
     setWitness(value: WitnessStatus): void { __S.copyFrom(value, __S.getPointer(15, this)); }
+    adoptSpares(value: capnp.Orphan<capnp.List<MemberId>>): void { __S.adopt(value, __S.getPointer(16, this)); }
+    disownSpares(): capnp.Orphan<capnp.List<MemberId>> { return __S.disown(this.getSpares()); }
+    getSpares(): capnp.List<MemberId> { return __S.getList(16, StatusAnswer._Spares, this); }
+    hasSpares(): boolean { return !__S.isNull(__S.getPointer(16, this)); }
+    initSpares(length: number): capnp.List<MemberId> { return __S.initList(16, StatusAnswer._Spares, length, this); }
+    setSpares(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(16, this)); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
 }
 export class WitnessStatus extends __S {
@@ -1076,12 +1083,16 @@ export enum MemberAction {
     REMOVE,
     SET_ADDRESS,
     REJOIN,
-    ADD_WITNESS
+    ADD_WITNESS,
+    ADD_SPARE,
+    SUSPEND
 }
 export class MembershipAnswer extends __S {
-    static override readonly _capnp = { displayName: "MembershipAnswer", id: "d9683fa9608db303", size: new __O(8, 0) };
+    static override readonly _capnp = { displayName: "MembershipAnswer", id: "d9683fa9608db303", size: new __O(16, 0) };
     getConfigurationIndex(): bigint { return __S.getUint64(0, this); }
     setConfigurationIndex(value: bigint): void { __S.setUint64(0, value, this); }
+    getGivenId(): bigint { return __S.getUint64(8, this); }
+    setGivenId(value: bigint): void { __S.setUint64(8, value, this); }
     override toString(): string { return "MembershipAnswer_" + super.toString(); }
 }
 export class TransferLeadership extends __S {
@@ -1229,6 +1240,7 @@ StatusAnswer._Alarms = capnp.CompositeList(Alarm);
 StatusAnswer._FormatWaits = capnp.CompositeList(FormatWait);
 StatusAnswer._Drained = capnp.CompositeList(MemberId);
 StatusAnswer._Stuck = capnp.CompositeList(StuckNode);
+StatusAnswer._Spares = capnp.CompositeList(MemberId);
 WitnessStatus._StandsInFor = capnp.CompositeList(MemberId);
 StuckNode._Passed = capnp.CompositeList(MemberId);
 MachineStatus._Waits = capnp.CompositeList(FormatWait);

@@ -84,7 +84,36 @@ export class Identity extends __S {
     setCodes(value: capnp.List<CodeRun>): void { __S.copyFrom(value, __S.getPointer(10, this)); }
     getIsWitness(): boolean { return __S.getBit(35, this); }
     setIsWitness(value: boolean): void { __S.setBit(35, value, this); }
+    getIsAgreed(): boolean { return __S.getBit(36, this); }
+    setIsAgreed(value: boolean): void { __S.setBit(36, value, this); }
     override toString(): string { return "Identity_" + super.toString(); }
+}
+export class Newcomer extends __S {
+    static override readonly _capnp = { displayName: "Newcomer", id: "9b685ebe65d1002c", size: new __O(8, 3) };
+    static _Founders: capnp.ListCtor<Member>;
+    adoptInstanceId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownInstanceId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getInstanceId()); }
+    getInstanceId(): capnp.Data { return __S.getData(0, this); }
+    hasInstanceId(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initInstanceId(length: number): capnp.Data { return __S.initData(0, length, this); }
+    setInstanceId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    adoptFounders(value: capnp.Orphan<capnp.List<Member>>): void { __S.adopt(value, __S.getPointer(1, this)); }
+    disownFounders(): capnp.Orphan<capnp.List<Member>> { return __S.disown(this.getFounders()); }
+    getFounders(): capnp.List<Member> { return __S.getList(1, Newcomer._Founders, this); }
+    hasFounders(): boolean { return !__S.isNull(__S.getPointer(1, this)); }
+    initFounders(length: number): capnp.List<Member> { return __S.initList(1, Newcomer._Founders, length, this); }
+    setFounders(value: capnp.List<Member>): void { __S.copyFrom(value, __S.getPointer(1, this)); }
+    getIsWritten(): boolean { return __S.getBit(0, this); }
+    setIsWritten(value: boolean): void { __S.setBit(0, value, this); }
+    getRestores(): boolean { return __S.getBit(1, this); }
+    setRestores(value: boolean): void { __S.setBit(1, value, this); }
+    adoptKnownClusterId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(2, this)); }
+    disownKnownClusterId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getKnownClusterId()); }
+    getKnownClusterId(): capnp.Data { return __S.getData(2, this); }
+    hasKnownClusterId(): boolean { return !__S.isNull(__S.getPointer(2, this)); }
+    initKnownClusterId(length: number): capnp.Data { return __S.initData(2, length, this); }
+    setKnownClusterId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(2, this)); }
+    override toString(): string { return "Newcomer_" + super.toString(); }
 }
 export class CodeRun extends __S {
     static override readonly _capnp = { displayName: "CodeRun", id: "e32e87fdb5b1a384", size: new __O(8, 1) };
@@ -123,12 +152,13 @@ export class HardState extends __S {
     override toString(): string { return "HardState_" + super.toString(); }
 }
 export class Configuration extends __S {
-    static override readonly _capnp = { displayName: "Configuration", id: "f544d5f8dc394e70", size: new __O(16, 5) };
+    static override readonly _capnp = { displayName: "Configuration", id: "f544d5f8dc394e70", size: new __O(24, 6) };
     static _Voters: capnp.ListCtor<Member>;
     static _VotersOld: capnp.ListCtor<Member>;
     static _Learners: capnp.ListCtor<Member>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Drained: capnp.ListCtor<MemberId>;
+    static _Spares: capnp.ListCtor<MemberId>;
     adoptVoters(value: capnp.Orphan<capnp.List<Member>>): void { __S.adopt(value, __S.getPointer(0, this)); }
     disownVoters(): capnp.Orphan<capnp.List<Member>> { return __S.disown(this.getVoters()); }
     getVoters(): capnp.List<Member> { return __S.getList(0, Configuration._Voters, this); }
@@ -167,6 +197,14 @@ export class Configuration extends __S {
     setFirstMachineVersion(value: number): void { __S.setUint16(6, value, this); }
     getWitness(): bigint { return __S.getUint64(8, this); }
     setWitness(value: bigint): void { __S.setUint64(8, value, this); }
+    adoptSpares(value: capnp.Orphan<capnp.List<MemberId>>): void { __S.adopt(value, __S.getPointer(5, this)); }
+    disownSpares(): capnp.Orphan<capnp.List<MemberId>> { return __S.disown(this.getSpares()); }
+    getSpares(): capnp.List<MemberId> { return __S.getList(5, Configuration._Spares, this); }
+    hasSpares(): boolean { return !__S.isNull(__S.getPointer(5, this)); }
+    initSpares(length: number): capnp.List<MemberId> { return __S.initList(5, Configuration._Spares, length, this); }
+    setSpares(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(5, this)); }
+    getLastId(): bigint { return __S.getUint64(16, this); }
+    setLastId(value: bigint): void { __S.setUint64(16, value, this); }
     override toString(): string { return "Configuration_" + super.toString(); }
 }
 export class SnapshotHeader extends __S {
@@ -205,8 +243,10 @@ export class SnapshotHeader extends __S {
 }
 Identity._Members = capnp.CompositeList(Member);
 Identity._Codes = capnp.CompositeList(CodeRun);
+Newcomer._Founders = capnp.CompositeList(Member);
 Configuration._Voters = capnp.CompositeList(Member);
 Configuration._VotersOld = capnp.CompositeList(Member);
 Configuration._Learners = capnp.CompositeList(Member);
 Configuration._Promotions = capnp.CompositeList(MemberId);
 Configuration._Drained = capnp.CompositeList(MemberId);
+Configuration._Spares = capnp.CompositeList(MemberId);

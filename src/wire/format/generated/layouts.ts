@@ -88,7 +88,7 @@ export const clientMemberChangeLayout: StructLayout = {
     tagByte: -1,
     tagCount: 0,
     fields: [
-      { kind: "enum", name: "action", tag: -1, byte: 0, count: 8 },
+      { kind: "enum", name: "action", tag: -1, byte: 0, count: 10 },
       { kind: "integer", name: "id", tag: -1, byte: 8, signed: false },
       { kind: "text", name: "address", tag: -1, slot: 0 },
       { kind: "data", name: "instanceId", tag: -1, slot: 1 },
@@ -135,10 +135,40 @@ export const peerHelloLayout: StructLayout = {
   },
 };
 
+export const storageMemberLayout: StructLayout = {
+  name: "Member",
+  dataWords: 1,
+  pointers: 2,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "id", tag: -1, byte: 0, signed: false },
+      { kind: "text", name: "address", tag: -1, slot: 0 },
+      { kind: "data", name: "instanceId", tag: -1, slot: 1 },
+    ],
+  },
+};
+
+export const storageNewcomerLayout: StructLayout = {
+  name: "Newcomer",
+  dataWords: 1,
+  pointers: 3,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "data", name: "instanceId", tag: -1, slot: 0 },
+      { kind: "structList", name: "founders", tag: -1, slot: 1, layout: storageMemberLayout },
+      { kind: "data", name: "knownClusterId", tag: -1, slot: 2 },
+    ],
+  },
+};
+
 export const peerHelloReplyLayout: StructLayout = {
   name: "HelloReply",
   dataWords: 5,
-  pointers: 8,
+  pointers: 9,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -155,6 +185,7 @@ export const peerHelloReplyLayout: StructLayout = {
       { kind: "integer", name: "configurationIndex", tag: -1, byte: 24, signed: false },
       { kind: "text", name: "etcdUrl", tag: -1, slot: 6 },
       { kind: "text", name: "code", tag: -1, slot: 7 },
+      { kind: "struct", name: "newcomer", tag: -1, slot: 8, layout: storageNewcomerLayout },
     ],
   },
 };
@@ -314,7 +345,7 @@ export const clientWitnessStatusLayout: StructLayout = {
 export const clientStatusAnswerLayout: StructLayout = {
   name: "StatusAnswer",
   dataWords: 15,
-  pointers: 16,
+  pointers: 17,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -350,6 +381,7 @@ export const clientStatusAnswerLayout: StructLayout = {
       { kind: "text", name: "code", tag: -1, slot: 13 },
       { kind: "textList", name: "warnings", tag: -1, slot: 14 },
       { kind: "struct", name: "witness", tag: -1, slot: 15, layout: clientWitnessStatusLayout },
+      { kind: "structList", name: "spares", tag: -1, slot: 16, layout: storageMemberIdLayout },
     ],
   },
 };
@@ -391,13 +423,14 @@ export const clientTransferLeadershipLayout: StructLayout = {
 
 export const clientMembershipAnswerLayout: StructLayout = {
   name: "MembershipAnswer",
-  dataWords: 1,
+  dataWords: 2,
   pointers: 0,
   body: {
     tagByte: -1,
     tagCount: 0,
     fields: [
       { kind: "integer", name: "configurationIndex", tag: -1, byte: 0, signed: false },
+      { kind: "integer", name: "givenId", tag: -1, byte: 8, signed: false },
     ],
   },
 };
@@ -1484,25 +1517,10 @@ export const storageCodeRunLayout: StructLayout = {
   },
 };
 
-export const storageMemberLayout: StructLayout = {
-  name: "Member",
-  dataWords: 1,
-  pointers: 2,
-  body: {
-    tagByte: -1,
-    tagCount: 0,
-    fields: [
-      { kind: "integer", name: "id", tag: -1, byte: 0, signed: false },
-      { kind: "text", name: "address", tag: -1, slot: 0 },
-      { kind: "data", name: "instanceId", tag: -1, slot: 1 },
-    ],
-  },
-};
-
 export const storageConfigurationLayout: StructLayout = {
   name: "Configuration",
-  dataWords: 2,
-  pointers: 5,
+  dataWords: 3,
+  pointers: 6,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -1513,6 +1531,8 @@ export const storageConfigurationLayout: StructLayout = {
       { kind: "structList", name: "promotions", tag: -1, slot: 3, layout: storageMemberIdLayout },
       { kind: "structList", name: "drained", tag: -1, slot: 4, layout: storageMemberIdLayout },
       { kind: "integer", name: "witness", tag: -1, byte: 8, signed: false },
+      { kind: "structList", name: "spares", tag: -1, slot: 5, layout: storageMemberIdLayout },
+      { kind: "integer", name: "lastId", tag: -1, byte: 16, signed: false },
     ],
   },
 };

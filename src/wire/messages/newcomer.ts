@@ -1,0 +1,30 @@
+/**
+ * A newcomer: a data directory that has no id yet, as it is stored and as it is told to others.
+ *
+ * @module
+ */
+import type { ClusterId, InstanceId, Member } from "../../types.ts";
+import { storageMemberLayout, storageNewcomerLayout } from "../format/generated/layouts.ts";
+import { bool, type Codec, id, integer, listOf, structOf, text } from "../format/struct_codec.ts";
+
+export interface Newcomer {
+  /** That which its identity will have. */
+  readonly instanceId: InstanceId;
+  /** Those with whom it would found a cluster, by ascending id; empty for none. */
+  readonly founders: readonly Member[];
+  /** It has written the founders down, and founds no other cluster. */
+  readonly isWritten: boolean;
+  /** The first of the founders begins with a backup, and the others join it. */
+  readonly restores: boolean;
+  /** A cluster of its name that it has met: it founds none. Empty where it has met none. */
+  readonly knownClusterId: ClusterId | "";
+}
+
+/** Where its fields are. */
+export const NEWCOMER: Codec<Newcomer> = structOf<Newcomer>(storageNewcomerLayout, {
+  instanceId: id(0),
+  founders: listOf(1, storageMemberLayout, { id: integer(0), address: text(0), instanceId: id(1) }),
+  isWritten: bool(0),
+  restores: bool(1),
+  knownClusterId: id(2),
+});
