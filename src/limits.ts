@@ -429,6 +429,31 @@ export const REVISION_ABOVE_MAX = 1_000_000_000_000_000;
 /** The most members of one configuration. */
 export const MEMBERS_MAX = 64;
 
+/** The most voters of a cluster whose nodes find each other: a hello has room for so many. */
+export const FOUNDERS_MAX = 9;
+
+/** How often a node looks where the others are, in milliseconds; and one that has no id yet. */
+export const LOOK_AROUND_MS = 2_000;
+export const NEWCOMER_LOOK_MS = 500;
+
+/**
+ * For how long newcomers must see the same before they found a cluster, in milliseconds: a member
+ * of one that they do not see has greeted them by then.
+ */
+export const FOUNDING_PATIENCE_MS = 3_000;
+
+/** How long a newcomer asks whoever has greeted it, in milliseconds. */
+export const GREETER_MEMORY_MS = 10_000;
+
+/** How long a voter is silent before a spare takes its place, in milliseconds. */
+export const REPLACE_AFTER_MS_DEFAULT = 5 * 60_000;
+
+/** The least time between two repairs that a node makes of itself, in milliseconds. */
+export const SELF_REPAIR_PAUSE_MS = 24 * 60 * 60_000;
+
+/** How many sets of old files a node keeps of those that it has put aside by itself. */
+export const ASIDES_MAX = 2;
+
 /** The smallest and largest segment file, in bytes. */
 export const SEGMENT_BYTES_MIN = 64 * KIB;
 /** The largest segment file that may be asked for, in bytes. */

@@ -27,11 +27,13 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   ]),
   // A node is a client of its leader where it hands requests on.
   node: below(floor, parts, ["driver", "client", "detection"]),
+  // Runs one node after the other, and does between them what a person would.
+  autopilot: running,
   gateways: running,
   pages: below(running, ["gateways"]),
   // Hands a node the gateways that a program asks for.
   library: below(running, ["gateways"]),
-  simulator: below(running, ["gateways", "library"]),
+  simulator: below(running, ["autopilot", "gateways", "library"]),
   // Reads what a cluster has done, as its tools and its clients do.
   rehearsal: below(floor, parts, ["client", "detection"]),
   testing: below(floor, parts, ["simulator", "rehearsal"]),
@@ -41,7 +43,11 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   // Pages for browsers: they share words with the nodes that they show, and the core to learn from.
   browser: ["base", "consensus", "wire", "simulator"],
   // `raft simulate` ships the simulator, so the command line alone reaches into it.
-  cli: below(running, ["gateways", "pages", "library", "simulator", "rehearsal", "adapters"]),
+  cli: below(running, ["autopilot", "gateways", "pages", "library"], [
+    "simulator",
+    "rehearsal",
+    "adapters",
+  ]),
   entry: below(running, ["library", "adapters", "cli"]),
 };
 

@@ -17,7 +17,7 @@ import { Credentials, type TlsFiles } from "../transport/credentials.ts";
 import { nameObjection } from "../transport/node_identity.ts";
 import type { NodeId } from "../types.ts";
 import type { CommandContext } from "./command.ts";
-import { pause } from "./output/repeated_view.ts";
+import { pause } from "../runtime/pause.ts";
 import { onStopSignals } from "./terminal.ts";
 import { tlsFilesOf } from "./tls_flags.ts";
 

@@ -11,7 +11,9 @@ import {
   ENTRY_BYTES_MAX,
   ETCD_WATCH_PROGRESS_MS,
   ETCD_WATCH_PROGRESS_MS_MIN,
+  FOUNDERS_MAX,
   HEARTBEAT_MS_DEFAULT,
+  REPLACE_AFTER_MS_DEFAULT,
   SEGMENT_BYTES_DEFAULT,
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
@@ -123,7 +125,8 @@ export const nodeSettings = {
     isConfigurable: true,
   }),
   witness: toggle({
-    summary: "With --join: be the witness, a vote without the data, beside two or four servers",
+    summary:
+      "With --join or --find: be the witness, a vote without the data, beside two or four servers",
     isConfigurable: true,
   }),
   witnessStoreBytes: size({
@@ -156,21 +159,22 @@ export const nodeSettings = {
 
 /** The settings of `raft start`. */
 export const startSettings = settings({
-  id: integer({
+  id: optional(integer({
     placeholder: "N",
-    summary: "The id of this node: a positive integer that never changes",
+    summary: "The id of this node: a positive integer that never changes; needed without --find",
     min: 1,
     isConfigurable: true,
-  }),
+  })),
   data: optional(text({
     placeholder: "DIR",
     summary: "Data directory",
-    defaultNote: "raft-data/ID",
+    defaultNote: "raft-data/ID; with --find raft-data/CLUSTER",
     isConfigurable: true,
   })),
   listen: optional(address({
     summary: "Where to listen, for peers and clients alike",
-    defaultNote: "this node's entry in --peers, its stored address, or 127.0.0.1:7238",
+    defaultNote:
+      "this node's entry in --peers, its stored address, or 127.0.0.1:7238; with --find 0.0.0.0:7238",
     isConfigurable: true,
   })),
   advertise: optional(address({
@@ -191,8 +195,42 @@ export const startSettings = settings({
     summary: "First start: join the cluster of these nodes; first as a learner",
     isConfigurable: true,
   })),
+  find: optional(text({
+    placeholder: "NAME|LIST|FILE",
+    summary:
+      "Find the other nodes, and get an id from their cluster: by a name that leads to all " +
+      "of them, HOST[:PORT] with commas between, or a file with a / in its path",
+    isConfigurable: true,
+  })),
+  expect: optional(integer({
+    placeholder: "N",
+    summary: "With --find: so many found the cluster; those beyond its voters are spares",
+    min: 1,
+    max: FOUNDERS_MAX,
+    defaultNote: "--voters",
+    isConfigurable: true,
+  })),
+  voters: optional(integer({
+    placeholder: "N",
+    summary: "With --find: keep so many voters, and have spares take the places of dead ones",
+    min: 1,
+    max: FOUNDERS_MAX,
+    defaultNote: "nobody is replaced",
+    isConfigurable: true,
+  })),
+  replaceAfterMs: duration({
+    flag: "replace-after",
+    summary: "With --voters: how long a member is silent before it is given up",
+    min: 1_000,
+    defaultText: formatDuration(REPLACE_AFTER_MS_DEFAULT),
+    isConfigurable: true,
+  }),
+  selfRepair: toggle({
+    summary: "Repair damage that checksums prove with the help of the others, once a day at most",
+    isConfigurable: true,
+  }),
   learner: toggle({
-    summary: "With --join: stay a learner, without a vote",
+    summary: "With --join or --find: stay a learner, without a vote",
     isConfigurable: true,
   }),
   cluster: optional(text({

@@ -24,6 +24,7 @@ import { nodeStart } from "../driver/observer.ts";
 import { LINEARIZABLE, READ_POINT } from "../driver/requests/reads.ts";
 import type {
   LeaderHint,
+  MembershipOutcome,
   MembershipRequest,
   ProposalSink,
   QuerySink,
@@ -49,6 +50,7 @@ import type { RaftStorage } from "../storage/stores.ts";
 import type { GreetedConnection } from "../transport/transport.ts";
 import {
   type Address,
+  ANY_ID,
   type Index,
   type LogTimeMs,
   MACHINE_VERSION_MIN,
@@ -68,6 +70,7 @@ import { checkJoiner } from "./cluster/machine_versions.ts";
 import { Members } from "./cluster/members.ts";
 import { NamedNodes } from "./cluster/named_nodes.ts";
 import { checkAdvertised, chooseAddress, OwnAddress } from "./cluster/own_address.ts";
+import { Replacement } from "./cluster/replacement.ts";
 import { optionsFor, witnessHasNoState } from "./cluster/witness_node.ts";
 import type { Gateway, OpenGateway } from "./gateway.ts";
 import { Patience, type WaitOptions } from "./patience.ts";
@@ -136,6 +139,7 @@ export class RaftNode implements ServedNode {
   readonly #storeRoom: StoreRoom | null;
   readonly #ownAddress: OwnAddress;
   readonly #witnessWatch: WitnessWatch;
+  readonly #replacement: Replacement;
   /** Resolves when leadership is handed over, and what was taken is answered. */
   #leaving: Promise<void> | null = null;
   #ending: Promise<void> | null = null;
@@ -185,6 +189,7 @@ export class RaftNode implements ServedNode {
       status: () => this.status(),
       peers: () => this.#peers.readings,
     });
+    this.#replacement = new Replacement(node);
     this.#birth = new Birth(node, this.#members, () => this.#run());
     this.#named = new NamedNodes(node, { members: this.#members, isBlank: () => this.#isBlank });
     this.#peers = new PeerService(node, this.#members, this.#birth);
@@ -227,6 +232,9 @@ export class RaftNode implements ServedNode {
       node.#answerEtcd(etcd);
       const { version = "" } = options;
       node.#node.logger.note("started", "Started", { version, address: node.address });
+      for (const { name, message, fields } of options.earlierEvents ?? []) {
+        node.#node.logger.note(name, message, fields);
+      }
       node.#birth.begin();
       node.#named.begin();
       void checkAdvertised(node.#node, node.#stopping.signal);
@@ -356,14 +364,17 @@ export class RaftNode implements ServedNode {
     request: Omit<MembershipRequest, "changes"> & {
       readonly changes: readonly MemberChangeRequest[];
     },
-  ): Promise<{ readonly configurationIndex: Index }> {
+  ): Promise<MembershipOutcome> {
     checkObject("the request", request, "an object with changes");
     const changes = checkMemberChanges(request.changes);
     if (this.#running === null) throw this.#birth.notFormed();
     const { consensus, driver } = this.#running;
     if (!request.force && consensus.isLeader) await this.#ownAddress.checkNew(changes);
     checkJoiner(this.#node, this.#running, { ...request, changes });
-    return { configurationIndex: await driver.changeMembership({ ...request, changes }) };
+    const configurationIndex = await driver.changeMembership({ ...request, changes });
+    const asking = changes.find(({ id }) => id === ANY_ID);
+    const given = this.#members.all.find(({ instanceId }) => instanceId === asking?.instanceId);
+    return { configurationIndex, ...(given !== undefined && { givenId: given.id }) };
   }
 
   /**
@@ -410,7 +421,12 @@ export class RaftNode implements ServedNode {
   status(): RaftStatus {
     if (this.#running === null) return formingStatus(this.#node, this.#birth);
     return runningStatus(this.#node, this.#running, {
-      notes: [...this.#members.notes, ...this.#named.notes, ...this.#storeRoom?.notes ?? []],
+      notes: [
+        ...this.#members.notes,
+        ...this.#named.notes,
+        ...this.#storeRoom?.notes ?? [],
+        ...this.#replacement.notes,
+      ],
       warnings: this.#peers.code.notes,
       watch: this.#witnessWatch,
     });
@@ -662,6 +678,7 @@ export class RaftNode implements ServedNode {
     this.#toldVersion = this.#members.inForce.machineVersion;
     this.#members.follow();
     this.#witnessWatch.follow();
+    this.#replacement.begin();
     driver.start();
     const { stopped } = this;
     notePromises({ ...timing, clock, identity, members: this.#members, stopped });
@@ -720,6 +737,7 @@ export class RaftNode implements ServedNode {
     this.#birth.close();
     this.#named.close();
     this.#witnessWatch.close();
+    this.#replacement.close();
     this.#running?.driver.stop(error);
     this.news?.changed("leader");
     const { options, port, storage, transport } = this.#node;

@@ -35,7 +35,7 @@ import {
   SEGMENT_BYTES_MIN,
   SEGMENT_BYTES_STEP,
 } from "../limits.ts";
-import type { Logger } from "../observability/logger.ts";
+import type { LogFields, Logger } from "../observability/logger.ts";
 import type { ProcessUsage } from "../runtime/process.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { KeyValueStore } from "../state_machine/key_value/key_value_store.ts";
@@ -248,6 +248,29 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds {
     readonly flags: readonly string[];
   };
   /**
+   * What a node is told that finds the others by a name.
+   *
+   * @ignore
+   */
+  readonly found?: {
+    /** How many voters the cluster is to have: spares get the votes that are lacking. */
+    readonly voters: number;
+    /** For how many milliseconds a voter is silent before it is replaced; null for never. */
+    readonly replaceAfterMs: number | null;
+    /** Where members were met of late that this node has no connection to. */
+    readonly members: () => ReadonlyMap<NodeId, Address>;
+  };
+  /**
+   * What has happened to its data directory before this start, for `raft events`.
+   *
+   * @ignore
+   */
+  readonly earlierEvents?: readonly {
+    readonly name: string;
+    readonly message: string;
+    readonly fields: LogFields;
+  }[];
+  /**
    * Takes the connections of clients, in place of the node.
    *
    * @ignore
@@ -319,7 +342,10 @@ export function formatMaxOf({ formatMax }: Pick<NodeOptions, "formatMax">): Form
 
 /** What a node with these options says that it can read and apply, and what it holds back. */
 export function programWordOf(
-  options: NodeOptions,
+  options: Pick<
+    NodeOptions,
+    "witness" | "formatMax" | "holdFormat" | "holdVersion" | "stateMachine"
+  >,
 ): Pick<Hello, "formatMax" | "holdsFormat"> & MachineWord {
   if (options.witness === true) {
     // It stores the entries of any version.
@@ -418,6 +444,8 @@ const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> =
   version: true,
   code: true,
   commandLine: true,
+  found: true,
+  earlierEvents: true,
   serveClient: true,
   tracer: true,
   stopping: true,

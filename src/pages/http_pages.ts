@@ -125,7 +125,12 @@ export async function openHttpPages(
   logger.info("Answers /metrics, /health and /status, and browsers", { [scheme]: address });
   return {
     address,
-    waits: (reason) => void (waiting = reason),
+    waits(reason) {
+      // Another node may follow the one that has stopped.
+      [waiting, node, hasStopped] = [reason, null, false];
+      watcher?.close();
+      watcher = null;
+    },
     shows(started) {
       node = started;
       void started.stopped.then(() => hasStopped = true);

@@ -331,6 +331,12 @@ export interface FileSystem {
   rename(from: string, to: string): Promise<void>;
   /** Removes a file. */
   remove(path: string): Promise<void>;
+  /**
+   * Removes a directory that is empty. Without this method such directories stay.
+   *
+   * @ignore
+   */
+  removeDirectory?(path: string): Promise<void>;
   /** The size of a file in bytes, or null where there is none. */
   size(path: string): Promise<number | null>;
   /** How many bytes more the file system of `path` takes; null where it does not say. */

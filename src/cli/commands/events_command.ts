@@ -14,7 +14,8 @@ import type { Address } from "../../types.ts";
 import { viewCluster } from "../cluster/cluster_view.ts";
 import { lookTimes, surveyTimes } from "../cluster/survey_times.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
-import { pause, timeLeftMs } from "../output/repeated_view.ts";
+import { pause } from "../../runtime/pause.ts";
+import { timeLeftMs } from "../output/repeated_view.ts";
 
 /** How often it is looked for members that were not asked before, in milliseconds. */
 const LOOK_MS = 2_000;

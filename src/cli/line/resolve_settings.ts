@@ -205,14 +205,17 @@ export async function readConfigurationFile(
   files: Pick<UserFiles, "read">,
   path: string,
 ): Promise<ConfigurationFile> {
+  return parseConfigurationFile(path, await readTextFile(files, path));
+}
+
+/** What a file holds that people have written; refuses one that is not UTF-8. */
+export async function readTextFile(files: Pick<UserFiles, "read">, path: string): Promise<string> {
   const bytes = await files.read(path);
-  let content: string;
   try {
-    content = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
   } catch (cause) {
     throw new UsageError(`${path} is not UTF-8`, { fix: ["save it in UTF-8"], cause });
   }
-  return parseConfigurationFile(path, content);
 }
 
 /**

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { pause } from "../../runtime/pause.ts";
 import { duration, integer, optional } from "../../config/settings.ts";
 import type { Clock } from "../../runtime/runtime.ts";
 import type { CommandContext, CommandResult } from "../command.ts";
@@ -31,22 +32,6 @@ export const repeatSettings = {
     min: 1,
   })),
 };
-
-/** Waits for so long, or until the person stops the command. */
-export function pause(
-  delayMs: number,
-  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
-): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      clock.clearTimer(timer);
-      signal.removeEventListener("abort", end);
-      resolve();
-    };
-    const timer = clock.setTimer(end, signal.aborted ? 0 : delayMs);
-    signal.addEventListener("abort", end);
-  });
-}
 
 /**
  * How long a command may go on that has no end of its own: for ever, unless its flag says

@@ -105,9 +105,10 @@ export class Joiner {
   }
 
   async #run(): Promise<JoinOutcome | null> {
-    const { endpoints } = this.#formation;
     let hint: Address | "" = "";
     for (let round = 0;; round += 1) {
+      const found = this.#node.options.found?.members().values() ?? [];
+      const endpoints = [...new Set([...this.#formation.endpoints, ...found])];
       const endpoint: Address = hint === "" ? endpoints[round % endpoints.length]! : hint;
       const attempt = await this.#attempt(endpoint);
       this.#foreign.asked(endpoint);

@@ -2,7 +2,7 @@
  * The addresses at which the members are dialed. The configuration names them; but nodes that moved
  * cannot change that before they have a quorum, and have none before they find each other. So where
  * a member is not reached, other addresses have their turns: the one that it says of itself when it
- * dials this node, and those that this node was started with. Whoever answers there is the member
+ * dials this node, those that this node was started with, and where it has found it. Whoever answers there is the member
  * only if it is of its cluster and on its data directory; anybody else counts for nothing.
  *
  * @module
@@ -115,9 +115,14 @@ export class PeerAddresses {
   }
 
   #candidates(id: NodeId, { configured, told }: Way): Address[] {
-    const { otherAddresses = [] } = this.#node.options;
+    const { otherAddresses = [], found } = this.#node.options;
     const named = otherAddresses.filter((one) => one.id === undefined || one.id === id);
-    const all = [configured, told, ...named.map(({ address }) => address)];
+    const all = [
+      configured,
+      told,
+      found?.members().get(id) ?? "",
+      ...named.map(({ address }) => address),
+    ];
     return [...new Set(all)].filter((address) => address !== "");
   }
 

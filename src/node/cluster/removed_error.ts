@@ -8,6 +8,9 @@ import { DeniedError } from "../../errors.ts";
 import type { DataDirectory } from "../../storage/directory/data_directory.ts";
 import type { EarlierCluster, Identity } from "../../wire/messages/storage_codec.ts";
 
+/** The node is a member of its cluster no more. */
+export class RemovedError extends DeniedError {}
+
 /** The error with which a node stops that was removed, or is started afterwards. */
 export function removedError(
   { identity, path }: Pick<DataDirectory, "identity" | "path">,
@@ -17,7 +20,7 @@ export function removedError(
   const name = clusterName === "" ? "its cluster" : `cluster "${clusterName}"`;
   const other = members.find(({ id }) => id !== nodeId)?.address ?? "HOST:PORT";
   const own = members.find(({ id }) => id === nodeId)?.address || "HOST:PORT";
-  return new DeniedError(
+  return new RemovedError(
     `Node ${nodeId} was removed from ${name} and takes part no more: it may join again, with an ` +
       "empty data directory",
     { fix: keepingKind(identity, [removedFix(nodeId, other, own)]) },

@@ -183,6 +183,7 @@ async function chooseCluster(
         formation.peers.map((peer) => peer.id).join(", "),
     );
   }
+  if (identity.isAgreed) return;
   // Who founds a cluster alone has nobody to agree with. An id that follows from the list would
   // make a directory that was lost look like the one that takes its place.
   const clusterId = formation.kind === "peers" && formation.peers.length > 1

@@ -5,7 +5,7 @@
  * @module
  */
 import * as fs from "node:fs";
-import { readdir, rename, stat, statfs, unlink } from "node:fs/promises";
+import { readdir, rename, rmdir, stat, statfs, unlink } from "node:fs/promises";
 import { promisify } from "node:util";
 import {
   type DirectoryOwners,
@@ -124,6 +124,11 @@ export class SystemFileSystem implements FileSystem {
   /** Removes a file. */
   async remove(path: string): Promise<void> {
     await explain({ verb: "remove", path }, () => unlink(path));
+  }
+
+  /** Removes a directory that is empty. */
+  async removeDirectory(path: string): Promise<void> {
+    await explain({ verb: "remove", path }, () => rmdir(path));
   }
 
   /** The size of a file in bytes, or null where there is none. */

@@ -9,6 +9,7 @@
  *   spare/         segments in preparation; emptied at each start
  *   snapshots/     snapshots (snapshot_directory.ts)
  *   lock.*         who uses the directory right now
+ *   newcomer       only while it has no id, where the cluster gives that (newcomer_file.ts)
  *   creating       only while the directory is being made
  *   restoring      only while it is being made from a snapshot (restore_directory.ts)
  * ```
@@ -67,6 +68,7 @@ import { checkUsable } from "./foreign_files.ts";
 import { refuseEtcdDirectory } from "./etcd_directory.ts";
 import { HardStateFile } from "./hard_state_file.ts";
 import { readIdentity, writeIdentity } from "./identity_file.ts";
+import { NEWCOMER_FILE } from "./newcomer_file.ts";
 import { OwnDirectory } from "./own_directory.ts";
 
 /** The options of {@linkcode openDataDirectory}. */
@@ -83,6 +85,8 @@ interface OpenDataDirectoryOptions {
   readonly isRecovering?: boolean;
   /** Whether a new one is that of a witness; that of a server unless given. */
   readonly isWitness?: boolean;
+  /** What a new one knows from the start, as it was a newcomer. */
+  readonly first?: Partial<Identity>;
 }
 
 /** Names that show that a directory was ours. */
@@ -105,16 +109,17 @@ export async function openDataDirectory(
   await checkUsable(runtime.files, path);
   await runtime.files.makeDirectory(path);
   // Looked at before the lock leaves its traces in somebody else's directory, and again under it.
-  await inspect(runtime.files, path);
+  await inspectDirectory(runtime.files, path);
   const lock = await takeLock(runtime.files, path);
   try {
-    const { hasIdentity, mark } = await inspect(runtime.files, path);
+    const { hasIdentity, mark, wasNewcomer } = await inspectDirectory(runtime.files, path);
     // What a killed process left may be seen and yet not be durable.
     if (!hasIdentity || mark !== null) await syncAncestors(runtime.files, path);
     await runtime.files.syncDirectory(path);
     if (!hasIdentity) await create(runtime, options);
     else if (mark !== null) await removeMark(runtime.files, path, mark);
     const identity = await readIdentity(runtime, path);
+    if (wasNewcomer) await removeMark(runtime.files, path, NEWCOMER_FILE);
     checkOwner(identity, options);
     if (identity.recovery !== null && options.isRecovering !== true) {
       throw new BadDataError(...recoveryCutShort(path, identity.nodeId, identity.clusterId));
@@ -249,18 +254,19 @@ export class DataDirectory {
 }
 
 /** What a directory is, by the names in it; refuses one that is not ours. */
-async function inspect(
+export async function inspectDirectory(
   files: FileSystem,
   path: string,
-): Promise<{ hasIdentity: boolean; mark: string | null }> {
+): Promise<{ hasIdentity: boolean; mark: string | null; wasNewcomer: boolean }> {
   const names = await files.readDirectory(path);
   const hasIdentity = names.includes("identity");
   const mark = names.find((name) => name === CREATING_MARK || name === RESTORING_MARK) ?? null;
   if (names.includes(REJOINING_MARK)) throw new BadDataError(...rejoinCutShort(path));
   if (mark === RESTORING_MARK && !hasIdentity) throw new BadDataError(...restoreCutShort(path));
-  if (hasIdentity || mark !== null) return { hasIdentity, mark };
   const others = strangeNames(names);
-  if (others.length === 0) return { hasIdentity, mark };
+  if (hasIdentity || mark !== null || others.length === 0) {
+    return { hasIdentity, mark, wasNewcomer: names.includes(NEWCOMER_FILE) };
+  }
   if (others.some((name) => OWN_NAMES.has(name))) {
     throw new BadDataError(
       `Cannot use "${path}": its file "identity" is missing`,
@@ -290,6 +296,7 @@ async function create(runtime: Runtime, options: OpenDataDirectoryOptions): Prom
     clusterName,
     nodeId,
     instanceId: randomHexId(runtime.random),
+    ...options.first,
   });
   await removeMark(files, path, CREATING_MARK);
 }

@@ -16,7 +16,7 @@ import {
 
 /** What this program makes in a data directory. */
 const OWN_NAME = new RegExp(
-  "^(?:(?:identity|hard_state)(?:\\.new)?|log|spare|snapshots|cut|replaced-\\w+|lock\\..+|" +
+  "^(?:(?:identity|hard_state|newcomer)(?:\\.new)?|log|spare|snapshots|cut|replaced-\\w+|lock\\..+|" +
     "creating|restoring|rejoining|state-machine)$",
 );
 /** What a node writes to. */

@@ -21,8 +21,8 @@ import {
   type Identity,
 } from "../../wire/messages/storage_codec.ts";
 import { decodeChecked, encodeChecked } from "../checked_message.ts";
-import { checkFormatVersion, isMissing, isShortage, NoRoomError } from "../storage_errors.ts";
-import { syncFile } from "../sync_file.ts";
+import { checkFormatVersion, isMissing } from "../storage_errors.ts";
+import { replaceFile } from "./replace_file.ts";
 
 const MAGIC = "identity";
 
@@ -47,29 +47,12 @@ export async function writeIdentity(
   path: string,
   identity: Identity,
 ): Promise<void> {
-  const { files } = runtime;
   const { formatVersion } = identity;
   assert(formatVersion <= FORMAT_MAX, () => `version ${formatVersion}`);
   const header = { magic: MAGIC, formatVersion, generation: 0 };
   const bytes = encodeChecked(header, encodeIdentity(identity));
   assert(bytes.length <= IDENTITY_BYTES_MAX, () => `the identity has ${bytes.length} bytes`);
-  const temporary = `${identityPath(path)}.new`;
-  try {
-    const file = await files.open(temporary, "write");
-    try {
-      await file.truncate(0);
-      file.write([bytes], 0);
-      await syncFile(file);
-    } finally {
-      await file.close();
-    }
-    await files.rename(temporary, identityPath(path));
-  } catch (error) {
-    if (!isShortage(error)) throw error;
-    await files.remove(temporary).catch(() => {});
-    throw new NoRoomError(bytes.length, error);
-  }
-  await files.syncDirectory(path);
+  await replaceFile(runtime.files, path, { name: "identity", bytes });
 }
 
 /**

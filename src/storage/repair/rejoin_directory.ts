@@ -145,7 +145,8 @@ export async function rejoinDirectory(
   }
 }
 
-function asideName(instanceId: InstanceId): string {
+/** The folder in a data directory with what is left of an instance that was replaced. */
+export function asideName(instanceId: InstanceId): string {
   return `replaced-${instanceId}`;
 }
 
@@ -214,7 +215,7 @@ async function replace(runtime: Runtime, path: string, before: Identity): Promis
 }
 
 /** Puts the files of one directory aside, durably there before they are gone here. */
-async function moveFiles(
+export async function moveFiles(
   files: FileSystem,
   path: string,
   { aside, name }: { readonly aside: string; readonly name: string },

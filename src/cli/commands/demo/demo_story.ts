@@ -15,7 +15,7 @@ import type { Address, NodeId } from "../../../types.ts";
 import type { WitnessStatus } from "../../../wire/messages/node_status.ts";
 import type { Cluster } from "../../cluster/cluster.ts";
 import type { CommandContext } from "../../command.ts";
-import { pause } from "../../output/repeated_view.ts";
+import { pause } from "../../../runtime/pause.ts";
 import { type Style, wrapText } from "../../output/style.ts";
 import type { LocalCluster, LocalNode } from "./local_cluster.ts";
 

@@ -6,6 +6,7 @@
  * @module
  */
 import { hostOf, isLoopbackHost, joinAddress } from "../../../address.ts";
+import { assert } from "../../../assert.ts";
 import { isLoopback, isWildcard, parseAddress, type Peer } from "../../../config/address.ts";
 import { checkSettings, settings, type SettingValues } from "../../../config/settings.ts";
 import { CLUSTER_DEFAULT, startSettings } from "../../../config/start_settings.ts";
@@ -18,6 +19,7 @@ import { type KnownAs, readKnownAs } from "../../../storage/directory/identity_f
 import type { Address, NodeId } from "../../../types.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ResolvedField } from "../../line/resolve_settings.ts";
+import { checkFindFlags } from "./find_flags.ts";
 import { BUILT_IN } from "./user_machine.ts";
 
 /** The checked flags of `raft start`. */
@@ -45,6 +47,9 @@ export interface NodePlan {
 }
 
 const LISTEN_DEFAULT = "127.0.0.1:7238";
+
+/** Who looks for other machines has to be reached by them. */
+const LISTEN_FOUND = "0.0.0.0:7238";
 
 /** An election needs to outlast a few heartbeats. */
 const HEARTBEATS_IN_ELECTION_TIMEOUT_MIN = 3;
@@ -102,6 +107,7 @@ function checkWitness(values: StartValues, known: KnownAs | null): void {
     const fix = "a copy without a vote: --learner; a vote without a copy: --witness";
     throw refusal("--learner with --witness: a witness is there to vote", fix);
   }
+  if (values.find !== undefined) return;
   if (known !== null || (values.join !== undefined && !bootstrap && peers === undefined)) return;
   const what = bootstrap ? "with --bootstrap" : peers ? "with --peers" : "without --join";
   throw refusal(
@@ -218,8 +224,51 @@ function covers(address: Address, host: string): boolean {
 }
 
 /** Where the data directory is. */
-export function dataPathOf({ data, id }: StartValues): string {
-  return data ?? `raft-data/${id}`;
+export function dataPathOf({ data, id, find, cluster = CLUSTER_DEFAULT }: StartValues): string {
+  return data ?? `raft-data/${find === undefined ? id : cluster.replace(/[^\w-]/g, "_")}`;
+}
+
+function checkTiming({ heartbeatMs, electionTimeoutMs }: StartValues): void {
+  if (electionTimeoutMs >= heartbeatMs * HEARTBEATS_IN_ELECTION_TIMEOUT_MIN) return;
+  throw new UsageError(
+    `Cannot use --election-timeout ${electionTimeoutMs}ms with --heartbeat ${heartbeatMs}ms`,
+    { fix: [`want at least ${HEARTBEATS_IN_ELECTION_TIMEOUT_MIN} heartbeats in it`] },
+  );
+}
+
+/**
+ * Refuses flags that say nothing, or two things, of who a node is.
+ *
+ * @returns Whether it is told its id.
+ */
+export function isNamed(values: StartValues): boolean {
+  checkFindFlags(values);
+  if (values.find !== undefined) return false;
+  if (values.id !== undefined) return true;
+  throw new UsageError("Cannot start a node without --id or --find", {
+    fix: [
+      "a cluster of this one node: raft start --id 1 --bootstrap",
+      "the same on each machine: raft start --find NAME --expect 3",
+    ],
+  });
+}
+
+/** What a node that finds the others is started with, but for what it finds out. */
+export function planFound(
+  values: StartValues,
+  known: KnownAs | null,
+): Pick<NodePlan, "dataPath" | "clusterName" | "listen"> {
+  checkTiming(values);
+  checkWitness(values, known);
+  const listen = values.listen ?? LISTEN_FOUND;
+  checkPorts(listen, values);
+  if (values.advertise !== undefined && isWildcard(values.advertise)) {
+    throw new UsageError(
+      `Cannot advertise ${values.advertise}: nobody can reach a wildcard address`,
+    );
+  }
+  const clusterName = values.cluster ?? known?.clusterName ?? CLUSTER_DEFAULT;
+  return { dataPath: dataPathOf(values), clusterName, listen };
 }
 
 /**
@@ -229,13 +278,9 @@ export function dataPathOf({ data, id }: StartValues): string {
  * @param known What the data directory says of the node; null before it has a cluster.
  */
 export function planNode(values: StartValues, known: KnownAs | null = null): NodePlan {
-  const { id, heartbeatMs, electionTimeoutMs } = values;
-  if (electionTimeoutMs < heartbeatMs * HEARTBEATS_IN_ELECTION_TIMEOUT_MIN) {
-    throw new UsageError(
-      `Cannot use --election-timeout ${electionTimeoutMs}ms with --heartbeat ${heartbeatMs}ms`,
-      { fix: [`want at least ${HEARTBEATS_IN_ELECTION_TIMEOUT_MIN} heartbeats in it`] },
-    );
-  }
+  const { id } = values;
+  assert(id !== undefined, "a node that is planned has an id");
+  checkTiming(values);
   checkWitness(values, known);
   // A node that has a cluster keeps it: --peers and --bootstrap found one, and change none.
   const formation: Formation = known === null ? formationOf(values) : { kind: "existing" };
@@ -335,9 +380,11 @@ export async function startRefusals(
     if (refusal !== null) refusals.push(refusal);
   }
   // Without an id nothing says yet which node is meant: it comes with the command.
-  if (refusals.length > 0 || raw["id"] === undefined) return refusals;
+  if (refusals.length > 0 || (raw["id"] ?? raw["find"]) === undefined) return refusals;
   const values = checkSettings({ group: startSettings, raw, nameOf: ({ flag }) => `--${flag}` });
   const known = await readKnownAs(await context.runtime(), dataPathOf(values)).catch(() => null);
-  const refusal = await refusalOf(() => planNode(values, known));
+  const refusal = await refusalOf(() =>
+    isNamed(values) ? planNode(values, known) : planFound(values, known)
+  );
   return refusal === null ? [] : [refusal];
 }

@@ -4,13 +4,14 @@
  *
  * @module
  */
+import type { Place } from "../../../autopilot/autopilot_options.ts";
 import { parseAddress } from "../../../config/address.ts";
 import { settings } from "../../../config/settings.ts";
 import { nodeSettings, startSettings } from "../../../config/start_settings.ts";
 import { UsageError } from "../../../config/usage_error.ts";
 import { type HttpPages, openHttpPages } from "../../../pages/http_pages.ts";
 import { Raft } from "../../../library/raft.ts";
-import type { NodeOptions } from "../../../node/raft_options.ts";
+import { type NodeOptions, programWordOf } from "../../../node/raft_options.ts";
 import {
   createLogtapeLogger,
   LogOutput,
@@ -22,26 +23,26 @@ import { checkUsable } from "../../../storage/directory/foreign_files.ts";
 import { readKnownAs } from "../../../storage/directory/identity_file.ts";
 import { directoryHolder } from "../../../storage/inspection/directory_contents.ts";
 import { Credentials } from "../../../transport/credentials.ts";
+import type { NodeId } from "../../../types.ts";
 import { awaitValidCertificate } from "../../certificate_dates.ts";
-import {
-  type CommandContext,
-  type CommandResult,
-  declareCommand,
-  type GlobalValues,
-} from "../../command.ts";
+import { type CommandContext, declareCommand, type GlobalValues } from "../../command.ts";
 import {
   readConfigurationFile,
+  readTextFile,
   readVariable,
   resolveSettings,
 } from "../../line/resolve_settings.ts";
 import {
   commandLineOf,
   dataPathOf,
+  isNamed,
   listenOf,
   type NodePlan,
+  planFound,
   planNode,
   type StartValues,
 } from "./node_plan.ts";
+import { findingOf } from "./find_flags.ts";
 import { styleFor } from "../../output/style.ts";
 import { onStopSignals } from "../../terminal.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
@@ -235,34 +236,55 @@ async function worldOf(
   return heedParent(host.standardInput, await runtime());
 }
 
-/** What the flags mean for the data directory as it is. */
+/** What the flags mean for the data directory as it is, and with what the autopilot has found out. */
 async function planStart(
   runtime: Runtime,
-  { values, logger }: { readonly values: StartValues; readonly logger: LogtapeLogger },
+  { values, logger, place }: Pick<NodeRun, "values" | "logger" | "place">,
 ): Promise<NodePlan> {
   const known = await readKnownAs(runtime, dataPathOf(values));
+  if (!isNamed(values)) {
+    return { ...planFound(values, known), otherAddresses: [], ...place } as NodePlan;
+  }
   const plan = planNode(values, known);
   if (known !== null && (values.bootstrap || values.peers || values.join)) {
     logger.info("The data directory has a cluster: --bootstrap, --peers and --join decide nothing");
   }
-  return plan;
+  const listen = await listenOf(plan, { values, routes: runtime.network.routes });
+  return { ...plan, listen, ...place };
 }
 
-/** Runs the node until a signal or a failure stops it. */
-async function runNode(
+/** What one node is run with. */
+interface NodeRun {
+  readonly values: StartValues;
+  readonly logger: LogtapeLogger;
+  readonly http: HttpPages;
+  readonly runtime: Runtime;
+  /** Resolves when it is to stop. */
+  readonly released?: Promise<void> | undefined;
+  /** What the autopilot has found out, and hears; left out where there is none. */
+  readonly place?: Place;
+  readonly started?: (node: Raft) => void;
+}
+
+/** Has `stop` be called by the first signal that asks for it. */
+function heedStopSignals(
   context: CommandContext,
-  { values, logger, http }: {
-    readonly values: StartValues;
-    readonly logger: LogtapeLogger;
-    readonly http: HttpPages;
-  },
-): Promise<CommandResult> {
+  { logger, stop }: { readonly logger: LogtapeLogger; readonly stop: () => void },
+): () => void {
+  return onStopSignals(context, (signal) => {
+    logger.info("Stopping", { signal });
+    void context.host.notifyServiceManager("STOPPING=1");
+    stop();
+  });
+}
+
+/** Runs the node until a signal or a failure stops it; returns its id. */
+async function runNode(context: CommandContext, run: NodeRun): Promise<NodeId> {
   const { host, program } = context;
-  const { runtime, released } = await worldOf(context, values);
-  const plan = await planStart(runtime, { values, logger });
+  const { values, logger, http, runtime, released } = run;
+  const plan = await planStart(runtime, run);
   const { nodeId } = plan;
-  const stopped = { document: { nodeId, stopped: true }, isPrinted: true };
-  if (!await awaitValidCertificate(context, { nodeId, logger, http, released })) return stopped;
+  if (!await awaitValidCertificate(context, { nodeId, logger, http, released })) return nodeId;
   const trace = values.trace === undefined
     ? null
     : await TraceWriter.open(runtime, values.trace, logger);
@@ -272,7 +294,7 @@ async function runNode(
     runtime,
     ...plan,
     commandLine: commandLineOf(values, context.resolved),
-    listen: parseAddress(await listenOf(plan, { values, routes: runtime.network.routes })),
+    listen: parseAddress(plan.listen),
     etcd: etcdOptionsOf(values),
     usage: () => context.host.usage(),
     ...nodeSettingsOf(values),
@@ -285,14 +307,38 @@ async function runNode(
     ...(trace === null ? {} : { tracer: trace.tracer }),
   });
   http.shows(node);
+  run.started?.(node);
   await noteMachine(context, plan.dataPath, path);
-  const releaseSignals = onStopSignals(context, (signal) => {
-    logger.info("Stopping", { signal });
-    void host.notifyServiceManager("STOPPING=1");
-    stopInTime(context, { node, logger, values });
-  });
+  let isOver = false;
+  const stop = (): void => void (isOver || stopInTime(context, { node, logger, values }));
+  // The autopilot heeds them between two nodes as well.
+  const releaseSignals = run.place === undefined
+    ? heedStopSignals(context, { logger, stop })
+    : null;
   const releaseReload = host.onSignal("SIGHUP", () => void reloadCertificate(node, logger));
-  released?.then(() => stopInTime(context, { node, logger, values }));
+  released?.then(stop);
+  try {
+    // A node that stops before it is ready never becomes ready.
+    await Promise.race([tellWhenReady(context, { ...run, node, plan }), node.stopped]);
+    const { error } = await node.stopped;
+    if (error !== null) throw error;
+    return nodeId;
+  } catch (error) {
+    await node.stop({ handOver: false });
+    throw explainMachineFailure(path, error);
+  } finally {
+    isOver = true;
+    releaseSignals?.();
+    releaseReload();
+    await trace?.close();
+  }
+}
+
+/** Resolves when the node is ready, and whoever waits for that was told. */
+function tellWhenReady(
+  context: CommandContext,
+  { node, plan, values, logger, http }: NodeRun & { readonly node: Raft; readonly plan: NodePlan },
+): Promise<void> {
   const ready = node.ready(values.ready).then(() => {
     logger.info("READY", { node: node.nodeId, address: node.address, kind: values.ready });
     return announce(context, { node, values, http });
@@ -304,20 +350,49 @@ async function runNode(
       // Whoever cannot be told needs no telling: `ready` itself is waited for.
       .catch(() => {});
   }
-  try {
-    // A node that stops before it is ready never becomes ready.
-    await Promise.race([ready, node.stopped]);
-    const { error } = await node.stopped;
-    if (error !== null) throw error;
-    return stopped;
-  } catch (error) {
-    await node.stop({ handOver: false });
-    throw explainMachineFailure(path, error);
-  } finally {
-    releaseSignals();
-    releaseReload();
-    await trace?.close();
-  }
+  return ready;
+}
+
+/** Runs one node after the other, as the autopilot says; returns the id of the last, if any ran. */
+async function runPiloted(context: CommandContext, run: NodeRun): Promise<NodeId | null> {
+  const { values, logger, http, runtime } = run;
+  const { host } = context;
+  const { runAutopilot } = await import("../../../autopilot/autopilot.ts");
+  const known = await readKnownAs(runtime, dataPathOf(values)).catch(() => null);
+  const plan = isNamed(values)
+    ? { dataPath: dataPathOf(values), clusterName: "", listen: values.listen ?? "0.0.0.0:0" }
+    : planFound(values, known);
+  const { dataPath } = plan;
+  const listen = parseAddress(plan.listen);
+  const readText = (path: string): Promise<string> => readTextFile(host.files, path);
+  const machine = await openMachine(context, { dataPath, path: values.stateMachine });
+  const stopping = new AbortController();
+  const stop = (): void => stopping.abort();
+  const { signal } = stopping;
+  const released = new Promise<void>((resolve) =>
+    signal.addEventListener("abort", () => resolve())
+  );
+  const releaseSignals = heedStopSignals(context, { logger, stop });
+  void released.then(() => host.endWithin(values.stopTimeoutMs - END_AHEAD_MS));
+  run.released?.then(stop);
+  let nodeId: NodeId | null = null;
+  await runAutopilot({
+    ...{ ...plan, runtime, logger, listen, signal, repairs: values.selfRepair },
+    ...{ tls: tlsFilesOf(context.globals), tlsOptional: values.tlsOptional },
+    segmentBytes: values.segmentBytes,
+    program: programWordOf({ ...nodeSettingsOf(values), ...machine }),
+    finding: values.find === undefined
+      ? null
+      : findingOf(values, { listen, routes: runtime.network.routes!, readText }),
+    waits: (reason) => {
+      http.waits(reason && `the node waits: ${reason}`);
+      void host.notifyServiceManager(`STATUS=${reason ?? "the node is starting"}`);
+    },
+    run: async (place, started) => {
+      nodeId = await runNode(context, { ...run, released, place, started });
+    },
+  }).finally(releaseSignals);
+  return nodeId;
 }
 
 /** `raft start` */
@@ -331,7 +406,10 @@ export const start = declareCommand({
     "it has caught up (never with --learner). Later starts need none of these: the data " +
     "directory knows the cluster and this node's address. If they name nodes of another cluster, " +
     "the log, raft status and raft doctor say so; a node that is alone and has never had a key " +
-    "ends then (exit 8).\n\nWith --witness a node joins as a third vote beside two servers, or a " +
+    "ends then (exit 8).\n\nWith --find the command is the same on every machine. --expect N empty " +
+    "nodes found the cluster, once every address that is named answers; the others join it, and " +
+    "get their ids from it. With --voters a spare takes the place of a voter that is dead, and " +
+    "one that comes back puts its old files aside and is a spare.\n\nWith --witness a node joins as a third vote beside two servers, or a " +
     "fifth beside four, so that any one may fail. It has no state machine, serves no client, and " +
     "stores entries only while a server is away: a small machine will do. Later starts need no " +
     "--witness, but --witness-store if they want it.\n\nOne port serves the other nodes and " +
@@ -345,6 +423,8 @@ export const start = declareCommand({
       "a fourth, while the others run",
     "raft start --id 3 --witness --listen 10.0.0.3:7238 --join 10.0.0.1:7238":
       "the witness of two servers",
+    "raft start --find raft.example --voters 3 --self-repair":
+      "the same on each machine that the name leads to",
     "raft start --id 1": "again, after a stop or a crash",
     "raft start --id 1 --bootstrap --state-machine counter.ts":
       "a state machine of your own, for raft propose and raft query",
@@ -353,6 +433,7 @@ export const start = declareCommand({
   hasNoFields: true,
   options: startSettings,
   async run(context, { options: values }) {
+    isNamed(values);
     const logger = createLogger(context, values);
     // Before anything of the directory is read: that would tell of the first file only.
     await checkUsable((await context.runtime()).files, dataPathOf(values));
@@ -370,7 +451,10 @@ export const start = declareCommand({
     // Before the node is there: who has renewed the certificate that it waits for sends one.
     const release = context.host.onSignal("SIGHUP", () => void reloadLogLevel(context, logger));
     try {
-      return await runNode(context, { values, logger, http });
+      const run = { values, logger, http, ...await worldOf(context, values) };
+      const isPiloted = values.selfRepair || values.find !== undefined;
+      const nodeId = await (isPiloted ? runPiloted : runNode)(context, run);
+      return { document: { nodeId, stopped: true }, isPrinted: true };
     } finally {
       // Also where the node stopped by itself: a supervisor waits for the end of the process.
       context.host.endWithin(LEFTOVERS_TIMEOUT_MS);

@@ -1,0 +1,144 @@
+/**
+ * The autopilot: it runs one node after the other on a data directory, and does between two of them
+ * what else a person would. A directory without an id gets one (arrival.ts); that of a member that
+ * was replaced is put aside, and comes back as a spare; a damaged one is repaired (self_repair.ts).
+ * Who gets which vote, the leader decides (node/cluster/replacement.ts).
+ *
+ * A node that was removed while it followed its leader was meant to go, and stays away until it is
+ * started again.
+ *
+ * @module
+ */
+import { DeniedError, InvalidRequestError } from "../errors.ts";
+import { NEWCOMER_LOOK_MS } from "../limits.ts";
+import { RemovedError, removedError } from "../node/cluster/removed_error.ts";
+import type { ClusterFormation } from "../node/raft_options.ts";
+import type { LogFields } from "../observability/logger.ts";
+import { pause } from "../runtime/pause.ts";
+import { identityPath, readIdentity } from "../storage/directory/identity_file.ts";
+import { makeNewcomer } from "../storage/repair/old_files.ts";
+import type { Address } from "../types.ts";
+import type { Identity } from "../wire/messages/storage_codec.ts";
+import { arrive } from "./arrival.ts";
+import type { AutopilotOptions, Finding, Place } from "./autopilot_options.ts";
+import { Lookout } from "./lookout.ts";
+import { repairItself } from "./self_repair.ts";
+import { Waiting } from "./waiting.ts";
+
+/** Runs nodes until one is stopped; rejects with what only a person can mend. */
+export function runAutopilot(options: AutopilotOptions): Promise<void> {
+  return new Autopilot(options).run();
+}
+
+class Autopilot {
+  readonly #options: AutopilotOptions;
+  /** What the next node is to tell of. */
+  readonly #events: NonNullable<Place["earlierEvents"]>[number][] = [];
+
+  constructor(options: AutopilotOptions) {
+    this.#options = options;
+  }
+
+  async run(): Promise<void> {
+    const { finding, repairs, signal } = this.#options;
+    while (!signal.aborted) {
+      try {
+        if (finding === null) return await this.#runNode({}, () => {});
+        if (await this.#step(finding) === "stopped") return;
+      } catch (error) {
+        const repair = repairs && !signal.aborted ? await repairItself(this.#options, error) : null;
+        if (repair === null) throw error;
+        this.#tell("self_repair", "Has repaired its data directory", { ...repair });
+      }
+    }
+  }
+
+  /** Does what the data directory needs next. */
+  async #step(finding: Finding): Promise<"stopped" | "again"> {
+    const { runtime, dataPath } = this.#options;
+    if (await runtime.files.size(identityPath(dataPath)) === null) {
+      await arrive(this.#options, finding);
+      return "again";
+    }
+    const identity = await readIdentity(runtime, dataPath);
+    // That of another cluster, or of one that was founded by mistake, the node refuses.
+    const isOwn = identity.clusterName === this.#options.clusterName && !identity.earlierCluster;
+    if (!(identity.removed && isOwn) && !await this.#serve(identity, finding)) return "stopped";
+    const { nodeId, clusterId } = identity;
+    const aside = await makeNewcomer(runtime, dataPath, { clusterId, reason: "removed" });
+    const reason = `node ${nodeId} is a member no more`;
+    this.#tell("came_back", "Has put its old files aside, and asks for a new id", {
+      reason,
+      aside,
+    });
+    return "again";
+  }
+
+  /** Runs the node of an identity to its end; returns whether it was replaced. */
+  async #serve(identity: Identity, finding: Finding): Promise<boolean> {
+    const { discovery, voters, replaceAfterMs } = finding;
+    const { nodeId, members } = identity;
+    const stored = members.find(({ id }) => id === nodeId)?.address || null;
+    const address = await this.#awaitAddress(finding, stored);
+    if (address === null) return false;
+    const lookout = new Lookout(this.#options, { discovery, identity, address });
+    try {
+      await this.#runNode({
+        ...{ nodeId, advertise: address, formation: this.#formationOf(identity, address) },
+        ...(stored !== null && stored !== address && { knownAs: stored }),
+        found: { voters, replaceAfterMs, members: () => lookout.members },
+      }, (node) => void lookout.watch(node).catch(() => {}));
+      if (!lookout.isRemoved || this.#options.signal.aborted) return false;
+      if (!lookout.wasHeard) return true;
+      throw removedError({ identity, path: this.#options.dataPath });
+    } catch (error) {
+      if (error instanceof RemovedError && this.#options.signal.aborted) return false;
+      if (!(error instanceof DeniedError) || lookout.wasHeard) throw error;
+      // One that asks to rejoin is refused in other words.
+      if (!(error instanceof RemovedError)) await lookout.look(null);
+      if (error instanceof RemovedError || lookout.isRemoved) return true;
+      throw error;
+    } finally {
+      lookout.close();
+    }
+  }
+
+  /** Where the others reach this node; null where the autopilot ends before that is known. */
+  async #awaitAddress({ discovery }: Finding, stored: Address | null): Promise<Address | null> {
+    const { runtime: { clock }, signal } = this.#options;
+    let waiting: Waiting | null = null;
+    for (; !signal.aborted; await pause(NEWCOMER_LOOK_MS, { clock, signal })) {
+      const address = await discovery.ownAddress(stored);
+      if (address !== null) return address;
+      waiting ??= new Waiting(this.#options, "Waits for its address");
+      waiting.say(`${discovery.source} does not lead to this machine yet`);
+    }
+    return null;
+  }
+
+  /** How a node comes to take part that has not done so yet. */
+  #formationOf(identity: Identity, address: Address): ClusterFormation {
+    const { born, replaces, joinIndex, isAgreed, members } = identity;
+    if (born || replaces.length > 0) return { kind: "existing" };
+    // It is a member already, and asks whom the lookout finds.
+    if (joinIndex > 0) return { kind: "join", endpoints: [address], learner: true };
+    if (isAgreed) {
+      return { kind: "peers", peers: members.map(({ id, address }) => ({ id, address })) };
+    }
+    throw new InvalidRequestError(
+      `Cannot find a cluster for "${this.#options.dataPath}": it was begun as node ` +
+        `${identity.nodeId}, and has not become a member`,
+      { fix: ["start it as before, or empty the directory: it holds no data"] },
+    );
+  }
+
+  #runNode(place: Place, started: Parameters<AutopilotOptions["run"]>[1]): Promise<void> {
+    this.#options.waits?.(null);
+    return this.#options.run({ ...place, earlierEvents: this.#events.splice(0) }, started);
+  }
+
+  #tell(name: string, message: string, fields: LogFields): void {
+    this.#options.logger.warn(message, fields);
+    this.#events.push({ name, message, fields });
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * The options of the autopilot: what it is to look after, and how it has a node run.
+ *
+ * @module
+ */
+import type { RaftStatus } from "../driver/requests/requests.ts";
+import type { NodeOptions } from "../node/raft_options.ts";
+import type { Logger } from "../observability/logger.ts";
+import type { Runtime } from "../runtime/runtime.ts";
+import type { Hello, MachineWord } from "../wire/messages/hello.ts";
+import type { Discovery } from "./discovery.ts";
+
+/** What a node is started with that the autopilot has found out. */
+export type Place = Partial<
+  Pick<NodeOptions, "nodeId" | "formation" | "advertise" | "knownAs" | "found" | "earlierEvents">
+>;
+
+/** A node that runs, as far as the autopilot needs it. */
+export interface PilotedNode {
+  status(): RaftStatus;
+  stop(options: { readonly handOver: boolean }): Promise<void>;
+}
+
+/** What a new cluster begins with. */
+export interface Origin {
+  /**
+   * Whether that is a backup. Asked of each founder before it agrees.
+   *
+   * @throws {Error} Where none may be founded now: the newcomer says why, and waits.
+   */
+  restores(): Promise<boolean>;
+  /** Makes the data directory that of the first node of a cluster with the backup's state. */
+  restore(nodeId: number): Promise<void>;
+}
+
+/** How a node comes to its cluster without being told an id. */
+export interface Finding {
+  readonly discovery: Discovery;
+  /** How many found a cluster. */
+  readonly expect: number;
+  /** How many voters the cluster is to have. */
+  readonly voters: number;
+  /** For how many milliseconds a voter is silent before it is replaced; null for never. */
+  readonly replaceAfterMs: number | null;
+  /** What it joins as. Only a spare founds a cluster. */
+  readonly joinsAs: "addSpare" | "addLearner" | "addWitness";
+  /** A new cluster begins empty unless given. */
+  readonly origin?: Origin | undefined;
+}
+
+export interface AutopilotOptions
+  extends Pick<NodeOptions, "dataPath" | "listen" | "tls" | "tlsOptional" | "segmentBytes"> {
+  readonly runtime: Runtime;
+  readonly logger: Logger;
+  readonly clusterName: string;
+  /** What the node can read and apply. */
+  readonly program: Pick<Hello, "formatMax" | "holdsFormat"> & MachineWord;
+  /** Null for a node that is told its id and how its cluster forms. */
+  readonly finding: Finding | null;
+  /** Whether damage that checksums prove is repaired. */
+  readonly repairs: boolean;
+  /** Ends whatever waits. Whoever aborts it stops the node as well. */
+  readonly signal: AbortSignal;
+  /** Hears why no node runs; null when one is about to. */
+  readonly waits?: (reason: string | null) => void;
+  /** Runs one node to its end, and tells when it has started; rejects with what has stopped it. */
+  readonly run: (place: Place, started: (node: PilotedNode) => void) => Promise<void>;
+}

@@ -1,0 +1,185 @@
+/**
+ * The repair of a damaged data directory by its own node: what `raft recover rejoin` does, once the
+ * leader has committed that the node has no vote. So there is a quorum without it, and the leader
+ * lets one node do so at a time.
+ *
+ * Only for damage that a checksum proves, and once a day: a disk that damages again is to be looked
+ * at. A state that deviates waits for a person, as the majority may be the one that is wrong.
+ *
+ * A directory that does not know its id any more becomes a newcomer's, where the cluster gives ids
+ * and has a leader. Its old id is then a member that is silent.
+ *
+ * @module
+ */
+import { BadDataError, DeniedError } from "../errors.ts";
+import { LOOK_AROUND_MS, SELF_REPAIR_PAUSE_MS } from "../limits.ts";
+import { pause } from "../runtime/pause.ts";
+import { REJOINING_MARK } from "../storage/directory/directory_steps.ts";
+import type { Problem, ProblemKind } from "../storage/inspection/problem.ts";
+import { type DirectoryReport, verifyDirectory } from "../storage/inspection/verify_directory.ts";
+import { beginAside, findAsides, makeNewcomer } from "../storage/repair/old_files.ts";
+import {
+  asideName,
+  NoRoomToKeepError,
+  rejoinDirectory,
+} from "../storage/repair/rejoin_directory.ts";
+import { NewerFormatError } from "../storage/storage_errors.ts";
+import { type Address, ANY_ID, type ClusterId } from "../types.ts";
+import type { Identity } from "../wire/messages/storage_codec.ts";
+import type { AutopilotOptions } from "./autopilot_options.ts";
+import { Envoy, NoMemberError } from "./envoy.ts";
+import { Waiting } from "./waiting.ts";
+
+/** What only bytes that have changed explain. */
+const PROVEN: ReadonlySet<ProblemKind> = new Set(
+  [
+    ...["bad_identity", "bad_hard_state", "bad_segment_header", "bad_unit_header", "cut_unit"],
+    ...["bad_unit", "bad_record", "bad_seal", "stray_bytes", "bad_snapshot"],
+  ] as const satisfies ProblemKind[],
+);
+
+/** What a person has done, or has to look at, whatever else is found. */
+const FOR_A_PERSON: ReadonlySet<ProblemKind> = new Set(
+  ["newer_format", "unreadable", "foreign_segment", "foreign_snapshot", "foreign_log"] as const,
+);
+
+/** A repair that was made. */
+export interface SelfRepair {
+  /** What was damaged. */
+  readonly reason: string;
+  /** Where the old files are. */
+  readonly aside: string;
+}
+
+/**
+ * Repairs the data directory, if `error` has stopped its node for damage. Says why where it does not.
+ *
+ * @returns Null where nothing was done.
+ */
+export async function repairItself(
+  options: AutopilotOptions,
+  error: unknown,
+): Promise<SelfRepair | null> {
+  const { runtime, dataPath: path, logger } = options;
+  if (!isBadData(error)) return null;
+  const report = await verifyDirectory(runtime, path, { isThorough: true }).catch(() => null);
+  if (report === null || report.holder !== null) return null;
+  const { identity, problems } = report;
+  const isCutShort = (await runtime.files.readDirectory(path)).includes(REJOINING_MARK);
+  if (isCutShort && identity !== null) {
+    return { reason: "a repair was cut short", aside: await rejoin(options) };
+  }
+  const damage = problems.find(({ kind, isHarmless }) => PROVEN.has(kind) && isHarmless !== true);
+  const objection = damage === undefined
+    ? "no checksum proves damage"
+    : await objectionTo(options, report);
+  const aside = objection ?? await repair(options, { identity, damage: damage! });
+  if (typeof aside !== "string") return aside;
+  logger.error("Does not repair its data directory by itself", { reason: aside });
+  return null;
+}
+
+function isBadData(error: unknown): boolean {
+  if (error instanceof BadDataError) return !(error instanceof NewerFormatError);
+  return error instanceof Error && isBadData(error.cause);
+}
+
+/** Why proven damage is left to a person; null where it is not. */
+async function objectionTo(
+  { runtime, dataPath, finding }: AutopilotOptions,
+  { identity, problems }: DirectoryReport,
+): Promise<string | null> {
+  const other = problems.find(({ kind }) => FOR_A_PERSON.has(kind));
+  if (other !== undefined) return `there is more than damage: ${describe(other)}`;
+  if ((identity?.deviatesSince ?? 0) > 0) return "its state deviates, and the others may be wrong";
+  if (!canRejoin(identity) && finding === null) return "it cannot rejoin, and gets no id by itself";
+  if (identity?.born && identity.members.length === 1) return "it may hold the only copy";
+  const present = asideName(identity?.instanceId ?? "");
+  const nowMs = runtime.clock.wallMs();
+  const last = (await findAsides(runtime.files, dataPath)).find((aside) =>
+    aside.reason === "damaged" && aside.hasIdentity && aside.name !== present &&
+    Math.abs(nowMs - aside.atMs) < SELF_REPAIR_PAUSE_MS
+  );
+  if (last === undefined) return null;
+  return `it has done so at ${
+    new Date(last.atMs).toISOString()
+  }, and does once a day: check the disk`;
+}
+
+function canRejoin(identity: Identity | null): identity is Identity {
+  return identity !== null && (identity.born || identity.replaces.length > 0);
+}
+
+/** Returns the repair, or why there is none. */
+async function repair(
+  options: AutopilotOptions,
+  { identity, damage }: { readonly identity: Identity | null; readonly damage: Problem },
+): Promise<SelfRepair | string> {
+  const { runtime, dataPath: path, logger, finding } = options;
+  const reason = describe(damage);
+  logger.warn("Its data directory is damaged: repairs it with the others", { reason });
+  try {
+    const clusterId = await giveUpVote(options, identity);
+    if (clusterId === null) return "it was stopped first";
+    if (!canRejoin(identity)) {
+      return { reason, aside: await makeNewcomer(runtime, path, { clusterId, reason: "damaged" }) };
+    }
+    await beginAside(runtime, path, { name: asideName(identity.instanceId), reason: "damaged" });
+    return { reason, aside: await rejoin(options) };
+  } catch (error) {
+    if (error instanceof DeniedError) return error.message;
+    if (!(error instanceof NoMemberError)) throw error;
+    if (finding === null) return error.message;
+    const gone = { clusterId: identity!.clusterId, reason: "damaged" } as const;
+    return { reason, aside: await makeNewcomer(runtime, path, gone) };
+  }
+}
+
+/**
+ * Waits until the leader has committed that the node has no vote; where it does not know its id,
+ * until there is a leader. Returns whose; null where the autopilot ends first.
+ */
+async function giveUpVote(
+  options: AutopilotOptions,
+  identity: Identity | null,
+): Promise<ClusterId | null> {
+  const { runtime: { clock }, finding, signal } = options;
+  const envoy = new Envoy(options, identity ?? { nodeId: ANY_ID, clusterId: "" });
+  const waiting = new Waiting(options, "Waits to repair its data directory");
+  const known = identity?.members.map(({ address }) => address).filter(Boolean) ?? [];
+  try {
+    for (; !signal.aborted; await pause(LOOK_AROUND_MS, { clock, signal })) {
+      const found = await finding?.discovery.addresses().catch((): Address[] => []) ?? [];
+      const leader = await envoy.findLeader(await envoy.look([...known, ...found]));
+      if (leader === null) {
+        waiting.say("the others have no leader, and this directory may hold what they lack");
+        continue;
+      }
+      // One that has not come back from its last repair has no vote.
+      if (identity === null || !identity.born) return leader.reply.clusterId;
+      const { nodeId: id, instanceId } = identity;
+      const change = { action: "suspend", id, address: "", instanceId } as const;
+      const attempt = await envoy.change(leader.address, change);
+      if (attempt.answer !== null) return attempt.clusterId;
+      waiting.say(attempt.reason);
+    }
+    return null;
+  } finally {
+    envoy.close();
+  }
+}
+
+/** Returns where the old files are. */
+async function rejoin({ runtime, dataPath, segmentBytes }: AutopilotOptions): Promise<string> {
+  const segments = segmentBytes === undefined ? {} : { segmentBytes };
+  const options = { path: dataPath, isNeeded: true, ...segments };
+  const { asidePath } = await rejoinDirectory(runtime, options).catch((error) => {
+    if (!(error instanceof NoRoomToKeepError)) throw error;
+    return rejoinDirectory(runtime, { ...options, keepsNothing: true });
+  });
+  return asidePath;
+}
+
+function describe({ segment, message }: Problem): string {
+  return `${segment}: ${message}`;
+}

@@ -1,0 +1,88 @@
+/**
+ * The replacement of dead members by spares, at a leader that was told how many voters there are to
+ * be. It looks once an election timeout, and does what replacement_plan.ts says. Silence counts from
+ * when this node leads: what an earlier leader has heard, it does not know.
+ *
+ * @module
+ */
+import { allMembers, isVoter } from "../../consensus/quorum.ts";
+import type { TimerHandle } from "../../runtime/runtime.ts";
+import type { NodeId, Term } from "../../types.ts";
+import type { Running, ThisNode } from "../this_node.ts";
+import { planReplacement, type ReplacementStep } from "./replacement_plan.ts";
+
+export class Replacement {
+  readonly #node: ThisNode;
+  /** Since when members are silent, as far as this node has seen that in `#term`. */
+  #silences = new Map<NodeId, { readonly part: string; readonly sinceMs: number }>();
+  #term: Term = 0;
+  #waits: string | null = null;
+  #timer: TimerHandle | null = null;
+
+  /** Looks at nothing before {@linkcode Replacement.begin}. */
+  constructor(node: ThisNode) {
+    this.#node = node;
+  }
+
+  /** What the voters wait for, for people. */
+  get notes(): string[] {
+    return this.#waits !== null && this.#node.running?.consensus.isLeader ? [this.#waits] : [];
+  }
+
+  /** The node takes part from now on. */
+  begin(): void {
+    const { clock, options, running, timing } = this.#node;
+    if (options.found === undefined || running === null) return;
+    this.#timer = clock.setTimer(() => {
+      this.begin();
+      if (running.consensus.isLeader) this.#look(running);
+    }, timing.electionTimeoutMs);
+  }
+
+  /** Looks no more. */
+  close(): void {
+    if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
+  }
+
+  #look(running: Running): void {
+    const { clock, logger, options, transport } = this.#node;
+    const { consensus, driver } = running;
+    const { nodeId, term, configuration, withoutRoom } = consensus.status();
+    const nowMs = clock.nowMs();
+    const before = term === this.#term ? this.#silences : null;
+    const silent = allMembers(configuration)
+      .filter(({ id }) => id !== nodeId && !(consensus.isUp(id) && transport.isConnected(id)));
+    this.#silences = new Map(silent.map(({ id, instanceId }) => {
+      // One that gives up its vote, or rejoins, has been heard of.
+      const part = `${instanceId} ${isVoter(configuration, id)}`;
+      const known = before?.get(id);
+      return [id, known?.part === part ? known : { part, sinceMs: nowMs }];
+    }));
+    this.#term = term;
+    if (before === null) this.#waits = null;
+    const { latest, committed } = consensus.membership;
+    if (latest.index !== committed?.index || configuration.votersOld.length > 0) return;
+    const alarmed = [...driver.states.alarms, ...driver.stuckNodes.all].map(({ nodeId }) => nodeId);
+    const { step, waits } = planReplacement({
+      voters: options.found!.voters,
+      replaceAfterMs: options.found!.replaceAfterMs,
+      configuration,
+      silentMs: (id) => this.#silences.has(id) ? nowMs - this.#silences.get(id)!.sinceMs : null,
+      isFit: (id) => consensus.isCaughtUp(id) && ![...withoutRoom, ...alarmed].includes(id),
+    });
+    if (waits !== null && waits !== this.#waits) {
+      logger.warn("The voters are not complete", { event: "voters_wait", reason: waits });
+    }
+    this.#waits = waits;
+    if (step !== null) this.#take(running, step);
+  }
+
+  /** What is refused now is planned anew at the next look. */
+  #take({ driver }: Running, { event, changes, message }: ReplacementStep): void {
+    const { logger } = this.#node;
+    driver.changeMembership({ changes, force: false }).then(
+      () => logger.info(message, { event, nodes: changes.map(({ id }) => id) }),
+      (error: Error) => logger.debug("Cannot change the voters now", { reason: error.message }),
+    );
+  }
+}

@@ -1,0 +1,126 @@
+/**
+ * The plan by which a leader keeps the voters complete: the one change of the members that is due,
+ * or what it waits for. It makes no change that one more failure would punish: behind each, all
+ * voters are up. So a majority is never counted among members that are gone.
+ *
+ * It leaves alone whom a person has placed: a learner that is no spare, one that is drained, a place
+ * that is reserved, and the whole of a cluster with a witness.
+ *
+ * @module
+ */
+import { formatDuration } from "../../config/units.ts";
+import { counted, isOrAre, namedNodes } from "../../counted.ts";
+import type { Configuration, MemberChange, NodeId } from "../../types.ts";
+
+/** What a leader knows. */
+export interface ReplacementFacts {
+  /** Committed, and not joint. */
+  readonly configuration: Configuration;
+  /** How many voters there are to be. */
+  readonly voters: number;
+  /** For how many milliseconds a member is silent before it is given up; null for never. */
+  readonly replaceAfterMs: number | null;
+  /** For how many milliseconds a member has been silent; null for one that is up. */
+  readonly silentMs: (id: NodeId) => number | null;
+  /** Whether a spare has caught up, and nothing is wrong with it. */
+  readonly isFit: (id: NodeId) => boolean;
+}
+
+/** One change of the members. */
+export interface ReplacementStep {
+  /** Its name for programs. */
+  readonly event: "voter_replaced" | "spare_promoted" | "learner_removed";
+  readonly changes: readonly MemberChange[];
+  /** What it is, and why, for people. */
+  readonly message: string;
+}
+
+/** What is to be done now. */
+export interface ReplacementPlan {
+  readonly step: ReplacementStep | null;
+  /** Why the voters are not complete, and no step mends that now; null where there is nothing to say. */
+  readonly waits: string | null;
+}
+
+const NOTHING: ReplacementPlan = { step: null, waits: null };
+
+export function planReplacement(facts: ReplacementFacts): ReplacementPlan {
+  if (facts.configuration.witness !== undefined) return NOTHING;
+  const silent = facts.configuration.voters.map(({ id }) => id)
+    .filter((id) => facts.silentMs(id) !== null);
+  const plan = silent.length === 0 ? fill(facts) : replace(facts, silent);
+  return { ...plan, step: plan.step ?? sweep(facts) };
+}
+
+/** All voters are up: a spare gets a vote that is lacking. */
+function fill(facts: ReplacementFacts): ReplacementPlan {
+  const { voters, drained } = facts.configuration;
+  // Who is drained, or is catching up, comes back to its vote.
+  const seats = voters.length + drained.length + comingVoters(facts.configuration).length;
+  if (seats >= facts.voters) return NOTHING;
+  const had = `the cluster has ${counted(seats, "voter")} of ${facts.voters}`;
+  const spare = fitSpare(facts);
+  if (spare === undefined) return { step: null, waits: `${had}: ${noSpare(facts)}` };
+  const message = `Node ${spare} is a voter from now on, as ${had}`;
+  return {
+    step: { event: "spare_promoted", changes: [change("promote", spare)], message },
+    waits: null,
+  };
+}
+
+/** A voter that has been silent for long gives way to a spare, if no other one is silent. */
+function replace(facts: ReplacementFacts, silent: readonly NodeId[]): ReplacementPlan {
+  const dead = silent.find((id) => isDue(facts, id));
+  if (dead === undefined) return NOTHING;
+  const why = silence(facts, dead);
+  const others = silent.filter((id) => id !== dead);
+  if (others.length > 0) {
+    const waits = `${why}, and is not replaced while ${namedNodes(others)} ` +
+      `${isOrAre(others.length)} silent too: start one of them, or raft member remove ${dead}`;
+    return { step: null, waits };
+  }
+  const spare = fitSpare(facts);
+  if (spare === undefined) return { step: null, waits: `${why}: ${noSpare(facts)}` };
+  const changes = [change("promote", spare), change("remove", dead)];
+  const message = `Node ${spare} takes the place of node ${dead}, as ${why}`;
+  return { step: { event: "voter_replaced", changes, message }, waits: null };
+}
+
+/** Nobody waits for a spare, or for one that was to get a vote, that has been silent for long. */
+function sweep(facts: ReplacementFacts): ReplacementStep | null {
+  const { configuration } = facts;
+  const learners = [...configuration.spares ?? [], ...comingVoters(configuration)];
+  const dead = learners.find((id) => isDue(facts, id));
+  if (dead === undefined) return null;
+  const message = `A learner is removed, as ${silence(facts, dead)}`;
+  return { event: "learner_removed", changes: [change("remove", dead)], message };
+}
+
+/** The learners that get a vote once they have caught up, and have a data directory. */
+function comingVoters({ learners, promotions }: Configuration): NodeId[] {
+  return learners.filter(({ id, instanceId }) => promotions.includes(id) && instanceId !== "")
+    .map(({ id }) => id);
+}
+
+function fitSpare({ configuration, isFit, silentMs }: ReplacementFacts): NodeId | undefined {
+  return configuration.spares?.find((id) => silentMs(id) === null && isFit(id));
+}
+
+function noSpare({ configuration: { spares = [] }, silentMs }: ReplacementFacts): string {
+  const up = spares.filter((id) => silentMs(id) === null);
+  return up.length === 0
+    ? "it waits for another node; start one with the same command"
+    : `it waits until ${namedNodes(up, "spare")} can take a vote`;
+}
+
+function isDue({ silentMs, replaceAfterMs }: ReplacementFacts, id: NodeId): boolean {
+  return replaceAfterMs !== null && (silentMs(id) ?? -1) >= replaceAfterMs;
+}
+
+function silence({ replaceAfterMs }: ReplacementFacts, id: NodeId): string {
+  return `node ${id} has been silent for more than ${formatDuration(replaceAfterMs ?? 0)}`;
+}
+
+function change(action: MemberChange["action"], id: NodeId): MemberChange {
+  return { action, id, address: "", instanceId: "" };
+}
