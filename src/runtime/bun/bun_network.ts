@@ -27,7 +27,7 @@ import { type BunSocket, type BunSocketHandler, BunStream, socketHandler } from 
 /** The names of this process. */
 const names = new BunLookUp();
 
-/** The versions of Bun of which the gate shows that node:net leaves a socket to its new callbacks. */
+/** The versions of Bun in which a socket was seen to leave node:net for other callbacks. */
 const TRIED_VERSIONS = /^1\.4\./;
 
 /** A socket of node:net as Bun makes it; nobody has promised that. */
