@@ -224,7 +224,7 @@ const configurations: readonly Mutation[] = [
     name: "rejoined_member_votes_at_once",
     fault: "a member whose data were lost votes on the new directory before it has caught up",
     kinds: ["damaged_rejoin"],
-    file: "src/consensus/configuration_change.ts",
+    file: "src/consensus/member_draft.ts",
     find: "    voter: false,\n    promote: !known.isWitness && (voter || promote || drained),\n",
     replace: "    voter,\n    promote,\n",
   },

@@ -62,7 +62,7 @@ const storing: readonly Mutation[] = [
     name: "witness_card_keeps_vote",
     fault: "a witness that comes back on another disk is taken for the same voter",
     cores: { replacements: true },
-    file: "src/consensus/configuration_change.ts",
+    file: "src/consensus/member_draft.ts",
     find: "    voter: false,\n    promote: !known.isWitness &&",
     replace: "    voter: voter && known.isWitness === true,\n    promote: !known.isWitness &&",
   },

@@ -20,7 +20,6 @@ import { assert } from "../assert.ts";
 import { CHANGE_WAIT_HEARTBEATS_MAX } from "../limits.ts";
 import type { Configuration, Index, NodeId } from "../types.ts";
 import {
-  hasSameVoters,
   isSame,
   jointOf,
   planChange,
@@ -34,7 +33,7 @@ import { formatWaits } from "./format_switch.ts";
 import type { Input } from "./input.ts";
 import { sendTimeoutNow } from "./leadership_transfer.ts";
 import { appendConfiguration } from "./own_entries.ts";
-import { hasQuorumOfServers, isVoter, memberOf, votingServers } from "./quorum.ts";
+import { hasQuorumOfServers, hasSameVoters, isVoter, memberOf, votingServers } from "./quorum.ts";
 import { becomeFollower, NOT_LEADER, refuseWaitingChange } from "./role.ts";
 import type { ConsensusState, WaitingChange } from "./state.ts";
 import { raise } from "./version_switch.ts";

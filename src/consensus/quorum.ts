@@ -105,6 +105,12 @@ export function isSameMembers(one: readonly Member[], other: readonly Member[]):
   });
 }
 
+/** Whether the same nodes vote in both: then no joint configuration is needed in between. */
+export function hasSameVoters(a: Configuration, b: Configuration): boolean {
+  const ids = new Set(a.voters.map(({ id }) => id));
+  return a.voters.length === b.voters.length && b.voters.every(({ id }) => ids.has(id));
+}
+
 function halves(configuration: Configuration): (readonly Member[])[] {
   return configuration.votersOld.length === 0
     ? [configuration.voters]

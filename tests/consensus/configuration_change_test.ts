@@ -2,12 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandWords } from "../../src/advice.ts";
-import {
-  type ChangeFacts,
-  jointOf,
-  planChange,
-  withoutJoint,
-} from "../../src/consensus/configuration_change.ts";
+import type { ChangeFacts } from "../../src/consensus/change_facts.ts";
+import { jointOf, planChange, withoutJoint } from "../../src/consensus/configuration_change.ts";
 import { MEMBERS_MAX } from "../../src/limits.ts";
 import {
   type Configuration,

@@ -1,0 +1,172 @@
+/**
+ * The checks of the configuration that some changes would lead to.
+ *
+ * A change of voters, or of their addresses, is checked against losing the quorum: those who vote
+ * afterwards and are up must be a majority, or the cluster could not even take the change back. Who
+ * gets another address counts only where it is reached there already.
+ *
+ * @module
+ */
+import { splitAddress } from "../address.ts";
+import { notCaughtUpFix } from "../advice.ts";
+import { counted, isOrAre } from "../counted.ts";
+import { MEMBERS_MAX } from "../limits.ts";
+import {
+  ANY_ID,
+  type Configuration,
+  type MemberChange,
+  type NodeId,
+  SPARE_FORMAT,
+} from "../types.ts";
+import { type ChangeFacts, invalid, notHeardYet, refuse } from "./change_facts.ts";
+import type { ChangeRefusal } from "./effects.ts";
+import { allMembers, hasSameVoters, majority, memberOf } from "./quorum.ts";
+
+/** How a target came about. */
+interface Request {
+  readonly asked: readonly MemberChange[];
+  /** The same with the ids that were chosen. */
+  readonly changes: readonly MemberChange[];
+  readonly facts: ChangeFacts;
+}
+
+/** Why the cluster is not to go from `current` to `target`; null where it may. */
+export function checkTarget(
+  current: Configuration,
+  target: Configuration,
+  request: Request,
+): ChangeRefusal | null {
+  return checkAddressKnown(current, request.changes) ?? checkMembers(target) ??
+    checkAddresses(current, target, request) ?? checkVoters(current, target, request);
+}
+
+/** A node that was restored says where it is reached once it leads: others may ask before that. */
+function checkAddressKnown(
+  { voters }: Configuration,
+  changes: readonly MemberChange[],
+): ChangeRefusal | null {
+  const unknown = voters.find(({ address }) => address === "");
+  if (unknown === undefined || changes.some(({ id }) => id === unknown.id)) return null;
+  const message =
+    `Cannot change the members before node ${unknown.id} has said where it is reached`;
+  return refuse("in_progress", message);
+}
+
+/** What any configuration must fulfil. */
+function checkMembers({ voters, learners }: Configuration): ChangeRefusal | null {
+  const members = [...voters, ...learners];
+  if (voters.length === 0) {
+    return refuse("refused", "Cannot remove or demote the last voter: want at least one left");
+  }
+  if (members.length > MEMBERS_MAX) {
+    return refuse("refused", `Cannot have ${members.length} members: want at most ${MEMBERS_MAX}`);
+  }
+  const wrong = members.find(({ address }) => splitAddress(address) === null);
+  if (wrong === undefined) return null;
+  return invalid(`Cannot use the address "${wrong.address}" of node ${wrong.id}: want HOST:PORT`);
+}
+
+/**
+ * No member comes to the address of another. But machines that nobody names inherit addresses: one
+ * that asks for any id may be where a member was that is down, and so may one that is reached there.
+ */
+function checkAddresses(
+  current: Configuration,
+  target: Configuration,
+  { asked, facts }: Request,
+): ChangeRefusal | null {
+  const members = allMembers(target);
+  for (const { id, address, instanceId } of members) {
+    if (memberOf(current, id)?.address === address) continue;
+    if (current.format >= SPARE_FORMAT && facts.isReached(id)) continue;
+    const holders = members.filter((other) => other.id !== id && other.address === address);
+    const inherits = asked.some((change) =>
+      change.instanceId === instanceId && instanceId !== "" &&
+      (change.id === ANY_ID || current.spares?.includes(id) === true)
+    );
+    const holder = holders.find((other) => !inherits || facts.isUp(other.id));
+    if (holder === undefined) continue;
+    const ids = [holder.id, id].sort((a, b) => a - b).join(" and ");
+    return refuse(
+      inherits ? "in_progress" : "refused",
+      `Nodes ${ids} cannot both be at ${address}`,
+    );
+  }
+  return null;
+}
+
+/** What a change of the voters or of their addresses must fulfil unless it is forced. */
+function checkVoters(
+  current: Configuration,
+  target: Configuration,
+  { changes, facts }: Request,
+): ChangeRefusal | null {
+  const moved = new Set(
+    [...movedVoters(current, target)].filter((id) => !facts.isReached(id)),
+  );
+  if (facts.force || (hasSameVoters(current, target) && moved.size === 0)) return null;
+  const behind = changes.find(({ action, id }) =>
+    action === "promote" && target.promotions.includes(id)
+  );
+  if (behind !== undefined && facts.isAwaited(behind.id)) return notHeardYet([behind.id]);
+  if (behind !== undefined) {
+    return {
+      ...refuse(
+        "refused",
+        `Cannot change the voters as learner ${behind.id} has not caught up`,
+      ),
+      fix: [notCaughtUpFix(behind.id)],
+    };
+  }
+  const lost = lostVoters(current, changes);
+  const left = current.voters.filter(({ id }) => !lost.has(id) && facts.isUp(id));
+  if (lost.size > 0 && left.length < majority(current.voters.length)) {
+    // Others may be on their way: whoever asks to rejoin waits for them, if they are enough.
+    const others = current.voters.length - lost.size;
+    const needed = majority(current.voters.length);
+    const mayCome = others >= needed;
+    return refuse(
+      mayCome ? "in_progress" : "refused",
+      `Cannot let node ${[...lost].join(", ")} rejoin as the others have no quorum: of the ` +
+        `${counted(current.voters.length, "voter")} ${counted(left.length, "other")} ` +
+        `${isOrAre(left.length)} up, and ${needed} ${isOrAre(needed)} needed to agree on it`,
+      ["Start the other voters first"],
+    );
+  }
+  const down = target.voters.filter(({ id }) => moved.has(id) || !facts.isUp(id));
+  const up = target.voters.length - down.length;
+  const needed = majority(target.voters.length);
+  if (up >= needed) return null;
+  // Whoever has not had the time to answer is not down: to ask again tells.
+  const awaited = down.map(({ id }) => id).filter((id) => !moved.has(id) && facts.isAwaited(id));
+  if (up + awaited.length >= needed) return notHeardYet(awaited);
+  const ids = down.map(({ id }) => id).join(", ");
+  return refuse(
+    "refused",
+    `Cannot change the voters as the quorum would be lost: of the ` +
+      `${counted(target.voters.length, "voter")} afterwards ${up} would be up, and ${needed} ` +
+      `${isOrAre(needed)} needed; down: node ${ids}`,
+    [
+      ...[...moved].map((id) => `Node ${id} counts as down until it is reached at its new address`),
+      "Start what is down first; remove it instead only if it is gone for good",
+    ],
+  );
+}
+
+/** The voters that come back on another data directory: the old one answers no more. */
+function lostVoters(current: Configuration, changes: readonly MemberChange[]): Set<NodeId> {
+  const coming = changes.filter(({ action }) => action === "rejoin");
+  const lost = coming.filter(({ id, instanceId }) =>
+    current.voters.some((voter) => voter.id === id && voter.instanceId !== instanceId)
+  );
+  return new Set(lost.map(({ id }) => id));
+}
+
+/** The voters that others are to reach elsewhere. A single one is reached by nobody. */
+function movedVoters(current: Configuration, target: Configuration): ReadonlySet<NodeId> {
+  const before = new Map(current.voters.map(({ id, address }) => [id, address]));
+  const moved = target.voters.filter(({ id, address }) =>
+    target.voters.length > 1 && before.has(id) && before.get(id) !== address
+  );
+  return new Set(moved.map(({ id }) => id));
+}
