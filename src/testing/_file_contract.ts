@@ -31,6 +31,7 @@ export const fileContract: readonly ContractTest[] = [
   { name: "open create rejects with EEXIST where there is a file", body: opensExisting },
   { name: "rename replaces in one step", body: renames },
   { name: "remove removes", body: removes },
+  { name: "removeDirectory removes an empty one, and no other", body: removesDirectory },
   { name: "isInPlace tells a file from another one of its name", body: tellsPlace },
   { name: "stamp stays until a file is written to or replaced", body: stamps },
   { name: "readDirectory lists in the order of code units", body: listsInOrder },
@@ -304,6 +305,20 @@ async function removes({ runtime, directory }: RuntimeHarness): Promise<void> {
   await runtime.files.remove(`${directory}/file`);
   assert.deepEqual(await runtime.files.readDirectory(directory), []);
   assert.equal(await runtime.files.size(`${directory}/file`), null);
+}
+
+async function removesDirectory({ runtime: { files }, directory }: RuntimeHarness): Promise<void> {
+  // Not every file system can.
+  if (files.removeDirectory === undefined) return;
+  const path = `${directory}/folder`;
+  await files.makeDirectory(path);
+  await writeFile(files, `${path}/file`, patternBytes(1));
+  await assert.rejects(files.removeDirectory(path), FileError);
+  await assert.rejects(files.removeDirectory(`${path}/file`), FileError);
+  await files.remove(`${path}/file`);
+  await files.removeDirectory(path);
+  assert.deepEqual(await files.readDirectory(directory), []);
+  await assert.rejects(files.removeDirectory(path), fileErrorWith("ENOENT", path));
 }
 
 async function listsInOrder({ runtime, directory }: RuntimeHarness): Promise<void> {

@@ -109,6 +109,7 @@ export class CrashDisk {
       makeDirectory: (path) => this.#makeDirectory(path),
       rename: (from, to) => change("rename", to, () => names.rename(from, to)),
       remove: (path) => change("remove", path, () => names.remove(path)),
+      removeDirectory: (path) => change("remove", path, () => names.removeDirectory(path)),
       size: (path) => call("size", path, () => names.file(path)?.sizeBytes ?? null),
       freeBytes: (path) => call("freeBytes", path, () => null),
       syncDirectory: (path) => change("syncDirectory", path, () => names.beginSync(path)()),

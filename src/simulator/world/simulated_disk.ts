@@ -128,6 +128,7 @@ export class SimulatedDisk {
         metadata("makeDirectory", path, () => this.#names.makeDirectory(path)),
       rename: (from, to) => metadata("rename", to, () => this.#names.rename(from, to)),
       remove: (path) => metadata("remove", path, () => this.#names.remove(path)),
+      removeDirectory: (path) => metadata("remove", path, () => this.#names.removeDirectory(path)),
       size: (path) => metadata("size", path, () => this.#names.file(path)?.sizeBytes ?? null),
       freeBytes: (path) => metadata("freeBytes", path, () => this.#freeBytes()),
       syncDirectory: (path) => this.#syncDirectory(owner, path),

@@ -133,6 +133,13 @@ export class SimulatedNamespace {
     this.#change([{ directory: place.parent, name: place.name, node: null }], place.node);
   }
 
+  /** Removes a directory that is empty. */
+  removeDirectory(path: string): void {
+    if (this.#directory(path).visible.size > 0) throw failure("ENOTEMPTY", path);
+    const place = this.#parentOf(path);
+    this.#change([{ directory: place.parent, name: place.name, node: null }]);
+  }
+
   /** What a sync of this directory that starts now will make durable. */
   beginSync(path: string): () => void {
     const directory = this.#directory(path);
