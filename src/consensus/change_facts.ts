@@ -13,6 +13,8 @@ export interface ChangeFacts {
   readonly isUp: (id: NodeId) => boolean;
   /** Whether a member that gets another address is reached there already. */
   readonly isReached: (id: NodeId) => boolean;
+  /** Whether the members are found by a name, at whatever addresses; not unless given. */
+  readonly isFound?: boolean;
   /** Whether a member was asked just now and has not answered yet: it may be there. */
   readonly isAwaited: (id: NodeId) => boolean;
   /** Whether a learner has what is committed, but for what came just now, and is up. */

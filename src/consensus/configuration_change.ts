@@ -13,6 +13,7 @@ import {
   ANY_ID,
   type Configuration,
   type Format,
+  INTEGER_MAX,
   type MemberChange,
   type NodeId,
   SPARE_FORMAT,
@@ -39,7 +40,7 @@ export function planChange(
   asked: readonly MemberChange[],
   facts: ChangeFacts,
 ): ChangePlan {
-  const noId = checkAnyId(current, asked, facts);
+  const noId = checkAnyId(current, asked, facts) ?? checkGiving(current, asked, facts);
   if (noId !== null) return { target: null, refusal: noId };
   const changes = asked.map((change) => withId(current, change));
   const { joinerFormatMax } = facts;
@@ -82,6 +83,30 @@ function checkAnyId(
   } else if (!changes.some(({ action }) => action === "addSpare")) return null;
   const what = asking === undefined ? "add a spare" : "give an id";
   return format < SPARE_FORMAT ? tooEarly(what, { format: SPARE_FORMAT, formatWaits }) : null;
+}
+
+/** There must be an id left, and two data directories must not come to vote as one. */
+function checkGiving(
+  current: Configuration,
+  [change]: readonly MemberChange[],
+  facts: ChangeFacts,
+): ChangeRefusal | null {
+  if (change?.id !== ANY_ID) return null;
+  const { id } = withId(current, change);
+  if (id > INTEGER_MAX) {
+    return {
+      ...refuse("refused", `Cannot give an id above ${INTEGER_MAX}, which a member has had`),
+      fix: ["give this node an id that is free, and let it join with that"],
+    };
+  }
+  // Who asks has no identity yet, and so has never answered a leader.
+  const holder = memberOf(current, id);
+  if (holder?.instanceId !== change.instanceId || !facts.isUp(id)) return null;
+  const copied = `the data directory of node ${id}, which runs at ${holder.address}`;
+  return {
+    ...refuse("refused", `Cannot give an id to a copy of ${copied}`),
+    fix: ["empty this data directory: it holds no data; leave it out of images that are copied"],
+  };
 }
 
 /** The change with the id that its data directory has, or gets. */

@@ -99,6 +99,8 @@ export type Input =
     readonly unconnected?: readonly NodeId[];
     /** Who was found to answer at the new address just now. */
     readonly reached?: readonly NodeId[];
+    /** The members are found by a name: who is reached may be where another one was. */
+    readonly isFound?: boolean;
     /** Handed back with the outcome; the core never looks inside. */
     readonly source: unknown;
   }

@@ -208,11 +208,15 @@ function suspend(
   },
 ): ChangeRefusal | null {
   const what = `Cannot suspend node ${id}`;
+  if (instanceId === "") return invalid(`${what}: want its data directory`);
   if (known.member.instanceId !== instanceId) {
     return refuse("refused", `${what} as it is known with another data directory`);
   }
+  // While its last answer counts, the leader would give a learner or a witness a vote for it.
+  if (facts.isUp(id) || facts.isCaughtUp(id)) {
+    return refuse("in_progress", `${what} as it has answered just now`);
+  }
   if (!known.voter) return null;
-  if (facts.isUp(id)) return refuse("in_progress", `${what} as it has answered just now`);
   const other = [...drafts.values()].find((draft) => draft.promote && !isFree(draft));
   if (other !== undefined) {
     return refuse("in_progress", `${what} before node ${other.member.id} has its vote`);

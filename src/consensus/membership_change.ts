@@ -53,6 +53,7 @@ export function stepChangeMembership(
   const plan = planChange(latest.configuration, input.changes, {
     isUp: (id) => isUp(state, id) && !input.unconnected?.includes(id),
     isReached: (id) => input.reached?.includes(id) ?? false,
+    isFound: input.isFound ?? false,
     isAwaited: (id) => state.progress.get(id)?.isAwaited ?? false,
     isCaughtUp: (id) => isCaughtUp(state, id),
     replaces: input.replaces ?? [],

@@ -67,8 +67,9 @@ function checkMembers({ voters, learners }: Configuration): ChangeRefusal | null
 }
 
 /**
- * No member comes to the address of another. But machines that nobody names inherit addresses: one
- * that asks for any id may be where a member was that is down, and so may one that is reached there.
+ * No member comes to the address of another. But machines that nobody names inherit addresses: a
+ * spare, or one that asks for any id, may be where a member was that is down. And where members are
+ * found by a name, each may be where it is reached: else two that swap would wait for each other.
  */
 function checkAddresses(
   current: Configuration,
@@ -76,9 +77,10 @@ function checkAddresses(
   { asked, facts }: Request,
 ): ChangeRefusal | null {
   const members = allMembers(target);
+  const mayShare = facts.isFound === true && current.format >= SPARE_FORMAT;
   for (const { id, address, instanceId } of members) {
     if (memberOf(current, id)?.address === address) continue;
-    if (current.format >= SPARE_FORMAT && facts.isReached(id)) continue;
+    if (mayShare && facts.isReached(id)) continue;
     const holders = members.filter((other) => other.id !== id && other.address === address);
     const inherits = asked.some((change) =>
       change.instanceId === instanceId && instanceId !== "" &&
@@ -153,11 +155,13 @@ function checkVoters(
   );
 }
 
-/** The voters that come back on another data directory: the old one answers no more. */
+/** The voters that come back on another data directory, or are about to: the old one is silent. */
 function lostVoters(current: Configuration, changes: readonly MemberChange[]): Set<NodeId> {
-  const coming = changes.filter(({ action }) => action === "rejoin");
-  const lost = coming.filter(({ id, instanceId }) =>
-    current.voters.some((voter) => voter.id === id && voter.instanceId !== instanceId)
+  const lost = changes.filter(({ action, id, instanceId }) =>
+    current.voters.some((voter) =>
+      voter.id === id &&
+      (action === "suspend" || (action === "rejoin" && voter.instanceId !== instanceId))
+    )
   );
   return new Set(lost.map(({ id }) => id));
 }

@@ -3,13 +3,23 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandWords } from "../../src/advice.ts";
 import type { ChangeFacts } from "../../src/consensus/change_facts.ts";
-import { jointOf, planChange, withoutJoint } from "../../src/consensus/configuration_change.ts";
+import {
+  jointOf,
+  planChange,
+  withoutJoint,
+  withoutVotes,
+  withPromoted,
+} from "../../src/consensus/configuration_change.ts";
+import { allMembers } from "../../src/consensus/quorum.ts";
 import { MEMBERS_MAX } from "../../src/limits.ts";
 import {
+  ANY_ID,
   type Configuration,
+  INTEGER_MAX,
   type MemberAction,
   type MemberChange,
   type NodeId,
+  SPARE_FORMAT,
   WITNESS_FORMAT,
 } from "../../src/types.ts";
 import { memberChange } from "../../src/simulator/cores/cluster.ts";
@@ -18,6 +28,8 @@ import {
   configurationWithWitness,
   membersOf,
 } from "../../src/simulator/cores/log.ts";
+import { decodeConfiguration, encodeConfiguration } from "../../src/wire/messages/storage_codec.ts";
+import { fc } from "../fast_check.ts";
 
 const allUp: ChangeFacts = {
   isUp: () => true,
@@ -72,6 +84,16 @@ function plan(
 ): string {
   const { target, refusal } = planChange(current, changes(...texts), given);
   return refusal === null ? show(target) : `${refusal.reason}: ${refusal.message}`;
+}
+
+/** The target, or the reason and the words of the refusal. */
+function outcome(
+  current: Configuration,
+  wanted: readonly MemberChange[],
+  given: Partial<ChangeFacts> = {},
+): string {
+  const { target, refusal } = planChange(current, wanted, { ...allUp, ...given });
+  return target === null ? `${refusal.reason}: ${refusal.message}` : show(target);
 }
 
 const planned: readonly (readonly [Configuration, string, string])[] = [
@@ -341,16 +363,6 @@ describe("planChange with a witness", () => {
   const four = configurationWithWitness([1, 2, 3, 4], 9);
   const without = { ...configurationOf([1, 2]), format: WITNESS_FORMAT };
 
-  /** The target, or the reason and the words of the refusal. */
-  function outcome(
-    current: Configuration,
-    wanted: readonly MemberChange[],
-    given: Partial<ChangeFacts> = {},
-  ): string {
-    const { target, refusal } = planChange(current, wanted, { ...allUp, ...given });
-    return target === null ? `${refusal.reason}: ${refusal.message}` : show(target);
-  }
-
   function rejoin(id: NodeId, isWitness: boolean): string {
     const { address, instanceId } = membersOf([id])[0]!;
     const change: MemberChange = { action: "rejoin", id, address, instanceId: "new" };
@@ -438,5 +450,255 @@ describe("planChange with a witness", () => {
       outcome(pair, changes("remove 1", "remove 2"), { force: true }),
       /^refused: Cannot remove or demote the last voter/,
     );
+  });
+});
+
+const latest: Configuration = { ...voters123, format: SPARE_FORMAT };
+
+/** What the data directory with this number asks for; it is where no member is unless told. */
+function asking(directory: number, given: Partial<MemberChange> = {}): MemberChange {
+  const instanceId = directory.toString(16).padStart(32, "d");
+  return { action: "addSpare", id: ANY_ID, address: `new${directory}:1`, instanceId, ...given };
+}
+
+/** What is committed in the end; a data directory that has no id yet answers nobody. */
+function after(
+  current: Configuration,
+  wanted: readonly MemberChange[],
+  given: Partial<ChangeFacts> = {},
+): Configuration {
+  const { target, refusal } = planChange(current, wanted, { ...allUp, ...given });
+  return withoutJoint(jointOf(current, target ?? assert.fail(refusal.message)));
+}
+
+describe("planChange for a data directory that asks for any id", () => {
+  const four = after(latest, [asking(1)]);
+
+  it("gives the next one, to the kind of member that it asks to be", () => {
+    assert.deepEqual([show(four), four.spares, four.lastId], ["1 2 3 | 4", [4], undefined]);
+    const as = (action: MemberAction) => after(latest, [asking(1, { action })]);
+    assert.equal(show(as("add")), "1 2 3 | 4+");
+    assert.deepEqual([show(as("addLearner")), as("addLearner").spares], ["1 2 3 | 4", undefined]);
+    assert.equal(as("addWitness").witness, 4);
+  });
+
+  it("gives who asks again the same, also from another address", () => {
+    assert.deepEqual(after(four, [asking(1)], facts({ down: [4] })), four);
+    const moved = after(four, [asking(1, { address: "other:1" })], facts({ down: [4] }));
+    assert.deepEqual(moved.learners, [{ ...four.learners[0]!, address: "other:1" }]);
+  });
+
+  it("refuses a copy of a directory that runs with its id", () => {
+    assert.match(
+      outcome(four, [asking(1, { address: "other:1" })]),
+      /^refused: Cannot give an id to a copy of the data directory of node 4, which runs at new1:1$/,
+    );
+  });
+
+  it("remembers the highest when its member leaves, and until a higher one is given", () => {
+    const left = after(four, changes("remove 4"));
+    assert.deepEqual([left.lastId, left.spares], [4, undefined]);
+    assert.equal(after(left, changes("remove 3")).lastId, 4);
+    const five = after(left, [asking(1)]);
+    assert.deepEqual([show(five), five.lastId], ["1 2 3 | 5", undefined]);
+    assert.equal(show(after(after(left, changes("add 9")), [asking(2)])), "1 2 3 | 9+ 10");
+  });
+
+  it("remembers it in both entries of a change of voters, and when the leader moves votes", () => {
+    const { target } = planChange(latest, changes("remove 3"), allUp);
+    assert.equal(jointOf(latest, target!).lastId, 3);
+    const left = withoutVotes(withoutJoint(jointOf(latest, target!)), [2]);
+    assert.deepEqual([left.lastId, withPromoted(left, [2]).lastId], [3, 3]);
+  });
+
+  it("remembers nothing before its format, gives none, and says for whom that waits", () => {
+    const earlier = { ...latest, format: SPARE_FORMAT - 1 };
+    assert.equal(after(earlier, changes("remove 3")).lastId, undefined);
+    assert.equal(
+      outcome(earlier, [asking(1)], { formatWaits: [{ id: 2, reason: "it is old" }] }),
+      "in_progress: Cannot give an id before the cluster has format 8; node 2: it is old",
+    );
+    assert.match(outcome(earlier, changes("addSpare 4")), /^in_progress: Cannot add a spare /);
+  });
+
+  it("gives the largest integer, and refuses beyond it", () => {
+    const last = after({ ...latest, lastId: INTEGER_MAX - 1 }, [asking(1)]);
+    assert.deepEqual(last.spares, [INTEGER_MAX]);
+    assert.deepEqual(after(last, [asking(1)], facts({ down: [INTEGER_MAX] })), last);
+    assert.match(outcome(last, [asking(2)]), /^refused: Cannot give an id above 9007199254740991/);
+  });
+
+  it("is invalid without a directory, for another action, and beside another change", () => {
+    const wrong = [
+      [asking(1, { instanceId: "" })],
+      [asking(1, { action: "remove" })],
+      [asking(1, { action: "rejoin" })],
+      [asking(1), asking(2)],
+      [asking(1), ...changes("remove 3")],
+    ];
+    for (const wanted of wrong) assert.match(outcome(latest, wanted), /^invalid: Cannot choose /);
+  });
+
+  it("property: none is given twice, whatever else is changed, and all can be stored", () => {
+    const action = fc.constantFrom<MemberAction>(
+      ...["addSpare", "addSpare", "add", "addLearner", "remove", "remove"] as const,
+      ...["promote", "demote", "suspend"] as const,
+    );
+    const steps = fc.array(fc.tuple(action, fc.nat(7)), { maxLength: 40, size: "max" });
+    fc.assert(
+      fc.property(steps, (steps) => {
+        let current = latest;
+        const given = new Set([1, 2, 3]);
+        for (const [action, number] of steps) {
+          const members = allMembers(current);
+          const change = action.startsWith("add")
+            ? asking(number, { action })
+            : { ...members.at(-1 - number % members.length)!, action };
+          const own = ({ instanceId }: { instanceId: string }) => instanceId === change.instanceId;
+          const known = members.find(own)?.id;
+          const down = action === "promote" || known === undefined ? [] : [known];
+          const { target } = planChange(current, [change], facts({ down }));
+          if (target === null) {
+            assert.notEqual(change.id, ANY_ID);
+            continue;
+          }
+          const joint = decodeConfiguration(encodeConfiguration(jointOf(current, target)));
+          current = withoutJoint(joint);
+          assert.deepEqual(current, target);
+          if (change.id !== ANY_ID) continue;
+          const { id } = allMembers(current).find(own)!;
+          assert.ok(known === undefined ? !given.has(id) : id === known, `node ${id}`);
+          given.add(id);
+        }
+      }),
+      { numRuns: 50 },
+    );
+  });
+});
+
+describe("planChange with spares", () => {
+  const spares = after(latest, changes("addSpare 5", "addSpare 4", "addLearner 6"));
+
+  it("lists them in ascending order, and gives them no vote by itself", () => {
+    assert.deepEqual([show(spares), spares.spares], ["1 2 3 | 4 5 6", [4, 5]]);
+  });
+
+  it("has one take the place of a voter in one change, if it has caught up", () => {
+    const swap = changes("promote 4", "remove 3");
+    const replaced = after(spares, swap, facts({ down: [3] }));
+    assert.deepEqual([show(replaced), replaced.spares], ["1 2 4 | 5 6", [5]]);
+    assert.match(outcome(spares, swap, facts({ behind: [4] })), /4 has not caught up$/);
+  });
+
+  it("takes off the list whom a person promotes, demotes, drains or removes", () => {
+    for (const given of [{}, { isDrain: true }, facts({ behind: [4] })]) {
+      for (const action of ["promote", "demote", "remove"]) {
+        assert.deepEqual(after(spares, changes(`${action} 4`), given).spares, [5], action);
+      }
+    }
+  });
+
+  it("keeps one that moves or rejoins, and makes none of a member", () => {
+    const { address, instanceId } = membersOf([4])[0]!;
+    const kept: MemberChange[] = [
+      { action: "setAddress", id: 4, address: "other:1", instanceId: "" },
+      { action: "rejoin", id: 4, address, instanceId: "f".repeat(32) },
+      ...changes("addSpare 2", "addSpare 6", "add 4"),
+    ];
+    for (const change of kept) {
+      const target = after(spares, [change], { ...facts({ down: [4] }), replaces: [instanceId] });
+      assert.deepEqual([show(target), target.spares], ["1 2 3 | 4 5 6", [4, 5]], change.action);
+    }
+  });
+});
+
+describe("planChange for a member that gives up its vote", () => {
+  const suspend = (id: NodeId): MemberChange[] => [{ ...membersOf([id])[0]!, action: "suspend" }];
+  const five = configurationOf([1, 2, 3, 4, 5]);
+  const pair = configurationWithWitness([1, 2], 9);
+
+  it("takes it until it has caught up, and changes nothing when it is asked again", () => {
+    const target = after(voters123, suspend(3), facts({ down: [3] }));
+    assert.equal(show(target), "1 2 | 3+");
+    assert.deepEqual(after(target, suspend(3), facts({ down: [3] })), target);
+    assert.deepEqual(after(learners45, suspend(4), facts({ down: [4] })), learners45);
+  });
+
+  it("is for its own data directory alone", () => {
+    const down = facts({ down: [3] });
+    const [own] = suspend(3);
+    assert.match(outcome(voters123, [{ ...own!, instanceId: "f" }], down), /^refused: .*another/);
+    const voters = voters123.voters.map((member) => ({ ...member, instanceId: "" }));
+    assert.match(outcome({ ...voters123, voters }, changes("suspend 3"), down), /^invalid: /);
+    assert.match(outcome(voters123, suspend(4)), /^not_found: /);
+  });
+
+  it("waits while the leader could give it a vote for what it has said before", () => {
+    const waits = /^in_progress: Cannot suspend node \d as it has answered just now$/;
+    assert.match(outcome(voters123, suspend(3)), waits);
+    // Its connection has ended, and its last answer still counts.
+    assert.match(outcome(learners45, suspend(4), { isUp: (id) => id !== 4 }), waits);
+    assert.match(outcome(pair, suspend(9), { isUp: (id) => id !== 9 }), waits);
+  });
+
+  it("lets one at a time do so, and waits for no place that is only reserved", () => {
+    const down = facts({ down: [4, 5] });
+    assert.equal(
+      outcome(after(five, suspend(5), down), suspend(4), down),
+      "in_progress: Cannot suspend node 4 before node 5 has its vote",
+    );
+    const reserved = after(five, [memberChange({ action: "add", id: 6, instanceId: "" })]);
+    assert.equal(outcome(reserved, suspend(4), down), "1 2 3 5 | 4+ 6+");
+  });
+
+  it("waits for a majority of the voters without it, where there can be one", () => {
+    assert.match(
+      outcome(voters123, suspend(3), facts({ down: [2, 3] })),
+      /^in_progress: Cannot let node 3 rejoin as the others have no quorum/,
+    );
+    assert.match(
+      outcome(configurationOf([1, 2]), suspend(2), facts({ down: [2] })),
+      /^refused: Cannot let node 2 rejoin as the others have no quorum/,
+    );
+  });
+
+  it("settles the vote of a witness as a rejoin does", () => {
+    assert.equal(outcome(pair, suspend(9), facts({ down: [9] })), "1 2 | 9");
+    assert.equal(outcome(pair, suspend(2), facts({ down: [2] })), "1 | 2+ 9");
+    const three = configurationWithWitness([1, 2, 3], 9);
+    assert.equal(outcome(three, suspend(3), facts({ down: [3] })), "1 2 9 | 3+");
+  });
+});
+
+describe("planChange for the address of another member", () => {
+  const address = "node3:7000";
+  const taken = /^refused: Nodes \d and 3 cannot|^refused: Nodes 3 and \d cannot/;
+  const move = [memberChange({ action: "setAddress", id: 2, address })];
+
+  it("refuses whoever was given its id by a person, even if that member is down", () => {
+    const given = { ...facts({ down: [3] }), force: true };
+    for (const action of ["add", "addLearner", "addSpare", "addWitness"] as const) {
+      assert.match(outcome(latest, [memberChange({ action, id: 4, address })], given), taken);
+    }
+    assert.match(outcome(latest, move, given), taken);
+    assert.match(outcome(latest, move, { ...given, isReached: () => true }), taken);
+    const twins = [4, 5].map((id) => memberChange({ action: "add", id, address: "other:1" }));
+    assert.match(outcome(latest, twins), /^refused: Nodes 4 and 5 cannot both be at other:1$/);
+  });
+
+  it("lets one that asks for any id inherit it once that member is down", () => {
+    const heir = [asking(1, { address })];
+    assert.match(outcome(latest, heir), /^in_progress: Nodes 3 and 4 cannot both be at node3/);
+    const down = facts({ down: [3] });
+    const shared = after(latest, heir, down);
+    assert.equal(outcome(shared, changes("add 5"), down), "1 2 3 | 4 5+", "other changes go on");
+    assert.equal(outcome(shared, changes("promote 4", "remove 3"), down), "1 2 4 |");
+  });
+
+  it("lets members swap theirs where they are found by a name, from its format on", () => {
+    const given = { isReached: () => true, isFound: true };
+    assert.equal(after(latest, move, given).voters[1]!.address, address);
+    assert.match(outcome(latest, move, { isFound: true }), taken);
+    assert.match(outcome({ ...latest, format: SPARE_FORMAT - 1 }, move, given), taken);
   });
 });

@@ -32,6 +32,12 @@ describe("consensus", () => {
     }
   });
 
+  it("keeps them with spares, and with members that give up their votes", () => {
+    for (const seed of seedsFor({ whole: 1_000, slice: 10 })) {
+      runCores({ ...drawCorePlan(seed), members: true, spares: true });
+    }
+  });
+
   it("loses nothing with a witness, and writes on when a disk is destroyed", () => {
     const seeds = seedsFor(WITNESS_CORE_SEEDS);
     const reports = seeds.map((seed) => runCores(drawCorePlan(seed, { witness: true })));

@@ -8,7 +8,12 @@ import { assert } from "../../src/assert.ts";
 import type { Timer } from "../../src/consensus/input.ts";
 import { allMembers } from "../../src/consensus/quorum.ts";
 import { Prng } from "../../src/simulator/prng.ts";
-import type { MemberAction, MemberChange, NodeId } from "../../src/types.ts";
+import {
+  type MemberAction,
+  type MemberChange,
+  type NodeId,
+  SPARE_FORMAT,
+} from "../../src/types.ts";
 import { CoreClock, ELECTION_TIMEOUT_TICKS } from "./core_clock.ts";
 import { CoreCluster, type InFlight, memberChange } from "../../src/simulator/cores/cluster.ts";
 import { configurationOf } from "../../src/simulator/cores/log.ts";
@@ -30,6 +35,8 @@ export interface CoreRunOptions {
   readonly network: "connections" | "datagrams";
   /** Members come and go: two more nodes wait to be added, and any may be removed or demoted. */
   readonly members?: boolean;
+  /** Among those changes are spares, and members that give up their votes. */
+  readonly spares?: boolean;
   /** Those that are removed come back on empty directories, while messages are long under way. */
   readonly replacements?: boolean;
   /** Nodes take snapshots and compact their logs, so that followers need snapshots. */
@@ -95,6 +102,8 @@ const memberActions: readonly MemberAction[] = [
   "remove",
 ];
 
+const spareActions: readonly MemberAction[] = [...memberActions, "addSpare", "suspend", "suspend"];
+
 class CoreRun {
   readonly cluster: CoreCluster;
   readonly #options: CoreRunOptions;
@@ -117,7 +126,10 @@ class CoreRun {
     const voters = Array.from({ length: options.nodes }, (_, position) => position + 1);
     this.cluster = new CoreCluster({
       nodes: options.nodes + (options.members === true ? SPARE_NODES : 0),
-      configuration: configurationOf(voters),
+      configuration: {
+        ...configurationOf(voters),
+        ...(options.spares && { format: SPARE_FORMAT }),
+      },
       ...(options.witness === true && witnessMembers(options, this.#prng)),
       ...{ syncsAtOnce: false, fetchesAtOnce: false },
       entriesPerMessageMax: this.#prng.pick([1, 2, 5, Infinity]),
@@ -408,8 +420,9 @@ class CoreRun {
     const node = this.#pickUp((one) => one.core.isLeader);
     if (node === null) return;
     const ids = this.#prng.shuffle([...this.cluster.nodes.keys()]);
+    const actions = this.#options.spares === true ? spareActions : memberActions;
     const changes = ids.slice(0, this.#prng.range(1, 3)).map((id) =>
-      this.#changeOf(id, this.#prng.pick(memberActions))
+      this.#changeOf(id, this.#prng.pick(actions))
     );
     const force = this.#prng.chance(0.3);
     node.step({ type: "changeMembership", changes, force, source: null });
@@ -459,7 +472,7 @@ class CoreRun {
   #changeOf(id: NodeId, action: MemberAction): MemberChange {
     const change = memberChange({ id, action });
     const { instanceId } = this.cluster.node(id);
-    return action.startsWith("add") ? { ...change, instanceId } : change;
+    return action.startsWith("add") || action === "suspend" ? { ...change, instanceId } : change;
   }
 
   /** Messages from one node to another take long for a while. */

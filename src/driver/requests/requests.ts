@@ -123,6 +123,8 @@ export interface MembershipRequest {
   readonly force: boolean;
   /** Whom this node has reached at the address that they are to get. */
   readonly reached?: readonly NodeId[];
+  /** The members are found by a name: who is reached may be where another one was. */
+  readonly isFound?: boolean;
   /** With `rejoin`: the data directories that the member may be known by. */
   readonly replaces?: readonly InstanceId[];
   /**

@@ -128,7 +128,13 @@ export class OwnAddress {
       throw new RefusedError(`Node ${nodeId} is still reached at ${known}`, []);
     }
     if (consensus.isLeader) await this.checkNew([change]);
-    await driver.changeMembership({ changes: [change], force: false, reached: [change.id] });
+    const isFound = this.#node.options.found !== undefined;
+    await driver.changeMembership({
+      changes: [change],
+      force: false,
+      reached: [change.id],
+      isFound,
+    });
   }
 }
 
