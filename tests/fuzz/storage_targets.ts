@@ -12,6 +12,7 @@ import { encodeCommandPayload } from "../../src/state_machine/exactly_once/comma
 import { CHECKED_HEADER_BYTES } from "../../src/storage/checked_message.ts";
 import { HardStateFile } from "../../src/storage/directory/hard_state_file.ts";
 import { readIdentity, writeIdentity } from "../../src/storage/directory/identity_file.ts";
+import { readNewcomer, writeNewcomer } from "../../src/storage/directory/newcomer_file.ts";
 import { verifyDirectory } from "../../src/storage/inspection/verify_directory.ts";
 import { recoverLog } from "../../src/storage/log/log_recovery.ts";
 import { recordBytes, verifyRecords } from "../../src/storage/log/record.ts";
@@ -35,7 +36,9 @@ import {
   identity,
   kvCommands,
   laterConfiguration,
+  newcomer,
   records,
+  spareConfiguration,
   witnessConfiguration,
 } from "../wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
@@ -207,9 +210,26 @@ export const storageTargets: readonly Target[] = [
     fixedBytes: 1024 * 1024,
   },
   {
+    name: "newcomer",
+    samples: async () => {
+      const files = new MemoryFiles();
+      await writeNewcomer(files.runtime.files, DATA_PATH, newcomer);
+      return [files.contents.get(`${DATA_PATH}/newcomer`)!];
+    },
+    repair: (input) => {
+      const file = input.slice();
+      repairChecked(file);
+      return file;
+    },
+    read: (input) => readNewcomer(diskWith(`${DATA_PATH}/newcomer`, input).runtime, DATA_PATH),
+    refusals: [BadDataError],
+  },
+  {
     name: "configuration-entry",
     samples: () =>
-      [configuration, laterConfiguration, witnessConfiguration].map(encodeConfiguration),
+      [configuration, laterConfiguration, witnessConfiguration, spareConfiguration].map(
+        encodeConfiguration,
+      ),
     read: decodeConfiguration,
     write: encodeConfiguration,
     refusals: [ProtocolError],

@@ -39,8 +39,10 @@ import {
   kvQueries,
   kvResults,
   kvWatches,
+  newcomerReply,
   peerMessages,
   records,
+  spareMessages,
 } from "../wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
 
@@ -83,7 +85,7 @@ export function clientFrame(message: ClientMessage): Uint8Array {
   return builder.take();
 }
 
-const clientFrames = clientMessages.map(clientFrame);
+const clientFrames = [...clientMessages, ...spareMessages].map(clientFrame);
 /** What nodes say to each other. */
 export const peerFrames = [
   ...peerMessages.map((message) => encodePeerMessage(message)),
@@ -140,7 +142,8 @@ export const wireTargets: readonly Target[] = [
   },
   {
     name: "hello-reply",
-    samples: () => [encodePeerMessage({ type: "helloReply", reply: helloReply })],
+    samples: () =>
+      [helloReply, newcomerReply].map((reply) => encodePeerMessage({ type: "helloReply", reply })),
     repair: repairFrame,
     read: decodeHelloReplyFrame,
     write: (reply: HelloReply) => encodePeerMessage({ type: "helloReply", reply }),

@@ -10,9 +10,10 @@ import { fileURLToPath } from "node:url";
 import { putUint32 } from "../../src/bytes.ts";
 import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
 import { FrameDecoder, rootOffset, sealFrame } from "../../src/wire/format/frame.ts";
-import { ClientMessage as ClientStruct } from "./generated/client.ts";
+import { ClientMessage as ClientStruct, MemberAction } from "./generated/client.ts";
 import { Command, Query, Result } from "./generated/kv.ts";
 import { PeerMessage } from "./generated/peer.ts";
+import { Configuration, Identity, Newcomer } from "./generated/storage.ts";
 import { decodeClientMessage, writeClientMessage } from "../../src/wire/messages/client_codec.ts";
 import type { ClientMessage } from "../../src/wire/messages/client_messages.ts";
 import * as kv from "../../src/wire/messages/kv_codec.ts";
@@ -29,8 +30,12 @@ import {
   kvCommands,
   kvQueries,
   kvResults,
+  newcomer,
   peerMessages,
   records,
+  spareConfiguration,
+  spareMessages,
+  witnessConfiguration,
 } from "./wire_samples.ts";
 
 const twoRecords = records(42, [bytesOf("a"), bytesOf("b")]);
@@ -232,6 +237,41 @@ test("the tables of fields are those of the schema", () => {
     const root = new Message(kv.encodeKvResult(result), false, true).getRoot(Result);
     assert.deepEqual(misplaced(bodyOf(root, result), result), [], result.type);
   }
+});
+
+test("what format 8 and protocol 9 add lies where the schema says", () => {
+  const stored = libraryRoot(storage.encodeConfiguration(spareConfiguration)).getRoot(
+    Configuration,
+  );
+  assert.deepEqual(stored.getSpares().map((spare) => spare.getId()), [5n]);
+  assert.deepEqual([stored.getLastId(), stored.getWitness()], [2n ** 40n, 4n]);
+  const agreed = storage.encodeIdentity({ ...identity, isAgreed: true });
+  assert.equal(libraryRoot(agreed).getRoot(Identity).getIsAgreed(), true);
+  const [reply, change, answer, status] = spareMessages.map((message) =>
+    libraryRoot(encodeClient(message)).getRoot(ClientStruct)
+  );
+  const file = libraryRoot(storage.encodeNewcomer(newcomer)).getRoot(Newcomer);
+  for (const struct of [file, reply!.getHelloReply().getNewcomer()]) {
+    assert.deepEqual(misplaced(struct, newcomer), []);
+    assert.equal(words(struct.getInstanceId().toUint8Array()).join(""), newcomer.instanceId);
+    assert.equal(
+      words(struct.getKnownClusterId().toUint8Array()).join(""),
+      newcomer.knownClusterId,
+    );
+    assert.equal(struct.getFounders().get(1).getAddress(), "10.0.0.2:7238");
+  }
+  assert.deepEqual(
+    change!.getChangeMembership().getChanges().map((one) => one.getAction()),
+    [MemberAction.ADD_SPARE, MemberAction.SUSPEND],
+  );
+  assert.equal(answer!.getMembershipAnswer().getGivenId(), 2n ** 40n);
+  const spares = status!.getStatusAnswer().getSpares();
+  assert.deepEqual(spares.map((spare) => spare.getId()), [5n, 2n ** 40n]);
+});
+
+test("golden: a configuration of format 7 has two words of data and five pointers", () => {
+  assert.equal(words(storage.encodeConfiguration(witnessConfiguration))[1], "0000000002000500");
+  assert.equal(words(storage.encodeConfiguration(spareConfiguration))[1], "0000000003000600");
 });
 
 const schema = fileURLToPath(new URL("../../schema", import.meta.url));

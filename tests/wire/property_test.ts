@@ -137,6 +137,8 @@ const memberAction = fc.constantFrom(
   "add" as const,
   "addLearner" as const,
   "addWitness" as const,
+  "addSpare" as const,
+  "suspend" as const,
   "promote" as const,
   "demote" as const,
   "remove" as const,

@@ -3,9 +3,14 @@ import { test } from "node:test";
 import { AssertionError } from "../../src/assert.ts";
 import { joinBytes, putUint32 } from "../../src/bytes.ts";
 import { ProtocolError } from "../../src/errors.ts";
-import { TRANSACTION_STEPS_MAX } from "../../src/limits.ts";
+import { FOUNDERS_MAX, TRANSACTION_STEPS_MAX } from "../../src/limits.ts";
 import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
-import { CHECKSUM_OFFSET, FrameDecoder, sealFrame } from "../../src/wire/format/frame.ts";
+import {
+  CHECKSUM_OFFSET,
+  FrameDecoder,
+  HELLO_FRAME_BYTES_MAX,
+  sealFrame,
+} from "../../src/wire/format/frame.ts";
 import { decodeClientMessage } from "../../src/wire/messages/client_codec.ts";
 import type { Greeting } from "../../src/wire/messages/hello.ts";
 import { decodeHelloFrame } from "../../src/wire/messages/hello_codec.ts";
@@ -35,8 +40,12 @@ import {
   kvResults,
   kvWatches,
   laterConfiguration,
+  newcomer,
+  newcomerReply,
   peerMessages,
   records,
+  spareConfiguration,
+  spareMessages,
   witnessConfiguration,
 } from "./wire_samples.ts";
 
@@ -282,6 +291,51 @@ test("what is asked and said of a witness decodes to what was encoded", () => {
     { ...status, witness: { ...witness, isCalled: false, isFull: true } },
   ];
   for (const one of messages) assert.deepEqual(decodeClientMessage(encodeClient(one)), one);
+});
+
+test("spares and the last id decode to what was encoded, and a spare must be a learner", () => {
+  const through = (configuration: typeof spareConfiguration) =>
+    storage.decodeConfiguration(storage.encodeConfiguration(configuration));
+  const { spares: _spares, ...withoutSpares } = spareConfiguration;
+  const { lastId: _lastId, ...withoutLastId } = spareConfiguration;
+  for (const one of [spareConfiguration, withoutSpares, withoutLastId]) {
+    assert.deepEqual(through(one), one);
+    assert.throws(() => through({ ...one, format: 7 }), AssertionError);
+    const { clusterId, instanceId: snapshotId } = identity;
+    const header = {
+      ...{ formatVersion: 1, clusterId, snapshotId, lastIncludedIndex: 7, lastIncludedTerm: 2 },
+      ...{ logTimeMs: 9, configurationIndex: 1, configuration: one, isBase: true as const },
+    };
+    assert.deepEqual(storage.decodeSnapshotHeader(storage.encodeSnapshotHeader(header)), header);
+  }
+  assert.throws(() => through({ ...spareConfiguration, spares: [1] }), /want the id of a learner/);
+  const agreed = { ...identity, isAgreed: true } as const;
+  assert.deepEqual(storage.decodeIdentity(storage.encodeIdentity(agreed)), agreed);
+});
+
+test("what is asked and said of spares decodes, and only a data directory asks for any id", () => {
+  for (const one of spareMessages) assert.deepEqual(decodeClientMessage(encodeClient(one)), one);
+  const changes = [{ action: "add", id: 0, address: "a:1", instanceId: "" }] as const;
+  const frame = encodeClient({ type: "changeMembership", requestId: 1, changes, force: false });
+  assert.throws(() => decodeClientMessage(frame), /member id 0: want one from 1 on/);
+});
+
+test("the founders of a newcomer are such as an identity can hold, and fit into a reply", () => {
+  const through = (founders: typeof newcomer.founders) =>
+    storage.decodeNewcomer(storage.encodeNewcomer({ ...newcomer, founders }));
+  assert.deepEqual(through(newcomer.founders), newcomer);
+  assert.throws(() => through(newcomer.founders.toReversed()), ProtocolError);
+  assert.throws(() => through([{ ...newcomer.founders[0]!, id: 0 }]), ProtocolError);
+  // The longest name that a name server knows.
+  const address = `${"h".repeat(253)}:65535`;
+  const founders = Array.from(
+    { length: FOUNDERS_MAX },
+    (_, at) => ({ id: at + 1, address, instanceId: newcomer.instanceId }),
+  );
+  const reason = "r".repeat(500);
+  const reply = { ...newcomerReply, address, reason, newcomer: { ...newcomer, founders } };
+  const { length } = encodeClient({ type: "helloReply", reply });
+  assert.ok(length <= HELLO_FRAME_BYTES_MAX, `${length} bytes`);
 });
 
 test("stored state that is cut, long or out of order is a ProtocolError", () => {

@@ -10,6 +10,7 @@ import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
 import { writeClientMessage } from "../../src/wire/messages/client_codec.ts";
 import type { ClientMessage } from "../../src/wire/messages/client_messages.ts";
 import type { Greeting, Hello, HelloReply } from "../../src/wire/messages/hello.ts";
+import type { Newcomer } from "../../src/wire/messages/newcomer.ts";
 import type {
   KvAccessRule,
   KvCommand,
@@ -111,6 +112,21 @@ export const helloReply: HelloReply = {
   formatMax: 2,
   holdsFormat: false,
 };
+
+/** A data directory that has written its founders down. */
+export const newcomer: Newcomer = {
+  instanceId,
+  founders: [
+    { id: 1, address: "10.0.0.1:7238", instanceId },
+    { id: 2, address: "10.0.0.2:7238", instanceId: clusterId },
+  ],
+  isWritten: true,
+  restores: false,
+  knownClusterId: clusterId,
+};
+
+/** What it answers. */
+export const newcomerReply: HelloReply = { ...helloReply, refusal: "notReady", newcomer };
 
 /** Every message between peers but AppendEntries with entries. */
 export const peerMessages: readonly (PeerWord | Greeting)[] = [
@@ -354,6 +370,22 @@ export const clientMessages: readonly ClientMessage[] = [
   { type: "activity", requestId: 12 },
 ];
 
+/** What is asked and said of spares. */
+export const spareMessages: readonly ClientMessage[] = [
+  { type: "helloReply", reply: newcomerReply },
+  {
+    type: "changeMembership",
+    requestId: 1,
+    changes: [
+      { action: "addSpare", id: 0, address: "10.0.0.5:7238", instanceId },
+      { action: "suspend", id: 2, address: "", instanceId },
+    ],
+    force: false,
+  },
+  { type: "membershipAnswer", requestId: 1, configurationIndex: 9, givenId: 2 ** 40 },
+  { ...clientMessages.find((message) => message.type === "statusAnswer")!, spares: [5, 2 ** 40] },
+];
+
 const key = bytesOf("key");
 const value = bytesOf("value");
 const item: KvItem = { key: bytesOf(""), value, revision: 9, createRevision: 5, version: 2 };
@@ -576,6 +608,15 @@ export const laterConfiguration: Configuration = {
 
 /** What the format of the witness adds. */
 export const witnessConfiguration: Configuration = { ...configuration, witness: 4, format: 7 };
+
+/** What the format of spares adds. */
+export const spareConfiguration: Configuration = {
+  ...witnessConfiguration,
+  promotions: [],
+  spares: [5],
+  lastId: 2 ** 40,
+  format: 8,
+};
 
 /** An identity before birth. */
 export const identity: Identity = {

@@ -3,9 +3,19 @@
  *
  * @module
  */
+import { ProtocolError } from "../../errors.ts";
 import type { ClusterId, InstanceId, Member } from "../../types.ts";
 import { storageMemberLayout, storageNewcomerLayout } from "../format/generated/layouts.ts";
-import { bool, type Codec, id, integer, listOf, structOf, text } from "../format/struct_codec.ts";
+import {
+  bool,
+  type Codec,
+  type Field,
+  id,
+  integer,
+  listOf,
+  structOf,
+  text,
+} from "../format/struct_codec.ts";
 
 export interface Newcomer {
   /** That which its identity will have. */
@@ -20,10 +30,27 @@ export interface Newcomer {
   readonly knownClusterId: ClusterId | "";
 }
 
+const FOUNDERS = listOf<Member>(1, storageMemberLayout, {
+  id: integer(0),
+  address: text(0),
+  instanceId: id(1),
+});
+
+/** Who hears of founders may take them over as the members of its identity. */
+const checkedFounders: Field<readonly Member[]> = {
+  write: FOUNDERS.write,
+  read(struct) {
+    const founders = FOUNDERS.read(struct);
+    const wrong = founders.find(({ id }, at) => id <= (founders[at - 1]?.id ?? 0));
+    if (wrong === undefined) return founders;
+    throw new ProtocolError(`Cannot use founder ${wrong.id}: want ascending ids from 1 on`);
+  },
+};
+
 /** Where its fields are. */
 export const NEWCOMER: Codec<Newcomer> = structOf<Newcomer>(storageNewcomerLayout, {
   instanceId: id(0),
-  founders: listOf(1, storageMemberLayout, { id: integer(0), address: text(0), instanceId: id(1) }),
+  founders: checkedFounders,
   isWritten: bool(0),
   restores: bool(1),
   knownClusterId: id(2),
