@@ -13,7 +13,16 @@ import {
   UnknownOutcomeError,
   UnreachableError,
 } from "../../errors.ts";
-import { type Address, type Index, type NodeId, type Term, WITNESS_FORMAT } from "../../types.ts";
+import {
+  type Address,
+  ANY_ID,
+  type Format,
+  type Index,
+  type NodeId,
+  SPARE_FORMAT,
+  type Term,
+  WITNESS_FORMAT,
+} from "../../types.ts";
 import type { MemberChange } from "../../wire/messages/client_messages.ts";
 import type { WitnessStatus } from "../../wire/messages/node_status.ts";
 import {
@@ -161,7 +170,8 @@ export async function changeMembership(
     readonly isDrain: boolean;
   },
 ): Promise<MembershipOutcome> {
-  if (changes.some(({ action }) => action === "addWitness")) place = await checkFormat(place);
+  const [needed] = changes.flatMap(needOf).sort((a, b) => b.format - a.format);
+  if (needed !== undefined) place = await checkFormat(place, needed);
   const request = { type: "changeMembership", requestId: 0, changes, force, isDrain } as const;
   const subject = "the change of the members";
   return await askThenLook(place, { request, subject }, {
@@ -179,15 +189,29 @@ export async function changeMembership(
   });
 }
 
+/** A format in which every leader knows a change. */
+interface Need {
+  readonly format: Format;
+  /** The change, for people. */
+  readonly what: string;
+}
+
+function needOf({ action, id }: MemberChange): Need[] {
+  if (id === ANY_ID) return [{ format: SPARE_FORMAT, what: "ask for an id" }];
+  if (action === "addSpare") return [{ format: SPARE_FORMAT, what: "add a spare" }];
+  if (action === "suspend") return [{ format: SPARE_FORMAT, what: "suspend a vote" }];
+  return action === "addWitness" ? [{ format: WITNESS_FORMAT, what: "add a witness" }] : [];
+}
+
 /** An older leader would hang up without a word. Resolves to the time that is left. */
-async function checkFormat(place: Place): Promise<Place> {
+async function checkFormat(place: Place, needed: Need): Promise<Place> {
   const { clock } = place.host;
   const endMs = clock.nowMs() + place.timeoutMs;
   const { id, status: { format, formatWaits } } = await findLeader(place);
-  if (format >= WITNESS_FORMAT) return { ...place, timeoutMs: Math.max(1, endMs - clock.nowMs()) };
+  if (format >= needed.format) return { ...place, timeoutMs: Math.max(1, endMs - clock.nowMs()) };
   const why = formatWaits.map(({ id, reason }) => `node ${id}: ${reason}`);
   throw new RefusedError(
-    `Cannot add a witness before the cluster has format ${WITNESS_FORMAT}: upgrade every node`,
+    `Cannot ${needed.what} before the cluster has format ${needed.format}: upgrade every node`,
     why.length > 0 ? why : [`node ${id} leads, in format ${format || 1}`],
   );
 }

@@ -124,6 +124,30 @@ describe("RaftClient.changeMembership", () => {
     client.close();
   });
 
+  it("sends a leader nothing that one of its format may not know", async () => {
+    const { cluster, client } = await start();
+    const instanceId = "f".repeat(32);
+    const newer: MemberChange[] = [
+      { ...ADD, action: "addSpare" },
+      { ...ADD, action: "addWitness", id: 0, instanceId },
+      { ...REMOVE, action: "suspend", instanceId },
+    ];
+    script(
+      cluster,
+      "changeMembership",
+      (exchange) => exchange.reply({ type: "membershipAnswer", configurationIndex: 9 }),
+    );
+    for (const [at, change] of newer.entries()) {
+      cluster.node(1).status = { format: 7 };
+      const error = await cluster.rejection(client.changeMembership([change]));
+      assert.match(String(error), /before the cluster has format 8: upgrade every node/);
+      assert.equal(cluster.received("changeMembership").length, at);
+      cluster.node(1).status = { format: 8 };
+      await cluster.settle(client.changeMembership([change]));
+    }
+    client.close();
+  });
+
   it("waits for another change, until its deadline", async () => {
     const { cluster, client } = await start();
     script(cluster, "changeMembership", (exchange, count) => {
