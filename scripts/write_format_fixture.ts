@@ -6,7 +6,8 @@
  *
  * A fixture stays as it is once its format was released: this is for the newest format. It writes
  * tests/testdata/formats/vN/data, and what a program finds in it, as expected.json beside it; and
- * the same of a witness that stands in for a server, as witness and witness.json.
+ * the same of a witness that stands in for a server, as witness and witness.json, and of a
+ * directory that has no id yet, as newcomer and newcomer.json.
  */
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -14,12 +15,17 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { KeyValueClient } from "../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../src/client/raft_client.ts";
-import type { Runtime } from "../src/runtime/runtime.ts";
+import { randomHexId, type Runtime } from "../src/runtime/runtime.ts";
 import {
   SimulatedCluster,
   type SimulatedNode,
 } from "../src/simulator/cluster/simulated_cluster.ts";
 import { SimulatedWorld } from "../src/simulator/world/simulated_runtime.ts";
+import {
+  NEWCOMER_FILE,
+  readNewcomer,
+  writeNewcomer,
+} from "../src/storage/directory/newcomer_file.ts";
 import { FORMAT_MAX } from "../src/types.ts";
 import { CrashDisk } from "../tests/kit/crash_disk.ts";
 import { decodeKvResult, encodeKvCommand } from "../src/wire/messages/kv_codec.ts";
@@ -59,6 +65,11 @@ async function work(client: RaftClient, cluster: SimulatedCluster): Promise<void
     rules: [rule],
     revision: 0,
   }) as KvAccessResult;
+  // A spare, and an id that is remembered: in the log, and in the snapshot.
+  const spare = { action: "addSpare", id: 4, address: "spare:7238" } as const;
+  await operator.changeMembership([spare, { ...spare, id: 7, address: "gone:7238" }]);
+  await operator.changeMembership([{ action: "remove", id: 7 }]);
+  await new KeyValueClient(cluster.nodes[0]!.running!.raft.client).get("key 1");
   await cluster.nodes[0]!.running!.raft.triggerSnapshot();
   await tell({ type: "setAccess", rules: [], revision });
   for (let i = 6; i < 12; i += 1) await store.put("large", new Uint8Array(6_000).fill(48 + i));
@@ -103,6 +114,23 @@ async function makeFiles({ witness }: { witness: boolean }): Promise<Map<string,
   return filesOf(cluster.nodes.at(witness ? -1 : 0)!);
 }
 
+/** Those of a founder that has written the others down, and has met their cluster since. */
+async function makeNewcomerFiles(): Promise<Map<string, Uint8Array>> {
+  const disk = new CrashDisk();
+  const { files, random } = disk.boot("newcomer");
+  const founders = [1, 2, 3].map((id) => ({
+    id,
+    address: `node-${id}:7238`,
+    instanceId: randomHexId(random),
+  }));
+  await files.makeDirectory("/data");
+  await writeNewcomer(files, "/data", {
+    ...{ instanceId: founders[1]!.instanceId, founders, isWritten: true, restores: true },
+    knownClusterId: randomHexId(random),
+  });
+  return new Map([[NEWCOMER_FILE, disk.content(`/data/${NEWCOMER_FILE}`)!]]);
+}
+
 function filesOf({ machine: { disk }, dataPath }: SimulatedNode): Map<string, Uint8Array> {
   const files = new Map<string, Uint8Array>();
   for (const name of ["identity", "hard_state"]) {
@@ -145,17 +173,22 @@ const values = readOptions(import.meta.url, { write: { type: "boolean", default:
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const folder = join(root, `tests/testdata/formats/v${FORMAT_MAX}`);
 if (values.write) rmSync(folder, { recursive: true, force: true });
-for (const witness of [false, true]) {
-  const files = await makeFiles({ witness });
-  const described = await describeFiles(files, witness ? describeWitness : describeDirectory);
+const fixtures = [
+  ["data", "expected.json", () => makeFiles({ witness: false }), describeDirectory],
+  ["witness", "witness.json", () => makeFiles({ witness: true }), describeWitness],
+  ["newcomer", "newcomer.json", makeNewcomerFiles, readNewcomer],
+] as const;
+for (const [directory, documentName, make, describe] of fixtures) {
+  const files = await make();
+  const described = await describeFiles(files, describe);
   const document = `${JSON.stringify(described, null, 2)}\n`;
   process.stdout.write(document);
   if (!values.write) continue;
   for (const [name, bytes] of files) {
-    const path = join(folder, witness ? "witness" : "data", name);
+    const path = join(folder, directory, name);
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, bytes);
   }
-  writeFileSync(join(folder, witness ? "witness.json" : "expected.json"), document);
+  writeFileSync(join(folder, documentName), document);
 }
 process.exit(0);

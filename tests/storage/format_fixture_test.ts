@@ -13,12 +13,13 @@ import { crc32 } from "../../src/runtime/checksum.ts";
 import { detectRuntime } from "../../src/runtime/detect.ts";
 import { openDataDirectory } from "../../src/storage/directory/data_directory.ts";
 import { readIdentity } from "../../src/storage/directory/identity_file.ts";
+import { readNewcomer } from "../../src/storage/directory/newcomer_file.ts";
 import {
   decodeHeader,
   encodeHeader,
   headerBytes,
 } from "../../src/storage/snapshots/snapshot_format.ts";
-import { FORMAT_MAX, WITNESS_FORMAT } from "../../src/types.ts";
+import { FORMAT_MAX, SPARE_FORMAT, WITNESS_FORMAT } from "../../src/types.ts";
 import { decodeConfiguration, encodeConfiguration } from "../../src/wire/messages/storage_codec.ts";
 import {
   describeDirectory,
@@ -97,8 +98,10 @@ describe("the formats on disk", () => {
         const { identity, stateAtTheEnd } = expected;
         assert.equal(identity.formatVersion, version);
         assert.equal(identity.born, true);
-        assert.equal(identity.members.length, 3);
+        assert.equal(identity.members.length, version < SPARE_FORMAT ? 3 : 4, "with a spare");
         assert.ok(stateAtTheEnd.sessions >= 1 && stateAtTheEnd.leases.length >= 1);
+        const { spares, lastId } = expected.snapshot.meta.configuration;
+        if (version >= SPARE_FORMAT) assert.deepEqual([spares, lastId], [[4], 7]);
       }, { version }));
   }
 
@@ -112,6 +115,16 @@ describe("the formats on disk", () => {
         assert.equal(expected.base.meta.isBase, true);
         assert.ok(expected.entries.length >= 3, "it stores for a server that is away");
       }, { version, folder: "witness" }));
+  }
+
+  for (let version = SPARE_FORMAT; version <= FORMAT_MAX; version += 1) {
+    it(`reads a newcomer's file of version ${version}, with its founders`, async () => {
+      const folder = join(fixtures, `v${version}`);
+      const expected = JSON.parse(readFileSync(join(folder, "newcomer.json"), "utf8"));
+      const found = await readNewcomer(await detectRuntime(), join(folder, "newcomer"));
+      assert.deepEqual(found, expected);
+      assert.equal(expected.founders.length, 3);
+    });
   }
 
   it("knows no promise of a node whose version noted none", () =>
