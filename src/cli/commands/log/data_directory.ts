@@ -6,6 +6,7 @@
 import { settings, text } from "../../../config/settings.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import { checkUsable } from "../../../storage/directory/foreign_files.ts";
+import { NEWCOMER_FILE } from "../../../storage/directory/newcomer_file.ts";
 import { readOwner } from "../../../storage/inspection/directory_contents.ts";
 import { LogView } from "../../../storage/inspection/log_view.ts";
 import type { Problem } from "../../../storage/inspection/problem.ts";
@@ -44,7 +45,9 @@ export async function requireDirectory(runtime: Runtime, path: string): Promise<
     });
   }
   // One that has lost its identity alone is damaged, and can still be looked at.
-  if (!names.includes("log") && !names.includes("hard_state")) await readOwner(runtime, path);
+  const hasData = names.includes("log") || names.includes("hard_state");
+  const isNewcomer = names.includes(NEWCOMER_FILE) && !names.includes("identity");
+  if (!hasData || isNewcomer) await readOwner(runtime, path);
 }
 
 /** The same for a command that changes it, which needs all that its node does. */
