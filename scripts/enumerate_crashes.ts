@@ -9,6 +9,7 @@
 import process from "node:process";
 import { exploreCrashes } from "../tests/kit/crash_points.ts";
 import { logOperations } from "../tests/storage/log/log_crash_operations.ts";
+import { newcomerOperations } from "../tests/storage/repair/newcomer_crash_operations.ts";
 import { rejoining } from "../tests/storage/repair/rejoin_crash_operation.ts";
 import { repairing } from "../tests/storage/repair/repair_crash_operation.ts";
 import { storeOperations } from "../tests/storage/store_crash_operations.ts";
@@ -19,7 +20,15 @@ const values = readOptions(import.meta.url, {
   crashes: { type: "string", default: "3" },
 });
 const crashesMax = readWholeNumber(values, "crashes");
-for (const operation of [...logOperations, ...storeOperations, rejoining, repairing]) {
+for (
+  const operation of [
+    ...logOperations,
+    ...storeOperations,
+    rejoining,
+    repairing,
+    ...newcomerOperations,
+  ]
+) {
   if (!operation.name.includes(values.operation)) continue;
   const startMs = process.cpuUsage().user / 1000;
   const { calls, instants, crashes, states, crashesInARow } = await exploreCrashes(operation, {

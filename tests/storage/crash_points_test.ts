@@ -8,6 +8,7 @@ import { describe, it } from "node:test";
 import { printCounts } from "../counted.ts";
 import { exploreCrashes } from "../kit/crash_points.ts";
 import { logOperations } from "./log/log_crash_operations.ts";
+import { newcomerOperations } from "./repair/newcomer_crash_operations.ts";
 import { rejoining } from "./repair/rejoin_crash_operation.ts";
 import { repairing } from "./repair/repair_crash_operation.ts";
 import { storeOperations } from "./store_crash_operations.ts";
@@ -15,7 +16,13 @@ import { sliceOf } from "../slice.ts";
 
 const CRASHES_IN_A_ROW = 2;
 
-const operations = [...logOperations, ...storeOperations, rejoining, repairing];
+const operations = [
+  ...logOperations,
+  ...storeOperations,
+  rejoining,
+  repairing,
+  ...newcomerOperations,
+];
 
 describe("crash points", () => {
   for (const operation of sliceOf(operations, { oneIn: 5 })) {

@@ -14,10 +14,8 @@
  */
 import { BadDataError } from "../../errors.ts";
 import { ASIDES_MAX } from "../../limits.ts";
-import { crc32 } from "../../runtime/checksum.ts";
-import { type FileSystem, randomHexId, type Runtime } from "../../runtime/runtime.ts";
+import { FileError, type FileSystem, randomHexId, type Runtime } from "../../runtime/runtime.ts";
 import type { ClusterId } from "../../types.ts";
-import { CHECKED_HEADER_BYTES } from "../checked_message.ts";
 import {
   CREATING_MARK,
   REJOINING_MARK,
@@ -28,7 +26,7 @@ import {
 } from "../directory/directory_steps.ts";
 import { identityPath, readIdentity, writeIdentity } from "../directory/identity_file.ts";
 import { writeNewcomer } from "../directory/newcomer_file.ts";
-import { isMissing, NewerFormatError } from "../storage_errors.ts";
+import { NewerFormatError } from "../storage_errors.ts";
 import { asideName, moveFiles } from "./rejoin_directory.ts";
 
 /** Why files were put aside. */
@@ -51,16 +49,21 @@ export async function findAsides(files: FileSystem, path: string): Promise<Aside
   const found: Aside[] = [];
   for (const name of await files.readDirectory(path)) {
     if (!name.startsWith(asideName(""))) continue;
-    const names = await files.readDirectory(`${path}/${name}`).catch((): string[] => []);
-    const [, reason, atMs] = names.map((one) => NOTE.exec(one)).findLast(Boolean) ?? [];
-    if (reason === undefined) continue;
-    const hasIdentity = names.includes("identity");
-    found.push({ name, reason: reason as AsideReason, atMs: Number(atMs), hasIdentity });
+    const names = await files.readDirectory(`${path}/${name}`).catch(unless("ENOTDIR")) ?? [];
+    // What was cut short has a note of each attempt, and is for damage if one of them was.
+    const notes = names.map((one) => NOTE.exec(one)).filter((note) => note !== null);
+    if (notes.length === 0) continue;
+    found.push({
+      name,
+      reason: notes.some(([, reason]) => reason === "damaged") ? "damaged" : "removed",
+      atMs: Math.max(...notes.map(([, , atMs]) => Number(atMs))),
+      hasIdentity: names.includes("identity"),
+    });
   }
   return found.sort((a, b) => b.atMs - a.atMs);
 }
 
-/** Makes the folder `name` for what is about to be put aside, and removes the oldest beyond the bound. */
+/** Makes the folder `name` for what is to be put aside, and removes the oldest beyond the bound. */
 export async function beginAside(
   { files, clock }: Runtime,
   path: string,
@@ -70,25 +73,47 @@ export async function beginAside(
   for (const old of others.slice(ASIDES_MAX - 1)) await removeAside(files, `${path}/${old.name}`);
   await files.makeDirectory(`${path}/${name}`);
   await files.syncDirectory(path);
+  // It may be one whose removal a killed process has left: that must not come back under this note.
+  await files.syncDirectory(`${path}/${name}`);
   await setMark(files, `${path}/${name}`, `${reason}-at-${Math.floor(clock.wallMs())}`);
 }
 
-/** Its note goes last, so that what a crash leaves is removed the next time. */
+/**
+ * The identity goes when all else is gone, and the notes last: so what a crash leaves is removed
+ * the next time, and mixes with nothing. What somebody else has put there stays, with its folder.
+ */
 async function removeAside(files: FileSystem, path: string): Promise<void> {
-  const names = await files.readDirectory(path);
-  for (const name of names.filter((one) => !NOTE.test(one))) {
-    if (!SUBDIRECTORIES.some((folder) => folder === name)) {
-      if (OWN_FILES.includes(name) || name === "identity") await files.remove(`${path}/${name}`);
-      continue;
-    }
-    for (const file of await files.readDirectory(`${path}/${name}`)) {
-      await files.remove(`${path}/${name}/${file}`);
-    }
-    await files.removeDirectory?.(`${path}/${name}`);
+  for (const name of await files.readDirectory(path)) {
+    if (!SUBDIRECTORIES.some((folder) => folder === name)) continue;
+    await removeFiles(files, `${path}/${name}`, () => true);
+    await files.removeDirectory?.(`${path}/${name}`).catch(unless(...NOT_REMOVABLE));
   }
-  for (const note of names.filter((one) => NOTE.test(one))) await files.remove(`${path}/${note}`);
-  // What somebody else has put there keeps the folder.
-  await files.removeDirectory?.(path).catch(() => {});
+  await removeFiles(files, path, (name) => OWN_FILES.includes(name));
+  await removeFiles(files, path, (name) => name === "identity");
+  await removeFiles(files, path, (name) => NOTE.test(name));
+  await files.removeDirectory?.(path).catch(unless(...NOT_REMOVABLE));
+}
+
+/** What systems say of a folder that is not empty or a link, and of a file that is a folder. */
+const NOT_REMOVABLE: readonly string[] = ["ENOTEMPTY", "EEXIST", "ENOTDIR", "EISDIR", "EPERM"];
+
+/** Removes some files of a folder, durably. */
+async function removeFiles(
+  files: FileSystem,
+  path: string,
+  which: (name: string) => boolean,
+): Promise<void> {
+  for (const name of (await files.readDirectory(path)).filter(which)) {
+    await files.remove(`${path}/${name}`).catch(unless(...NOT_REMOVABLE));
+  }
+  await files.syncDirectory(path);
+}
+
+/** Throws an error again, unless it is that of a file and has one of these codes. */
+function unless(...codes: readonly string[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!(error instanceof FileError) || !codes.includes(error.code)) throw error;
+  };
 }
 
 /** The files that belong to an instance, besides its identity. */
@@ -108,15 +133,16 @@ export async function makeNewcomer(
   const { files, random } = runtime;
   const lock = await takeLock(files, path);
   try {
+    // What a killed process left may be seen and yet not be durable.
+    await files.syncDirectory(path);
     const name = await retire(runtime, path);
     const aside = `${path}/${name}`;
     await beginAside(runtime, path, { name, reason });
     for (const name of SUBDIRECTORIES) await moveFiles(files, path, { aside, name });
     for (const name of OWN_FILES) {
-      await files.rename(`${path}/${name}`, `${aside}/${name}`).catch((error) => {
-        if (!isMissing(error)) throw error;
-      });
+      await files.rename(`${path}/${name}`, `${aside}/${name}`).catch(unless("ENOENT"));
     }
+    await files.syncDirectory(aside);
     await writeNewcomer(files, path, {
       ...{ instanceId: randomHexId(random), knownClusterId: clusterId },
       ...{ founders: [], isWritten: false, restores: false },
@@ -134,7 +160,7 @@ export async function makeNewcomer(
   }
 }
 
-/** Sees to it that no node starts with the identity; says what its folder is called, each time alike. */
+/** Sees to it that no node starts with the identity; names its folder, at each attempt alike. */
 async function retire(runtime: Runtime, path: string): Promise<string> {
   try {
     const identity = await readIdentity(runtime, path);
@@ -143,8 +169,13 @@ async function retire(runtime: Runtime, path: string): Promise<string> {
   } catch (error) {
     if (!(error instanceof BadDataError) || error instanceof NewerFormatError) throw error;
   }
-  const file = await runtime.files.open(identityPath(path), "read");
-  const bytes = new Uint8Array(CHECKED_HEADER_BYTES);
-  await file.read(bytes, 0).finally(() => file.close());
-  return asideName(`unknown${crc32(bytes).toString(16)}`);
+  // Nothing tells one damaged identity from another: it goes where one was begun, or none is.
+  const unknown = asideName("unknown");
+  const asides = await findAsides(runtime.files, path);
+  const begun = asides.find(({ name, hasIdentity }) => name.startsWith(unknown) && !hasIdentity);
+  if (begun !== undefined) return begun.name;
+  for (let number = 1;; number += 1) {
+    const name = `${unknown}${number}`;
+    if (await runtime.files.size(identityPath(`${path}/${name}`)) === null) return name;
+  }
 }
