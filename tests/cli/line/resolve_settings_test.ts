@@ -13,6 +13,7 @@ import {
 import { configurationJsonSchema } from "../../../src/config/configuration_file.ts";
 import { configurableFields } from "../../../src/config/configuration_file.ts";
 import { globalSettings } from "../../../src/config/global_settings.ts";
+import { integer, settings } from "../../../src/config/settings.ts";
 import { startSettings } from "../../../src/config/start_settings.ts";
 import type { UsageError } from "../../../src/config/usage_error.ts";
 import {
@@ -108,7 +109,8 @@ describe("resolveSettings", () => {
   });
 
   it("asks for a setting that is missing", () => {
-    assert.throws(() => resolveSettings(startSettings, sources()), /--id is missing/);
+    const needing = settings({ id: integer({ summary: "An id", min: 1 }) });
+    assert.throws(() => resolveSettings(needing, sources()), /--id is missing/);
   });
 
   it("reads the settings of a node from the environment", () => {
