@@ -51,6 +51,7 @@ const errors: readonly (readonly [library.RaftError, string, library.Applied])[]
 
 /** What is said at the command line alone, or in the status and the log lines of a node. */
 type InCommandsOnly =
+  | "ADVERTISE_FIX"
   | "AUTHORITY_RENEWAL_FIX"
   | "ANOTHER_DIRECTORY"
   | "TWO_CLUSTERS"
@@ -70,7 +71,10 @@ type InCommandsOnly =
   | "HOLDS_VERSION"
   | "parseStuckMessage"
   | "movedFix"
+  | "NEWCOMER_FIX"
   | "NO_DIRECTORY_FIX"
+  | "NO_NODE_FIX"
+  | "NO_QUORUM_FIX"
   | "NO_REVISIONS_FIX"
   | "NO_TLS"
   | "NO_TOKEN"
@@ -86,6 +90,8 @@ type InCommandsOnly =
   | "REJOIN_ROOM_FIX"
   | "REJOIN_UNNEEDED_FIX"
   | "startAsItIsFix"
+  | "SILENT_ADDRESS_FIX"
+  | "silentVotersFix"
   | "TLS_ONLY"
   | "TOKEN_WANTED"
   | "UNDECIDED_DEVIATION_FIX"

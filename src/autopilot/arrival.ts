@@ -8,6 +8,7 @@
  * @module
  */
 import { splitAddress } from "../address.ts";
+import { ADVERTISE_FIX, NO_QUORUM_FIX } from "../advice.ts";
 import { isSameMembers } from "../consensus/quorum.ts";
 import {
   FOUNDING_PATIENCE_MS,
@@ -30,7 +31,7 @@ import type { Identity } from "../wire/messages/storage_codec.ts";
 import type { AutopilotOptions, Finding } from "./autopilot_options.ts";
 import { Envoy, type Sighting } from "./envoy.ts";
 import { clusterIdOf, type FoundingStep, nextFoundingStep, placesOf } from "./founding.ts";
-import { NO_QUORUM_FIX, Waiting } from "./waiting.ts";
+import { Waiting } from "./waiting.ts";
 
 /** With the founders it has to fit into the reply to a hello. */
 const REASON_LENGTH_MAX = 500;
@@ -143,7 +144,7 @@ class Arrival {
     this.#withdraw();
     if (address === null) {
       return failure ?? `${discovery.source} does not lead to this machine yet: if it is not to, ` +
-          "say how this machine is reached with --advertise";
+          ADVERTISE_FIX;
     }
     if (step.type === "join") return await this.#join(address, sightings);
     return step.type === "wait" ? step.reason : this.#found();

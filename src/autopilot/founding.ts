@@ -16,6 +16,7 @@
  *
  * @module
  */
+import { NO_NODE_FIX, SILENT_ADDRESS_FIX } from "../advice.ts";
 import { counted } from "../counted.ts";
 import { deriveClusterId } from "../node/cluster/cluster_id.ts";
 import { isSameMembers } from "../consensus/quorum.ts";
@@ -99,8 +100,8 @@ function peersOf(replies: readonly HelloReply[], own: InstanceId): Peer[] {
 function obstacleOf(sighting: Sighting, facts: FoundingFacts): string | null {
   const { address, reply } = sighting;
   if (reply === null) {
-    return `${address} does not answer, and may be a member of a cluster: start it, or take it ` +
-      `out of what --find names (${sighting.reason})`;
+    return `${address} does not answer, and may be a member of a cluster: ` +
+      `${SILENT_ADDRESS_FIX} (${sighting.reason})`;
   }
   const { newcomer, clusterName } = reply;
   if (clusterName !== facts.clusterName) {
@@ -169,9 +170,8 @@ function lackingOf(own: Newcomer, peers: readonly Peer[]): Member[] {
 }
 
 function clusterGone(clusterId: ClusterId): string {
-  return `no node of cluster ${clusterId} answers, and no other is founded in its place: start ` +
-    "its nodes with their disks; if all are gone, empty the data directories of all that wait, " +
-    "and start them with --restore latest or --new";
+  return `no node of cluster ${clusterId} answers, and no other is founded in its place: ` +
+    NO_NODE_FIX;
 }
 
 /** In the order in which people count: 10.0.0.9 before 10.0.0.10. */

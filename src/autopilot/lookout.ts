@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { NO_QUORUM_FIX } from "../advice.ts";
 import type { RaftStatus } from "../driver/requests/requests.ts";
 import { LOOK_AROUND_MS } from "../limits.ts";
 import { pause } from "../runtime/pause.ts";
@@ -16,7 +17,6 @@ import type { Identity } from "../wire/messages/storage_codec.ts";
 import type { AutopilotOptions, PilotedNode } from "./autopilot_options.ts";
 import type { Discovery } from "./discovery.ts";
 import { Envoy } from "./envoy.ts";
-import { NO_QUORUM_FIX } from "./waiting.ts";
 
 /** After so many looks without a leader, a person should look. */
 const LOOKS_IN_PEACE = 8;

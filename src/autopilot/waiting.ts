@@ -39,7 +39,3 @@ export class Waiting {
     this.reason = reason;
   }
 }
-
-/** What brings a cluster back that has lost its majority. */
-export const NO_QUORUM_FIX: string = "start a majority of the voters with their disks; " +
-  "if those are gone for good, stop the nodes that have data and run raft recover plan DIR there";

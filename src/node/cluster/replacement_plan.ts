@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { silentVotersFix } from "../../advice.ts";
 import { formatDuration } from "../../config/units.ts";
 import { counted, isOrAre, namedNodes } from "../../counted.ts";
 import type { Configuration, MemberChange, NodeId } from "../../types.ts";
@@ -76,7 +77,7 @@ function replace(facts: ReplacementFacts, silent: readonly NodeId[]): Replacemen
   const others = silent.filter((id) => id !== dead);
   if (others.length > 0) {
     const waits = `${why}, and is not replaced while ${namedNodes(others)} ` +
-      `${isOrAre(others.length)} silent too: start one of them, or raft member remove ${dead}`;
+      `${isOrAre(others.length)} silent too: ${silentVotersFix(dead)}`;
     return { step: null, waits };
   }
   const spare = fitSpare(facts);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { NO_DIRECTORY_FIX } from "../../advice.ts";
+import { NEWCOMER_FIX, NO_DIRECTORY_FIX } from "../../advice.ts";
 import { BadDataError } from "../../errors.ts";
 import { sleep } from "../../runtime/next_turn.ts";
 import { type File, FileError, type LockHolder, type Runtime } from "../../runtime/runtime.ts";
@@ -57,7 +57,7 @@ export async function readOwner(runtime: Runtime, path: string): Promise<Identit
     if ((await namesIn(runtime, path)).includes(NEWCOMER_FILE)) {
       throw new BadDataError(
         `Cannot find any data in "${path}": its node has no id yet, and waits for its cluster`,
-        ["see what it waits for in the log of raft start --find"],
+        [NEWCOMER_FIX],
         { cause: error },
       );
     }
