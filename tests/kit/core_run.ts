@@ -102,7 +102,7 @@ const memberActions: readonly MemberAction[] = [
   "remove",
 ];
 
-const spareActions: readonly MemberAction[] = [...memberActions, "addSpare", "suspend", "suspend"];
+const spareActions: readonly MemberAction[] = [...memberActions, "addSpare", "suspend"];
 
 class CoreRun {
   readonly cluster: CoreCluster;
@@ -166,6 +166,7 @@ class CoreRun {
       [0.25 * faults, () => this.#crash()],
       [0.6 * faults, () => this.#restartAny()],
       [members ? 2 : 0, () => this.#changeMembers()],
+      [options.spares === true ? 6 : 0, () => this.#suspend()],
       [replacements ? 1.5 : 0, () => this.#remove()],
       [replacements ? 3 : 0, () => this.#startAnew()],
       [replacements ? 3 : 0, () => this.#takeIn()],
@@ -427,6 +428,16 @@ class CoreRun {
     const force = this.#prng.chance(0.3);
     node.step({ type: "changeMembership", changes, force, source: null });
     this.#settle(node);
+  }
+
+  /** A voter that the leader does not hear gives up its vote; it may be running nevertheless. */
+  #suspend(): void {
+    const leader = this.#pickUp((one) => one.core.isLeader);
+    const silent = leader?.core.configuration.voters.find(({ id }) => !leader.core.isUp(id));
+    if (leader === null || silent === undefined) return;
+    const changes = [this.#changeOf(silent.id, "suspend")];
+    leader.step({ type: "changeMembership", changes, force: false, source: null });
+    this.#settle(leader);
   }
 
   /** Removes some members at once, whatever quorum is left. */
