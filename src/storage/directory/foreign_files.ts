@@ -16,8 +16,8 @@ import {
 
 /** What this program makes in a data directory. */
 const OWN_NAME = new RegExp(
-  "^(?:(?:identity|hard_state|newcomer)(?:\\.new)?|log|spare|snapshots|cut|replaced-\\w+|lock\\..+|" +
-    "creating|restoring|rejoining|state-machine)$",
+  "^(?:(?:identity|hard_state|newcomer)(?:\\.new)?|log|spare|snapshots|cut|replaced-\\w+|" +
+    "lock\\..+|creating|restoring|rejoining|state-machine)$",
 );
 /** What a node writes to. */
 const WRITTEN = /^(?:\.|hard_state|\w+\.new|log|log\/.+|spare|snapshots)$/;

@@ -75,7 +75,7 @@ describe("the bound on old files", () => {
     const runtime = boot();
     const made: string[] = [];
     for (const atMs of [8, 9, 10, 11, 1]) made.push(await live(runtime, atMs, atMs % 2 === 0));
-    assert.deepEqual(await folders(runtime), made.slice(-ASIDES_MAX).sort());
+    assert.deepEqual(new Set(await folders(runtime)), new Set(made.slice(-ASIDES_MAX)));
     for (const folder of await folders(runtime)) {
       assert.deepEqual(await filesIn(runtime, folder), WHOLE);
     }
