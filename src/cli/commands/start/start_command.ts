@@ -1,70 +1,39 @@
 /**
- * `raft start`: runs a node to its end, with its log lines, its pages and the signals it heeds.
- * What the flags mean together is decided in cli/commands/start/node_plan.ts.
+ * `raft start`: its log lines and its pages, around one node (run_node.ts) or one after the other
+ * (run_piloted.ts). What the flags mean together is decided in cli/commands/start/node_plan.ts.
  *
  * @module
  */
-import type { Place } from "../../../autopilot/autopilot_options.ts";
-import { parseAddress } from "../../../config/address.ts";
 import { settings } from "../../../config/settings.ts";
-import { nodeSettings, startSettings } from "../../../config/start_settings.ts";
+import { startSettings } from "../../../config/start_settings.ts";
 import { UsageError } from "../../../config/usage_error.ts";
-import { type HttpPages, openHttpPages } from "../../../pages/http_pages.ts";
-import { Raft } from "../../../library/raft.ts";
-import { type NodeOptions, programWordOf } from "../../../node/raft_options.ts";
+import { openHttpPages } from "../../../pages/http_pages.ts";
 import {
   createLogtapeLogger,
   LogOutput,
   type LogtapeLogger,
 } from "../../../observability/logtape_logger.ts";
-import { TraceWriter } from "../../../observability/trace_writer.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import { checkUsable } from "../../../storage/directory/foreign_files.ts";
-import { readKnownAs } from "../../../storage/directory/identity_file.ts";
 import { directoryHolder } from "../../../storage/inspection/directory_contents.ts";
 import { Credentials } from "../../../transport/credentials.ts";
-import type { NodeId } from "../../../types.ts";
-import { awaitValidCertificate } from "../../certificate_dates.ts";
-import { type CommandContext, declareCommand, type GlobalValues } from "../../command.ts";
+import { type CommandContext, declareCommand } from "../../command.ts";
 import {
   readConfigurationFile,
-  readTextFile,
   readVariable,
   resolveSettings,
 } from "../../line/resolve_settings.ts";
-import {
-  commandLineOf,
-  dataPathOf,
-  isNamed,
-  listenOf,
-  type NodePlan,
-  planFound,
-  planNode,
-  type StartValues,
-} from "./node_plan.ts";
-import { findingOf } from "./find_flags.ts";
+import { dataPathOf, isNamed, type StartValues } from "./node_plan.ts";
 import { styleFor } from "../../output/style.ts";
-import { onStopSignals } from "../../terminal.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
-import { BUILT_IN, explainMachineFailure, noteMachine, openMachine } from "./user_machine.ts";
-
-/** So long before the end of --stop-timeout a stop in good order is given up, in milliseconds. */
-const GIVE_UP_AHEAD_MS = 500;
+import { isTextLog, runNode } from "./run_node.ts";
+import { runPiloted } from "./run_piloted.ts";
 
 /**
  * How long the process lives on once its node has stopped, in milliseconds: for last answers that
  * wait for a client, and last lines that wait for whoever reads the log.
  */
 const LEFTOVERS_TIMEOUT_MS = 2_000;
-
-/** So long before it the process ends, whatever is left, in milliseconds. */
-const END_AHEAD_MS = 300;
-
-/** Whether people read the log: then the next commands to type are printed between its lines. */
-function isTextLog(context: CommandContext, { logFormat }: StartValues): boolean {
-  if (logFormat === "auto") return context.host.standardError.isTerminal;
-  return logFormat === "text";
-}
 
 function createLogger(context: CommandContext, values: StartValues): LogtapeLogger {
   const { standardError, environment } = context.host;
@@ -80,63 +49,6 @@ function createLogger(context: CommandContext, values: StartValues): LogtapeLogg
     write: (line) => output.write(line),
   });
   return logger;
-}
-
-/** What to type next, for a person who has just started a node. */
-function nextSteps(
-  { formation }: NodePlan,
-  node: Raft,
-  { stateMachine, ...globals }: Pick<StartValues, "stateMachine"> & GlobalValues,
-): string[] {
-  const { witness, members } = node.status();
-  const isWitness = witness?.id === node.nodeId;
-  const known = isWitness && formation.kind === "existing" && members.length > 0
-    ? members.map(({ address }) => address)
-    : formation.kind === "peers"
-    ? formation.peers.map(({ address }) => address)
-    : formation.kind === "join"
-    ? [...formation.endpoints, node.address]
-    : [node.address];
-  const endpoints = known.join(",");
-  const isDefault = endpoints === "127.0.0.1:7238";
-  return [
-    `${
-      isWitness ? "witness" : "node"
-    } ${node.nodeId} is ready at ${node.address}; next, in another terminal:`,
-    ...(isDefault ? [] : [`  export RAFT_ENDPOINTS=${endpoints}`]),
-    ...(tlsFilesOf(globals) === undefined
-      ? []
-      : ["  export RAFT_TLS_DIR=DIR    # that of a client: raft tls client NAME"]),
-    ...(isWitness
-      ? ["  raft health", "  raft doctor"]
-      : stateMachine === BUILT_IN
-      ? ["  raft put greeting hello", "  raft get greeting"]
-      : ["  raft propose COMMAND", "  raft query QUERY"]),
-    "  raft status",
-  ];
-}
-
-/** Tells whoever waits for it that the node is ready. */
-async function announce(
-  context: CommandContext,
-  { node, values, http }: { node: Raft; values: StartValues; http: HttpPages },
-): Promise<void> {
-  const { nodeId, address, clusterId } = node;
-  const document = {
-    ready: values.ready,
-    nodeId,
-    address,
-    clusterId,
-    pid: context.host.pid,
-    ...(http.address === null ? {} : { http: http.address }),
-    ...(node.etcdAddress === null ? {} : { etcd: node.etcdAddress }),
-  };
-  if (values.readyFile !== undefined) {
-    await context.host.files.replace(values.readyFile, `${JSON.stringify(document)}\n`);
-  }
-  // One that waits in a unit file may start what needs this node.
-  await context.host.notifyServiceManager(`READY=1\nSTATUS=Node ${nodeId} at ${address}`);
-  if (context.isJson) await context.emit(document);
 }
 
 /**
@@ -169,49 +81,6 @@ async function reloadLogLevel(context: CommandContext, logger: LogtapeLogger): P
   }
 }
 
-/** SIGHUP: takes a new certificate. What is new or wrong is in the log already. */
-async function reloadCertificate(node: Raft, logger: LogtapeLogger): Promise<void> {
-  const isNew = await node.renewCertificate().catch(() => true);
-  if (!isNew) logger.info("SIGHUP: there is no new certificate");
-}
-
-/** Stops the node in good order, and the process anyway when that takes too long. */
-function stopInTime(
-  context: CommandContext,
-  { node, logger, values }: { node: Raft; logger: LogtapeLogger; values: StartValues },
-): void {
-  context.host.endWithin(values.stopTimeoutMs - END_AHEAD_MS);
-  const timeoutMs = values.stopTimeoutMs - GIVE_UP_AHEAD_MS;
-  context.runtime().then(({ clock }) => {
-    const timer = clock.setTimer(() => {
-      logger.error("The node did not stop in time", { timeoutMs });
-      context.host.exitNow(1);
-    }, timeoutMs);
-    return node.stop().finally(() => clock.clearTimer(timer));
-  }).catch((error) => {
-    const reason = error instanceof Error ? error.message : String(error);
-    logger.error("The node did not stop cleanly", { reason });
-  });
-}
-
-type NodeSettingName = keyof typeof nodeSettings;
-
-/** What the node does as it is told, word by word. */
-function nodeSettingsOf(values: StartValues): Pick<NodeOptions, NodeSettingName> {
-  const names = Object.keys(nodeSettings) as NodeSettingName[];
-  const chosen = Object.fromEntries(names.map((name) => [name, values[name]]));
-  return chosen as Pick<StartValues, NodeSettingName>;
-}
-
-/** Where and how clients of etcd are answered; undefined for nowhere. */
-function etcdOptionsOf(values: StartValues): NodeOptions["etcd"] {
-  return values.etcd === undefined ? undefined : {
-    ...parseAddress(values.etcd),
-    watchProgressMs: values.etcdWatchProgressMs,
-    maxRequestBytes: values.etcdMaxRequestBytes,
-  };
-}
-
 /** What the pages are encrypted with; undefined where they are not. */
 async function pageCredentials(
   context: CommandContext,
@@ -234,165 +103,6 @@ async function worldOf(
   if (!stopWithInput) return { runtime: await runtime() };
   const { heedParent } = await import("../demo/parent_line.ts");
   return heedParent(host.standardInput, await runtime());
-}
-
-/** What the flags mean for the data directory as it is, and with what the autopilot has found out. */
-async function planStart(
-  runtime: Runtime,
-  { values, logger, place }: Pick<NodeRun, "values" | "logger" | "place">,
-): Promise<NodePlan> {
-  const known = await readKnownAs(runtime, dataPathOf(values));
-  if (!isNamed(values)) {
-    return { ...planFound(values, known), otherAddresses: [], ...place } as NodePlan;
-  }
-  const plan = planNode(values, known);
-  if (known !== null && (values.bootstrap || values.peers || values.join)) {
-    logger.info("The data directory has a cluster: --bootstrap, --peers and --join decide nothing");
-  }
-  const listen = await listenOf(plan, { values, routes: runtime.network.routes });
-  return { ...plan, listen, ...place };
-}
-
-/** What one node is run with. */
-interface NodeRun {
-  readonly values: StartValues;
-  readonly logger: LogtapeLogger;
-  readonly http: HttpPages;
-  readonly runtime: Runtime;
-  /** Resolves when it is to stop. */
-  readonly released?: Promise<void> | undefined;
-  /** What the autopilot has found out, and hears; left out where there is none. */
-  readonly place?: Place;
-  readonly started?: (node: Raft) => void;
-}
-
-/** Has `stop` be called by the first signal that asks for it. */
-function heedStopSignals(
-  context: CommandContext,
-  { logger, stop }: { readonly logger: LogtapeLogger; readonly stop: () => void },
-): () => void {
-  return onStopSignals(context, (signal) => {
-    logger.info("Stopping", { signal });
-    void context.host.notifyServiceManager("STOPPING=1");
-    stop();
-  });
-}
-
-/** Runs the node until a signal or a failure stops it; returns its id. */
-async function runNode(context: CommandContext, run: NodeRun): Promise<NodeId> {
-  const { host, program } = context;
-  const { values, logger, http, runtime, released } = run;
-  const plan = await planStart(runtime, run);
-  const { nodeId } = plan;
-  if (!await awaitValidCertificate(context, { nodeId, logger, http, released })) return nodeId;
-  const trace = values.trace === undefined
-    ? null
-    : await TraceWriter.open(runtime, values.trace, logger);
-  const { stateMachine: path } = values;
-  const machine = await openMachine(context, { dataPath: plan.dataPath, path });
-  const node = await Raft.start({
-    runtime,
-    ...plan,
-    commandLine: commandLineOf(values, context.resolved),
-    listen: parseAddress(plan.listen),
-    etcd: etcdOptionsOf(values),
-    usage: () => context.host.usage(),
-    ...nodeSettingsOf(values),
-    tls: tlsFilesOf(context.globals),
-    tlsOptional: values.tlsOptional,
-    insecure: values.insecure,
-    logger,
-    version: program.version,
-    ...machine,
-    ...(trace === null ? {} : { tracer: trace.tracer }),
-  });
-  http.shows(node);
-  run.started?.(node);
-  await noteMachine(context, plan.dataPath, path);
-  let isOver = false;
-  const stop = (): void => void (isOver || stopInTime(context, { node, logger, values }));
-  // The autopilot heeds them between two nodes as well.
-  const releaseSignals = run.place === undefined
-    ? heedStopSignals(context, { logger, stop })
-    : null;
-  const releaseReload = host.onSignal("SIGHUP", () => void reloadCertificate(node, logger));
-  released?.then(stop);
-  try {
-    // A node that stops before it is ready never becomes ready.
-    await Promise.race([tellWhenReady(context, { ...run, node, plan }), node.stopped]);
-    const { error } = await node.stopped;
-    if (error !== null) throw error;
-    return nodeId;
-  } catch (error) {
-    await node.stop({ handOver: false });
-    throw explainMachineFailure(path, error);
-  } finally {
-    isOver = true;
-    releaseSignals?.();
-    releaseReload();
-    await trace?.close();
-  }
-}
-
-/** Resolves when the node is ready, and whoever waits for that was told. */
-function tellWhenReady(
-  context: CommandContext,
-  { node, plan, values, logger, http }: NodeRun & { readonly node: Raft; readonly plan: NodePlan },
-): Promise<void> {
-  const ready = node.ready(values.ready).then(() => {
-    logger.info("READY", { node: node.nodeId, address: node.address, kind: values.ready });
-    return announce(context, { node, values, http });
-  });
-  if (isTextLog(context, values)) {
-    // What to type next works once there is a leader: a node that listens may still be refused.
-    ready.then(() => node.ready("leader"))
-      .then(() => nextSteps(plan, node, { ...values, ...context.globals }).forEach(context.talk))
-      // Whoever cannot be told needs no telling: `ready` itself is waited for.
-      .catch(() => {});
-  }
-  return ready;
-}
-
-/** Runs one node after the other, as the autopilot says; returns the id of the last, if any ran. */
-async function runPiloted(context: CommandContext, run: NodeRun): Promise<NodeId | null> {
-  const { values, logger, http, runtime } = run;
-  const { host } = context;
-  const { runAutopilot } = await import("../../../autopilot/autopilot.ts");
-  const known = await readKnownAs(runtime, dataPathOf(values)).catch(() => null);
-  const plan = isNamed(values)
-    ? { dataPath: dataPathOf(values), clusterName: "", listen: values.listen ?? "0.0.0.0:0" }
-    : planFound(values, known);
-  const { dataPath } = plan;
-  const listen = parseAddress(plan.listen);
-  const readText = (path: string): Promise<string> => readTextFile(host.files, path);
-  const machine = await openMachine(context, { dataPath, path: values.stateMachine });
-  const stopping = new AbortController();
-  const stop = (): void => stopping.abort();
-  const { signal } = stopping;
-  const released = new Promise<void>((resolve) =>
-    signal.addEventListener("abort", () => resolve())
-  );
-  const releaseSignals = heedStopSignals(context, { logger, stop });
-  void released.then(() => host.endWithin(values.stopTimeoutMs - END_AHEAD_MS));
-  run.released?.then(stop);
-  let nodeId: NodeId | null = null;
-  await runAutopilot({
-    ...{ ...plan, runtime, logger, listen, signal, repairs: values.selfRepair },
-    ...{ tls: tlsFilesOf(context.globals), tlsOptional: values.tlsOptional },
-    segmentBytes: values.segmentBytes,
-    program: programWordOf({ ...nodeSettingsOf(values), ...machine }),
-    finding: values.find === undefined
-      ? null
-      : findingOf(values, { listen, routes: runtime.network.routes!, readText }),
-    waits: (reason) => {
-      http.waits(reason && `the node waits: ${reason}`);
-      void host.notifyServiceManager(`STATUS=${reason ?? "the node is starting"}`);
-    },
-    run: async (place, started) => {
-      nodeId = await runNode(context, { ...run, released, place, started });
-    },
-  }).finally(releaseSignals);
-  return nodeId;
 }
 
 /** `raft start` */

@@ -1,0 +1,64 @@
+/**
+ * The nodes of `raft start` under the autopilot, which --find and --self-repair ask for.
+ *
+ * @module
+ */
+import { parseAddress } from "../../../config/address.ts";
+import { programWordOf } from "../../../node/raft_options.ts";
+import { readKnownAs } from "../../../storage/directory/identity_file.ts";
+import type { NodeId } from "../../../types.ts";
+import type { CommandContext } from "../../command.ts";
+import { readTextFile } from "../../line/resolve_settings.ts";
+import { dataPathOf, isNamed, planFound } from "./node_plan.ts";
+import { findingOf } from "./find_flags.ts";
+import { tlsFilesOf } from "../../tls_flags.ts";
+import { openMachine } from "./user_machine.ts";
+import {
+  END_AHEAD_MS,
+  heedStopSignals,
+  type NodeRun,
+  nodeSettingsOf,
+  runNode,
+} from "./run_node.ts";
+
+/** Runs one node after the other, as the autopilot says; returns the id of the last, if any ran. */
+export async function runPiloted(context: CommandContext, run: NodeRun): Promise<NodeId | null> {
+  const { values, logger, http, runtime } = run;
+  const { host } = context;
+  const { runAutopilot } = await import("../../../autopilot/autopilot.ts");
+  const known = await readKnownAs(runtime, dataPathOf(values)).catch(() => null);
+  const plan = isNamed(values)
+    ? { dataPath: dataPathOf(values), clusterName: "", listen: values.listen ?? "0.0.0.0:0" }
+    : planFound(values, known);
+  const { dataPath } = plan;
+  const listen = parseAddress(plan.listen);
+  const readText = (path: string): Promise<string> => readTextFile(host.files, path);
+  const machine = await openMachine(context, { dataPath, path: values.stateMachine });
+  const stopping = new AbortController();
+  const stop = (): void => stopping.abort();
+  const { signal } = stopping;
+  const released = new Promise<void>((resolve) =>
+    signal.addEventListener("abort", () => resolve())
+  );
+  const releaseSignals = heedStopSignals(context, { logger, stop });
+  void released.then(() => host.endWithin(values.stopTimeoutMs - END_AHEAD_MS));
+  run.released?.then(stop);
+  let nodeId: NodeId | null = null;
+  await runAutopilot({
+    ...{ ...plan, runtime, logger, listen, signal, repairs: values.selfRepair },
+    ...{ tls: tlsFilesOf(context.globals), tlsOptional: values.tlsOptional },
+    segmentBytes: values.segmentBytes,
+    program: programWordOf({ ...nodeSettingsOf(values), ...machine }),
+    finding: values.find === undefined
+      ? null
+      : findingOf(values, { listen, routes: runtime.network.routes!, readText }),
+    waits: (reason) => {
+      http.waits(reason && `the node waits: ${reason}`);
+      void host.notifyServiceManager(`STATUS=${reason ?? "the node is starting"}`);
+    },
+    run: async (place, started) => {
+      nodeId = await runNode(context, { ...run, released, place, started });
+    },
+  }).finally(releaseSignals);
+  return nodeId;
+}
