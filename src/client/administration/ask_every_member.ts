@@ -225,9 +225,12 @@ class Survey implements Abortable {
 
   /** Whether the leader has no connection to the node there either. */
   #isGone({ address, nodeId }: Endpoint): boolean {
-    return this.#leader?.status.members.some((member) =>
-      !member.reachable && (member.address === address || member.id === nodeId)
-    ) ?? false;
+    const there =
+      this.#leader?.status.members.filter((member) =>
+        member.address === address || member.id === nodeId
+      ) ?? [];
+    // One that is gone may have an heir at its address.
+    return there.length > 0 && !there.some(({ reachable }) => reachable);
   }
 
   /** It may have lost its connection to them meanwhile. */
@@ -254,6 +257,12 @@ class Survey implements Abortable {
       const key = nodeId === 0 ? endpoint.address : String(nodeId);
       if (byNode.get(key)?.status) continue;
       byNode.set(key, { ...result, id: nodeId || null, nodeId, voter });
+    }
+    for (const { id, address, voter, reason } of this.#host.directory.displaced) {
+      if (byNode.has(String(id))) continue;
+      const error = new UnreachableError(`Cannot ask ${address}: ${reason}`);
+      const silence = { status: null, error, roundTripMs: null, clockAheadMs: null };
+      byNode.set(String(id), { address, id, nodeId: id, voter, ...silence });
     }
     return [...byNode.values()].sort((a, b) =>
       a.nodeId - b.nodeId || (a.address < b.address ? -1 : 1)

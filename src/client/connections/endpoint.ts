@@ -19,6 +19,7 @@ import {
   type ConnectionRequest,
   type SendFailure,
 } from "./client_connection.ts";
+import { heardLeader } from "./heard_leader.ts";
 
 /** What all endpoints of a client share. */
 export interface EndpointContext {
@@ -154,7 +155,7 @@ export class Endpoint {
     this.#text = describeStatus(status);
     this.#waits = status.configurationIndex === 0;
     this.#notes = status.notes;
-    this.#leaderId = status.leaderId;
+    this.#leaderId = heardLeader(status);
   }
 
   /** Notes that the node answered a request. */
@@ -232,12 +233,19 @@ export class Endpoint {
   }
 }
 
+/** A member whose address another one has inherited: nobody can ask it. */
+interface DisplacedMember extends Pick<StatusMember, "id" | "address" | "voter"> {
+  /** Who is there, for people. */
+  readonly reason: string;
+}
+
 /** The endpoints, in the order of discovery. */
 export class EndpointDirectory implements Dialer {
   readonly #context: EndpointContext;
   readonly #endpoints = new Map<Address, Endpoint>();
   /** The newest configuration that a status answer carried. */
   #configurationIndex = 0;
+  #displaced: readonly DisplacedMember[] = [];
 
   /** Where reads go first, if not to the leader. */
   readonly nearest: Endpoint | null;
@@ -255,6 +263,11 @@ export class EndpointDirectory implements Dialer {
   /** Every endpoint. */
   values(): IterableIterator<Endpoint> {
     return this.#endpoints.values();
+  }
+
+  /** The members that have no endpoint, as another one is at their address. */
+  get displaced(): readonly DisplacedMember[] {
+    return this.#displaced;
   }
 
   /** The endpoint at an address that the user names: added as a seed if it is new. */
@@ -287,7 +300,13 @@ export class EndpointDirectory implements Dialer {
     if (status.members.length === 0) return;
     this.#configurationIndex = status.configurationIndex;
     const named = new Set<Address>();
-    for (const member of status.members) this.#learnMember(member, named);
+    const displaced: DisplacedMember[] = [];
+    for (const member of status.members) {
+      const holder = this.#holderOf(member, status.members);
+      if (holder === member) this.#learnMember(member, named);
+      else displaced.push({ ...member, reason: `node ${holder.id} has its address now` });
+    }
+    this.#displaced = displaced;
     for (const endpoint of [...this.#endpoints.values()]) {
       const member = status.members.find(({ id }) => id === endpoint.nodeId);
       if (member !== undefined) endpoint.isWitness = member.id === status.witness?.id;
@@ -314,6 +333,10 @@ export class EndpointDirectory implements Dialer {
         observations[twin] = observation;
       }
     }
+    for (const { id, address, voter, reason: text } of this.#displaced) {
+      if (observations.some((other) => other.id === id)) continue;
+      observations.push({ address, id, nodeId: id, voter, reached: false, text });
+    }
     return observations;
   }
 
@@ -331,6 +354,19 @@ export class EndpointDirectory implements Dialer {
   /** Closes every connection. */
   close(): void {
     for (const endpoint of [...this.#endpoints.values()]) endpoint.close();
+  }
+
+  /**
+   * Who is at the address of a member. A spare may have inherited that of one that is down: then it
+   * is who answers there, or is reached by the others, or else has come last.
+   */
+  #holderOf(member: StatusMember, members: readonly StatusMember[]): StatusMember {
+    const there = members.filter(({ address }) => address === member.address);
+    if (there.length === 1 || member.address === "") return member;
+    const endpoint = this.#endpoints.get(member.address);
+    return there.find(({ id }) => endpoint?.isOpen && id === endpoint.metId) ??
+      there.find(({ reachable }) => reachable) ??
+      there.reduce((one, other) => other.id > one.id ? other : one);
   }
 
   #learnMember(member: StatusMember, named: Set<Address>): void {
@@ -368,7 +404,7 @@ function describeStatus(status: StatusAnswer): string {
   const parts: string[] = [status.witness?.id === status.nodeId ? "witness" : role, `term ${term}`];
   if (role === "leader") {
     if (leaderContactAgeMs >= 1000) parts.push(`no quorum for ${formatSpan(leaderContactAgeMs)}`);
-  } else if (leaderId === 0) {
+  } else if (heardLeader(status) === 0) {
     parts.push(`no leader for ${formatSpan(leaderContactAgeMs)}`);
   } else {
     parts.push(`its leader is ${leaderId}`);

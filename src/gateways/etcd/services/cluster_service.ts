@@ -37,8 +37,10 @@ async function memberList(
   return {
     // Members are no keys: an etcd names no revision here.
     header: client.header(0),
-    members: members.map(({ id, address, voter }) => {
-      const etcdUrl = node.etcdUrlOf(id);
+    members: members.map(({ id, address, voter, reachable }) => {
+      // Whoever asks each member how it is must not take the heir of its address for it.
+      const hasHeir = !reachable && members.some((one) => one.address === address && one.reachable);
+      const etcdUrl = hasHeir ? null : node.etcdUrlOf(id);
       return {
         id: BigInt(id),
         // Whoever has no name has not started yet, for etcd's clients.
