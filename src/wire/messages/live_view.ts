@@ -46,6 +46,8 @@ export interface LiveMember {
   readonly id: NodeId;
   readonly address: Address;
   readonly isVoter: boolean;
+  /** It may be given a vote where one is lacking; left out for any other. */
+  readonly isSpare?: true;
   /** Null where it does not answer now. */
   readonly status: LiveStatus | null;
   /**
