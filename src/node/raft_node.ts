@@ -709,7 +709,8 @@ export class RaftNode implements ServedNode {
     const { drained, format } = configuration;
     const members = allMembers(configuration).map(({ id, address }) => {
       const kind = id === configuration.witness && { witness: true };
-      return { id, address, voter: isVoter(configuration, id), ...kind };
+      const spare = configuration.spares?.includes(id) === true && { spare: true };
+      return { id, address, voter: isVoter(configuration, id), ...kind, ...spare };
     });
     this.#node.logger.note("members", "The members are known", { index, members, drained, format });
     const machineVersion = machineVersionOf(configuration);
