@@ -65,7 +65,7 @@ function Row({ member, witness }: RowProps): JSX.Element {
         : (
           <>
             <td>
-              <b>{witness === null ? status.role : "witness"}</b>
+              <b>{witness !== null ? "witness" : member.isSpare ? "spare" : status.role}</b>
               <small>term {status.term}{isVoter ? "" : ", no vote"}</small>
             </td>
             <td>

@@ -72,7 +72,7 @@ export function judgeHealth(view: ClusterView): Health {
   );
   const notes = view.notes.filter((note) => !isOfTwoClusters(note));
   const troubles = [...alarms, ...votesLost(view), ...memberReasons(view), ...notes];
-  const reasons = [...troubles, ...drained, ...others];
+  const reasons = [...troubles, ...drained, ...others, ...view.newcomers];
   if (leader === null) {
     return { status: "no_quorum", reasons: [NO_LEADER, votersText(voters), ...reasons] };
   }
@@ -130,7 +130,7 @@ export async function checkHealth(
     return { status: "unknown", reasons: [error.message, ...error.why], view: null };
   }
   const judged = judgeHealth(view);
-  const health = isLedElsewhere(view, statuses)
+  const health = isLedElsewhere(view)
     ? { status: "degraded" as const, reasons: judged.reasons.filter((why) => why !== NO_LEADER) }
     : judged;
   if (health.status === "no_quorum") return { ...health, view };
@@ -155,8 +155,8 @@ export async function checkHealth(
  * Whether a node hears a leader that this client does not, as behind a load balancer: then the read
  * tells whether the cluster works.
  */
-function isLedElsewhere({ leader }: ClusterView, statuses: readonly MemberStatus[]): boolean {
-  return leader === null && statuses.some(({ status }) => (status?.leaderId ?? 0) !== 0);
+function isLedElsewhere({ leader, isLed }: ClusterView): boolean {
+  return leader === null && isLed;
 }
 
 /** The time for the read: as long as a status may take, or as a slow line makes it. */

@@ -16,6 +16,7 @@ import {
   viewWitness,
   type WitnessView,
 } from "../../client/administration/witness_view.ts";
+import { heardLeader } from "../../client/connections/heard_leader.ts";
 import { namedNodes } from "../../counted.ts";
 import { DeniedError } from "../../errors.ts";
 import { type Address, FORMAT_MIN, type NodeId } from "../../types.ts";
@@ -30,7 +31,7 @@ import {
 } from "../../wire/messages/node_status.ts";
 import { denialAdvice } from "../errors/denial_advice.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
-import { unanswered } from "../errors/unanswered.ts";
+import { newcomerWaits, unanswered } from "../errors/unanswered.ts";
 import { type MachineView, viewMachine } from "./machine_view.ts";
 
 /** What a member does, as far as anybody knows. */
@@ -44,6 +45,8 @@ export interface MemberView {
   readonly voter: boolean;
   /** A learner that becomes a voter once it has caught up. */
   readonly promotion: boolean;
+  /** A learner that may be given a vote where one is lacking. */
+  readonly isSpare: boolean;
   /** Whether it is in the configuration; a node that waits to be taken in is not. */
   readonly isMember: boolean;
   /** It has the place of a voter, and no vote before the cluster has taken it in (again). */
@@ -66,6 +69,8 @@ export interface ClusterView {
   readonly cluster: string;
   readonly clusterId: string;
   readonly leader: { readonly id: NodeId; readonly address: Address } | null;
+  /** Whether any node knows a leader, which this client need not reach. */
+  readonly isLed: boolean;
   readonly term: number;
   readonly commitIndex: number;
   /** The index of the configuration in effect. */
@@ -77,6 +82,8 @@ export interface ClusterView {
   readonly members: readonly MemberView[];
   /** What the members want people to know, and who does not reach whom. */
   readonly notes: readonly string[];
+  /** Who answers without an id, and what it waits for: a sentence each. */
+  readonly newcomers: readonly string[];
   /** What somebody must act upon: each once, whoever raises it. */
   readonly alarms: readonly Alarm[];
   /** The same for people, with one for each entry of `stuck` at the end. */
@@ -139,9 +146,15 @@ function troubleOf(
   { id, address, voter, reachable }: StatusMember,
   { own, chosen }: { own: NodeStatus | undefined; chosen: NodeStatus },
 ): string | null {
-  const kind = id === chosen.witness?.id ? "witness" : voter ? "voter" : "learner";
+  const learner = chosen.spares?.includes(id) ? "spare" : "learner";
+  const kind = id === chosen.witness?.id ? "witness" : voter ? "voter" : learner;
   const name = `${kind} ${id} at ${address}`;
-  if (own === undefined) return `${name} does not answer`;
+  if (own === undefined) {
+    const heir = chosen.members.find((one) =>
+      one.id !== id && one.address === address && one.reachable
+    );
+    return `${name} does not answer${heir ? `: node ${heir.id} has its address now` : ""}`;
+  }
   if (voter && isWaiting(own, chosen)) return `${name} waits to be taken in: it has no vote yet`;
   if (chosen.role !== "leader" || id === chosen.nodeId) return null;
   if (!reachable) {
@@ -180,6 +193,7 @@ function viewMember(
     voter: member.voter,
     isWaiting: member.voter && own !== undefined && isWaiting(own, chosen),
     promotion: chosen.promotions.includes(member.id),
+    isSpare: chosen.spares?.includes(member.id) ?? false,
     reachable: own !== undefined && (!isLed || member.reachable),
     trouble: troubleOf(member, { own, chosen }),
     matchIndex,
@@ -193,7 +207,7 @@ function viewMember(
 function viewStranger(answer: NodeStatus, address: Address): MemberView {
   const { nodeId: id, role, lastIndex: matchIndex, snapshotIndex, version } = answer;
   const unknown = { promotion: false, isWaiting: false, lag: null, trouble: null };
-  const none = { isMember: false, voter: false, ...unknown };
+  const none = { isMember: false, isSpare: false, voter: false, ...unknown };
   return { id, address, role, reachable: true, matchIndex, snapshotIndex, version, ...none };
 }
 
@@ -223,6 +237,7 @@ export function viewCluster(statuses: readonly MemberStatus[]): ClusterView {
     cluster: chosen.clusterName,
     clusterId: chosen.clusterId,
     leader: leading === null ? null : { id: leading.nodeId, address: leaderAddress },
+    isLed: answers.some((answer) => heardLeader(answer) !== 0),
     term: Math.max(...answers.map(({ term }) => term)),
     commitIndex: Math.max(...answers.map(({ commitIndex }) => commitIndex)),
     members: [...members, ...strangers].sort((a, b) => a.id - b.id),
@@ -241,6 +256,10 @@ export function viewCluster(statuses: readonly MemberStatus[]): ClusterView {
       ...deadLinks(chosen, answers),
       ...otherMachines(chosen, answers),
     ],
+    newcomers: statuses.flatMap(({ address, error }) => {
+      const waits = newcomerWaits(error?.message ?? "");
+      return waits === null ? [] : [`the node at ${address} has no id yet: ${waits}`];
+    }),
     ...viewAlarms(answers),
     warnings: uniqueWarnings(answers),
     machine: viewMachine(chosen, answers),
@@ -343,8 +362,9 @@ export function isStuck({ stuck }: Pick<ClusterView, "stuck">, id: NodeId): bool
 /** What a member does, in a few words: `follower`, `witness, at rest`. */
 export function roleOf(
   { witness }: Pick<ClusterView, "witness">,
-  { id, role }: Pick<MemberView, "id" | "role">,
+  { id, role, isSpare }: Pick<MemberView, "id" | "role" | "isSpare">,
 ): string {
+  if (isSpare) return "spare";
   if (id !== witness?.id) return role;
   return `witness, ${role === "leader" ? "hands leadership over" : witness.text}`;
 }
@@ -358,10 +378,9 @@ export function voteOf(
 }
 
 /** Names a leader that a node hears and this client does not, as behind a load balancer. */
-function silentLeader(
-  { role, nodeId, leaderId }: NodeStatus,
-  answers: readonly NodeStatus[],
-): string[] {
+function silentLeader(chosen: NodeStatus, answers: readonly NodeStatus[]): string[] {
+  const { role, nodeId } = chosen;
+  const leaderId = heardLeader(chosen);
   const isHeard = answers.some((answer) => answer.nodeId === leaderId);
   if (role === "leader" || leaderId === 0 || isHeard) return [];
   return [`node ${nodeId} follows leader ${leaderId}, which does not answer here`];
@@ -375,6 +394,22 @@ export function changesUnderWay(view: ClusterView): string[] {
     ...drained.map(drainedNote),
     ...(joint ? ["a change of the voters is under way"] : []),
     ...(transferTarget === null ? [] : [`leadership is being handed to node ${transferTarget}`]),
+  ];
+}
+
+/** What brings the cluster back where too few voters answer for a leader; else nothing. */
+export function quorumFix({ isLed, voters, members, configurationIndex }: ClusterView): string[] {
+  if (isLed || configurationIndex === 0 || voters.reachable >= voters.needed) return [];
+  const away = members.filter(({ voter, reachable, isWaiting }) =>
+    voter && (!reachable || isWaiting)
+  ).map(({ id }) => id);
+  const lacking = voters.needed - voters.reachable;
+  const whom = `${lacking < away.length ? `${lacking} of ` : ""}${namedNodes(away)}`;
+  return [
+    `start ${whom} with ${lacking === 1 ? "its" : "their"} data: without a leader nobody is ` +
+    "replaced, and an empty node gets no vote",
+    "only if those disks are gone for good, stop the nodes that have data, and compare them: " +
+    "raft recover plan DIR…",
   ];
 }
 

@@ -67,8 +67,9 @@ export const memberLs = declareCommand({
   summary: "List the members of the cluster",
   description:
     "Voters count when a leader is elected and when a write is committed. Learners get the log " +
-    "but have no vote; soon means that one becomes a voter once it has caught up. Without a " +
-    "leader this is what the most recent node knows.",
+    "but have no vote; soon means that one becomes a voter once it has caught up. A spare " +
+    "is a learner that gets a vote where one is lacking. Without a leader this is what the " +
+    "most recent node knows.",
   examples: {
     "raft member ls": "ids, addresses, and who votes",
     "raft member ls -o json": "for scripts",
@@ -78,19 +79,23 @@ export const memberLs = declareCommand({
     const view = viewCluster(await cluster.statusOfAll(surveyTimes(context)));
     const members = view.members.filter(({ isMember }) => isMember);
     const { witness } = view;
-    const columns = witness === null ? COLUMNS : [...COLUMNS, "kind"];
+    const hasKinds = witness !== null || members.some(({ isSpare }) => isSpare);
+    const columns = hasKinds ? [...COLUMNS, "kind"] : COLUMNS;
     const rows = members.map((member) => [
       ...[String(member.id), member.address, voteOf(member)],
-      ...witness === null ? [] : [member.id === witness.id ? "witness" : "server"],
+      ...hasKinds
+        ? [member.id === witness?.id ? "witness" : member.isSpare ? "spare" : "server"]
+        : [],
     ]);
     return {
       document: {
-        members: members.map(({ id, address, voter, promotion }) => ({
+        members: members.map(({ id, address, voter, promotion, isSpare }) => ({
           id,
           address,
           voter,
           promotion,
           ...(id === witness?.id && { witness: true }),
+          ...(isSpare && { spare: true }),
         })),
         configurationIndex: view.configurationIndex,
         joint: view.joint,

@@ -18,6 +18,7 @@ import {
   type ClusterView,
   isStuck,
   type MemberView,
+  quorumFix,
   roleOf,
   viewCluster,
   voteOf,
@@ -97,7 +98,17 @@ function documentOf(member: MemberView, { machine, witness }: ClusterView) {
     snapshotIndex,
     ...versions,
     ...(id === witness?.id && { witness: true }),
+    ...(member.isSpare && { spare: true }),
   };
+}
+
+/** Why two lines of the table have one address. */
+function heirNotes({ members }: ClusterView): string[] {
+  return members.flatMap(({ id, address, trouble }) =>
+    members.some((one) => one.id !== id && one.address === address && one.reachable)
+      ? trouble ?? []
+      : []
+  );
 }
 
 /** The page for people: the cluster in one line, then a line a member. */
@@ -105,6 +116,7 @@ function pageOf(view: ClusterView, style: Style): string[] {
   const { cluster, clusterId, leader, term, commitIndex, machine } = view;
   const risks = view.witness?.risks ?? [];
   const notes = [...risks, ...view.notes, ...view.warnings, ...changesUnderWay(view)];
+  notes.push(...heirNotes(view), ...view.newcomers, ...quorumFix(view));
   if (machine !== null) notes.push(...waitNotes(machine), ...needNotes(machine));
   const leads = leader === null
     ? style.red("no leader")
@@ -162,12 +174,12 @@ async function lookAtStatus(context: CommandContext, times: StatusOfAllOptions) 
   const cluster = await context.cluster();
   const view = viewCluster(await cluster.statusOfAll(times));
   const { voters: _voters, leaderContactAgeMs: _age, alarmMessages: _messages, ...rest } = view;
-  const { stuck, warnings, machine, witness, ...document } = rest;
+  const { stuck, warnings, machine, witness, newcomers, isLed: _isLed, ...document } = rest;
   return {
     document: {
       ...document,
       members: view.members.map((member) => documentOf(member, view)),
-      notes: [...view.notes, ...warnings],
+      notes: [...view.notes, ...warnings, ...newcomers],
       alarms: view.alarms.map(({ node, index, message }) => ({
         node,
         index,
@@ -208,7 +220,8 @@ export const health = declareCommand({
   summary: "Is the cluster healthy? The exit code says so too",
   description: "healthy (exit 0): a majority confirms the leader, and every member answers and " +
     "follows it.\ndegraded (exit 4): it works, but a member is missing, far behind, or not " +
-    "reached by the leader or from here; a witness stands in, or there is one copy." +
+    "reached by the leader or from here; there are fewer voters than --voters; a witness stands " +
+    "in, or there is one copy." +
     "\nno_quorum (exit 6): no leader, no majority, or " +
     "every voter is stuck: writes are refused.\nunknown (exit 5): nobody answers.",
   examples: {
@@ -216,11 +229,16 @@ export const health = declareCommand({
     "raft health -o json": "with the reasons",
   },
   async run(context) {
-    const { status, reasons: found } = await checkHealth(context);
+    const { status, reasons: found, view } = await checkHealth(context);
+    const fix = status === "no_quorum" ? quorumFix(view!) : [];
     const reasons = status === "unknown" ? [...found, ...await clockDoubts(context)] : found;
     return {
-      document: { status, reasons },
-      text: [colored(status, context.style), ...reasons.map((reason) => `  - ${reason}`)],
+      document: { status, reasons, ...(fix.length > 0 && { fix }) },
+      text: [
+        colored(status, context.style),
+        ...reasons.map((reason) => `  - ${reason}`),
+        ...fix.map((step) => `fix: ${step}`),
+      ],
       exit: HEALTH_EXITS[status],
     };
   },

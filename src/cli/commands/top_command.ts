@@ -24,6 +24,8 @@ interface Look {
 
 /** A member with what it does. */
 interface MemberLoad extends Pick<MemberView, "id" | "address" | "role" | "reachable" | "lag"> {
+  /** Left out for any other. */
+  readonly spare?: true;
   /** Entries a second since the last look; null at the first, and where it did not answer. */
   readonly appliedPerSecond: number | null;
   readonly roundTripMs: number | null;
@@ -41,7 +43,7 @@ function duration(durationMs: number | null): string {
 
 function rowOf(member: MemberLoad, view: ClusterView): string[] {
   const { id, address, reachable, lag, ...load } = member;
-  const role = roleOf(view, member);
+  const role = roleOf(view, { ...member, isSpare: member.spare === true });
   return [
     String(id),
     address,
@@ -62,7 +64,8 @@ class Observer {
   see(statuses: readonly MemberStatus[], atMs: number, style: Style): CommandResult {
     const view = viewCluster(statuses);
     const looks = new Map<NodeId, Look>();
-    const members = view.members.map(({ id, address, role, reachable, lag }): MemberLoad => {
+    const members = view.members.map((member): MemberLoad => {
+      const { id, address, role, reachable, lag, isSpare } = member;
       const answer = statuses.find(({ status }) => status?.nodeId === id);
       const status = answer?.status ?? null;
       if (status !== null && id !== view.witness?.id) {
@@ -78,6 +81,7 @@ class Observer {
         roundTripMs: toTenths(answer?.roundTripMs ?? null),
         leaderContactAgeMs: status?.leaderContactAgeMs ?? null,
         uptimeMs: status?.uptimeMs ?? null,
+        ...(isSpare && { spare: true }),
       };
     });
     this.#looks = looks;

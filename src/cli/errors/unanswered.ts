@@ -12,6 +12,11 @@ export interface Unanswered {
   readonly fix: readonly string[];
 }
 
+/** What a node without an id waits for, by what was seen at its endpoint; null for any other. */
+export function newcomerWaits(seen: string): string | null {
+  return /not ready: This node has no id yet: (.*)/s.exec(seen)?.[1] ?? null;
+}
+
 /** Judges by what was seen at the endpoints, in the words of the client and of the nodes. */
 export function unanswered(seen: readonly string[]): Unanswered {
   if (seen.some((text) => text.includes(WANTED_ON_SHARED_PORT))) {

@@ -47,6 +47,8 @@ interface Details extends JsonObject {
   readonly bytes?: number;
   readonly index?: Index;
   readonly stuck?: boolean;
+  /** Where old files were put. */
+  readonly aside?: string;
   readonly machineVersion?: MachineVersion;
 }
 
@@ -63,6 +65,7 @@ interface KnownMember extends JsonObject {
   readonly address: Address;
   readonly voter: boolean;
   readonly witness?: true;
+  readonly spare?: true;
 }
 
 /** By how much a node's clock may differ from the one here, with the journey of its answer. */
@@ -80,6 +83,8 @@ export class EventMerger {
   readonly #leaderless = new Set<NodeId>();
   readonly #lost = new Set<NodeId>();
   readonly #alarms = new Set<string>();
+  /** What the voters were last said to wait for: each new leader says it again. */
+  #votersWait: string | undefined = undefined;
 
   /** Takes what a node has answered at this time of day. */
   add({ nodeId, events }: EventsAnswer, nowMs: number): void {
@@ -134,7 +139,14 @@ export class EventMerger {
       case "witness_at_rest":
       case "witness_full":
       case "one_copy_ended":
-        return [{ ...ofNode(event, ""), message: event.message.replace(/^T/, "t") }];
+      case "voter_replaced":
+      case "spare_promoted":
+      case "learner_removed":
+        return [{ ...ofNode(event, ""), message: uncapitalized(event.message) }];
+      case "voters_wait":
+        if (details.reason === this.#votersWait) return [];
+        this.#votersWait = details.reason;
+        return [{ ...ofNode(event, ""), message: details.reason ?? event.message }];
       case "machine_version": {
         const { machineVersion = 0 } = details;
         if (machineVersion <= this.#machineVersion) return [];
@@ -173,11 +185,20 @@ export class EventMerger {
     const before = this.#members;
     if (before !== null && now.index <= before.index) return [];
     this.#members = now;
+    if (votersOf(before) !== votersOf(now)) this.#votersWait = undefined;
     if (before !== null) return changesBetween(before, now);
     const ids = now.members.map(({ id }) => id).join(", ");
     const message = `the members are ${now.members.length === 1 ? "node" : "nodes"} ${ids}`;
     return [{ event: "members", message, fields: now }];
   }
+}
+
+function uncapitalized(sentence: string): string {
+  return sentence.replace(/^./, (first) => first.toLowerCase());
+}
+
+function votersOf(known: KnownMembers | null): string {
+  return known?.members.filter(({ voter }) => voter).map(({ id }) => id).join() ?? "";
 }
 
 /** An event that concerns the node that tells it. */
@@ -187,7 +208,7 @@ function ofNode({ name: event, nodeId: node, details }: NodeEvent, what: string)
 
 /** What a node did, behind its name. */
 function describe({ name, message, details }: NodeEvent): string {
-  const { version, index, bytes = 0, reason } = details;
+  const { version, index, bytes = 0, reason, aside } = details;
   switch (name) {
     case "started":
       return version ? `started, version ${version}` : "started";
@@ -203,6 +224,10 @@ function describe({ name, message, details }: NodeEvent): string {
       return "has no room for more of its log: it takes no commands";
     case "disk_has_room":
       return "has room for its log again";
+    case "came_back":
+      return `has come back with this new id, as ${reason}; the old files are in ${aside}`;
+    case "self_repair":
+      return `has repaired its data directory (${reason}); the old files are in ${aside}`;
     default:
       // A newer node knows more kinds.
       return `says: ${message}${reason === undefined ? "" : `: ${reason}`}`;
@@ -223,7 +248,8 @@ function changesBetween(before: KnownMembers, now: KnownMembers): Told[] {
     const former = past.get(id);
     past.delete(id);
     if (former === undefined) {
-      const how = member.witness ? ", as the witness" : voter ? "" : ", without a vote";
+      const kind = member.witness ? ", as the witness" : member.spare ? ", as a spare" : null;
+      const how = kind ?? (voter ? "" : ", without a vote");
       tell("member_added", member, `at ${address} is a member now${how}`);
       continue;
     }

@@ -80,6 +80,8 @@ export interface Membership {
   readonly members: readonly ClusterMember[];
   /** The one of them that has no state machine; left out where there is none. */
   readonly witness?: WitnessStatus | undefined;
+  /** The learners that may be given a vote where one is lacking; left out where there are none. */
+  readonly spares?: readonly NodeId[] | undefined;
   /**
    * The successor, 0 for none.
    *
@@ -92,7 +94,7 @@ export interface Membership {
 /** What the leader's status says of the members. */
 export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership {
   const { clusterName, term, configurationIndex, commitIndex } = status;
-  const { joint, promotions, transferTarget, witness } = status;
+  const { joint, promotions, transferTarget, witness, spares } = status;
   return {
     clusterName,
     leaderId,
@@ -103,6 +105,7 @@ export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership
     successor: transferTarget || null,
     transferTarget,
     ...(witness && { witness }),
+    ...(spares && { spares }),
     members: status.members.map(({ id, address, voter, reachable, matchIndex }) => ({
       id,
       address,

@@ -309,13 +309,18 @@ export class ClusterWatcher {
     { id, address, voter: isVoter }: StatusMember,
     nowMs: number,
   ): Omit<LiveMember, "lag"> {
+    // What its heir says at its address is not its word.
+    const isHeir = (nodeId = id): boolean =>
+      nodeId !== id &&
+      this.#newest!.members.some((one) => one.id === nodeId && one.address === address);
     const ways = [...this.#answerers].filter(([at, { status }]) =>
-      at === address || status?.nodeId === id
+      (at === address && !isHeir(status?.nodeId)) || status?.nodeId === id
     );
     const way = ways.find(([at]) => this.#isThere(at)) ?? ways[0];
     const status = way?.[1].status ?? null;
     const ageMs = status === null ? null : Math.round(nowMs - way![1].answeredMs);
-    const known = { id, address, isVoter, ageMs };
+    const isSpare = this.#newest!.spares?.includes(id);
+    const known = { id, address, isVoter, ageMs, ...(isSpare && { isSpare }) };
     if (status !== null && this.#isThere(way![0])) {
       const { activity = null } = status;
       return { ...known, status: liveStatusOf(status), activity, problem: null };

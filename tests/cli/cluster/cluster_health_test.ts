@@ -157,7 +157,8 @@ describe("raft health", () => {
         cluster: clusterOf(statuses),
       });
       exits.push(exit);
-      assert.deepEqual(Object.keys(JSON.parse(output)), ["status", "reasons"]);
+      const fields = ["status", "reasons", ...statuses === lost ? ["fix"] : []];
+      assert.deepEqual(Object.keys(JSON.parse(output)), fields);
     }
     assert.deepEqual(exits, [0, 4, 6, 5]);
   });

@@ -24,7 +24,7 @@ import { surveyTimes } from "../../cluster/survey_times.ts";
 import type { CommandContext } from "../../command.ts";
 import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
-import { unanswered } from "../../errors/unanswered.ts";
+import { newcomerWaits, unanswered } from "../../errors/unanswered.ts";
 import { type Check, fine, problem, warning } from "./check.ts";
 import { checkNames } from "./name_checks.ts";
 import { checkWitness } from "./witness_checks.ts";
@@ -78,7 +78,7 @@ export async function checkCluster(
   return [
     ...answers.map(checkAnswer),
     ...await checkAddresses(context, { answers, view }),
-    ...silent.map(checkSilence),
+    ...silent.map((one) => checkSilence(one, view)),
     ...names,
     checkIdentity(answers, clusterId),
     ...answers.flatMap(checkNamedNodes),
@@ -113,7 +113,8 @@ function nobody(context: CommandContext, silent: readonly MemberStatus[]): Check
 function checkAnswer({ status, address, roundTripMs }: Answer): Check {
   const name = `node ${status.nodeId}`;
   const time = formatDuration(roundTripMs);
-  const role = isOfWitness(status) ? "witness" : status.role;
+  const server = status.spares?.includes(status.nodeId) ? "spare" : status.role;
+  const role = isOfWitness(status) ? "witness" : server;
   const text = `${address} answers as ${role} within ${time}, version ${status.version}`;
   // A witness may be far away: that has a check of its own.
   if (isOfWitness(status) || roundTripMs <= ROUND_TRIP_MS_HIGH) return fine(name, text);
@@ -145,11 +146,22 @@ async function checkAddresses(
   return (await Promise.all(checks)).flat();
 }
 
-function checkSilence({ id, address, voter, error }: MemberStatus): Check {
+function checkSilence(
+  { id, address, voter, error }: MemberStatus,
+  { members }: ClusterView,
+): Check {
   const name = id === null ? "endpoint" : `node ${id}`;
-  const what = voter === null ? "" : voter ? ", a voter," : ", a learner,";
+  const waits = newcomerWaits(error?.message ?? "");
+  if (waits !== null) return warning(name, `the node at ${address} has no id yet: ${waits}`, []);
+  const learner = members.some((one) => one.id === id && one.isSpare) ? "spare" : "learner";
+  const what = voter === null ? "" : `, a ${voter ? "voter" : learner},`;
   const message = `${address}${what} does not answer: ${error?.message ?? "no reason is known"}`;
-  return warning(name, message, ["start it, or see to the network between"]);
+  const hasHeir = members.some((one) => one.id !== id && one.address === address && one.reachable);
+  return warning(name, message, [
+    id !== null && hasHeir
+      ? `with --voters it is replaced by itself, after --replace-after; at once: raft leave ${id}`
+      : "start it, or see to the network between",
+  ]);
 }
 
 /** Whether all nodes, and the data directory, are of one cluster. */

@@ -191,7 +191,7 @@ const AWAITED: Readonly<Record<State, string>> = {
 
 /** What is missing until the member is as wanted; null where nothing is. */
 function missing(membership: Membership, id: NodeId, state: State): string | null {
-  const { members, isJoint, commitIndex, witness } = membership;
+  const { members, isJoint, commitIndex, witness, spares } = membership;
   const member = members.find((other) => other.id === id);
   if (isJoint && state !== "caught-up") return "a change of the voters is under way";
   if (state === "gone") return member === undefined ? null : `node ${id} is a member`;
@@ -205,6 +205,9 @@ function missing(membership: Membership, id: NodeId, state: State): string | nul
     return member.voter || state === "caught-up"
       ? null
       : "the witness has a vote only while the voting servers are even";
+  }
+  if (state === "voter" && spares?.includes(id)) {
+    return `node ${id} is a spare: it gets a vote only where one is lacking`;
   }
   if (state === "voter") return member.voter ? null : `node ${id} is a learner`;
   const { matchIndex } = member;
