@@ -37,8 +37,8 @@ interface ShownNode {
 export interface HttpPages {
   /** Where they are; null for nowhere. */
   readonly address: Address | null;
-  /** Why the node does not start yet; null once it does. */
-  waits(reason: string | null): void;
+  /** Why no node runs yet, or again; null once one starts. A newcomer is ready meanwhile. */
+  waits(reason: string | null, options?: { readonly isNewcomer?: boolean }): void;
   /** From now on they show this node. */
   shows(node: ShownNode): void;
   /** Listens no more. */
@@ -96,11 +96,12 @@ export async function openHttpPages(
   if (fault !== null) throw new InvalidRequestError(`Cannot use "${tokenPath}": ${fault}`);
   let node: ShownNode | null = null;
   let waiting: string | null = null;
-  let hasStopped = false;
+  let [hasStopped, isNewcomer, isFollowed] = [false, false, false];
   const pages = new NodePages({
     waiting: () => waiting,
     guard,
     hasStopped: () => hasStopped,
+    isNewcomer: () => isNewcomer,
     events: async () => await node?.eventsSince(0) ?? [],
     readings: () => node?.readings() ?? null,
     usage: () => host.usage(),
@@ -125,19 +126,20 @@ export async function openHttpPages(
   logger.info("Answers /metrics, /health and /status, and browsers", { [scheme]: address });
   return {
     address,
-    waits(reason) {
+    waits(reason, options) {
       // Another node may follow the one that has stopped.
-      [waiting, node, hasStopped] = [reason, null, false];
+      [waiting, node, hasStopped, isNewcomer] = [reason, null, false, options?.isNewcomer ?? false];
       watcher?.close();
       watcher = null;
     },
     shows(started) {
       node = started;
-      void started.stopped.then(() => hasStopped = true);
+      void started.stopped.then(() => hasStopped ||= node === started);
       const { client, nodeId } = started;
       watcher = new ClusterWatcher({ client, clock, servedBy: nodeId });
-      const all = (): Address[] => started.readings().status.members.map((one) => one.address);
-      void server.follow({ own: started.address, all });
+      const all = (): Address[] => node?.readings().status.members.map((one) => one.address) ?? [];
+      if (!isFollowed) void server.follow({ own: started.address, all });
+      isFollowed = true;
     },
     async close() {
       watcher?.close();

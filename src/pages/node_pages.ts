@@ -9,7 +9,8 @@
  * `/readyz` and `/livez` are for what starts and restarts nodes, and ask for no leader: who starts
  * the second node only when the first is ready would wait for ever, and a restart brings no quorum
  * back. A node is ready while it takes connections and is not stuck, and alive from before it reads
- * its disk, however long that takes, until it has stopped.
+ * its disk, however long that takes, until it has stopped. So one without an id is ready while it
+ * waits for the others, and one that repairs its data directory is alive and not ready.
  *
  * @module
  */
@@ -20,6 +21,7 @@ import {
   witnessFields,
   witnessReasons,
 } from "../client/administration/witness_view.ts";
+import { heardLeader } from "../client/connections/heard_leader.ts";
 import { type HttpAnswer, JSON_TYPE, TEXT_TYPE } from "../gateways/http/calls.ts";
 import { MetricsPage } from "../gateways/metrics_page.ts";
 import type { NodeReadings } from "../observability/node_readings.ts";
@@ -53,6 +55,8 @@ export interface NodePagesOptions {
   readonly readings: () => NodeReadings | null;
   /** What it waits for before that; nothing unless given. */
   readonly waiting?: () => string | null;
+  /** Whether it has no id, and waits for the others; never unless given. */
+  readonly isNewcomer?: () => boolean;
   /** Whether the node has stopped; never unless given. */
   readonly hasStopped?: () => boolean;
   /** Null where nobody can tell. */
@@ -109,7 +113,7 @@ export class NodePages {
 
   get #unready(): string | null {
     const readings = this.#options.readings();
-    if (readings === null) return this.#starting;
+    if (readings === null) return this.#options.isNewcomer?.() ? null : this.#starting;
     return readings.raft?.isStuck ? "the node is stuck at an entry: see /health" : null;
   }
 
@@ -162,7 +166,7 @@ function judgeNode({ status, raft }: NodeReadings): NodeHealth {
   const notes = status.notes.filter((note) => !isWitnessNote(note));
   const reasons = [...witnessReasons(viewWitness([status])), ...alarmMessages([status]), ...notes];
   if (raft === null) return { status: "no_quorum", reasons, serves: false };
-  if (status.leaderId === 0) {
+  if (heardLeader(status) === 0) {
     return { status: "no_quorum", reasons: ["no leader is known", ...reasons], serves: false };
   }
   if (raft.isRestoring) reasons.unshift("a snapshot of the leader replaces the state");
@@ -222,13 +226,15 @@ interface MemberDocument {
   readonly promotion: boolean;
   readonly snapshotIndex: number | null;
   readonly witness?: true;
+  readonly spare?: true;
 }
 
 /** Of the others a node knows what its connection and, at a leader, their answers say. */
 function memberDocument(
-  { nodeId, role, leaderId, lastIndex, snapshotIndex, promotions, witness }: NodeReadings["status"],
+  status: NodeReadings["status"],
   { id, address, voter, reachable, matchIndex, version }: StatusMember,
 ): MemberDocument {
+  const { nodeId, role, leaderId, lastIndex, snapshotIndex, promotions, witness, spares } = status;
   const isSelf = id === nodeId;
   const isLed = role === "leader";
   const match = isSelf ? lastIndex : isLed ? matchIndex : null;
@@ -244,5 +250,6 @@ function memberDocument(
     promotion: promotions.includes(id),
     snapshotIndex: isSelf && id !== witness?.id ? snapshotIndex : null,
     ...(id === witness?.id && { witness: true }),
+    ...(spares?.includes(id) && { spare: true }),
   };
 }
