@@ -112,6 +112,7 @@ export const catalogue: Catalogue = [
     "drain",
     "undrain",
   ]),
+  ...entries("CLUSTER", () => import("./commands/leave_command.ts"), ["leave"]),
   ...entries("BACKUP AND REPAIR", () => import("./commands/snapshot/snapshot_command.ts"), [
     "snapshot save",
     "snapshot restore",

@@ -153,7 +153,7 @@ export async function changeMembers(
     const options = { force, isDrain, timeoutMs };
     return (await cluster.changeMembership(changes, options)).configurationIndex;
   } catch (error) {
-    throw explain(error, request);
+    throw explainChange(error, request);
   }
 }
 
@@ -172,7 +172,8 @@ function answerLost(
   });
 }
 
-function explain(error: unknown, request: ChangeRequest): unknown {
+/** What people are told of an error with which a change has ended. */
+export function explainChange(error: unknown, request: ChangeRequest): unknown {
   if (error instanceof UnknownOutcomeError) {
     return answerLost(error, "the members may have been changed", [
       "see how things are: raft member ls",
