@@ -13,7 +13,7 @@
  */
 import { hostOf } from "./address.ts";
 import { counted } from "./counted.ts";
-import type { Address, ClusterId, Index, NodeId } from "./types.ts";
+import { type Address, ANY_ID, type ClusterId, type Index, type NodeId } from "./types.ts";
 import { isOrAre, namedNodes } from "./counted.ts";
 
 /**
@@ -912,11 +912,24 @@ export const UNDECIDED_DEVIATION_FIX =
 
 /** For a node whose certificate is not its own, or not valid. */
 export function certificateFix(id: NodeId): Words {
+  if (id === ANY_ID) return HOST_CERTIFICATE_FIX;
   return byCommand(
     `give it a certificate with the common name node-${id}, or one that is valid for the host ` +
       "where others reach it",
     `raft tls issue ${id} --san HOST`,
   );
+}
+
+/** The same for a node that gets its id from its cluster. */
+const HOST_CERTIFICATE_FIX: Words = byCommand(
+  "give it a certificate that names no id, and is valid for the host where others reach it",
+  "raft tls host HOST",
+);
+
+/** The command that renews the certificate of a node with this id, or of this host. */
+export function renewalCommand(holder: NodeId | string): string {
+  if (typeof holder === "string") return `raft tls host ${shellText(holder)} --renew`;
+  return holder === ANY_ID ? renewalCommand("HOST") : `raft tls issue ${holder} --renew`;
 }
 
 /** For who was told to encrypt, and has no certificate yet. */
@@ -926,8 +939,8 @@ export const MAKE_CERTIFICATES_FIX: Words = byCommand(
 );
 
 /** For a certificate that ends soon. */
-export function certificateRenewalFix(id: NodeId): string {
-  return `renew it where it was made ("raft tls issue ${id} --renew"); the node takes new files ` +
+export function certificateRenewalFix(holder: NodeId | string): string {
+  return `renew it where it was made ("${renewalCommand(holder)}"); the node takes new files ` +
     "by itself";
 }
 
@@ -939,7 +952,7 @@ export function clockFix(nowMs: number): string {
 
 /** For a node whose certificate, or an authority above it, is not valid now. */
 export function certificateDatesFix(
-  id: NodeId,
+  holder: NodeId | string,
   { hasExpired, isOfAuthority, nowMs }: {
     readonly hasExpired: boolean;
     readonly isOfAuthority: boolean;
@@ -947,7 +960,7 @@ export function certificateDatesFix(
   },
 ): Words[] {
   if (!hasExpired) return [clockFix(nowMs)];
-  const own = byCommand("renew it where it was made", `raft tls issue ${id} --renew`);
+  const own = byCommand("renew it where it was made", renewalCommand(holder));
   return [isOfAuthority ? EXPIRED_AUTHORITY_FIX : own, clockFix(nowMs)];
 }
 

@@ -89,6 +89,7 @@ type InCommandsOnly =
   | "RECOVERING_FIX"
   | "REJOIN_ROOM_FIX"
   | "REJOIN_UNNEEDED_FIX"
+  | "renewalCommand"
   | "startAsItIsFix"
   | "SILENT_ADDRESS_FIX"
   | "silentVotersFix"
@@ -117,7 +118,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
     isOfAuthority: false,
     nowMs: 0,
   }),
-  certificateFix: [advice.certificateFix(3)],
+  certificateFix: [advice.certificateFix(3), advice.certificateFix(0)],
   clockFix: [advice.clockFix(0)],
   DAMAGED_DIRECTORY_FIX: advice.DAMAGED_DIRECTORY_FIX,
   DAMAGED_IDENTITY_FIX: advice.DAMAGED_IDENTITY_FIX,

@@ -142,6 +142,7 @@ export const catalogue: Catalogue = [
   ...entries("SET-UP", () => import("./commands/tls/tls_command.ts"), [
     "tls ca",
     "tls issue",
+    "tls host",
     "tls client",
     "tls check",
   ]),

@@ -14,7 +14,7 @@ import type { Logger } from "../observability/logger.ts";
 import type { Runtime, TlsFacts } from "../runtime/runtime.ts";
 import { dateObjection } from "../transport/certificate_expiry.ts";
 import { Credentials, type TlsFiles } from "../transport/credentials.ts";
-import { nameObjection } from "../transport/node_identity.ts";
+import { hostNamedBy, nameObjection } from "../transport/node_identity.ts";
 import type { NodeId } from "../types.ts";
 import type { CommandContext } from "./command.ts";
 import { pause } from "../runtime/pause.ts";
@@ -107,7 +107,8 @@ async function findObstacle(
   const nowMs = runtime.clock.wallMs();
   const objection = dateObjection(facts, nowMs);
   if (objection === null) return null;
-  const fix = certificateDatesFix(nodeId, { ...objection, nowMs }).map(commandWords);
+  const holder = hostNamedBy(facts.own) ?? nodeId;
+  const fix = certificateDatesFix(holder, { ...objection, nowMs }).map(commandWords);
   return { reason: objection.reason, fix };
 }
 

@@ -10,12 +10,23 @@
  */
 import { splitAddress } from "../address.ts";
 import type { PeerCertificate } from "../runtime/runtime.ts";
-import type { Address, NodeId } from "../types.ts";
+import { type Address, ANY_ID, type NodeId } from "../types.ts";
 
 /** The node whose certificate this is by its name; null where the name says nothing of it. */
 export function nodeNamedBy({ commonName }: Pick<PeerCertificate, "commonName">): NodeId | null {
   const [, id] = /^node-([1-9]\d*)$/.exec(commonName) ?? [];
   return id === undefined ? null : Number(id);
+}
+
+/** What begins the common name of those that `raft tls host` makes; the host follows. */
+export const HOST_NAME_PREFIX = "host-";
+
+/** The host that a certificate was made for by that command; null for any other. */
+export function hostNamedBy(
+  { commonName, isForServers }: Pick<PeerCertificate, "commonName" | "isForServers">,
+): string | null {
+  const isNamed = isForServers && commonName.startsWith(HOST_NAME_PREFIX);
+  return isNamed ? commonName.slice(HOST_NAME_PREFIX.length) : null;
 }
 
 /**
@@ -25,6 +36,9 @@ export function nodeNamedBy({ commonName }: Pick<PeerCertificate, "commonName">)
 export function nameObjection(certificate: PeerCertificate, id: NodeId): string | null {
   const named = nodeNamedBy(certificate);
   const what = `the certificate of "${certificate.commonName}"`;
+  if (named !== null && id === ANY_ID) {
+    return `${what} is for node ${named} alone, and the cluster chooses the id of this node`;
+  }
   if (named !== null && named !== id) return `${what} is not that of node ${id}`;
   return certificate.isForServers ? null : `${what} is for clients, not for a node`;
 }

@@ -24,9 +24,9 @@ import {
   isRenewalDue,
 } from "../../transport/certificate_expiry.ts";
 import { Credentials, type TlsSource } from "../../transport/credentials.ts";
-import { hostObjection, nameObjection } from "../../transport/node_identity.ts";
+import { hostNamedBy, hostObjection, nameObjection } from "../../transport/node_identity.ts";
 import { securedNetwork } from "../../transport/secured_network.ts";
-import type { Address, NodeId } from "../../types.ts";
+import { type Address, ANY_ID, type NodeId } from "../../types.ts";
 
 /** How often files are looked at, in milliseconds. */
 const LOOK_MS = 5_000;
@@ -121,11 +121,11 @@ export class NodeCertificate {
     const { facts } = this;
     if (facts === null) return refused;
     const { own, authority, expiresAtMs } = facts;
-    const { nodeId } = this.#options;
+    const holder = hostNamedBy(own) ?? this.#options.nodeId;
     const notes = refused;
     const nowMs = this.#clock.wallMs();
     if (isRenewalDue({ ...own, expiresAtMs }, { nowMs, isAuthority: false })) {
-      notes.push(`its certificate ${this.#end(expiresAtMs)}: ${certificateRenewalFix(nodeId)}`);
+      notes.push(`its certificate ${this.#end(expiresAtMs)}: ${certificateRenewalFix(holder)}`);
     }
     if (isRenewalDue(authority, { nowMs, isAuthority: true })) {
       const end = this.#end(authority.expiresAtMs);
@@ -224,7 +224,7 @@ export class NodeCertificate {
     const objection = dateObjection(facts, nowMs);
     if (objection === null) return;
     const { reason } = objection;
-    const fix = certificateDatesFix(nodeId, { ...objection, nowMs });
+    const fix = certificateDatesFix(hostNamedBy(facts.own) ?? nodeId, { ...objection, nowMs });
     // An authority out of its time keeps no program from starting, but takes no good one's place.
     const isFormerValid = this.facts !== null && dateObjection(this.facts, nowMs) === null;
     if (isFormerValid || dateObjection({ ...facts, signers: [] }, nowMs) !== null) {
@@ -238,6 +238,7 @@ export class NodeCertificate {
 
   #denial(objection: string, fix: readonly Words[]): DeniedError {
     const { nodeId } = this.#options;
-    return new DeniedError(`Cannot use this certificate for node ${nodeId}: ${objection}`, { fix });
+    const node = nodeId === ANY_ID ? "a node without an id" : `node ${nodeId}`;
+    return new DeniedError(`Cannot use this certificate for ${node}: ${objection}`, { fix });
   }
 }

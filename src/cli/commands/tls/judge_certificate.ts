@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { clockFix } from "../../../advice.ts";
+import { clockFix, renewalCommand } from "../../../advice.ts";
 import { roleOf } from "../../../node/clients/caller.ts";
 import type { PrivateKeyForms } from "../../../runtime/shared/private_key.ts";
 import { dayOf, formatTimeLeft, isRenewalDue } from "../../../transport/certificate_expiry.ts";
-import { hostObjection, nodeNamedBy } from "../../../transport/node_identity.ts";
+import { hostNamedBy, hostObjection, nodeNamedBy } from "../../../transport/node_identity.ts";
 import type { Address } from "../../../types.ts";
 import { type Check, fine, problem, warning } from "../doctor/check.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
@@ -44,6 +44,7 @@ function describeHolder(certificate: Certificate): string {
   const cluster = organization === "" ? "" : ` of "${organization}"`;
   const forHosts = hosts.length === 0 ? "" : ` for ${hosts.join(", ")}`;
   if (id !== null) return `node ${id}${cluster}${forHosts}`;
+  if (hostNamedBy(certificate) !== null) return `any node${cluster}${forHosts}`;
   const role = roleOf(certificate) ?? "no role";
   const orNode = isForServers && hosts.length > 0 ? `; or a node${forHosts}` : "";
   return `client "${commonName}"${cluster}, ${role}${orNode}`;
@@ -57,9 +58,9 @@ function timeLeft({ expiresAtMs }: Certificate, nowMs: number): string {
 /** How whoever has a certificate gets one that is valid for longer. */
 function renewalOf(certificate: Certificate): string {
   const { commonName, isAuthority } = certificate;
-  const id = nodeNamedBy(certificate);
-  const command = isAuthority ? "ca" : id === null ? `client ${commonName}` : `issue ${id}`;
-  return `renew it: raft tls ${command} --renew; or by who has signed it`;
+  const node = isAuthority ? null : nodeNamedBy(certificate) ?? hostNamedBy(certificate);
+  const other = `raft tls ${isAuthority ? "ca" : `client ${commonName}`} --renew`;
+  return `renew it: ${node === null ? other : renewalCommand(node)}; or by who has signed it`;
 }
 
 /** Whether a certificate is valid now, and for how long. */

@@ -18,7 +18,8 @@ import {
 import { CLUSTER_DEFAULT } from "../../../config/start_settings.ts";
 import { UsageError } from "../../../config/usage_error.ts";
 import { FileError } from "../../../runtime/runtime.ts";
-import { nodeNamedBy } from "../../../transport/node_identity.ts";
+import { HOST_NAME_PREFIX, nodeNamedBy } from "../../../transport/node_identity.ts";
+import { shellWord, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { reportChecks } from "../doctor/check_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -119,7 +120,7 @@ export const tlsIssue = declareCommand({
     "certificate is for node ID only, at the hosts of --san: the names and addresses by which " +
     "nodes and clients reach it. localhost is always among them.\n\nWith --renew it keeps its " +
     "key, and everything that you do not change. So node.crt is the only file to bring to the " +
-    "node, which takes it without a restart.",
+    "node, which takes it without a restart.\n\nFor a node with --find: raft tls host.",
   examples: {
     "raft tls issue 1 --san 10.0.0.1,node-1.example": "into the directory tls/node-1",
     "raft tls issue 1 --renew": "the same for another year",
@@ -147,6 +148,51 @@ export const tlsIssue = declareCommand({
     return {
       ...result,
       notes: [...result.notes ?? [], `use it: raft start --id ${id} --tls-dir ${directory} …`],
+    };
+  },
+});
+
+/** `raft tls host HOST` */
+export const tlsHost = declareCommand({
+  name: "tls host",
+  confirms: true,
+  summary: "Make the certificate of a machine whose node gets its id by --find",
+  description: "Writes a directory for raft start --find --tls-dir. The certificate names no id: " +
+    "it is for whichever node is reached at one of these hosts, so it stays when the node there " +
+    "gets another id. The first host names it.\n\nA list or a file in --find keeps names as they " +
+    "are written. A single name stands for IP addresses: then name those here, or give each node " +
+    "its own name with --advertise, and both here.\n\nWith --renew it keeps its key, and its " +
+    "hosts where you give only the first.",
+  examples: {
+    "raft tls host a.example": "into the directory tls/host-a.example",
+    "raft tls host a.example,10.0.0.1": "also for its address",
+    "raft tls host '*.raft.shop.svc'": "one for all pods of a StatefulSet",
+    "raft tls host a.example --renew": "the same for another year",
+  },
+  arguments: settings({
+    hosts: hostList({ summary: "How others reach the machine: names and IP addresses" }),
+  }),
+  options: settings(issueSettings),
+  async run(context, { arguments: { hosts }, options }) {
+    const { ca, out, newKey, cluster } = options;
+    const name = `${HOST_NAME_PREFIX}${hosts[0]}`;
+    checkName(name, "the name of a certificate, which the first host gives");
+    const directory = out ?? `${ca}/${name.replace(/[^\w.-]/g, "_")}`;
+    const { writeCertificate } = await import("./issued_files.ts");
+    const command = `raft tls host ${shellWord(toBytes(hosts.join(",")))}`;
+    const issue = await issueOptions(context, { ...options, out: directory }, command);
+    const keepsHosts = options.renew && hosts.length === 1;
+    const holder = {
+      name,
+      kind: "node",
+      cluster,
+      newKey,
+      ...(keepsHosts ? {} : { hosts }),
+    } as const;
+    const result = await writeCertificate(context.host.files, { ...issue, ca }, holder);
+    return {
+      ...result,
+      notes: [...result.notes ?? [], `use it: raft start --find LIST --tls-dir ${directory} …`],
     };
   },
 });

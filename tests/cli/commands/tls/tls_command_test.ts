@@ -273,3 +273,18 @@ describe("raft tls check", () => {
     },
   );
 });
+
+describe("raft tls host", () => {
+  itAtDesk("names no id, also for a host that is called like a node", async (desk) => {
+    await desk.make("host node-1,10.0.0.1 --ca @tls --valid 1h");
+    const { output } = await desk.run("check @tls/host-node-1");
+    assert.match(output, /any node of "prod" for node-1, 10\.0\.0\.1, localhost/);
+    const renewed = JSON.parse((await desk.make("host node-1 --renew --ca @tls -o json")).output);
+    assert.deepEqual(renewed.hosts.slice(0, 2), ["node-1", "10.0.0.1"]);
+    assert.deepEqual([renewed.name, renewed.files], ["host-node-1", ["node.crt"]]);
+    const shown = parseCertificates(desk.read("tls", "host-node-1", "node.crt"));
+    const nowMs = shown[0]!.expiresAtMs;
+    const [expired] = await judgeCertificate(shown, null, { name: "node.crt", nowMs });
+    assert.match(expired!.fix[0]!, /raft tls host node-1 --renew/);
+  });
+});
