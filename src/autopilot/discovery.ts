@@ -2,13 +2,15 @@
  * Discovery: the addresses at which the nodes of a cluster are to be looked for, and this machine's
  * own among them. They come from a name that leads to all nodes, from a list, or from a file.
  *
- * A name alone stands for the addresses that it has now. An entry of a list or a file stands for one
- * machine, and stays as it is written: so a certificate can be for it.
+ * A name alone stands for the addresses that it has now. An entry of a list or a file stands for
+ * one machine, and stays as it is written: so a certificate can be for it.
  *
  * @module
  */
 import { type HostAndPort, hostOf, isLoopbackHost, joinAddress, splitAtPort } from "../address.ts";
-import { isWildcard, parseAddress, parseAddressList } from "../config/address.ts";
+import { isWildcard, normalAddress, parseAddress } from "../config/address.ts";
+import { UsageError } from "../config/usage_error.ts";
+import { MEMBERS_MAX } from "../limits.ts";
 import type { Routes } from "../runtime/runtime.ts";
 import type { Address } from "../types.ts";
 
@@ -38,19 +40,56 @@ export interface DiscoveryOptions {
 
 /** Whether what was typed is the path of a file: no address has a slash. */
 export function isFile(source: string): boolean {
-  return source.includes("/") && !source.includes("://");
+  return /[/\\]/.test(source) && !source.includes("://");
 }
 
 /**
- * The entries of a list, with commas, blanks or lines between; `#` begins a comment.
+ * The entries of a list, with commas, semicolons, blanks or lines between; `#` begins a comment.
+ * They may stand in quotes, and the list may be one of JSON or YAML.
  *
  * @param port That of an entry without one.
  * @throws {UsageError} If one is no address, or there is none.
  */
 export function parseEntries(text: string, port: number): Address[] {
-  const entries = text.replace(/#.*/g, "").split(/[\s,]+/).filter((entry) => entry !== "");
-  const hasPort = (entry: string): boolean => entry.replace(/^\[.*\]/, "").includes(":");
-  return parseAddressList(entries.map((one) => hasPort(one) ? one : `${one}:${port}`).join(","));
+  // Brackets around quotes are those of a list; others those of an IPv6 address.
+  const bare = text.replace(/#.*/g, "").replace(/^(\s*)\[(\s*(?:["'][^]*)?)\]\s*$/, "$1$2");
+  const lines = bare.split(/\r\n?|\n/);
+  const entries = lines.flatMap((line, at) =>
+    line.replace(/^\s*(?:-\s|---\s*$)/, "").split(/[\s,;"']+/).filter((entry) => entry !== "")
+      .map((entry) => parseEntry(entry, { port, line: lines.length > 1 ? at + 1 : null }))
+  );
+  const { size } = new Set(entries);
+  if (size > 0 && size <= MEMBERS_MAX) return [...new Set(entries)];
+  throw new UsageError(`Cannot use a list of ${size} nodes: want 1 to ${MEMBERS_MAX}`, {
+    fix: [ENTRIES_FIX],
+  });
+}
+
+const ENTRIES_FIX = "want HOST or HOST:PORT for each, as in a.example, 10.0.0.2:7238 or [fd00::3]";
+
+function parseEntry(
+  entry: string,
+  { port, line }: { readonly port: number; readonly line: number | null },
+): Address {
+  const where = line === null ? "" : ` (line ${line})`;
+  const refusal = (reason: string): UsageError =>
+    new UsageError(`Cannot use "${entry}" as an address: ${reason}${where}`, {
+      fix: [ENTRIES_FIX],
+    });
+  if (/^\d+$/.test(entry)) throw refusal("a port follows its host behind a colon");
+  const hasPort = entry.replace(/^\[.*\]/, "").includes(":");
+  let address: Address;
+  try {
+    // A name server ends a name with a dot, and neither it nor a certificate minds the case.
+    address = normalAddress(
+      (hasPort ? entry : `${entry}:${port}`).replace(/\.(?=:\d+$)/, "")
+        .replace(/^[^%]*/, (name) => name.toLowerCase()),
+    );
+  } catch (error) {
+    throw refusal((error as Error).message.replace(/^.*? as an address: /, ""));
+  }
+  if (isWildcard(address) || address.endsWith(":0")) throw refusal("nobody is reached there");
+  return address;
 }
 
 /** The discovery by a name, a list or a file. */
@@ -61,10 +100,14 @@ export function discoverBy(source: string, options: DiscoveryOptions): Discovery
     const entries = parseEntries(source, listen.port);
     if (entries.length > 1) return entries;
     const { host, port } = parseAddress(entries[0]!);
-    const all = await routes.lookUp(host);
+    const all = await routes.lookUp(host).catch(async (error) => {
+      if (await readText(source).catch(() => null) === null) throw error;
+      throw new UsageError(`It is taken for a name; a file has a slash in its path: ./${source}`);
+    });
     // A machine with an address of each kind is one node, and listens on one kind.
     const alike = all.filter((one) => one.includes(":") === listen.host.includes(":"));
-    return (alike.length > 0 ? alike : all).map((one) => joinAddress({ host: one, port })).sort();
+    return (alike.length > 0 ? alike : all).map((one) => joinAddress({ host: one, port }))
+      .sort((a, b) => a < b ? -1 : 1);
   };
   const ownAddress = async (stored: Address | null): Promise<Address | null> => {
     if (advertise !== undefined) return advertise;
