@@ -87,7 +87,8 @@ class Arrival {
     // Its node warns of a port without TLS.
     this.#port = new Port(options.runtime, { ...options, nodeId: ANY_ID, insecure: true });
     this.#envoy = new Envoy(options, { nodeId: ANY_ID, clusterId: "" });
-    this.#waiting = new Waiting(options, "Waits for its cluster");
+    const waits = (reason: string | null): void => options.waits?.(reason, { isNewcomer: true });
+    this.#waiting = new Waiting({ ...options, waits }, "Waits for its cluster");
   }
 
   /** Looks around until it has arrived; null where the autopilot ends first. */
@@ -125,6 +126,7 @@ class Arrival {
     const { discovery, expect, joinsAs } = this.#finding;
     const address = await discovery.ownAddress(null);
     this.#envoy.address = address ?? "";
+    if (address !== null) this.#port.certificate?.reachedAt(address);
     let failure: string | null = null;
     const found = await discovery.addresses().catch(({ message }: Error) => {
       failure = `cannot look up ${discovery.source}: ${message}`;
@@ -200,6 +202,7 @@ class Arrival {
     if (attempt.answer === null) return attempt.reason;
     const { clusterId, answer: { givenId: nodeId, configurationIndex: joinIndex } } = attempt;
     if (nodeId === undefined) return "the leader has given it no id";
+    this.#finding.admitted?.(leader.address);
     this.#options.logger.info("The cluster gives this node an id", { nodeId, clusterId });
     return { nodeId, first: { instanceId, clusterId, joinIndex } };
   }

@@ -34,6 +34,8 @@ class Autopilot {
   readonly #options: AutopilotOptions;
   /** What the next node is to tell of. */
   readonly #events: NonNullable<Place["earlierEvents"]>[number][] = [];
+  /** Where it was given its id, if by this process. */
+  #admittedAt: Address | null = null;
 
   constructor(options: AutopilotOptions) {
     this.#options = options;
@@ -57,7 +59,7 @@ class Autopilot {
   async #step(finding: Finding): Promise<"stopped" | "again"> {
     const { runtime, dataPath } = this.#options;
     if (await runtime.files.size(identityPath(dataPath)) === null) {
-      await arrive(this.#options, finding);
+      await arrive(this.#options, { ...finding, admitted: (at) => this.#admittedAt = at });
       return "again";
     }
     const identity = await readIdentity(runtime, dataPath);
@@ -121,7 +123,8 @@ class Autopilot {
     const { born, replaces, joinIndex, isAgreed, members } = identity;
     if (born || replaces.length > 0) return { kind: "existing" };
     // It is a member already, and asks whom the lookout finds.
-    if (joinIndex > 0) return { kind: "join", endpoints: [address], learner: true };
+    const endpoints = [this.#admittedAt ?? address];
+    if (joinIndex > 0) return { kind: "join", endpoints, learner: true };
     if (isAgreed) {
       return { kind: "peers", peers: members.map(({ id, address }) => ({ id, address })) };
     }

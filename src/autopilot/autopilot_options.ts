@@ -7,6 +7,7 @@ import type { RaftStatus } from "../driver/requests/requests.ts";
 import type { NodeOptions } from "../node/raft_options.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { Runtime } from "../runtime/runtime.ts";
+import type { Address } from "../types.ts";
 import type { Hello, MachineWord } from "../wire/messages/hello.ts";
 import type { Discovery } from "./discovery.ts";
 
@@ -44,6 +45,8 @@ export interface Finding {
   readonly replaceAfterMs: number | null;
   /** What it joins as. Only a spare founds a cluster. */
   readonly joinsAs: "addSpare" | "addLearner" | "addWitness";
+  /** Hears where the leader is that has given an id: no name need lead there. */
+  readonly admitted?: (leader: Address) => void;
   /** A new cluster begins empty unless given. */
   readonly origin?: Origin | undefined;
 }
@@ -62,7 +65,7 @@ export interface AutopilotOptions
   /** Ends whatever waits. Whoever aborts it stops the node as well. */
   readonly signal: AbortSignal;
   /** Hears why no node runs; null when one is about to. */
-  readonly waits?: (reason: string | null) => void;
+  readonly waits?: (reason: string | null, who?: { readonly isNewcomer: boolean }) => void;
   /** Runs one node to its end, and tells when it has started; rejects with what has stopped it. */
   readonly run: (place: Place, started: (node: PilotedNode) => void) => Promise<void>;
 }

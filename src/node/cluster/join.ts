@@ -146,6 +146,10 @@ export class Joiner {
 
   /** Asks one node; every way in which that can fail but a refusal is a reason to try again. */
   async #attempt(endpoint: Address): Promise<Attempt> {
+    // Its own address stands in while no other is found.
+    if (this.#node.options.found !== undefined && endpoint === this.#node.address) {
+      return { reason: "no member has answered where it looks for them", hint: "" };
+    }
     let objection = "";
     try {
       const { reply, answer } = await askNode(this.#node.runtime, {
