@@ -117,6 +117,8 @@ function rowOf(survivor: Survivor, plan: RecoveryPlan): string[] {
   ];
 }
 
+const SAME_COMMAND = "the same command as before";
+
 const COLUMNS = ["ID", "DIR", "TERM", "VOTE", "LAST ENTRY", "SNAPSHOT", "VOTERS", "STATE"];
 
 /** The command that carries the plan out, or those that need no recovery. */
@@ -262,6 +264,7 @@ function describe(outcome: RecoverOutcome, { id, data }: { id: number; data: str
     `next: raft start --id ${id} --data ${data}`,
     "then, on other machines, with empty directories: " +
     `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT`,
+    `with --find: ${SAME_COMMAND}, here and on empty directories`,
   ];
 }
 
@@ -402,7 +405,7 @@ export const recoverRejoin = declareCommand({
         ? `node ${nodeId} is ready to rejoin already: nothing was changed`
         : `node ${nodeId} is ready to rejoin as a new instance; the old files are in ` +
           `${asidePath}\n${describeKept(kept)}`,
-      notes: [`next: raft start --id ${nodeId} --data ${path}`],
+      notes: [`next: raft start --id ${nodeId} --data ${path}`, `with --find: ${SAME_COMMAND}`],
     };
   },
 });

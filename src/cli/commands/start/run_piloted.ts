@@ -6,10 +6,12 @@
 import { parseAddress } from "../../../config/address.ts";
 import { programWordOf } from "../../../node/raft_options.ts";
 import { readKnownAs } from "../../../storage/directory/identity_file.ts";
-import type { NodeId } from "../../../types.ts";
+import { ANY_ID, type NodeId } from "../../../types.ts";
+import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext } from "../../command.ts";
 import { readTextFile } from "../../line/resolve_settings.ts";
 import { dataPathOf, isNamed, planFound } from "./node_plan.ts";
+import { withFindAdvice } from "./find_advice.ts";
 import { findingOf } from "./find_flags.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 import { openMachine } from "./user_machine.ts";
@@ -34,6 +36,8 @@ export async function runPiloted(context: CommandContext, run: NodeRun): Promise
   const listen = parseAddress(plan.listen);
   const readText = (path: string): Promise<string> => readTextFile(host.files, path);
   const machine = await openMachine(context, { dataPath, path: values.stateMachine });
+  // A newcomer shows its certificate before any node does.
+  if (!await awaitValidCertificate(context, { ...run, nodeId: ANY_ID })) return null;
   const stopping = new AbortController();
   const stop = (): void => stopping.abort();
   const { signal } = stopping;
@@ -52,13 +56,18 @@ export async function runPiloted(context: CommandContext, run: NodeRun): Promise
     finding: values.find === undefined
       ? null
       : findingOf(values, { listen, routes: runtime.network.routes!, readText }),
-    waits: (reason) => {
-      http.waits(reason && `the node waits: ${reason}`);
+    waits: (reason, who) => {
+      http.waits(reason && `the node waits: ${reason}`, who);
       void host.notifyServiceManager(`STATUS=${reason ?? "the node is starting"}`);
     },
     run: async (place, started) => {
-      nodeId = await runNode(context, { ...run, released, place, started });
+      nodeId = await runNode(context, { ...run, released, place, started }).finally(() => {
+        // The process is alive while it looks at what the node has left, however long that takes.
+        if (!signal.aborted) http.waits("the node has stopped, and another one may follow");
+      });
     },
+  }).catch((error) => {
+    throw values.find === undefined ? error : withFindAdvice(error, dataPath);
   }).finally(releaseSignals);
   return nodeId;
 }

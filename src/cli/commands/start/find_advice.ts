@@ -1,0 +1,37 @@
+/**
+ * The advice for a node that runs with --find. Errors tell how a node is given an id and a place by
+ * hand; this one gets both from its cluster, with the command that it has.
+ *
+ * @module
+ */
+import { certificateFix, commandWords } from "../../../advice.ts";
+import { commandFixOf, RaftError } from "../../../errors.ts";
+import { RemovedError } from "../../../node/cluster/removed_error.ts";
+import { ANY_ID } from "../../../types.ts";
+import { reportError } from "../../errors/error_report.ts";
+import { CommandFailure } from "../../errors/exit_codes.ts";
+
+const BY_HAND = /raft start --id|raft member replace/;
+
+const COME_BACK = "to have it come back with a new id, start it with the same command: it puts " +
+  "its old files aside";
+
+/** The same error, with a way out that fits a node with --find on the directory `dataPath`. */
+export function withFindAdvice(error: unknown, dataPath: string): unknown {
+  if (!(error instanceof RaftError)) return error;
+  const anew = `while the others have a leader, move "${dataPath}" aside and start it with the ` +
+    "same command: it gets a new id, and with --voters a vote where one is lacking";
+  const before = commandFixOf(error);
+  const fix = error instanceof RemovedError ? [COME_BACK] : before.flatMap((step) => {
+    if (/raft tls issue \d+ --san/.test(step)) return commandWords(certificateFix(ANY_ID));
+    if (!BY_HAND.test(step)) return step;
+    const rest = step.replace(/, or replace it \(raft member replace [^)]*\)$/, "");
+    return rest === step ? anew : [rest, `or, ${anew}`];
+  });
+  if (fix.join() === before.join()) return error;
+  const { message, exit, why } = reportError(error);
+  return new CommandFailure(message.replace(/: it may join again, .*/, ""), {
+    ...{ exit, why, cause: error },
+    fix: [...new Set(fix)],
+  });
+}
