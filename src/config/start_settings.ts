@@ -229,6 +229,10 @@ export const startSettings = settings({
     summary: "Repair damage that checksums prove with the help of the others, once a day at most",
     isConfigurable: true,
   }),
+  leaveOnStop: toggle({
+    summary: "At a stop, do what raft leave does: for a node whose data does not come back",
+    isConfigurable: true,
+  }),
   learner: toggle({
     summary: "With --join or --find: stay a learner, without a vote",
     isConfigurable: true,

@@ -9,6 +9,7 @@ import { parseAddress } from "../../../config/address.ts";
 import { nodeSettings } from "../../../config/start_settings.ts";
 import type { HttpPages } from "../../../pages/http_pages.ts";
 import { Raft } from "../../../library/raft.ts";
+import { RemovedError } from "../../../node/cluster/removed_error.ts";
 import type { NodeOptions } from "../../../node/raft_options.ts";
 import type { LogtapeLogger } from "../../../observability/logtape_logger.ts";
 import { TraceWriter } from "../../../observability/trace_writer.ts";
@@ -17,6 +18,7 @@ import { readKnownAs } from "../../../storage/directory/identity_file.ts";
 import type { NodeId } from "../../../types.ts";
 import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext, GlobalValues } from "../../command.ts";
+import { leaveOnStop } from "./leave_on_stop.ts";
 import {
   commandLineOf,
   dataPathOf,
@@ -118,7 +120,8 @@ function stopInTime(
       logger.error("The node did not stop in time", { timeoutMs });
       context.host.exitNow(1);
     }, timeoutMs);
-    return node.stop().finally(() => clock.clearTimer(timer));
+    const stop = values.leaveOnStop ? leaveOnStop(node, { clock, logger, timeoutMs }) : node.stop();
+    return stop.finally(() => clock.clearTimer(timer));
   }).catch((error) => {
     const reason = error instanceof Error ? error.message : String(error);
     logger.error("The node did not stop cleanly", { reason });
@@ -216,8 +219,11 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
   http.shows(node);
   run.started?.(node);
   await noteMachine(context, plan.dataPath, path);
-  let isOver = false;
-  const stop = (): void => void (isOver || stopInTime(context, { node, logger, values }));
+  let [isOver, isLeaving] = [false, false];
+  const stop = (): void => {
+    isLeaving = values.leaveOnStop;
+    if (!isOver) stopInTime(context, { node, logger, values });
+  };
   // The autopilot heeds them between two nodes as well.
   const releaseSignals = run.place === undefined
     ? heedStopSignals(context, { logger, stop })
@@ -232,6 +238,7 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
     return nodeId;
   } catch (error) {
     await node.stop({ handOver: false });
+    if (isLeaving && error instanceof RemovedError) return nodeId;
     throw explainMachineFailure(path, error);
   } finally {
     isOver = true;
