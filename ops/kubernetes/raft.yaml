@@ -6,7 +6,7 @@ metadata:
 spec:
   # Headless: each pod has a name, raft-1.raft and so on.
   clusterIP: None
-  # A pod keeps its name while it stops, as it hands over then.
+  # A pod has its name while it looks for the others, and while it stops: it hands over then.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: raft
@@ -31,7 +31,7 @@ metadata:
 spec:
   serviceName: raft
   replicas: 3
-  # Ids are positive: pod raft-1 is node 1.
+  # The pods are raft-1, raft-2 and so on. Their ids come from the cluster.
   ordinals:
     start: 1
   # In order, a pod that cannot start would keep those behind it, and so the quorum, away.
@@ -80,15 +80,26 @@ spec:
                   fieldPath: metadata.namespace
             - name: DOMAIN
               value: raft.$(NAMESPACE).svc
-            - name: RAFT_ID
+            - name: POD
               valueFrom:
                 fieldRef:
-                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            - name: RAFT_PEERS
-              value: 1=raft-1.$(DOMAIN):7238,2=raft-2.$(DOMAIN):7238,3=raft-3.$(DOMAIN):7238
+                  fieldPath: metadata.name
+            # Its name stays when a pod gets another IP address, and a certificate can be for it.
+            - name: RAFT_ADVERTISE
+              value: $(POD).$(DOMAIN):7238
+            # These found the cluster. Further replicas find it there, and are spares.
+            - name: RAFT_FIND
+              value: raft-1.$(DOMAIN):7238,raft-2.$(DOMAIN):7238,raft-3.$(DOMAIN):7238
+            - name: RAFT_VOTERS
+              value: "3"
+            # Less than the wait of preStop: a pod that has lost its volume votes again by then.
+            - name: RAFT_REPLACE_AFTER
+              value: 1m
+            - name: RAFT_SELF_REPAIR
+              value: "true"
             # For commands in the pod.
             - name: RAFT_ENDPOINTS
-              value: raft-1.$(DOMAIN):7238,raft-2.$(DOMAIN):7238,raft-3.$(DOMAIN):7238
+              value: $(RAFT_FIND)
             - name: RAFT_LISTEN
               value: 0.0.0.0:7238
             - name: RAFT_HTTP
@@ -109,8 +120,8 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           lifecycle:
-            # A pod is ready before the others have found its new address, so the next one stays
-            # until all are back.
+            # A pod is ready before the others have found its new address, and before it has a
+            # vote, so the next one stays until all are back.
             preStop:
               exec:
                 command: [raft, wait, healthy, --timeout, 2m]

@@ -3,9 +3,11 @@
  * variables that it would get. Only its names, ports and volume are others.
  */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { describe, it } from "node:test";
 import { KeyValueClient, RaftClient } from "../../mod.ts";
+import { parseDuration } from "../../src/config/units.ts";
+import { sliceOf } from "../slice.ts";
 import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { KeyWriter } from "./kit/key_writer.ts";
@@ -32,14 +34,28 @@ function portNamed(name: string): number {
   return container.ports.find((port: Json) => port.name === name).containerPort;
 }
 
+/** The variables in the manifest of version 0.2.0, which gives each pod its id. */
+const NUMBERED_ENV: readonly Json[] = [
+  ...container.env.filter(({ name }: Json) =>
+    ["NAMESPACE", "DOMAIN", "RAFT_LISTEN", "RAFT_HTTP", "RAFT_DATA"].includes(name)
+  ),
+  {
+    name: "RAFT_ID",
+    valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } },
+  },
+  { name: "RAFT_PEERS", value: ordinals.map((n) => `${n}=raft-${n}.$(DOMAIN):7238`).join(",") },
+  { name: "RAFT_ENDPOINTS", value: ordinals.map((n) => `raft-${n}.$(DOMAIN):7238`).join(",") },
+];
+
 /** The variables of a pod, as the kubelet makes them. */
-function variablesOf(ordinal: number): Record<string, string> {
+function variablesOf(ordinal: number, env: readonly Json[]): Record<string, string> {
   const fields: Record<string, string> = {
     "metadata.namespace": NAMESPACE,
+    "metadata.name": `${set.metadata.name}-${ordinal}`,
     "metadata.labels['apps.kubernetes.io/pod-index']": String(ordinal),
   };
   const variables: Record<string, string> = {};
-  for (const { name, value, valueFrom } of container.env) {
+  for (const { name, value, valueFrom } of env) {
     variables[name] = value?.replace(/\$\((\w+)\)/g, (all: string, other: string) => {
       return variables[other] ?? all;
     }) ?? fields[valueFrom.fieldRef.fieldPath];
@@ -50,6 +66,8 @@ function variablesOf(ordinal: number): Record<string, string> {
 /** The pods of the StatefulSet, on ports of loopback. */
 class Pods {
   readonly bench = new Workbench();
+  /** The variables of the pods that are started from now on. */
+  env: readonly Json[] = container.env;
   readonly #ports: readonly number[];
   readonly #running = new Map<number, OwnProcess>();
 
@@ -101,7 +119,7 @@ class Pods {
   #variables(ordinal: number): Record<string, string> {
     const domain = `${service.metadata.name}\\.${NAMESPACE}\\.svc`;
     const podName = new RegExp(`${set.metadata.name}-(\\d+)\\.${domain}:(\\d+)`, "g");
-    const variables = Object.entries(variablesOf(ordinal)).map(([name, value]) => {
+    const variables = Object.entries(variablesOf(ordinal, this.env)).map(([name, value]) => {
       const here = value
         .replace(podName, (_, pod, port) => this.address(Number(pod), Number(port)))
         .replace(/^0\.0\.0\.0:(\d+)$/, (_, port) => this.address(ordinal, Number(port)))
@@ -115,6 +133,20 @@ class Pods {
     return { ...plainVariables, RAFT_ELECTION_TIMEOUT: "", ...Object.fromEntries(variables) };
   }
 }
+
+/** A test does not wait for a minute. */
+const HASTY_ENV: readonly Json[] = [...container.env, { name: "RAFT_REPLACE_AFTER", value: "3s" }];
+
+/** The variables of the first pods and of those that follow, and who has which id in the end. */
+const ROLLS = [{
+  name: "start one pod after the other, and roll without a failed write, also over a lost volume",
+  first: HASTY_ENV,
+  roll: { env: HASTY_ENV, loses: 3, ids: [1, 2, 4] },
+}, {
+  name: "take the place of those that gave each pod its id, without a failed write",
+  first: NUMBERED_ENV,
+  roll: { env: container.env, loses: null, ids: [1, 2, 3] },
+}];
 
 describe("the manifests for Kubernetes", () => {
   it("name each other", () => {
@@ -130,29 +162,46 @@ describe("the manifests for Kubernetes", () => {
     }
     assert.equal(container.volumeMounts[0].name, set.spec.volumeClaimTemplates[0].metadata.name);
     assert.ok(budget.spec.maxUnavailable < set.spec.replicas / 2, "the budget costs the quorum");
+    assert.equal(set.spec.template.spec.initContainers, undefined);
   });
 
-  const options = { timeout: TEST_TIMEOUT_MS };
-  it("start one pod after the other, and roll without a failed write", options, async () => {
-    const pods = new Pods(await findFreePorts(ordinals.length * container.ports.length));
-    const endpoints = ordinals.map((ordinal) => pods.address(ordinal, portNamed("raft")));
-    const client = new RaftClient({ endpoints, timeoutMs: PATIENCE_MS });
-    try {
-      for (const ordinal of ordinals) await pods.start(ordinal);
-      const store = new KeyValueClient(client);
-      const writer = new KeyWriter(store, { prefix: "load/", count: 4, pauseMs: 5 });
-      for (const ordinal of ordinals.toReversed()) {
-        const before = writer.acknowledged.size;
-        await eventually({ what: "writes", look: () => writer.acknowledged.size > before || null });
-        await pods.stop(ordinal);
-        await pods.start(ordinal);
-      }
-      await writer.stop();
-      assert.deepEqual([...writer.refused, ...writer.unknown], []);
-      await writer.assertKept(store);
-    } finally {
-      client.close();
-      await pods.bench.dispose();
-    }
+  it("give a lost vote back before the next pod stops", () => {
+    const replaceAfterMs = parseDuration(variablesOf(1, container.env)["RAFT_REPLACE_AFTER"]!);
+    const hookMs = parseDuration(container.lifecycle.preStop.exec.command.at(-1));
+    assert.ok(replaceAfterMs < hookMs);
+    assert.ok(hookMs < 1000 * set.spec.template.spec.terminationGracePeriodSeconds);
   });
+
+  for (const { name, first, roll } of sliceOf(ROLLS, { oneIn: 2 })) {
+    it(name, { timeout: TEST_TIMEOUT_MS }, async () => {
+      const pods = new Pods(await findFreePorts(ordinals.length * container.ports.length));
+      const endpoints = ordinals.map((ordinal) => pods.address(ordinal, portNamed("raft")));
+      const client = new RaftClient({ endpoints, timeoutMs: PATIENCE_MS });
+      try {
+        pods.env = first;
+        for (const ordinal of ordinals) await pods.start(ordinal);
+        pods.env = roll.env;
+        const store = new KeyValueClient(client);
+        const writer = new KeyWriter(store, { prefix: "load/", count: 4, pauseMs: 20 });
+        for (const ordinal of ordinals.toReversed()) {
+          const before = writer.acknowledged.size;
+          const look = () => writer.acknowledged.size > before || null;
+          await eventually({ what: "writes", look });
+          await pods.stop(ordinal);
+          if (ordinal === roll.loses) {
+            rmSync(pods.bench.path(`volume-${ordinal}`), { recursive: true });
+          }
+          await pods.start(ordinal);
+        }
+        await writer.stop();
+        assert.deepEqual([...writer.refused, ...writer.unknown], []);
+        await writer.assertKept(store);
+        const { members } = await client.members();
+        assert.deepEqual(members.map(({ id, voter }) => voter && id), roll.ids);
+      } finally {
+        client.close();
+        await pods.bench.dispose();
+      }
+    });
+  }
 });
