@@ -1,0 +1,237 @@
+/**
+ * Runs five machines with the very same command line, and types nothing else: they found a cluster,
+ * are replaced one by one by empty ones, one has its directory overwritten with rubbish, and the
+ * leader is gone for good. A client writes all the time.
+ *
+ * Usage: bun scripts/fleet.ts [--replace-after 5s] [--logs]
+ *
+ * It needs Linux, root, unshare, nsenter and ip. Each machine is a network namespace at a bridge,
+ * and all of that is in namespaces of this run, which have no way out and end with it. A name in
+ * an /etc/hosts of their own leads to the machines that there are.
+ *
+ * The exit code is 0 where the cluster was healthy behind each step, and has every acknowledged
+ * write. With --logs, and where it fails, the logs of the machines are printed. The program is
+ * dist/raft; see tests/e2e/kit/run_raft.ts for another one.
+ */
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import process from "node:process";
+import { KeyValueClient, RaftClient } from "../mod.ts";
+import { elapse, eventually, PATIENCE_MS } from "../tests/e2e/kit/eventually.ts";
+import { KeyWriter } from "../tests/e2e/kit/key_writer.ts";
+import { OwnProcess } from "../tests/e2e/kit/own_process.ts";
+import { assertExit, raftCommand, runRaft } from "../tests/e2e/kit/run_raft.ts";
+import { readDuration, readOptions, refuse } from "./command_line.ts";
+
+const NAME = "raft.fleet.test";
+const MACHINES = 5;
+const VOTERS = 3;
+
+/** For documentation (RFC 5737): it leads nowhere, also outside. */
+const SUBNET = "192.0.2";
+
+/** Memory that is mounted for this run alone; `ip netns` keeps its names there, too. */
+const FOLDER = "/run";
+
+/** Set for the process that is in the namespaces. */
+const INSIDE = "FLEET_INSIDE";
+
+const values = readOptions(import.meta.url, {
+  "replace-after": { type: "string", default: "5s" },
+  "logs": { type: "boolean", default: false },
+});
+
+const COMMAND = [
+  ...["start", "--cluster", "fleet", "--find", NAME, "--voters", `${VOTERS}`, "--self-repair"],
+  ...["--replace-after", `${readDuration(values, "replace-after")}ms`, "--log-format", "text"],
+];
+
+function run(line: string): void {
+  const [program, ...words] = line.split(" ");
+  execFileSync(program!, words, { stdio: "inherit" });
+}
+
+function say(line: string): void {
+  console.log(`${(performance.now() / 1000).toFixed(1).padStart(6)}s  ${line}`);
+}
+
+/** A machine, with a network and a disk of its own. */
+class Machine {
+  readonly name: string;
+  readonly host: string;
+  readonly folder: string;
+  #process: OwnProcess | null = null;
+
+  constructor(number: number, host: string) {
+    const name = this.name = `m${number}`;
+    this.host = host;
+    this.folder = join(FOLDER, name);
+    mkdirSync(this.folder);
+    run(`ip netns add ${name}`);
+    run(`ip link add name ${name} type veth peer name eth0 netns ${name}`);
+    run(`ip link set dev ${name} master fleet up`);
+    for (const line of [`address add ${host}/24 dev eth0`, "link set eth0 up", "link set lo up"]) {
+      run(`nsenter --net=/run/netns/${name} ip ${line}`);
+    }
+  }
+
+  get address(): string {
+    return `${this.host}:7238`;
+  }
+
+  get isRunning(): boolean {
+    return this.#process?.isRunning ?? false;
+  }
+
+  start(): void {
+    this.#process = new OwnProcess({
+      command: ["nsenter", `--net=/run/netns/${this.name}`, ...raftCommand, ...COMMAND],
+      logPath: `${this.folder}.log`,
+      environment: { PATH: process.env["PATH"] },
+      folder: this.folder,
+    });
+  }
+
+  /** Ends its node, and overwrites each file of it. */
+  async spoil(): Promise<void> {
+    await this.#process?.kill();
+    for (const name of readdirSync(this.folder, { recursive: true })) {
+      const path = join(this.folder, String(name));
+      if (statSync(path).isFile()) writeFileSync(path, randomBytes(statSync(path).size));
+    }
+  }
+
+  /** The cable goes first: nobody hears of its end. */
+  async destroy(): Promise<void> {
+    run(`ip link delete dev ${this.name}`);
+    await this.#process?.kill();
+    run(`ip netns delete ${this.name}`);
+    rmSync(this.folder, { recursive: true });
+  }
+}
+
+/** The machines that there are, and the name that leads to them. */
+class Fleet {
+  readonly machines = new Set<Machine>();
+  #count = 0;
+
+  constructor() {
+    run(`mount -t tmpfs fleet ${FOLDER}`);
+    this.#publish();
+    run(`mount --bind ${FOLDER}/hosts /etc/hosts`);
+    run("ip link set lo up");
+    run("ip link add name fleet type bridge");
+    run(`ip address add ${SUBNET}.1/24 dev fleet`);
+    run("ip link set dev fleet up");
+  }
+
+  /** Starts an empty machine, at a new address unless given one. */
+  add(host = `${SUBNET}.${11 + this.#count}`): Machine {
+    const machine = new Machine(++this.#count, host);
+    this.machines.add(machine);
+    this.#publish();
+    machine.start();
+    return machine;
+  }
+
+  async remove(machine: Machine): Promise<void> {
+    await machine.destroy();
+    this.machines.delete(machine);
+    this.#publish();
+  }
+
+  at(address: string): Machine {
+    return [...this.machines].find((machine) => machine.address === address)!;
+  }
+
+  #publish(): void {
+    const lines = [...this.machines].map(({ host }) => `${host} ${NAME}\n`);
+    writeFileSync(`${FOLDER}/hosts`, `127.0.0.1 localhost\n${lines.join("")}`);
+  }
+}
+
+/** Waits until the members are the machines that there are, and `raft health` is content. */
+async function awaitHealth(fleet: Fleet, client: RaftClient, gone: number): Promise<void> {
+  const look = async (): Promise<string | null> => {
+    await elapse(250);
+    for (const { name, isRunning } of fleet.machines) assert.ok(isRunning, `${name} has ended`);
+    const { members, isJoint } = await client.members();
+    const isWhole = !isJoint && members.length === fleet.machines.size &&
+      members.every(({ id, reachable }) => reachable && id !== gone) &&
+      members.filter(({ voter }) => voter).length === VOTERS;
+    const names = members.map(({ id, voter }) => `${id}${voter ? "" : " (spare)"}`);
+    return isWhole ? names.join(", ") : null;
+  };
+  const members = await eventually({ what: "a member on each machine, and no other", look });
+  assertExit(await runRaft(["wait", "healthy", "--voters", `${VOTERS}`, "-e", NAME]), 0);
+  say(`  healthy: ${members}`);
+}
+
+async function play(fleet: Fleet): Promise<void> {
+  say(`on each of ${MACHINES} machines: raft ${COMMAND.join(" ")}`);
+  const first = Array.from({ length: MACHINES }, () => fleet.add());
+  using client = new RaftClient({ endpoints: [`${NAME}:7238`], timeoutMs: PATIENCE_MS });
+  await awaitHealth(fleet, client, 0);
+  const { clusterId } = await client.status();
+  const store = new KeyValueClient(client);
+  const writer = new KeyWriter(store, { prefix: "load/", count: 2, pauseMs: 100 });
+  for (const [at, old] of first.entries()) {
+    const { members } = await client.members();
+    const { id, voter } = members.find(({ address }) => address === old.address)!;
+    await fleet.remove(old);
+    // Every second one inherits the address.
+    const { name, host } = fleet.add(at % 2 === 0 ? undefined : old.host);
+    say(`${old.name} (${voter ? "voter" : "spare"} ${id}) is replaced by ${name} at ${host}`);
+    await awaitHealth(fleet, client, id);
+  }
+  const { members, leaderId } = await client.members();
+  const voter = members.find(({ id, voter }) => voter && id !== leaderId)!;
+  const spoilt = fleet.at(voter.address);
+  await spoilt.spoil();
+  spoilt.start();
+  say(`${spoilt.name} (voter ${voter.id}) has rubbish in every file`);
+  await awaitHealth(fleet, client, voter.id);
+  const leader = await client.leader();
+  say(`${fleet.at(leader.address).name} (leader ${leader.id}) is gone for good`);
+  await fleet.remove(fleet.at(leader.address));
+  await awaitHealth(fleet, client, leader.id);
+  await writer.stop();
+  for (const { address: endpoint } of fleet.machines) {
+    assert.equal((await client.status({ endpoint })).clusterId, clusterId);
+    await writer.assertKept(store, endpoint);
+  }
+  const { acknowledged, refused, unknown } = writer;
+  say(
+    `each machine has all ${acknowledged.size} acknowledged writes; ${refused.size} were ` +
+      `refused, and the outcome of ${unknown.size} is not known`,
+  );
+}
+
+function printLogs(): void {
+  const names = readdirSync(FOLDER).filter((name) => name.endsWith(".log"));
+  for (const name of names.sort((a, b) => a.localeCompare(b, "en", { numeric: true }))) {
+    console.log(`\n== ${name}\n${readFileSync(join(FOLDER, name), "utf8")}`);
+  }
+}
+
+// Only the first process of a namespace of its own mounts anything. All others end with it.
+if (process.pid !== 1 || process.env[INSIDE] === undefined) {
+  if (process.platform !== "linux" || process.getuid?.() !== 0) refuse("want root on Linux");
+  const apart = ["--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"];
+  const { status, error } = spawnSync("unshare", [...apart, ...process.argv], {
+    stdio: "inherit",
+    env: { ...process.env, [INSIDE]: "1" },
+  });
+  if (error !== undefined) refuse(`want unshare, of util-linux: ${error.message}`);
+  process.exit(status ?? 1);
+}
+// The first process has no default for them.
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
+const fleet = new Fleet();
+const failure = await play(fleet).then(() => null, (error: Error) => error);
+if (values.logs || failure !== null) printLogs();
+if (failure !== null) console.error(failure);
+process.exit(failure === null ? 0 : 1);
