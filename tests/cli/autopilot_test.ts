@@ -160,8 +160,12 @@ describe("raft start --leave-on-stop", () => {
     world.startNode(1, "--bootstrap");
     const second = world.startNode(2, `--join ${nodeAddress(1)} --leave-on-stop`);
     await world.document("wait healthy --voters 2 -t 20s");
+    // It waits for a client that hangs, and hears of its removal meanwhile.
+    const slow = world.start(`status --watch -e ${nodeAddress(2)}`);
+    await world.pass(500);
+    slow.machine.runtime!.process.pause();
     second.host.signal("SIGTERM");
-    textOf(await world.outcome(second), 0);
+    assert.match(textOf(await world.outcome(second), 0), /This node was removed/);
     await world.document("wait healthy --voters 1");
   });
 });
