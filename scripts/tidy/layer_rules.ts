@@ -29,6 +29,8 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   node: below(floor, parts, ["driver", "client", "detection"]),
   // Runs one node after the other, and does between them what a person would.
   autopilot: running,
+  // Writes snapshots to a place and brings them back; a node is handed what it needs of that.
+  backup: below(floor, parts),
   gateways: running,
   pages: below(running, ["gateways"]),
   // Hands a node the gateways that a program asks for.
@@ -43,7 +45,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   // Pages for browsers: they share words with the nodes that they show, and the core to learn from.
   browser: ["base", "consensus", "wire", "simulator"],
   // `raft simulate` ships the simulator, so the command line alone reaches into it.
-  cli: below(running, ["autopilot", "gateways", "pages", "library"], [
+  cli: below(running, ["autopilot", "backup", "gateways", "pages", "library"], [
     "simulator",
     "rehearsal",
     "adapters",

@@ -38,7 +38,7 @@ export const learn = declareCommand({
       await context.host.standardOutput.write(page);
       return { document, isPrinted: true };
     }
-    const { checkFree } = await import("./snapshot/saved_file.ts");
+    const { checkFree } = await import("../../backup/saved_file.ts");
     await checkFree(await context.runtime(), { path: file, overwrite });
     await context.host.files.replace(file, page);
     return {

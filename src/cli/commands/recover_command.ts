@@ -24,7 +24,7 @@ import {
   requireUsableDirectory,
 } from "./log/data_directory.ts";
 import { obstacleOf, rejoinObjection } from "./log/directory_advice.ts";
-import { givenRevisions } from "./snapshot/given_revisions.ts";
+import { givenRevisions } from "../../backup/given_revisions.ts";
 import type { JsonObject } from "../output/json.ts";
 import { type Progress, withProgress } from "../output/progress_bar.ts";
 import { alignColumns } from "../output/style.ts";

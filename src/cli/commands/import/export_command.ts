@@ -12,7 +12,7 @@ import {
 } from "../../../state_machine/key_value/export_key_values.ts";
 import { readBackup, verifyBackup } from "../../../storage/snapshots/snapshot_file.ts";
 import { keyDocument } from "./key_line.ts";
-import { verifySnapshot } from "../snapshot/verified_state.ts";
+import { verifySnapshot } from "../../../backup/verified_state.ts";
 import { toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";

@@ -21,9 +21,9 @@ import { readBackupEnds, verifyBackup } from "../../../storage/snapshots/snapsho
 import { SnapshotFault } from "../../../storage/snapshots/snapshot_format.ts";
 import { NewerFormatError } from "../../../storage/storage_errors.ts";
 import { type Configuration, machineVersionOf } from "../../../types.ts";
-import { givenRevisions } from "./given_revisions.ts";
-import { isDirectory, SavedFile } from "./saved_file.ts";
-import { verifySnapshot } from "./verified_state.ts";
+import { givenRevisions } from "../../../backup/given_revisions.ts";
+import { isDirectory, SavedFile } from "../../../backup/saved_file.ts";
+import { verifySnapshot } from "../../../backup/verified_state.ts";
 import { shellWord, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -32,12 +32,8 @@ import {
   machineVersionRows,
   machineVersionText,
 } from "../log/command_decoding.ts";
-import {
-  readContents,
-  readSnapshotFile,
-  type SnapshotContents,
-  snapshotFields,
-} from "./snapshot_contents.ts";
+import { readContents, type SnapshotContents } from "../../../backup/read_contents.ts";
+import { readSnapshotFile, snapshotFields } from "./snapshot_contents.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { labeledLines } from "../../output/style.ts";
 import { interruptible } from "../../terminal.ts";

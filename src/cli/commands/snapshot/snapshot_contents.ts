@@ -1,23 +1,12 @@
 /**
- * A snapshot file that somebody named, wherever it comes from, and what it holds.
+ * A snapshot file that somebody named, wherever it comes from, and what it covers.
  *
  * @module
  */
-import { BadDataError } from "../../../errors.ts";
 import type { SignalName } from "../../../runtime/process.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
-import { ByteSource } from "../../../state_machine/byte_source.ts";
 import { toByteString } from "../../../state_machine/byte_string.ts";
-import { DEDUPLICATION_LIMITS } from "../../../state_machine/exactly_once/deduplication.ts";
-import { restoreDeduplication } from "../../../state_machine/exactly_once/deduplication_snapshot.ts";
-import { restoreSessions } from "../../../state_machine/exactly_once/session_snapshot.ts";
-import { SESSION_LIMITS } from "../../../state_machine/exactly_once/session_table.ts";
-import {
-  type KeyValueSummary,
-  readKeyValueSummary,
-} from "../../../state_machine/key_value/key_value_snapshot.ts";
 import { refuseEtcdDirectory } from "../../../storage/directory/etcd_directory.ts";
-import { readSnapshotState } from "../../../storage/snapshots/snapshot_file.ts";
 import type { StoredSnapshot } from "../../../storage/snapshots/snapshot_store.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -26,14 +15,6 @@ import type { JsonObject } from "../../output/json.ts";
 import { onStopSignals, signalExitCode, standardInputOf } from "../../terminal.ts";
 import { machineVersionOf } from "../../../types.ts";
 import { configurationFields } from "../log/command_decoding.ts";
-
-/** What a snapshot holds, as far as its first frames tell. */
-export interface SnapshotContents {
-  readonly sessions: number;
-  readonly answers: number;
-  /** Null where the state is that of another state machine. */
-  readonly keyValue: KeyValueSummary | null;
-}
 
 /**
  * Reads the snapshot at `path`. One that comes through a pipe, or with `-` from standard input, is
@@ -116,27 +97,6 @@ async function requireFile(runtime: Runtime, path: string): Promise<void> {
   });
 }
 
-/** Reads the start of the state, up to what tells how much there is; null where it is bad. */
-export async function readContents(
-  runtime: Runtime,
-  path: string,
-  totalBytes: number,
-): Promise<SnapshotContents | null> {
-  const file = await runtime.files.open(path, "read");
-  const source = new ByteSource(readSnapshotState(file, totalBytes));
-  try {
-    const sessions = (await restoreSessions(source, SESSION_LIMITS)).count;
-    const answers = (await restoreDeduplication(source, DEDUPLICATION_LIMITS)).count;
-    return { sessions, answers, keyValue: await keyValueSummary(source) };
-  } catch (error) {
-    if (error instanceof BadDataError) return null;
-    throw error;
-  } finally {
-    await source.close();
-    await file.close();
-  }
-}
-
 /** What a snapshot covers, in a document. */
 export function snapshotFields(path: string, { meta, totalBytes }: StoredSnapshot): JsonObject {
   return {
@@ -154,11 +114,3 @@ export function snapshotFields(path: string, { meta, totalBytes }: StoredSnapsho
   };
 }
 
-async function keyValueSummary(source: ByteSource): Promise<KeyValueSummary | null> {
-  try {
-    return await readKeyValueSummary(source);
-  } catch (error) {
-    if (error instanceof BadDataError) return null;
-    throw error;
-  }
-}

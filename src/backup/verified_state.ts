@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { BadDataError } from "../../../errors.ts";
-import { SnapshotScanner } from "../../../storage/snapshots/snapshot_file.ts";
-import { SnapshotFault, type SnapshotMeta } from "../../../storage/snapshots/snapshot_format.ts";
+import { BadDataError } from "../errors.ts";
+import { SnapshotScanner } from "../storage/snapshots/snapshot_file.ts";
+import { SnapshotFault, type SnapshotMeta } from "../storage/snapshots/snapshot_format.ts";
 
 interface VerifiedPiece {
   readonly bytes: Uint8Array;

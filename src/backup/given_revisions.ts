@@ -4,21 +4,21 @@
  *
  * @module
  */
-import { ProtocolError } from "../../../errors.ts";
+import { ProtocolError } from "../errors.ts";
 import {
   APPEND_BYTES_MAX,
   INDEX_LEAP,
   REVISION_ABOVE_MAX,
   REVISION_LEAP,
-} from "../../../limits.ts";
-import type { Runtime } from "../../../runtime/runtime.ts";
-import { COMMAND_ID_BYTES } from "../../../state_machine/exactly_once/command_id.ts";
-import type { KeptState } from "../../../storage/directory/directory_steps.ts";
-import type { Log } from "../../../storage/log/log.ts";
-import { recordEnd, recordKind, recordPayload } from "../../../storage/log/record.ts";
-import { EntryKind, type Index } from "../../../types.ts";
-import { decodeKvCommand } from "../../../wire/messages/kv_request_decoder.ts";
-import { readContents } from "./snapshot_contents.ts";
+} from "../limits.ts";
+import type { Runtime } from "../runtime/runtime.ts";
+import { COMMAND_ID_BYTES } from "../state_machine/exactly_once/command_id.ts";
+import type { KeptState } from "../storage/directory/directory_steps.ts";
+import type { Log } from "../storage/log/log.ts";
+import { recordEnd, recordKind, recordPayload } from "../storage/log/record.ts";
+import { EntryKind, type Index } from "../types.ts";
+import { decodeKvCommand } from "../wire/messages/kv_request_decoder.ts";
+import { readContents } from "./read_contents.ts";
 
 /**
  * A revision above them: so far that the store takes the revisions in between for undone ones, and

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { RefusedError } from "../../../errors.ts";
-import { SNAPSHOT_UNSYNCED_BYTES_MAX } from "../../../limits.ts";
-import { parentDirectory } from "../../../runtime/file_path.ts";
-import { type File, FileError, type Runtime } from "../../../runtime/runtime.ts";
-import { syncFile } from "../../../storage/sync_file.ts";
+import { RefusedError } from "../errors.ts";
+import { SNAPSHOT_UNSYNCED_BYTES_MAX } from "../limits.ts";
+import { parentDirectory } from "../runtime/file_path.ts";
+import { type File, FileError, type Runtime } from "../runtime/runtime.ts";
+import { syncFile } from "../storage/sync_file.ts";
 
 /** Where the file is to be, and whether another may be there. */
 export interface SavedFileOptions {
