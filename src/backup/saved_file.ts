@@ -56,7 +56,8 @@ export class SavedFile {
 
   /** Appends bytes. */
   async write(bytes: Uint8Array): Promise<void> {
-    this.#file.write([bytes], this.#bytes);
+    if (this.#file.writeAside === undefined) this.#file.write([bytes], this.#bytes);
+    else await this.#file.writeAside(bytes, this.#bytes);
     this.#bytes += bytes.length;
     if (this.#bytes - this.#syncedBytes < SNAPSHOT_UNSYNCED_BYTES_MAX) return;
     await syncFile(this.#file);

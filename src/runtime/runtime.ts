@@ -427,6 +427,13 @@ export interface File {
    * the first part: so that one may say what the others are, and the last one that all are there.
    */
   write(parts: readonly Uint8Array[], position: number): void;
+  /**
+   * Writes without blocking, for a file whose disk must not hold up the loop; not durable. Without
+   * this method `write` does it.
+   *
+   * @ignore
+   */
+  writeAside?(bytes: Uint8Array, position: number): Promise<void>;
   /** fdatasync: everything written before the call is durable when `done(null)` is called. */
   sync(done: (error: Error | null) => void): void;
   /** Reads into `target` from `position`; resolves to the count of bytes, less only at the end. */

@@ -273,6 +273,19 @@ export class SystemFile implements File {
     }
   }
 
+  /** Writes all of `bytes` on the runtime's thread pool. */
+  async writeAside(bytes: Uint8Array, position: number): Promise<void> {
+    for (let done = 0; done < bytes.length;) {
+      done += await new Promise<number>((resolve, reject) => {
+        const left = bytes.length - done;
+        fs.write(this.#descriptor, bytes, done, left, position + done, (error, count) => {
+          if (!error && count > 0) resolve(count);
+          else reject(this.#error("write", error ?? new Error("the system took 0 bytes")));
+        });
+      });
+    }
+  }
+
   /**
    * fdatasync, on the runtime's thread pool: on the thread of the loop it would cost less, and a
    * disk that stalls would stop the timers.
