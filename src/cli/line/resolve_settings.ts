@@ -15,6 +15,7 @@ import {
   type SettingShape,
   type SettingValues,
 } from "../../config/settings.ts";
+import { CREDENTIAL_VARIABLES } from "../../config/store_settings.ts";
 import { UsageError } from "../../config/usage_error.ts";
 import type { UserFiles } from "../../runtime/process.ts";
 import { describeJsonFault } from "../errors/json_fault.ts";
@@ -179,7 +180,7 @@ export function isOfService(name: string, environment: SettingSources["environme
 export function unknownVariables(
   environment: Readonly<Record<string, string | undefined>>,
 ): string[] {
-  const known = new Set(["RAFT_CONFIG"]);
+  const known = new Set(["RAFT_CONFIG", ...CREDENTIAL_VARIABLES]);
   for (const { environment: name } of configurableFields()) {
     if (name !== null) known.add(name);
   }

@@ -1,0 +1,33 @@
+/**
+ * The settings that say how an S3-compatible store is reached, for `raft start` and `raft backup`.
+ * The credentials themselves are no setting: settings are shown, and repeated in advice.
+ *
+ * @module
+ */
+import { optional, type SettingShape, text } from "./settings.ts";
+
+/** The variables with credentials. */
+export const CREDENTIAL_VARIABLES: readonly string[] = [
+  "RAFT_S3_ACCESS_KEY_ID",
+  "RAFT_S3_SECRET_ACCESS_KEY",
+  "RAFT_S3_SESSION_TOKEN",
+];
+
+export const storeSettings = {
+  s3Endpoint: optional(text({
+    placeholder: "URL",
+    summary: "For s3://: where the store is, as https://HOST[:PORT] or https://{bucket}.HOST",
+    isConfigurable: true,
+  })),
+  s3Region: optional(text({
+    placeholder: "REGION",
+    summary: "For s3://: the region of the bucket; most stores without regions take us-east-1",
+    isConfigurable: true,
+  })),
+  s3Credentials: optional(text({
+    placeholder: "FILE",
+    summary: "For s3://: the file with aws_access_key_id=… and aws_secret_access_key=…",
+    defaultNote: "RAFT_S3_ACCESS_KEY_ID and RAFT_S3_SECRET_ACCESS_KEY",
+    isConfigurable: true,
+  })),
+} satisfies SettingShape;
