@@ -36,6 +36,8 @@ function sourceOf({ field, source }: ResolvedField, path: string | undefined): s
 
 function valueOf({ raw, source, field }: ResolvedField): string | null {
   if (source === "unset") return field.isSwitch ? "false" : null;
+  // Credentials in a URL are refused, and are secret all the same.
+  if (field.placeholder?.endsWith("URL")) return String(raw).replace(/:\/\/.*@/s, "://***@");
   return typeof raw === "object" ? JSON.stringify(raw) : String(raw);
 }
 
