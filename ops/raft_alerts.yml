@@ -78,6 +78,15 @@ groups:
             Bring back the server that is away. "raft status" says which, and when the witness will
             be full: from then on there is one copy.
 
+      - alert: RaftBackupsFail
+        expr: increase(raft_backup_failures_total[1h]) > 3
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot write backups, or read their place"
+          description: >-
+            "raft events" says why, and "raft backup ls" what the place has. Once one is late, the
+            alarm backup_late is raised as well.
+
       - alert: RaftSlowDisk
         expr: >-
           histogram_quantile(0.99, rate(raft_log_sync_duration_seconds_bucket[5m])) > 0.1

@@ -75,6 +75,38 @@ export const BACKUP_READS_MAX = 8;
 /** How many of them a client asks for ahead. */
 export const BACKUP_READS_AHEAD = 4;
 
+/** How often nodes take a backup unless told, in milliseconds; and how often at most. */
+export const BACKUP_EVERY_MS_DEFAULT = 3_600_000;
+/** See {@linkcode BACKUP_EVERY_MS_DEFAULT}. */
+export const BACKUP_EVERY_MS_MIN = 1_000;
+/** How often the keeper of backups looks at its clock and its duty, in milliseconds. */
+export const BACKUP_TICK_MS = 1_000;
+/** How often it looks at the place while another one is to write there, in milliseconds. */
+export const BACKUP_LOOK_MS = 10_000;
+/** The longest pause after a backup has failed, in milliseconds. */
+export const BACKUP_RETRY_MS_MAX = 600_000;
+/** After so many milliseconds nobody writes an unfinished backup any more. */
+export const BACKUP_LEFTOVER_MS = 86_400_000;
+/** How many bytes of a backup are read back at a time. */
+export const BACKUP_READ_BYTES = 4_194_304;
+/** How long one call to a folder of backups may take, in milliseconds. */
+export const BACKUP_FOLDER_TIMEOUT_MS = 60_000;
+
+/** How long a call to S3 may take, in milliseconds, besides the time for its bytes. */
+export const S3_TIMEOUT_MS = 30_000;
+/** The slowest line that is waited for. */
+export const S3_BYTES_PER_MS_MIN = 64;
+/** How often a call is made that may succeed the next time. */
+export const S3_ATTEMPTS_MAX = 3;
+/** The size of the parts of an upload, unless there would be too many. */
+export const S3_PART_BYTES = 8_388_608;
+/** The most parts that S3 takes. */
+export const S3_PARTS_MAX = 10_000;
+/** The most bytes of an answer that is no file. */
+export const S3_ANSWER_BYTES_MAX = 8_388_608;
+/** The most pages of a listing, of 1,000 files each at most stores. */
+export const S3_PAGES_MAX = 2_000;
+
 /** The most puts of an import that are unanswered, and the most bytes of their keys and values. */
 export const IMPORT_PUTS_UNDER_WAY_MAX = 256;
 /** Those bytes; a single larger one is sent alone. */

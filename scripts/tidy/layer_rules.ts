@@ -61,6 +61,7 @@ const packageHomes: readonly { name: string; home: string }[] = [
   { name: "cli-progress", home: "src/cli/output/progress_bar.ts" },
   { name: "capnp-ts", home: "src/wire/messages/kv_request_decoder.ts" },
   { name: "@peculiar/x509", home: "src/cli/commands/tls/x509_library.ts" },
+  { name: "aws4fetch", home: "src/backup/s3_client.ts" },
   { name: "preact", home: "src/browser/" },
   { name: "prom-client", home: "src/observability/prometheus_metrics.ts" },
 ];

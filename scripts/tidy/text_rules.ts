@@ -52,7 +52,7 @@ export function checkMachinePaths(path: string, text: string): Problem[] {
 
 /** Parts that are the command line, show its commands to people, or run other programs. */
 const speaksInCommands =
-  /^src\/(?:advice|browser|config|cli\/|simulator|testing|runtime|observability)|^(?!src\/)/;
+  /^src\/(?:advice|backup|browser|config|cli\/|simulator|testing|runtime|observability)|^(?!src\/)/;
 
 /** A flag, or a command of `raft`. */
 const commandWords = /(?:^|[\s"'`(])--[a-z]|\braft (?:start|member|log|recover|status|wait)\b/;

@@ -122,6 +122,10 @@ export const catalogue: Catalogue = [
   ...entries("BACKUP AND REPAIR", () => import("./commands/snapshot/snapshot_trigger_command.ts"), [
     "snapshot trigger",
   ]),
+  ...entries("BACKUP AND REPAIR", () => import("./commands/backup/backup_command.ts"), [
+    "backup run",
+    "backup ls",
+  ]),
   ...entries("BACKUP AND REPAIR", () => import("./commands/recover_command.ts"), [
     "recover plan",
     "recover apply",

@@ -17,6 +17,7 @@ import {
   parsePeers,
   type Peer,
 } from "./address.ts";
+import { type KeepRule, parseKeepRule } from "./keep_rule.ts";
 import { nearestMatch } from "./nearest_match.ts";
 import {
   DURATION_FORMS,
@@ -300,6 +301,12 @@ export function hostList(metadata: SettingMetadata): Setting<string[]> {
 export function peerList(metadata: SettingMetadata): Setting<Peer[]> {
   const described = { isList: true, ...metadata };
   return setting(parsed(parsePeers, "1=10.0.0.1:7238,2=10.0.0.2:7238"), described);
+}
+
+/** Which backups are kept: spans with commas between. */
+export function keepRule(metadata: SettingMetadata): Setting<KeepRule> {
+  const described = { placeholder: "SPAN,…", isList: true, ...metadata };
+  return setting(parsed(parseKeepRule, "24h,7d,4w"), described);
 }
 
 /** How fresh a read must be. */

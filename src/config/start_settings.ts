@@ -5,6 +5,8 @@
  * @module
  */
 import {
+  BACKUP_EVERY_MS_DEFAULT,
+  BACKUP_EVERY_MS_MIN,
   CONNECTIONS_MAX,
   ELECTION_TIMEOUT_MS_DEFAULT,
   ELECTION_TIMEOUT_MS_MAX,
@@ -32,6 +34,7 @@ import {
   choice,
   duration,
   integer,
+  keepRule,
   optional,
   peerList,
   type Setting,
@@ -41,6 +44,7 @@ import {
   text,
   toggle,
 } from "./settings.ts";
+import { storeSettings } from "./store_settings.ts";
 import { formatDuration, formatSize } from "./units.ts";
 
 /** The name of a cluster that nobody named. */
@@ -243,6 +247,35 @@ export const startSettings = settings({
     defaultNote: "the stored name, or raft",
     isConfigurable: true,
   })),
+  backup: optional(text({
+    placeholder: "DIR|URL",
+    summary: "Have the leader write verified backups to a folder that all nodes share, or to " +
+      "s3://BUCKET/PREFIX",
+    defaultNote: "nowhere",
+    isConfigurable: true,
+  })),
+  backupEveryMs: duration({
+    flag: "backup-every",
+    summary: "With --backup: how often",
+    min: BACKUP_EVERY_MS_MIN,
+    defaultText: formatDuration(BACKUP_EVERY_MS_DEFAULT),
+    isConfigurable: true,
+  }),
+  backupKeep: optional(keepRule({
+    summary: "With --backup: which to keep; 24h,7d,4w is all of a day, then daily and weekly ones",
+    defaultNote: "all",
+    isConfigurable: true,
+  })),
+  ...storeSettings,
+  restore: optional(choice(["latest"], {
+    summary: "With --backup, first start: a new cluster begins with the latest backup of its name",
+    isConfigurable: true,
+  })),
+  new: toggle({
+    summary: "With --backup, first start: begin empty beside backups of the name; with --restore " +
+      "only if there are none",
+    isConfigurable: true,
+  }),
   stateMachine: text({
     placeholder: "FILE",
     summary: "Run the state machine that this .ts or .js file exports, the same on every node; " +

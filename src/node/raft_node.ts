@@ -79,6 +79,7 @@ import { clientService, type Port, type Service } from "./port/port.ts";
 import {
   checkNodeOptions,
   heartbeatsPerAnswerOf,
+  type NodeBackups,
   type NodeOptions,
   programWordOf,
 } from "./raft_options.ts";
@@ -155,6 +156,8 @@ export class RaftNode implements ServedNode {
   #toldVersion = MACHINE_VERSION_MIN;
   /** Answers clients of etcd; null where nobody is to. */
   #etcd: Gateway | null = null;
+  /** Null where nobody takes any here. */
+  #backups: NodeBackups | null = null;
   /** Lets another node have the state machine. */
   #endService: () => void = () => {};
 
@@ -190,7 +193,10 @@ export class RaftNode implements ServedNode {
       peers: () => this.#peers.readings,
     });
     this.#replacement = new Replacement(node);
-    this.#birth = new Birth(node, this.#members, () => this.#run());
+    this.#birth = new Birth(node, this.#members, () => {
+      this.#run();
+      this.#beginBackups();
+    });
     this.#named = new NamedNodes(node, { members: this.#members, isBlank: () => this.#isBlank });
     this.#peers = new PeerService(node, this.#members, this.#birth);
     this.#peers.answered = (peer, reply) => this.#named.memberAnswered(peer, reply);
@@ -426,6 +432,7 @@ export class RaftNode implements ServedNode {
         ...this.#named.notes,
         ...this.#storeRoom?.notes ?? [],
         ...this.#replacement.notes,
+        ...this.#backups?.notes ?? [],
       ],
       warnings: this.#peers.code.notes,
       watch: this.#witnessWatch,
@@ -460,6 +467,7 @@ export class RaftNode implements ServedNode {
       peers: this.#peers.readings,
       etcdCalls: this.#etcd?.calls ?? [],
       certificate: this.#node.port.certificate?.readings ?? null,
+      ...(this.#backups && { backups: this.#backups.readings }),
     };
   }
 
@@ -687,6 +695,18 @@ export class RaftNode implements ServedNode {
     this.#peers.begin(this.#node.running);
     this.#waiters.check();
     this.news?.changed("members");
+  }
+
+  #beginBackups(): void {
+    const { identity, logger, options } = this.#node;
+    if (options.backups === undefined || identity.isWitness === true) return;
+    this.#backups = options.backups({
+      cluster: { clusterName: identity.clusterName, clusterId: identity.clusterId },
+      logger,
+      stopping: this.#stopping.signal,
+      leads: () => this.leader?.id === this.nodeId,
+      openSnapshot: () => this.openSnapshot(),
+    });
   }
 
   /** The configuration has changed. */

@@ -36,6 +36,7 @@ import {
   SEGMENT_BYTES_STEP,
 } from "../limits.ts";
 import type { LogFields, Logger } from "../observability/logger.ts";
+import type { BackupReadings } from "../observability/node_readings.ts";
 import type { ProcessUsage } from "../runtime/process.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { KeyValueStore } from "../state_machine/key_value/key_value_store.ts";
@@ -45,6 +46,7 @@ import type { DataDirectory } from "../storage/directory/data_directory.ts";
 import type { HardStateStore } from "../storage/directory/hard_state_store.ts";
 import type { Log } from "../storage/log/log.ts";
 import type { ObjectStore } from "../storage/snapshots/object_store.ts";
+import type { SnapshotReader } from "../storage/snapshots/snapshot_store.ts";
 import { checkTlsSource, type TlsSource } from "../transport/credentials.ts";
 import type { GreetedConnection } from "../transport/transport.ts";
 import {
@@ -105,6 +107,32 @@ export interface EtcdOptions {
    * @ignore
    */
   readonly usage?: () => ProcessUsage;
+}
+
+/**
+ * A server that takes part in a cluster, as whoever takes its backups sees it.
+ *
+ * @ignore
+ */
+export interface BackedUpNode {
+  readonly cluster: { readonly clusterName: string; readonly clusterId: string };
+  /** Its lines with the field `event` are events of the node. */
+  readonly logger: Logger;
+  /** Aborted when the node stops. */
+  readonly stopping: AbortSignal;
+  readonly leads: () => boolean;
+  /** Opens a snapshot with all that was acknowledged before. */
+  readonly openSnapshot: () => Promise<SnapshotReader>;
+}
+
+/**
+ * What a node says of its backups, in its status and its metrics.
+ *
+ * @ignore
+ */
+export interface NodeBackups {
+  readonly notes: readonly string[];
+  readonly readings: BackupReadings;
 }
 
 /** How a node is started: the options of `Raft.start`. */
@@ -270,6 +298,12 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds {
     readonly message: string;
     readonly fields: LogFields;
   }[];
+  /**
+   * Begins to look after backups; called once the node takes part, and never at a witness.
+   *
+   * @ignore
+   */
+  readonly backups?: (node: BackedUpNode) => NodeBackups;
   /**
    * Takes the connections of clients, in place of the node.
    *
@@ -446,6 +480,7 @@ const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> =
   commandLine: true,
   found: true,
   earlierEvents: true,
+  backups: true,
   serveClient: true,
   tracer: true,
   stopping: true,

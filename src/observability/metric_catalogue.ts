@@ -144,6 +144,11 @@ export const alarms: readonly Alarm[] = [
     help: "the certificate or its authority ends soon, or the new one is bad",
     isRaised: ({ certificate }) => certificate?.isDue ?? false,
   },
+  {
+    name: "backup_late",
+    help: "a backup is due, and its place has got no verified one",
+    isRaised: ({ backups }) => backups?.isLate ?? false,
+  },
 ];
 
 function samples(value: Value): Sample[] {
@@ -278,6 +283,16 @@ export const metricCatalogue: readonly Metric[] = [
         { labels: { of: "authority" }, value: certificate.authorityExpiresAtMs / 1000 },
       ],
   },
+  gauge("raft_backup_age_seconds", {
+    help: "With --backup: the age of the last verified backup of this cluster",
+    worry: "far more than --backup-every",
+    value: ({ backups }) => typeof backups?.ageMs === "number" ? backups.ageMs / 1000 : null,
+  }),
+  counter("raft_backup_failures_total", {
+    help: "How often this node could not write a backup, or read their place",
+    worry: "it grows",
+    value: ({ backups }) => backups?.failedCount ?? null,
+  }),
 
   // Who leads.
   gauge("raft_is_leader", {

@@ -116,6 +116,15 @@ export interface CertificateReadings {
   readonly isDue: boolean;
 }
 
+/** The backups of a cluster, as one of its nodes sees them at their place. */
+export interface BackupReadings {
+  /** Milliseconds since the last verified one was begun; null where none is known. */
+  readonly ageMs: number | null;
+  readonly isLate: boolean;
+  /** How often this node could not write one, or read the place. */
+  readonly failedCount: number;
+}
+
 /** What can be read off a node. */
 export interface NodeReadings {
   readonly status: Omit<StatusAnswer, "type" | "requestId">;
@@ -142,6 +151,8 @@ export interface NodeReadings {
   readonly etcdCalls: readonly CallReadings[];
   /** Null for a node without TLS. */
   readonly certificate: CertificateReadings | null;
+  /** Left out where the node is told of no place for them. */
+  readonly backups?: BackupReadings;
 }
 
 /** The upper bounds of the buckets, in seconds: from a fast disk to one that stands still. */

@@ -85,6 +85,7 @@ export function nodeReadings(
       },
     ],
     certificate: { expiresAtMs: 2e12, authorityExpiresAtMs: 3e12, isDue: false },
+    backups: { ageMs: 1_500, isLate: false, failedCount: 0 },
     ...fields,
   };
 }

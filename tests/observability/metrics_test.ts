@@ -151,6 +151,7 @@ describe("loadPrometheusMetrics", () => {
           certificate: { expiresAtMs: 1e12, authorityExpiresAtMs: 3e12, isDue: true },
         }),
       ],
+      ["backup_late", nodeReadings({ backups: { ageMs: null, isLate: true, failedCount: 1 } })],
     ];
     assert.deepEqual(raised.map(([name]) => name), alarmNames);
     for (const [about, readings] of raised) {

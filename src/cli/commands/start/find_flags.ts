@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Finding } from "../../../autopilot/autopilot_options.ts";
+import type { Finding, Origin } from "../../../autopilot/autopilot_options.ts";
 import {
   discoverBy,
   type DiscoveryOptions,
@@ -70,7 +70,12 @@ export function checkFindFlags(values: Values): void {
 }
 
 /** How the node finds its cluster; the flags were checked. */
-export function findingOf(values: Values, options: Omit<DiscoveryOptions, "advertise">): Finding {
+export function findingOf(
+  values: Values,
+  { origin, ...options }: Omit<DiscoveryOptions, "advertise"> & {
+    readonly origin?: Origin | undefined;
+  },
+): Finding {
   const { find, advertise, expect, voters, replaceAfterMs, learner, witness } = values;
   return {
     discovery: discoverBy(find!, { ...options, advertise }),
@@ -78,6 +83,7 @@ export function findingOf(values: Values, options: Omit<DiscoveryOptions, "adver
     voters: voters ?? expect ?? 1,
     replaceAfterMs: voters === undefined ? null : replaceAfterMs,
     joinsAs: witness ? "addWitness" : learner ? "addLearner" : "addSpare",
+    origin,
   };
 }
 

@@ -19,6 +19,7 @@ import { type KnownAs, readKnownAs } from "../../../storage/directory/identity_f
 import type { Address, NodeId } from "../../../types.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ResolvedField } from "../../line/resolve_settings.ts";
+import { checkBackupFlags } from "./backup_flags.ts";
 import { checkFindFlags } from "./find_flags.ts";
 import { BUILT_IN } from "./user_machine.ts";
 
@@ -243,6 +244,7 @@ function checkTiming({ heartbeatMs, electionTimeoutMs }: StartValues): void {
  */
 export function isNamed(values: StartValues): boolean {
   checkFindFlags(values);
+  checkBackupFlags(values);
   if (values.find !== undefined) return false;
   if (values.id !== undefined) return true;
   throw new UsageError("Cannot start a node without --id or --find", {
@@ -284,7 +286,9 @@ export function planNode(values: StartValues, known: KnownAs | null = null): Nod
   checkWitness(values, known);
   // A node that has a cluster keeps it: --peers and --bootstrap found one, and change none.
   const formation: Formation = known === null ? formationOf(values) : { kind: "existing" };
-  const own = known === null ? ownEntry(values) : undefined;
+  // One that has restored its cluster is where the list has it, until that cluster knows better.
+  const isUnplaced = known === null || (known.address === null && values.restore !== undefined);
+  const own = isUnplaced ? ownEntry(values) : undefined;
   const listen = values.listen ?? listedAnew(values, known) ?? known?.address ?? own?.address ??
     LISTEN_DEFAULT;
   checkPorts(listen, values);
@@ -305,7 +309,7 @@ export function planNode(values: StartValues, known: KnownAs | null = null): Nod
 
 /** The flags that say who a node is, where, and in which cluster. */
 const FLAGS_OF_PLACE: ReadonlySet<string> = new Set(
-  ["id", "data", "listen", "advertise", "cluster", "bootstrap", "peers", "join"],
+  ["id", "data", "listen", "advertise", "cluster", "bootstrap", "peers", "join", "restore", "new"],
 );
 
 /** What a node needs of its command line to advise another one. */

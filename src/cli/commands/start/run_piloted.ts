@@ -4,6 +4,7 @@
  * @module
  */
 import { parseAddress } from "../../../config/address.ts";
+import { AbortedError } from "../../../errors.ts";
 import { programWordOf } from "../../../node/raft_options.ts";
 import { readKnownAs } from "../../../storage/directory/identity_file.ts";
 import { ANY_ID, type NodeId } from "../../../types.ts";
@@ -53,9 +54,10 @@ export async function runPiloted(context: CommandContext, run: NodeRun): Promise
     ...{ tls: tlsFilesOf(context.globals), tlsOptional: values.tlsOptional },
     segmentBytes: values.segmentBytes,
     program: programWordOf({ ...nodeSettingsOf(values), ...machine }),
-    finding: values.find === undefined
-      ? null
-      : findingOf(values, { listen, routes: runtime.network.routes!, readText }),
+    finding: values.find === undefined ? null : findingOf(values, {
+      ...{ listen, routes: runtime.network.routes!, readText },
+      origin: run.backups?.origin(plan.clusterName, signal),
+    }),
     waits: (reason, who) => {
       http.waits(reason && `the node waits: ${reason}`, who);
       void host.notifyServiceManager(`STATUS=${reason ?? "the node is starting"}`);
@@ -67,6 +69,8 @@ export async function runPiloted(context: CommandContext, run: NodeRun): Promise
       });
     },
   }).catch((error) => {
+    // A restoring that was stopped begins anew at the next start.
+    if (signal.aborted && error instanceof AbortedError) return;
     throw values.find === undefined ? error : withFindAdvice(error, dataPath);
   }).finally(releaseSignals);
   return nodeId;

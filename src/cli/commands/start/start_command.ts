@@ -15,6 +15,7 @@ import {
 } from "../../../observability/logtape_logger.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import { checkUsable } from "../../../storage/directory/foreign_files.ts";
+import { readKnownAs } from "../../../storage/directory/identity_file.ts";
 import { directoryHolder } from "../../../storage/inspection/directory_contents.ts";
 import { Credentials } from "../../../transport/credentials.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
@@ -26,7 +27,7 @@ import {
 import { dataPathOf, isNamed, type StartValues } from "./node_plan.ts";
 import { styleFor } from "../../output/style.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
-import { isTextLog, runNode } from "./run_node.ts";
+import { isTextLog, type NodeRun, runNode } from "./run_node.ts";
 import { runPiloted } from "./run_piloted.ts";
 
 /**
@@ -105,6 +106,16 @@ async function worldOf(
   return heedParent(host.standardInput, await runtime());
 }
 
+/** What looks after backups; nothing at a witness, which needs no credentials either. */
+async function backupsOf(context: CommandContext, run: NodeRun): Promise<NodeRun["backups"]> {
+  const { values, runtime } = run;
+  if (values.backup === undefined || values.witness) return undefined;
+  const known = await readKnownAs(runtime, dataPathOf(values)).catch(() => null);
+  if (known?.isWitness) return undefined;
+  const { StartBackups } = await import("./start_backups.ts");
+  return await StartBackups.open(context, run);
+}
+
 /** `raft start` */
 export const start = declareCommand({
   name: "start",
@@ -119,7 +130,12 @@ export const start = declareCommand({
     "ends then (exit 8).\n\nWith --find the command is the same on every machine. --expect N empty " +
     "nodes found the cluster, once every address that is named answers; the others join it, and " +
     "get their ids from it. With --voters a spare takes the place of a voter that is dead, and " +
-    "one that comes back puts its old files aside and is a spare.\n\nWith --witness a node joins as a third vote beside two servers, or a " +
+    "one that comes back puts its old files aside and is a spare.\n\nWith --backup the leader " +
+    "writes backups as raft backup run does, and every server raises an alarm when one is late. " +
+    "A new cluster whose name has backups there wants --restore latest or --new. With --restore " +
+    "latest an empty node joins its cluster if that answers; else the founder restores it (of " +
+    "--peers the lowest id), and the others join. Both flags may stay in a unit file.\n\n" +
+    "With --witness a node joins as a third vote beside two servers, or a " +
     "fifth beside four, so that any one may fail. It has no state machine, serves no client, and " +
     "stores entries only while a server is away: a small machine will do. Later starts need no " +
     "--witness, but --witness-store if they want it.\n\nOne port serves the other nodes and " +
@@ -135,6 +151,8 @@ export const start = declareCommand({
       "the witness of two servers",
     "raft start --find raft.example --voters 3 --self-repair":
       "the same on each machine that the name leads to",
+    "raft start --find raft.example --voters 3 --backup /mnt/backups --restore latest --new":
+      "with backups, and back from the latest if all disks are lost",
     "raft start --id 1": "again, after a stop or a crash",
     "raft start --id 1 --bootstrap --state-machine counter.ts":
       "a state machine of your own, for raft propose and raft query",
@@ -161,7 +179,8 @@ export const start = declareCommand({
     // Before the node is there: who has renewed the certificate that it waits for sends one.
     const release = context.host.onSignal("SIGHUP", () => void reloadLogLevel(context, logger));
     try {
-      const run = { values, logger, http, ...await worldOf(context, values) };
+      const around = { values, logger, http, ...await worldOf(context, values) };
+      const run = { ...around, backups: await backupsOf(context, around) };
       const isPiloted = values.selfRepair || values.find !== undefined;
       const nodeId = await (isPiloted ? runPiloted : runNode)(context, run);
       return { document: { nodeId, stopped: true }, isPrinted: true };

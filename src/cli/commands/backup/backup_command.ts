@@ -1,0 +1,245 @@
+/**
+ * Backups at a place, `raft backup …`: taken once or on a schedule, and listed.
+ *
+ * @module
+ */
+import { BackupKeeper, reasonOf } from "../../../backup/backup_keeper.ts";
+import { type Backup, backupsOf, latestOf, prefixOf } from "../../../backup/backup_names.ts";
+import type { BackupPlace } from "../../../backup/backup_place.ts";
+import {
+  type BackupSource,
+  listBackups,
+  pruneBackups,
+  takeBackup,
+  type TakenBackup,
+} from "../../../backup/take_backup.ts";
+import type { KeepRule } from "../../../config/keep_rule.ts";
+import { duration, keepRule, optional, settings, text } from "../../../config/settings.ts";
+import { storeSettings } from "../../../config/store_settings.ts";
+import { formatDuration, formatSize } from "../../../config/units.ts";
+import { BACKUP_EVERY_MS_MIN } from "../../../limits.ts";
+import type { LogFields } from "../../../observability/logger.ts";
+import { NetworkError } from "../../../runtime/runtime.ts";
+import { type Cluster, connectCluster } from "../../cluster/cluster.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import type { JsonObject } from "../../output/json.ts";
+import { interruptible, onStopSignals } from "../../terminal.ts";
+import { openPlace } from "./named_place.ts";
+
+const placeArgument = settings({
+  place: text({ placeholder: "DIR|URL", summary: "A folder that exists, or s3://BUCKET/PREFIX" }),
+});
+
+/** Where backups go, and which stay. */
+interface Target {
+  readonly place: BackupPlace;
+  readonly keep: KeepRule | null;
+}
+
+/** A store that does not answer is, to a script, as a cluster that does not. */
+function explainSilence(error: unknown): never {
+  if (!(error instanceof NetworkError)) throw error;
+  throw new CommandFailure(error.message, {
+    exit: ExitCode.unreachable,
+    fix: ["check --s3-endpoint, and try again"],
+    isRetryable: true,
+    cause: error,
+  });
+}
+
+function backupFields(backup: Backup): JsonObject {
+  const { file, clusterName: cluster, clusterId, number, timeMs, index, bytes } = backup;
+  const time = new Date(timeMs).toISOString();
+  return { file, cluster, clusterId, number, time, index, bytes, verified: backup.isVerified };
+}
+
+function takenResult({ name }: BackupPlace, backup: TakenBackup): CommandResult {
+  const { bytes, index, file, checksum } = backup;
+  return {
+    document: { place: name, ...backupFields(backup), checksum },
+    text: `saved and verified ${formatSize(bytes)} up to index ${index}: ${name}/${file}`,
+  };
+}
+
+/** The cluster as it answers now. */
+async function sourceOf({ globals }: CommandContext, cluster: Cluster): Promise<BackupSource> {
+  const { timeoutMs, consistency: { level: consistency } } = globals;
+  const { clusterId, clusterName } = await cluster.status({ timeoutMs });
+  return {
+    ...{ clusterId, clusterName },
+    openSnapshot: async (signal) => {
+      const download = await cluster.openSnapshot({ consistency, timeoutMs, signal });
+      const { address: origin, index, totalBytes } = download.source;
+      if (download.source.clusterId !== clusterId) {
+        download.close();
+        throw new CommandFailure(`${origin} is of another cluster than the node that was asked`, {
+          exit: ExitCode.denied,
+          fix: ["name the nodes of one cluster, once it has formed: see raft status"],
+        });
+      }
+      const chunks = (): AsyncIterable<Uint8Array> => download.chunks();
+      return { origin, index, totalBytes, chunks, close: () => download.close() };
+    },
+  };
+}
+
+async function runOnce(context: CommandContext, { place, keep }: Target): Promise<CommandResult> {
+  const runtime = await context.runtime();
+  const stopping = new AbortController();
+  const { signal } = stopping;
+  const visit = place.visit(signal);
+  const source = await sourceOf(context, await context.cluster());
+  const removed: string[] = [];
+  const prune = (): Promise<void> =>
+    pruneBackups(visit, {
+      ...{ ...source, keep, nowMs: runtime.clock.wallMs() },
+      removed: (file) => removed.push(file),
+    });
+  const work = async (): Promise<CommandResult> => {
+    const earlier = await listBackups(visit, source.clusterName);
+    context.waitsFor("the backup", "it is written, then read back");
+    const backup = await takeBackup(visit, { runtime, source, earlier, signal }).catch(
+      // A place that is full may get room by it.
+      (error) => prune().catch(() => {}).then(() => Promise.reject(error)),
+    );
+    await prune().catch((error) =>
+      context.warn(`warning: cannot remove old backups: ${reasonOf(error)}`)
+    );
+    const { document, text } = takenResult(place, backup);
+    const lines = [text, ...removed.map((file) => `removed ${file}`)];
+    return { document: { ...document, removed }, text: lines.join("\n") };
+  };
+  return await interruptible(context, work, () => stopping.abort()).catch(explainSilence);
+}
+
+async function runOnSchedule(
+  context: CommandContext,
+  { place, keep, everyMs }: Target & { readonly everyMs: number },
+): Promise<void> {
+  const runtime = await context.runtime();
+  const stopping = new AbortController();
+  // What is named wrong is said at once; what is away may come back.
+  await place.visit(stopping.signal).list(prefixOf("")).catch((error) => {
+    if (!(error instanceof NetworkError)) throw error;
+  });
+  let cluster = await connectCluster({ runtime, ...context.reach });
+  const teller = (tell: (line: string) => void) => (message: string, fields: LogFields = {}) => {
+    const time = new Date(runtime.clock.wallMs()).toISOString();
+    if (fields["event"] !== "backup") tell(`${time} ${message}: ${fields["reason"]}`);
+  };
+  const warn = teller(context.warn);
+  const keeper = new BackupKeeper({
+    ...{ runtime, place, everyMs, keep },
+    logger: { debug: () => {}, info: teller(context.talk), warn, error: warn },
+    writes: () => true,
+    source: () =>
+      sourceOf(context, cluster).catch(async (error) => {
+        // A client keeps to the cluster that it has met, and a restored one has another id.
+        cluster.close();
+        cluster = await connectCluster({ runtime, ...context.reach });
+        throw error;
+      }),
+    taken: (backup) => void context.print(takenResult(place, backup)).catch(() => {}),
+  });
+  const release = onStopSignals(context, () => {
+    stopping.abort();
+    cluster.close();
+  });
+  context.talk(`a backup every ${formatDuration(everyMs)} to ${place.name}; Ctrl-C ends it`);
+  await keeper.run(stopping.signal).finally(release);
+  cluster.close();
+}
+
+/** `raft backup run DIR|URL` */
+export const backupRun = declareCommand({
+  name: "backup run",
+  confirms: true,
+  summary: "Write verified backups to a folder or S3, once or on a schedule",
+  description: "Each is a file as raft snapshot save writes it. It is read back, and gets a file " +
+    ".verified beside it if every byte is good.\n\nWith --every one is taken whenever the place " +
+    "has none of the current period, so a restart neither skips nor doubles one; what fails is " +
+    "said and tried again. The nodes do the same by themselves with raft start --backup.\n\n" +
+    "--keep 24h,7d,4w keeps all of the last 24 hours, one a day for 7 days and one a week for 4 " +
+    "weeks; times without backups do not count. Only files of this cluster id are removed, and " +
+    "never the last verified backup.\n\n--timeout is the time to find a node.",
+  examples: {
+    "raft backup run /mnt/backups": "one, now",
+    "raft backup run /mnt/backups --every 1h --keep 24h,7d,4w": "until it is stopped",
+    "raft backup run s3://backups/raft --s3-endpoint https://s3.example --s3-region us-east-1":
+      "with RAFT_S3_ACCESS_KEY_ID and RAFT_S3_SECRET_ACCESS_KEY",
+  },
+  isForShell: false,
+  arguments: placeArgument,
+  options: settings({
+    everyMs: optional(duration({
+      flag: "every",
+      summary: "Go on, and take one in each such period",
+      min: BACKUP_EVERY_MS_MIN,
+      defaultNote: "once",
+    })),
+    keep: optional(keepRule({ summary: "Remove the others", defaultNote: "all are kept" })),
+    ...storeSettings,
+  }),
+  async run(context, { arguments: { place: named }, options: values }) {
+    const { everyMs, keep = null } = values;
+    const place = await openPlace(context, { named, values });
+    if (everyMs === undefined) return await runOnce(context, { place, keep });
+    await runOnSchedule(context, { place, keep, everyMs });
+    return { document: { stopped: true }, isPrinted: true };
+  },
+});
+
+/** `raft backup ls DIR|URL` */
+export const backupLs = declareCommand({
+  name: "backup ls",
+  summary: "List the backups in a folder or in S3",
+  description: "The oldest first; no cluster is asked. Of each name of a cluster one is the " +
+    "latest: that which raft start --restore latest takes. One that is unverified is being " +
+    "written, or was left by a writer that died.",
+  examples: {
+    "raft backup ls /mnt/backups": "of all clusters",
+    "raft backup ls /mnt/backups --cluster shop -o json": "of one, for scripts",
+  },
+  arguments: placeArgument,
+  options: settings(storeSettings),
+  async run(context, { arguments: { place: named }, options: values }) {
+    const place = await openPlace(context, { named, values });
+    const { cluster } = context.globals;
+    const prefix = cluster === undefined ? "" : prefixOf(cluster);
+    const all = backupsOf(await place.visit(context.signal).list(prefix).catch(explainSilence));
+    const ofEach = [...new Set(all.map(({ clusterName }) => clusterName))]
+      .sort((a, b) => a < b ? -1 : 1)
+      .map((name) => all.filter(({ clusterName }) => clusterName === name));
+    const latest = new Set(ofEach.map(latestOf));
+    const backups = ofEach.flat();
+    const nowMs = (await context.runtime()).clock.wallMs();
+    const columns = ["cluster", "time", "age", "index", "size", "state", "file"];
+    const rows = backups.map((one) => [
+      one.clusterName,
+      new Date(one.timeMs).toISOString().replace(/\.\d+/, ""),
+      one.timeMs > nowMs ? "-" : formatDuration(nowMs - one.timeMs),
+      String(one.index),
+      formatSize(one.bytes),
+      latest.has(one) ? "verified, latest" : one.isVerified ? "verified" : "unverified",
+      one.file,
+    ]);
+    const lines = [columns.map((column) => column.toUpperCase()), ...rows];
+    const widths = columns.map((_, at) =>
+      lines.reduce((w, row) => Math.max(w, row[at]!.length), 0)
+    );
+    const lineOf = (row: readonly string[]): string =>
+      row.map((cell, at) => cell.padEnd(widths[at]!)).join("  ").trimEnd();
+    const whose = cluster === undefined ? "" : ` of cluster "${cluster}"`;
+    return {
+      document: {
+        place: place.name,
+        backups: backups.map((one) => ({ ...backupFields(one), latest: latest.has(one) })),
+      },
+      text: rows.length === 0
+        ? `no backups${whose} at ${place.name}`
+        : lines.map(lineOf).join("\n"),
+      table: { columns, rows },
+    };
+  },
+});

@@ -1,0 +1,231 @@
+/**
+ * The backups of `raft start --backup`: what a new cluster begins with, and the keeper beside each
+ * node. Loaded only where that flag is given.
+ *
+ * @module
+ */
+import { BackupKeeper, reasonOf } from "../../../backup/backup_keeper.ts";
+import { BackupOrigin } from "../../../backup/backup_origin.ts";
+import type { BackupPlace } from "../../../backup/backup_place.ts";
+import type { OpenedSnapshot } from "../../../backup/take_backup.ts";
+import { CLUSTER_DEFAULT } from "../../../config/start_settings.ts";
+import { DeniedError, RefusedError } from "../../../errors.ts";
+import { ADDRESS_CHECK_TIMEOUT_MS, SNAPSHOT_SEND_BYTES_MAX } from "../../../limits.ts";
+import { deriveClusterId } from "../../../node/cluster/cluster_id.ts";
+import { NodeCertificate } from "../../../node/port/node_certificate.ts";
+import type { BackedUpNode, NodeBackups, NodeOptions } from "../../../node/raft_options.ts";
+import { type Logger, silentLogger } from "../../../observability/logger.ts";
+import { pause } from "../../../runtime/pause.ts";
+import { NetworkError, type Runtime } from "../../../runtime/runtime.ts";
+import { identityPath, readIdentity } from "../../../storage/directory/identity_file.ts";
+import { askNode } from "../../../transport/ask_node.ts";
+import { helloOfClient } from "../../../transport/dial.ts";
+import type { ClusterId } from "../../../types.ts";
+import type { Identity } from "../../../wire/messages/storage_codec.ts";
+import type { CommandContext } from "../../command.ts";
+import { tlsFilesOf } from "../../tls_flags.ts";
+import { openPlace } from "../backup/named_place.ts";
+import { dataPathOf, type Formation, type NodePlan, type StartValues } from "./node_plan.ts";
+
+/** Before it restores, a node greets the others so often: a network may take a moment to come up. */
+const LOOKS_BEFORE_RESTORING = 3;
+
+/** The pause between two of those, in milliseconds. */
+const LOOK_PAUSE_MS = 1_000;
+
+/** How long a node that has stopped waits until an upload is aborted, in milliseconds. */
+const CLEARING_MS = 1_000;
+
+interface Parts {
+  readonly values: StartValues;
+  readonly runtime: Runtime;
+  readonly logger: Logger;
+}
+
+export class StartBackups {
+  readonly #parts: Parts;
+  readonly #place: BackupPlace;
+  readonly #tls: NodeOptions["tls"];
+  /** Resolves when the keeper of the last node has ended. */
+  #kept: Promise<void> = Promise.resolve();
+
+  private constructor(parts: Parts, place: BackupPlace, tls: NodeOptions["tls"]) {
+    this.#parts = parts;
+    this.#place = place;
+    this.#tls = tls;
+  }
+
+  /** Asks nothing of the place: a node that has a cluster starts without it. */
+  static async open(context: CommandContext, parts: Parts): Promise<StartBackups> {
+    const { values } = parts;
+    const place = await openPlace(context, { named: values.backup!, values });
+    return new StartBackups(parts, place, tlsFilesOf(context.globals));
+  }
+
+  /** What a new cluster of this name begins with. */
+  origin(clusterName: string, signal: AbortSignal): BackupOrigin {
+    const { values, runtime, logger } = this.#parts;
+    return new BackupOrigin({
+      ...{ runtime, logger, clusterName, signal, place: this.#place },
+      ...{ dataPath: dataPathOf(values), segmentBytes: values.segmentBytes },
+      ...{ wantsLatest: values.restore !== undefined, mayBeNew: values.new },
+    });
+  }
+
+  /**
+   * How a node that is told its id comes to a cluster, where it has none yet: as its flags say, by
+   * joining, or as the one that has just restored it.
+   */
+  async formation(plan: NodePlan, signal: AbortSignal): Promise<Formation> {
+    const { values, logger } = this.#parts;
+    const { formation, nodeId, clusterName } = plan;
+    if (formation.kind !== "bootstrap" && formation.kind !== "peers") return formation;
+    const peers = formation.kind === "peers" ? formation.peers : [];
+    const others = peers.filter(({ id }) => id !== nodeId);
+    const endpoints = others.map(({ address }) => address);
+    const listedId = deriveClusterId(clusterName, peers);
+    const origin = this.origin(clusterName, signal);
+    const begun = await this.#identity();
+    if (values.restore === undefined) {
+      if (values.new || begun !== null) return formation;
+      // A cluster that runs is no new one: it says itself what it makes of this node.
+      await origin.restores().catch(async (error) => {
+        if (await this.#clusterAt(endpoints, signal) === null) throw error;
+      });
+      return formation;
+    }
+    const join = { kind: "join", endpoints, learner: false } as const;
+    if (begun?.clusterId === listedId) {
+      if (values.new) return formation;
+      throw new RefusedError(
+        `Cannot restore into "${plan.dataPath}": it has begun to found an empty cluster`,
+        ["it was started with these --peers before, and has no data yet"],
+        { fix: ["to restore, empty the directory", "to go on with the empty cluster, add --new"] },
+      );
+    }
+    const isFounder = others.every(({ id }) => id > nodeId);
+    const looks = isFounder && others.length > 0 ? LOOKS_BEFORE_RESTORING : 1;
+    for (let look = 1; look <= looks; look += 1) {
+      const clusterId = await this.#clusterAt(endpoints, signal);
+      if (clusterId === listedId && values.new) return formation;
+      if (clusterId !== null) {
+        logger.info("Its cluster answers: this node joins it, and restores nothing", { clusterId });
+        return join;
+      }
+      if (look === 1 && !await origin.restores()) return formation;
+      if (look < looks) await pause(LOOK_PAUSE_MS, { clock: this.#parts.runtime.clock, signal });
+    }
+    // One that has asked to join knows of a cluster, however silent that is now.
+    if (!isFounder || (begun !== null && others.length > 0)) {
+      logger.info("The node with the lowest id restores the latest backup, and this one joins it");
+      return join;
+    }
+    await origin.restore(nodeId);
+    return { kind: "existing" };
+  }
+
+  /**
+   * Before the first start of a cluster that was restored or recovered: tells the place at which
+   * revision it begins.
+   *
+   * @returns What the node is to tell of.
+   */
+  async claimRevisions(signal: AbortSignal): Promise<NonNullable<NodeOptions["earlierEvents"]>> {
+    const identity = await this.#identity().catch(() => null);
+    if (identity === null || identity.renumberTo === 0) return [];
+    const { logger, values } = this.#parts;
+    const { renumberTo: revision, clusterName, clusterId, formerClusterIds } = identity;
+    // A place that only lets itself be read must not keep a cluster from coming back.
+    await this.origin(clusterName, signal).claim(revision).catch((error) =>
+      logger.warn(
+        "Cannot note the revisions of this cluster at the place of the backups: until it has a " +
+          "backup there, the next restored one may give out the same",
+        { revision, reason: reasonOf(error) },
+      )
+    );
+    if (values.restore === undefined) return [];
+    const message = "The cluster is restored";
+    const reason = "its founder had no data, and no node of its name answered";
+    const fields = { clusterId, revision, formerClusterIds, place: this.#place.name, reason };
+    logger.info(message, fields);
+    return [{ name: "restored", message, fields }];
+  }
+
+  /** Keeps the schedule beside a node, until that stops. */
+  keep(node: BackedUpNode): NodeBackups {
+    const { values, runtime } = this.#parts;
+    const keeper = new BackupKeeper({
+      ...{ runtime, place: this.#place, logger: node.logger },
+      ...{ everyMs: values.backupEveryMs, keep: values.backupKeep ?? null },
+      writes: node.leads,
+      source: () => Promise.resolve({ ...node.cluster, openSnapshot: () => snapshotOf(node) }),
+    });
+    this.#kept = keeper.run(node.stopping);
+    return keeper;
+  }
+
+  /** Resolves when what was being written is cleared away, or that takes long. */
+  async cleared(): Promise<void> {
+    const done = new AbortController();
+    void this.#kept.finally(() => done.abort());
+    await pause(CLEARING_MS, { clock: this.#parts.runtime.clock, signal: done.signal });
+  }
+
+  async #identity(): Promise<Identity | null> {
+    const { runtime, values } = this.#parts;
+    const path = dataPathOf(values);
+    const isThere = await runtime.files.size(identityPath(path)) !== null;
+    return isThere ? await readIdentity(runtime, path) : null;
+  }
+
+  /** The cluster of this name that answers at one of the addresses; null for none. */
+  async #clusterAt(addresses: readonly string[], signal: AbortSignal): Promise<ClusterId | null> {
+    const { runtime, values: { id, tlsOptional, cluster = CLUSTER_DEFAULT } } = this.#parts;
+    const tls = this.#tls;
+    const certificate = tls === undefined
+      ? null
+      : new NodeCertificate(runtime, { nodeId: id!, tls, tlsOptional, logger: silentLogger });
+    try {
+      await certificate?.open();
+      const said = await Promise.all(
+        addresses.map((address) =>
+          askNode(certificate?.runtime ?? runtime, {
+            ...{ address, signal, ask: () => null },
+            hello: helloOfClient({ clusterId: "", clusterName: cluster }),
+            ...{ connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS, timeoutMs: ADDRESS_CHECK_TIMEOUT_MS },
+          }).then(
+            ({ reply }) => {
+              if (reply.refusal === "wrongCertificate" && reply.clusterId === "") {
+                return reply.reason;
+              }
+              return reply.clusterName === cluster && reply.clusterId !== "" ? reply : null;
+            },
+            (error) =>
+              error instanceof NetworkError && /TLS/.test(error.code) ? error.message : null,
+          )
+        ),
+      );
+      const member = said.find((one) => one !== null && typeof one !== "string");
+      if (member !== undefined) return member.clusterId;
+      const at = said.findIndex((one) => one !== null);
+      if (at < 0) return null;
+      throw new DeniedError(`Cannot tell whether a cluster runs at ${addresses[at]}: ${said[at]}`);
+    } finally {
+      certificate?.close();
+    }
+  }
+}
+
+async function snapshotOf(node: BackedUpNode): Promise<OpenedSnapshot> {
+  const reader = await node.openSnapshot();
+  const { meta, totalBytes } = reader.snapshot;
+  return {
+    ...{ origin: "this node", index: meta.lastIncludedIndex, totalBytes },
+    async *chunks() {
+      for (let offset = 0; offset < totalBytes; offset += SNAPSHOT_SEND_BYTES_MAX) {
+        yield await reader.read(offset, SNAPSHOT_SEND_BYTES_MAX);
+      }
+    },
+    close: () => reader.close(),
+  };
+}

@@ -1,0 +1,50 @@
+/**
+ * The rule that says which backups are kept, as people write it: `24h,7d,4w`. What it means is in
+ * backup/retention.ts.
+ *
+ * @module
+ */
+import { UsageError } from "./usage_error.ts";
+
+/** So many hours, days or the like. */
+export interface KeepTerm {
+  readonly count: number;
+  readonly unitMs: number;
+}
+
+/** At least one term, the shortest first. */
+export type KeepRule = readonly KeepTerm[];
+
+const DAY_MS = 86_400_000;
+
+const UNITS_MS: ReadonlyMap<string, number> = new Map([
+  ["s", 1_000],
+  ["m", 60_000],
+  ["h", 3_600_000],
+  ["d", DAY_MS],
+  ["w", 7 * DAY_MS],
+  ["mo", 30 * DAY_MS],
+  ["y", 365 * DAY_MS],
+]);
+
+const FIX = [
+  "want spans such as 24h,7d,4w: all of 24 hours, one a day for 7 days, one a week for 4 weeks",
+  "the units are s, m (minutes), h, d, w, mo (30 days) and y",
+];
+
+/** Understands a rule; throws a {@linkcode UsageError} for none. */
+export function parseKeepRule(text: string): KeepRule {
+  const refusal = (why: string): UsageError =>
+    new UsageError(`Cannot use "${text}" as what to keep: ${why}`, { fix: FIX });
+  const terms = text.split(",").map((word) => {
+    const [, count = "0", unit = ""] = /^(\d{1,6}) *([a-z]+)$/.exec(word.trim()) ?? [];
+    const unitMs = UNITS_MS.get(unit);
+    if (unitMs !== undefined && Number(count) > 0) return { count: Number(count), unitMs };
+    throw refusal(`"${word.trim()}" is not a whole number above 0 with a unit`);
+  });
+  // Who writes 7d,4w,12m means months, and would be left with twelve minutes.
+  if (terms.some(({ unitMs }, at) => at > 0 && unitMs <= terms[at - 1]!.unitMs)) {
+    throw refusal("each unit has to be longer than the one before");
+  }
+  return terms;
+}

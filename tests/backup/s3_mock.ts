@@ -1,0 +1,101 @@
+/** As much of S3 as backups need, on loopback, with faults. It checks no signature. */
+import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
+import { createServer, type IncomingMessage } from "node:http";
+import type { AddressInfo } from "node:net";
+
+/** A status and a body. */
+type Reply = readonly [status: number, body?: string | Buffer];
+
+/** A request, as `PUT part` or `GET list`. */
+export type Fault = (kind: string) => Reply | "silent" | undefined;
+
+/** So few, that every listing has pages. */
+const PAGE_ITEMS = 2;
+
+export class S3Mock {
+  readonly objects = new Map<string, Buffer>();
+  readonly uploads = new Map<string, { readonly key: string; readonly parts: Buffer[] }>();
+  readonly asked: string[] = [];
+  fault: Fault = () => undefined;
+  readonly #server = createServer((request, response) => {
+    const chunks: Buffer[] = [];
+    request.on("data", (chunk) => chunks.push(chunk)).on("end", () => {
+      const reply = this.#reply(request, Buffer.concat(chunks));
+      if (reply === "silent") return;
+      response.writeHead(reply[0], { etag: '"e"', location: "/bucket/elsewhere" }).end(reply[1]);
+    });
+  });
+
+  /** Listens; resolves to its URL. */
+  async start(): Promise<string> {
+    await new Promise<void>((resolve) => this.#server.listen(0, "127.0.0.1", resolve));
+    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+  }
+
+  async close(): Promise<void> {
+    const closed = new Promise((resolve) => this.#server.close(resolve));
+    this.#server.closeAllConnections();
+    await closed;
+  }
+
+  #reply({ method, url, headers }: IncomingMessage, body: Buffer): Reply | "silent" {
+    const { pathname, searchParams: query } = new URL(url!, "http://127.0.0.1");
+    const key = decodeURIComponent(pathname).replace("/bucket/", "");
+    const what = ["partNumber", "uploadId", "uploads", "list-type"].find((one) => query.has(one));
+    const kind = `${method} ${what ?? "file"}`;
+    this.asked.push(kind);
+    const fault = this.fault(kind);
+    if (fault !== undefined) return fault;
+    const sum = createHash("sha256").update(body).digest("hex");
+    if (headers["x-amz-content-sha256"] !== sum) return [400];
+    const id = query.get("uploadId") ?? String(this.asked.length);
+    switch (kind) {
+      case "GET list-type":
+        return [200, this.#page(query)];
+      case "GET uploads": {
+        const items = [...this.uploads]
+          .map(([id, { key }]) => `<Upload><Key>${escaped(key)}</Key><UploadId>${id}</UploadId>`);
+        const list = items.map((item) => `${item}</Upload>`).join("");
+        return [200, `<ListMultipartUploadsResult>${list}</ListMultipartUploadsResult>`];
+      }
+      case "GET file": {
+        const [from, to] = headers.range!.match(/\d+/g)!.map(Number);
+        return this.objects.has(key)
+          ? [206, this.objects.get(key)!.subarray(from, to! + 1)]
+          : [404];
+      }
+      case "POST uploads":
+        this.uploads.set(id, { key, parts: [] });
+        return [200, `<UploadId>${id}</UploadId>`];
+      case "PUT partNumber":
+        this.uploads.get(id)!.parts[Number(query.get("partNumber")) - 1] = body;
+        return [200];
+      case "PUT file":
+        this.objects.set(key, body);
+        return [200];
+      case "POST uploadId":
+        this.objects.set(key, Buffer.concat(this.uploads.get(id)!.parts));
+        break;
+      case "DELETE file":
+        this.objects.delete(key);
+    }
+    this.uploads.delete(id);
+    return [200];
+  }
+
+  #page(query: URLSearchParams): string {
+    const from = Number(query.get("continuation-token"));
+    const all = [...this.objects].filter(([key]) => key.startsWith(query.get("prefix")!));
+    const items = all.slice(from, from + PAGE_ITEMS).map(([key, { length }]) =>
+      `<Contents><Key>${escaped(key)}</Key><Size>${length}</Size></Contents>`
+    );
+    return `<ListBucketResult xmlns="x">${items.join("")}` +
+      `<IsTruncated>${from + PAGE_ITEMS < all.length}</IsTruncated>` +
+      `<NextContinuationToken>${from + PAGE_ITEMS}</NextContinuationToken></ListBucketResult>`;
+  }
+}
+
+function escaped(text: string): string {
+  return text.replaceAll("&", "&amp;").replaceAll("'", "&#39;");
+}
