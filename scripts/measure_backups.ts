@@ -1,0 +1,206 @@
+/**
+ * Runs three nodes that take backups under a light load, kills the leader again and again, and
+ * shows at the end that each period has one backup, and that each restores to exactly one revision.
+ *
+ * Usage: bun scripts/measure_backups.ts [--binary BIN] [--for 1h] [--every 1m] [--kill-every 5m]
+ *          [--port 24300] [--keep-files]
+ *
+ * A writer sets eight keys to its count, in one transaction. A restored backup has to have all of
+ * them with one value and one revision: those that the writer was told, and no older ones than it
+ * had been told when the backup began. Every other kill comes just when a backup is being written.
+ * The nodes listen on loopback, at --port and the three behind it. Ends with 1 where something is
+ * wrong, and leaves its files then.
+ */
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { closeSync, mkdirSync, mkdtempSync, openSync, readdirSync, rmSync, watch } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import process from "node:process";
+import { setTimeout as sleep } from "node:timers/promises";
+import { detectRuntime, KeyValueClient, RaftClient } from "../mod.ts";
+import { readDuration, readOptions, readWholeNumber } from "./command_line.ts";
+
+const values = readOptions(import.meta.url, {
+  binary: { type: "string", default: "dist/raft" },
+  for: { type: "string", default: "1h" },
+  every: { type: "string", default: "1m" },
+  "kill-every": { type: "string", default: "5m" },
+  port: { type: "string", default: "24300" },
+  "keep-files": { type: "boolean", default: false },
+});
+const binary = resolve(values.binary);
+const forMs = readDuration(values, "for");
+const everyMs = readDuration(values, "every");
+const killEveryMs = readDuration(values, "kill-every");
+const port = readWholeNumber(values, "port");
+
+const KEYS = Array.from({ length: 8 }, (_, at) => `equal/${at}`);
+const IDS = [1, 2, 3];
+const WRITE_PAUSE_MS = 200;
+const PATIENCE_MS = 60_000;
+
+const folder = mkdtempSync(join(tmpdir(), "raft-backups-"));
+const place = join(folder, "backups");
+const addressOf = (id: number): string => `127.0.0.1:${port + id - 1}`;
+const runtime = await detectRuntime();
+
+/** A backup, as `raft backup ls` tells it. */
+interface Listed {
+  readonly file: string;
+  readonly time: string;
+  readonly verified: boolean;
+}
+
+/** What the writer was told, by its count. */
+const written = new Map<number, { readonly revision: number; readonly atMs: number }>();
+
+function raft(...words: string[]): string {
+  return execFileSync(binary, words, { encoding: "utf8", stdio: "pipe", maxBuffer: 2 ** 28 });
+}
+
+/** It ends with this process, whose pipe it reads. */
+function startNode(name: string, flags: readonly string[]): ChildProcess {
+  const log = openSync(join(folder, `${name}.log`), "a");
+  const words = ["start", "--data", join(folder, name), "--stop-with-input", ...flags];
+  const child = spawn(binary, words, { stdio: ["pipe", log, log] });
+  closeSync(log);
+  return child;
+}
+
+function startMember(id: number): ChildProcess {
+  return startNode(String(id), [
+    ...["--id", String(id), "--peers", IDS.map((one) => `${one}=${addressOf(one)}`).join(",")],
+    ...["--heartbeat", "500ms", "--election-timeout", "3s"],
+    ...["--backup", place, "--backup-every", `${everyMs}ms`],
+  ]);
+}
+
+async function kill(child: ChildProcess): Promise<void> {
+  if (child.kill("SIGKILL")) await once(child, "exit");
+}
+
+/** Writes until then; returns how many writes failed, and how long the slowest took. */
+async function write(store: KeyValueClient, endMs: number): Promise<[number, number]> {
+  let [failedCount, slowestMs] = [0, 0];
+  for (let count = written.size + 1; Date.now() < endMs; count += 1) {
+    const startMs = Date.now();
+    await writeCount(store, count).catch(() => failedCount += 1);
+    slowestMs = Math.max(slowestMs, Date.now() - startMs);
+    await sleep(WRITE_PAUSE_MS);
+  }
+  return [failedCount, slowestMs];
+}
+
+async function writeCount(store: KeyValueClient, count: number): Promise<void> {
+  const then = KEYS.map((put) => ({ put, value: String(count) }));
+  const { revision } = await store.transaction({ then });
+  written.set(count, { revision, atMs: Date.now() });
+}
+
+/** Resolves when a file at the place changes, or else after a period. */
+async function backupBegins(): Promise<void> {
+  const watcher = watch(place);
+  await once(watcher, "change", { signal: AbortSignal.timeout(everyMs) }).catch(() => {});
+  watcher.close();
+}
+
+/** Kills whoever leads, and starts it again; returns how often. */
+async function killLeaders(client: RaftClient, endMs: number): Promise<number> {
+  let count = 0;
+  for (let atMs = Date.now() + killEveryMs; atMs < endMs; atMs += killEveryMs) {
+    await sleep(Math.max(0, atMs - Date.now()));
+    const { id } = await client.leader();
+    if (count % 2 === 0) await backupBegins();
+    await kill(nodes.get(id)!);
+    count += 1;
+    console.log(`${new Date().toISOString()} killed node ${id}, which led`);
+    await sleep(Math.min(5_000, killEveryMs / 5));
+    nodes.set(id, startMember(id));
+  }
+  return count;
+}
+
+/** Restores a backup and starts its node; what is wrong with it, or null. */
+async function faultOf({ file, time }: Listed): Promise<string | null> {
+  const data = join(folder, "restored");
+  raft("snapshot", "restore", join(place, file), "--data", data, "--id", "1");
+  const node = startNode("restored", ["--id", "1", "--listen", addressOf(4)]);
+  const client = new RaftClient(runtime, { endpoints: [addressOf(4)], timeoutMs: PATIENCE_MS });
+  try {
+    const { items } = await new KeyValueClient(client).list("equal/");
+    const states = items.map(({ value, revision }) =>
+      `${new TextDecoder().decode(value)}@${revision}`
+    );
+    const [count = 0, revision] = states[0]?.split("@").map(Number) ?? [];
+    const toldBefore = [...written].findLast(([, { atMs }]) => atMs < Date.parse(time))?.[0] ?? 0;
+    if (count < toldBefore) {
+      return `it has write ${count}, and ${toldBefore} was acknowledged before`;
+    }
+    if (items.length === 0) return null;
+    if (items.length !== KEYS.length || new Set(states).size > 1) return `it has ${states}`;
+    const told = written.get(count)?.revision ?? revision;
+    return told === revision ? null : `write ${count} has revision ${revision}, and had ${told}`;
+  } finally {
+    client.close();
+    await kill(node);
+    rmSync(data, { recursive: true });
+  }
+}
+
+/** Says what the place has; returns what is wrong. */
+async function judge(startMs: number, endMs: number): Promise<string[]> {
+  const listed: Listed[] = JSON.parse(raft("backup", "ls", place, "-o", "json")).backups;
+  const backups = listed.filter(({ verified }) => verified);
+  const periods = backups.map(({ time }) => Math.floor(Date.parse(time) / everyMs));
+  const [first, end] = [Math.ceil(startMs / everyMs), Math.floor(endMs / everyMs)];
+  const faults = end > first ? [] : ["no whole period has passed"];
+  for (let period = first; period < end; period += 1) {
+    const { length } = periods.filter((one) => one === period);
+    if (length !== 1) {
+      faults.push(`${length} backups from ${new Date(period * everyMs).toJSON()} on`);
+    }
+  }
+  const whole = Math.max(0, end - first);
+  console.log(
+    `${whole - faults.length} of ${whole} whole periods have exactly one verified backup`,
+  );
+  const latestMs = Math.max(
+    ...backups.map(({ time }) =>
+      Date.parse(time) - startMs < everyMs ? 0 : Date.parse(time) % everyMs
+    ),
+  );
+  const leftCount = readdirSync(place).length - 2 * backups.length;
+  console.log(`the latest began ${latestMs} ms into its period; ${leftCount} files are left over`);
+  let goodCount = 0;
+  for (const backup of backups) {
+    const fault = await faultOf(backup).catch(String);
+    if (fault === null) goodCount += 1;
+    else faults.push(`${backup.file}: ${fault}`);
+  }
+  console.log(`${goodCount} of ${backups.length} backups restore to exactly one revision`);
+  return faults;
+}
+
+mkdirSync(place);
+console.log(`the files are in ${folder}`);
+const nodes = new Map(IDS.map((id) => [id, startMember(id)]));
+const client = new RaftClient(runtime, { endpoints: IDS.map(addressOf), timeoutMs: PATIENCE_MS });
+const store = new KeyValueClient(client);
+await writeCount(store, 1);
+const startMs = Date.now();
+const endMs = startMs + forMs;
+const [[failedCount, slowestMs], killCount] = await Promise.all([
+  write(store, endMs),
+  killLeaders(client, endMs),
+]);
+client.close();
+await Promise.all([...nodes.values()].map(kill));
+console.log(
+  `${killCount} leaders killed; ${written.size} writes acknowledged, ${failedCount} failed, ` +
+    `the slowest in ${slowestMs} ms`,
+);
+const faults = await judge(startMs, endMs);
+for (const fault of faults) console.log(`WRONG: ${fault}`);
+if (faults.length > 0 || failedCount > 0) process.exitCode = 1;
+else if (!values["keep-files"]) rmSync(folder, { recursive: true });
