@@ -23,7 +23,7 @@ const nodeParts = new RegExp(
     "dial|node_identity|pem_file|secured_network|tls_refusal)))/",
 );
 const loadsNodeParts =
-  /\b(?:start|simulate|doctor|export|log|recover|rehearse|snapshot)_command\.ts$/;
+  /\b(?:backup|start|simulate|doctor|export|log|recover|rehearse|snapshot)_command\.ts$/;
 
 /** The files of the commands. */
 const files = readdirSync(join(root, "src/cli/commands"), { recursive: true, encoding: "utf8" })
