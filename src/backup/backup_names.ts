@@ -89,8 +89,8 @@ export function backupsOf(files: readonly PlacedFile[]): Backup[] {
 }
 
 /**
- * The backup that `--restore latest` means, among those of one name: of the cluster that has written
- * the last verified one, that which holds the most.
+ * The backup that `--restore latest` means, among those of one name: of the cluster that has
+ * written the last verified one, that which holds the most.
  */
 export function latestOf(backups: readonly Backup[]): Backup | null {
   const verified = backups.filter(({ isVerified }) => isVerified).sort(byAge);

@@ -10,7 +10,10 @@ import { DEDUPLICATION_LIMITS } from "../state_machine/exactly_once/deduplicatio
 import { restoreDeduplication } from "../state_machine/exactly_once/deduplication_snapshot.ts";
 import { restoreSessions } from "../state_machine/exactly_once/session_snapshot.ts";
 import { SESSION_LIMITS } from "../state_machine/exactly_once/session_table.ts";
-import { type KeyValueSummary, readKeyValueSummary } from "../state_machine/key_value/key_value_snapshot.ts";
+import {
+  type KeyValueSummary,
+  readKeyValueSummary,
+} from "../state_machine/key_value/key_value_snapshot.ts";
 import { readSnapshotState } from "../storage/snapshots/snapshot_file.ts";
 
 /** What a snapshot holds, as far as its first frames tell. */

@@ -5,8 +5,8 @@
  *    most, are always kept. So whoever removes one has seen a newer one, and any number of runners
  *    with listings of any age leave the newest.
  * 2. The first term of the rule keeps all within its span, counted back from the last backup, and
- *    the one before that span. A pause counts no more than the pause before it, or than a small part
- *    of the span: a clock that jumps, or a month without backups, does not use the span up.
+ *    the one before that span. A pause counts no more than the pause before it, or than a small
+ *    part of the span: a clock that jumps, or a month without backups, does not use the span up.
  * 3. Each further term keeps the last backup of so many earlier days, weeks or the like, in UTC.
  *    Those without a backup do not count.
  *

@@ -1,6 +1,6 @@
 /**
- * A prefix in a bucket of an S3-compatible store, as a place for backups. A large file goes there in
- * parts, of which one is held at a time.
+ * A prefix in a bucket of an S3-compatible store, as a place for backups. A large file goes there
+ * in parts, of which one is held at a time.
  *
  * @module
  */
@@ -96,7 +96,7 @@ class S3Visit implements PlaceVisit {
       const body = new TextEncoder().encode(list);
       await this.#call(name, { method: "POST", query: { uploadId }, body });
     } catch (error) {
-      // Parts cost money, and no listing of files shows them. If this fails, a later backup does it.
+      // Parts cost money, and no listing of files shows them. If this fails, a later run does it.
       const key = this.#prefix + name;
       await this.#client.call({ method: "DELETE", key, query: { uploadId }, signal: null })
         .catch(() => {});

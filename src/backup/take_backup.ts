@@ -1,6 +1,6 @@
 /**
- * The taking of one backup: it is written, read back and verified, and only then marked as verified.
- * And the removal of those that are not kept.
+ * The taking of one backup: it is written, read back and verified, and only then marked as
+ * verified. And the removal of those that are not kept.
  *
  * @module
  */

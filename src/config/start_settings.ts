@@ -177,8 +177,8 @@ export const startSettings = settings({
   })),
   listen: optional(address({
     summary: "Where to listen, for peers and clients alike",
-    defaultNote:
-      "this node's entry in --peers, its stored address, or 127.0.0.1:7238; with --find 0.0.0.0:7238",
+    defaultNote: "this node's entry in --peers, its stored address, or 127.0.0.1:7238; with " +
+      "--find 0.0.0.0:7238",
     isConfigurable: true,
   })),
   advertise: optional(address({

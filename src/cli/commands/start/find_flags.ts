@@ -1,6 +1,6 @@
 /**
- * The flags of `raft start` by which a node finds the others: which fit together, and what they mean
- * to the autopilot.
+ * The flags of `raft start` by which a node finds the others: which fit together, and what they
+ * mean to the autopilot.
  *
  * @module
  */

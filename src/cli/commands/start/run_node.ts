@@ -148,7 +148,7 @@ function etcdOptionsOf(values: StartValues): NodeOptions["etcd"] {
   };
 }
 
-/** What the flags mean for the data directory as it is, and with what the autopilot has found out. */
+/** What the flags mean for the data directory as it is, with what the autopilot has found. */
 async function planStart(
   runtime: Runtime,
   { values, logger, place }: Pick<NodeRun, "values" | "logger" | "place">,

@@ -27,7 +27,7 @@ import { tlsFilesOf } from "../../tls_flags.ts";
 import { openPlace } from "../backup/named_place.ts";
 import { dataPathOf, type Formation, type NodePlan, type StartValues } from "./node_plan.ts";
 
-/** Before it restores, a node greets the others so often: a network may take a moment to come up. */
+/** Before it restores, a node greets the others so often: a network may be slow to come up. */
 const LOOKS_BEFORE_RESTORING = 3;
 
 /** The pause between two of those, in milliseconds. */

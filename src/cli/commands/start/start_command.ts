@@ -127,14 +127,15 @@ export const start = declareCommand({
     "it has caught up (never with --learner). Later starts need none of these: the data " +
     "directory knows the cluster and this node's address. If they name nodes of another cluster, " +
     "the log, raft status and raft doctor say so; a node that is alone and has never had a key " +
-    "ends then (exit 8).\n\nWith --find the command is the same on every machine. --expect N empty " +
-    "nodes found the cluster, once every address that is named answers; the others join it, and " +
-    "get their ids from it. With --voters a spare takes the place of a voter that is dead, and " +
-    "one that comes back puts its old files aside and is a spare.\n\nWith --backup the leader " +
-    "writes backups as raft backup run does, and every server raises an alarm when one is late. " +
-    "A new cluster whose name has backups there wants --restore latest or --new. With --restore " +
-    "latest an empty node joins its cluster if that answers; else the founder restores it (of " +
-    "--peers the lowest id), and the others join. Both flags may stay in a unit file.\n\n" +
+    "ends then (exit 8).\n\nWith --find the command is the same on every machine. --expect N " +
+    "empty nodes found the cluster, once every address that is named answers; the others join " +
+    "it, and get their ids from it. With --voters a spare takes the place of a voter that is " +
+    "dead, and one that comes back puts its old files aside and is a spare.\n\n" +
+    "With --backup the leader writes backups as raft backup run does, and every server raises " +
+    "an alarm when one is late. A new cluster whose name has backups there wants --restore " +
+    "latest or --new. With --restore latest an empty node joins its cluster if that answers; " +
+    "else the founder restores it (of --peers the lowest id), and the others join. Both flags " +
+    "may stay in a unit file.\n\n" +
     "With --witness a node joins as a third vote beside two servers, or a " +
     "fifth beside four, so that any one may fail. It has no state machine, serves no client, and " +
     "stores entries only while a server is away: a small machine will do. Later starts need no " +

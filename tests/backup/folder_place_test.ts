@@ -1,0 +1,37 @@
+/** The place in a folder, on the file system of this machine. */
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { FolderPlace } from "../../src/backup/folder_place.ts";
+import { detectRuntime } from "../../src/runtime/detect.ts";
+import type { FileSystem } from "../../src/runtime/runtime.ts";
+
+const runtime = await detectRuntime();
+
+describe("FolderPlace", () => {
+  it("writes a file as a whole or not at all, by no call that blocks the loop", async () => {
+    const folder = mkdtempSync(join(tmpdir(), "raft-place-"));
+    const open: FileSystem["open"] = async (...given) =>
+      Object.assign(await runtime.files.open(...given), { write: () => assert.fail("it blocks") });
+    const files = new Proxy(runtime.files, {
+      get: (real, key) => key === "open" ? open : Reflect.get(real, key).bind(real),
+    });
+    const place = new FolderPlace({ ...runtime, files }, folder)
+      .visit(new AbortController().signal);
+    function* broken(): Generator<Uint8Array> {
+      yield Uint8Array.of(1);
+      throw new Error("The source is gone");
+    }
+    try {
+      const chunks = [Uint8Array.of(0, 1, 2).subarray(1), Uint8Array.of(3)];
+      await place.write("a.snapshot", { totalBytes: 3, chunks });
+      await assert.rejects(place.write("b.snapshot", { totalBytes: 3, chunks: broken() }), /gone/);
+      assert.deepEqual(readdirSync(folder), ["a.snapshot"]);
+      assert.deepEqual([...await place.read("a.snapshot", { offset: 0, bytes: 9 })], [1, 2, 3]);
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
+  });
+});
