@@ -149,8 +149,8 @@ export class BackupKeeper {
     const why = this.#failure ??
       (this.#writes
         ? "it takes long to write"
-        : "the leader writes them: see that it has the same --backup, and that all nodes reach " +
-          "one place by it");
+        : "the leader writes them: unless it says why not, see that it has the same --backup, " +
+          "and that all nodes reach one place by it");
     return `${last}, and one is due every ${formatDuration(everyMs)}; ${why}`;
   }
 

@@ -5,12 +5,7 @@
  * @module
  */
 import { ProtocolError } from "../errors.ts";
-import {
-  APPEND_BYTES_MAX,
-  INDEX_LEAP,
-  REVISION_ABOVE_MAX,
-  REVISION_LEAP,
-} from "../limits.ts";
+import { APPEND_BYTES_MAX, INDEX_LEAP, REVISION_ABOVE_MAX, REVISION_LEAP } from "../limits.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { COMMAND_ID_BYTES } from "../state_machine/exactly_once/command_id.ts";
 import type { KeptState } from "../storage/directory/directory_steps.ts";

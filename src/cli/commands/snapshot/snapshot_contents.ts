@@ -113,4 +113,3 @@ export function snapshotFields(path: string, { meta, totalBytes }: StoredSnapsho
     ...(meta.isBase && { base: true }),
   };
 }
-

@@ -72,6 +72,7 @@ describe("raft backup", () => {
       runners[turn % 2]!.machine.clock.stepWall(jumpMs);
       const { number } = world.backups.at(-1)!;
       let calls = 0;
+      // Only a call to the disk changes what it has.
       await world.pass(4_000, () => {
         if (calls !== (calls = world.store.disk.callCount)) assert.ok(world.backups.length > 0);
       });

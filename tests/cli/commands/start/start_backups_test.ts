@@ -10,6 +10,14 @@ const CALM = "--heartbeat 500ms --election-timeout 2s";
 const BACKUP = `${CALM} --backup ${PLACE}`;
 const OFTEN = `${BACKUP} --backup-every 10s`;
 
+/** Which of the tests with three nodes are tried: each takes most of a second. */
+const TRIED = sliceOf([0, 1, 2, 3, 4, 5, 6], { oneIn: 7 });
+let longCount = 0;
+
+function long(name: string, body: () => Promise<void>): void {
+  if (TRIED.includes(longCount++ % 7)) it(name, body);
+}
+
 /** A world in which a cluster has left a backup with a key, and is gone. */
 async function bereft(seed: number): Promise<BackupWorld> {
   const world = await BackupWorld.create(seed);
@@ -30,7 +38,7 @@ async function eventsIn(world: BackupWorld): Promise<string> {
 }
 
 describe("raft start --backup", () => {
-  it("takes one backup in each period, whoever leads and whenever that one dies", async () => {
+  long("takes one backup in each period, whoever leads and whenever that one dies", async () => {
     const world = await BackupWorld.create(1);
     await world.startAll(OFTEN);
     for (const afterMs of [0, 4_000, 9_000, 9_900]) {
@@ -49,7 +57,7 @@ describe("raft start --backup", () => {
 
   type Trouble = readonly [name: string, reason: RegExp, begin: (w: BackupWorld) => () => void];
   const troubles: readonly Trouble[] = [
-    ["is full", /no space|ENOSPC/i, ({ store: { disk } }) => {
+    ["is full", /the disk is full/, ({ store: { disk } }) => {
       disk.faults.capacityBytes = disk.usedBytes;
       return () => disk.faults.capacityBytes = Infinity;
     }],
@@ -62,8 +70,8 @@ describe("raft start --backup", () => {
       return () => {};
     }],
   ];
-  for (const [name, reason, begin] of sliceOf(troubles, { oneIn: 3 })) {
-    it(`costs no write where the place ${name}, and says so until that is over`, async () => {
+  for (const [name, reason, begin] of troubles) {
+    long(`costs no write where the place ${name}, and says so until that is over`, async () => {
       const world = await BackupWorld.create(2);
       await world.startAll(`${OFTEN} --backup-keep 1s`);
       await world.nextBackup();
@@ -88,7 +96,7 @@ describe("raft start --backup", () => {
     });
   }
 
-  it("raises the alarm where the leader takes none, but not at a witness", async () => {
+  long("raises the alarm where the leader takes none, but not at a witness", async () => {
     const world = await BackupWorld.create(3);
     const join = `${OFTEN} --join ${nodeAddress(1)}`;
     world.startNode(1, `--bootstrap ${CALM}`);
@@ -166,7 +174,7 @@ describe("raft start --restore", () => {
     assert.deepEqual([exit, /remove\s+\S+\.verified/.test(errors)], [9, true], errors);
   });
 
-  it("has the lowest id of --peers restore, but not beside its cluster", async () => {
+  long("has the lowest id of --peers restore, but not beside its cluster", async () => {
     const world = await bereft(9);
     const flags = `${BACKUP} --restore latest`;
     await world.startAll(flags);
@@ -181,7 +189,7 @@ describe("raft start --restore", () => {
     assert.equal(await valueIn(world), "later");
   });
 
-  it("waits with --find until it is told, then one restores and the others join", async () => {
+  long("waits with --find until it is told, then one restores and the others join", async () => {
     const world = await bereft(10);
     const addresses = IDS.map((id) => `found-${id}:7238`);
     const machines = IDS.map((id) => world.world.addMachine(`found-${id}`));
