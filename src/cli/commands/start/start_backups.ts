@@ -9,7 +9,7 @@ import { BackupOrigin } from "../../../backup/backup_origin.ts";
 import type { BackupPlace } from "../../../backup/backup_place.ts";
 import type { OpenedSnapshot } from "../../../backup/take_backup.ts";
 import { CLUSTER_DEFAULT } from "../../../config/start_settings.ts";
-import { DeniedError, RefusedError } from "../../../errors.ts";
+import { AbortedError, DeniedError, RefusedError } from "../../../errors.ts";
 import { ADDRESS_CHECK_TIMEOUT_MS, SNAPSHOT_SEND_BYTES_MAX } from "../../../limits.ts";
 import { deriveClusterId } from "../../../node/cluster/cluster_id.ts";
 import { NodeCertificate } from "../../../node/port/node_certificate.ts";
@@ -27,10 +27,7 @@ import { tlsFilesOf } from "../../tls_flags.ts";
 import { openPlace } from "../backup/named_place.ts";
 import { dataPathOf, type Formation, type NodePlan, type StartValues } from "./node_plan.ts";
 
-/** Before it restores, a node greets the others so often: a network may be slow to come up. */
-const LOOKS_BEFORE_RESTORING = 3;
-
-/** The pause between two of those, in milliseconds. */
+/** The pause between two looks of a founder at the other nodes of its list, in milliseconds. */
 const LOOK_PAUSE_MS = 1_000;
 
 /** How long a node that has stopped waits until an upload is aborted, in milliseconds. */
@@ -90,7 +87,7 @@ export class StartBackups {
       if (values.new || begun !== null) return formation;
       // A cluster that runs is no new one: it says itself what it makes of this node.
       await origin.restores().catch(async (error) => {
-        if (await this.#clusterAt(endpoints, signal) === null) throw error;
+        if ((await this.#look(endpoints, signal)).clusterId === null) throw error;
       });
       return formation;
     }
@@ -104,16 +101,21 @@ export class StartBackups {
       );
     }
     const isFounder = others.every(({ id }) => id > nodeId);
-    const looks = isFounder && others.length > 0 ? LOOKS_BEFORE_RESTORING : 1;
-    for (let look = 1; look <= looks; look += 1) {
-      const clusterId = await this.#clusterAt(endpoints, signal);
+    for (let told = "";; await pause(LOOK_PAUSE_MS, { clock: this.#parts.runtime.clock, signal })) {
+      const { clusterId, silent } = await this.#look(endpoints, signal);
+      if (signal.aborted) throw new AbortedError(signal, "no");
       if (clusterId === listedId && values.new) return formation;
       if (clusterId !== null) {
         logger.info("Its cluster answers: this node joins it, and restores nothing", { clusterId });
         return join;
       }
-      if (look === 1 && !await origin.restores()) return formation;
-      if (look < looks) await pause(LOOK_PAUSE_MS, { clock: this.#parts.runtime.clock, signal });
+      if (told === "" && !await origin.restores()) return formation;
+      // One that is silent may have newer data than the backup, and would be told to give them up.
+      if (!isFounder || begun !== null || silent.length === 0) break;
+      if (told !== silent.join()) {
+        logger.warn("Restores once every listed node answers", { silent });
+      }
+      told = silent.join();
     }
     // One that has asked to join knows of a cluster, however silent that is now.
     if (!isFounder || (begun !== null && others.length > 0)) {
@@ -178,8 +180,12 @@ export class StartBackups {
     return isThere ? await readIdentity(runtime, path) : null;
   }
 
-  /** The cluster of this name that answers at one of the addresses; null for none. */
-  async #clusterAt(addresses: readonly string[], signal: AbortSignal): Promise<ClusterId | null> {
+  /** The cluster of this name that answers at one of the addresses, or else where nobody does. */
+  async #look(
+    addresses: readonly string[],
+    signal: AbortSignal,
+  ): Promise<{ readonly clusterId: ClusterId | null; readonly silent: readonly string[] }> {
+    const silent = new Set(addresses);
     const { runtime, values: { id, tlsOptional, cluster = CLUSTER_DEFAULT } } = this.#parts;
     const tls = this.#tls;
     const certificate = tls === undefined
@@ -195,6 +201,7 @@ export class StartBackups {
             ...{ connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS, timeoutMs: ADDRESS_CHECK_TIMEOUT_MS },
           }).then(
             ({ reply }) => {
+              silent.delete(address);
               if (reply.refusal === "wrongCertificate" && reply.clusterId === "") {
                 return reply.reason;
               }
@@ -206,9 +213,9 @@ export class StartBackups {
         ),
       );
       const member = said.find((one) => one !== null && typeof one !== "string");
-      if (member !== undefined) return member.clusterId;
+      if (member !== undefined) return { clusterId: member.clusterId, silent: [] };
       const at = said.findIndex((one) => one !== null);
-      if (at < 0) return null;
+      if (at < 0) return { clusterId: null, silent: [...silent] };
       throw new DeniedError(`Cannot tell whether a cluster runs at ${addresses[at]}: ${said[at]}`);
     } finally {
       certificate?.close();

@@ -174,6 +174,14 @@ describe("raft start --restore", () => {
     assert.deepEqual([exit, /remove\s+\S+\.verified/.test(errors)], [9, true], errors);
   });
 
+  it("restores nothing while a node of --peers is silent, which may have newer data", async () => {
+    const world = await bereft(12);
+    const { host } = world.startNode(1, `${PEERS} ${BACKUP} --restore latest`);
+    await world.pass(20_000);
+    assert.match(host.standardError.text, /Restores once every listed node answers/);
+    assert.deepEqual(world.names.filter((name) => name.endsWith(".restored")), []);
+  });
+
   long("has the lowest id of --peers restore, but not beside its cluster", async () => {
     const world = await bereft(9);
     const flags = `${BACKUP} --restore latest`;
