@@ -9,7 +9,7 @@
  *
  * @module
  */
-import { DeniedError, InvalidRequestError } from "../errors.ts";
+import { InvalidRequestError } from "../errors.ts";
 import { NEWCOMER_LOOK_MS } from "../limits.ts";
 import { RemovedError, removedError } from "../node/cluster/removed_error.ts";
 import type { ClusterFormation } from "../node/raft_options.ts";
@@ -78,12 +78,12 @@ class Autopilot {
 
   /** Runs the node of an identity to its end; returns whether it was replaced. */
   async #serve(identity: Identity, finding: Finding): Promise<boolean> {
-    const { discovery, voters, replaceAfterMs } = finding;
+    const { voters, replaceAfterMs } = finding;
     const { nodeId, members } = identity;
     const stored = members.find(({ id }) => id === nodeId)?.address || null;
     const address = await this.#awaitAddress(finding, stored);
     if (address === null) return false;
-    const lookout = new Lookout(this.#options, { discovery, identity, address });
+    const lookout = new Lookout(this.#options, { finding, identity, address });
     try {
       await this.#runNode({
         ...{ nodeId, advertise: address, formation: this.#formationOf(identity, address) },
@@ -94,12 +94,10 @@ class Autopilot {
       if (!lookout.wasHeard) return true;
       throw removedError({ identity, path: this.#options.dataPath });
     } catch (error) {
-      if (error instanceof RemovedError && this.#options.signal.aborted) return false;
-      if (!(error instanceof DeniedError) || lookout.wasHeard) throw error;
-      // One that asks to rejoin is refused in other words.
-      if (!(error instanceof RemovedError)) await lookout.look(null);
-      if (error instanceof RemovedError || lookout.isRemoved) return true;
-      throw error;
+      if (!(error instanceof RemovedError)) throw error;
+      if (this.#options.signal.aborted) return false;
+      if (lookout.wasHeard) throw error;
+      return true;
     } finally {
       lookout.close();
     }
@@ -120,11 +118,11 @@ class Autopilot {
 
   /** How a node comes to take part that has not done so yet. */
   #formationOf(identity: Identity, address: Address): ClusterFormation {
-    const { born, replaces, joinIndex, isAgreed, members } = identity;
+    const { born, replaces, joinIndex, isAgreed, isWitness, members } = identity;
     if (born || replaces.length > 0) return { kind: "existing" };
     // It is a member already, and asks whom the lookout finds.
     const endpoints = [this.#admittedAt ?? address];
-    if (joinIndex > 0) return { kind: "join", endpoints, learner: true };
+    if (joinIndex > 0) return { kind: "join", endpoints, learner: !isWitness };
     if (isAgreed) {
       return { kind: "peers", peers: members.map(({ id, address }) => ({ id, address })) };
     }

@@ -14,15 +14,18 @@ import { LOOK_AROUND_MS } from "../limits.ts";
 import { pause } from "../runtime/pause.ts";
 import type { Address, Index, NodeId } from "../types.ts";
 import type { Identity } from "../wire/messages/storage_codec.ts";
-import type { AutopilotOptions, PilotedNode } from "./autopilot_options.ts";
+import type { AutopilotOptions, Finding, PilotedNode } from "./autopilot_options.ts";
 import type { Discovery } from "./discovery.ts";
 import { Envoy } from "./envoy.ts";
 
-/** After so many looks without a leader, a person should look. */
-const LOOKS_IN_PEACE = 8;
+/** After so many milliseconds without a leader, a person should look. */
+const PEACE_MS = 15_000;
 
-/** How many looks a node must have been led to count as one that its cluster hears. */
-const LOOKS_TO_SETTLE = 2;
+/** For how many milliseconds a node must have been led to count as one that its cluster hears. */
+const SETTLE_MS = 2_000;
+
+/** How often the node is asked in the time after which it would be replaced: no such silence slips by. */
+const PULSES_PER_SILENCE = 4;
 
 export class Lookout {
   /** Where members were met that the node has no connection to. */
@@ -35,15 +38,18 @@ export class Lookout {
   readonly #envoy: Envoy;
   /** The newest configuration that is known to have this node. */
   #memberIndex: Index;
-  /** For how many looks in a row the node was a member with a leader; negative for without one. */
-  #ledLooks = 0;
-  #lookedMs = 0;
+  readonly #pulseMs: number;
+  #feltMs = -Infinity;
+  /** Since when the node is a member that has a leader; null while it is not. */
+  #ledSinceMs: number | null = null;
+  /** When it is to say that there is no leader; null while there is one. */
+  #warnAtMs: number | null = null;
 
   /** Looks at nothing before {@linkcode Lookout.watch}. */
   constructor(
     options: AutopilotOptions,
-    { discovery, identity, address }: {
-      readonly discovery: Discovery;
+    { finding: { discovery, replaceAfterMs }, identity, address }: {
+      readonly finding: Finding;
       readonly identity: Identity;
       readonly address: Address;
     },
@@ -51,35 +57,43 @@ export class Lookout {
     this.#options = options;
     this.#discovery = discovery;
     this.#identity = identity;
-    this.#memberIndex = identity.joinIndex;
+    // A founder is a member from the first configuration on.
+    this.#memberIndex = identity.joinIndex || (identity.isAgreed ? 1 : 0);
+    this.#pulseMs = Math.min(LOOK_AROUND_MS, (replaceAfterMs ?? Infinity) / PULSES_PER_SILENCE);
     this.#envoy = new Envoy(options, identity);
     this.#envoy.address = address;
   }
 
   /** Whether the node has followed a leader until just now: then it was not replaced as silent. */
   get wasHeard(): boolean {
-    const ageMs = this.#options.runtime.clock.nowMs() - this.#lookedMs;
-    return this.#ledLooks >= LOOKS_TO_SETTLE && ageMs < 2 * LOOK_AROUND_MS;
+    const nowMs = this.#options.runtime.clock.nowMs();
+    return nowMs - (this.#ledSinceMs ?? nowMs) >= SETTLE_MS && nowMs - this.#feltMs < this.#gapMs;
   }
 
   /** Looks until it is closed; stops the node where that was removed. */
   async watch(node: PilotedNode): Promise<void> {
     const { signal } = this.#envoy;
+    const { clock } = this.#options.runtime;
+    void this.#feelPulse(node);
     while (!signal.aborted) {
-      const status = node.status();
-      this.#count(status);
-      await this.look(status);
+      // Founders count on a greeting so often, however long an address is silent.
+      const nextMs = clock.nowMs() + LOOK_AROUND_MS;
+      await this.#look(node.status());
       if (this.isRemoved && !signal.aborted) return await node.stop({ handOver: false });
-      await pause(LOOK_AROUND_MS, { clock: this.#options.runtime.clock, signal });
+      await pause(Math.max(0, nextMs - clock.nowMs()), { clock, signal });
     }
   }
 
-  /** Looks once; `status` is that of the node, null where none runs. */
-  async look(status: RaftStatus | null): Promise<void> {
+  /** Looks no more. */
+  close(): void {
+    this.#envoy.close();
+  }
+
+  async #look(status: RaftStatus): Promise<void> {
     const { nodeId, clusterId } = this.#identity;
-    const reached = status?.members.filter(({ reachable }) => reachable) ?? [];
+    const reached = status.members.filter(({ reachable }) => reachable);
     // Without a leader, those that it reaches may have been left behind as well.
-    const skipped = status?.leaderId ? reached.map(({ address }) => address) : [];
+    const skipped = status.leaderId !== 0 ? reached.map(({ address }) => address) : [];
     const found = await this.#discovery.addresses().catch((): Address[] => []);
     const asked = found.filter((one) => one !== this.#envoy.address && !skipped.includes(one));
     const sightings = await this.#envoy.look(asked);
@@ -95,28 +109,41 @@ export class Lookout {
     }
   }
 
-  /** Looks no more. */
-  close(): void {
-    this.#envoy.close();
+  /** Notes again and again whether the node is led; a look at the others may take seconds. */
+  async #feelPulse(node: PilotedNode): Promise<void> {
+    const { signal } = this.#envoy;
+    const { clock } = this.#options.runtime;
+    for (; !signal.aborted; await pause(this.#pulseMs, { clock, signal })) {
+      this.#count(node.status());
+    }
   }
 
   #count(status: RaftStatus): void {
-    const { nodeId, leaderId, members, configurationIndex, joint } = status;
+    const { nodeId, leaderId, leaderContactAgeMs, members, configurationIndex, joint } = status;
     const { logger, runtime } = this.#options;
     const isMember = members.some(({ id }) => id === nodeId);
-    // A founder is a member from the first configuration on.
     if (isMember && this.#memberIndex === 0) this.#memberIndex = configurationIndex;
     const nowMs = runtime.clock.nowMs();
+    // A learner keeps its leader however long it hears nothing.
+    const isLed = leaderId !== 0 && leaderContactAgeMs < this.#gapMs;
+    const isAnswered = members.some(({ id, reachable }) => id === leaderId && reachable);
     // A process that was paused has been silent.
-    if (nowMs - this.#lookedMs > 3 * LOOK_AROUND_MS) this.#ledLooks = Math.min(0, this.#ledLooks);
-    this.#lookedMs = nowMs;
-    if (leaderId === 0) this.#ledLooks = Math.min(0, this.#ledLooks) - 1;
-    else if (isMember && !joint) this.#ledLooks = Math.max(0, this.#ledLooks) + 1;
-    if (this.#ledLooks !== -LOOKS_IN_PEACE) return;
-    const missing = members.filter(({ voter, reachable }) => voter && !reachable);
-    logger.warn("The cluster has no leader, and nothing is replaced without one", {
-      missing: missing.map(({ id }) => id),
-      fix: NO_QUORUM_FIX,
-    });
+    if (!isLed || !isAnswered || nowMs - this.#feltMs >= this.#gapMs) this.#ledSinceMs = null;
+    else if (isMember && !joint) this.#ledSinceMs ??= nowMs;
+    this.#feltMs = nowMs;
+    if (isLed) this.#warnAtMs = null;
+    else if (nowMs >= (this.#warnAtMs ??= nowMs + PEACE_MS)) {
+      this.#warnAtMs = Infinity;
+      const missing = members.filter(({ voter, reachable }) => voter && !reachable);
+      logger.warn("The cluster has no leader, and nothing is replaced without one", {
+        missing: missing.map(({ id }) => id),
+        fix: NO_QUORUM_FIX,
+      });
+    }
+  }
+
+  /** So long without a word may be the beginning of a silence for which it is replaced. */
+  get #gapMs(): number {
+    return 2 * this.#pulseMs;
   }
 }

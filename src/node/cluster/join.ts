@@ -35,6 +35,7 @@ import type { Identity } from "../../wire/messages/storage_codec.ts";
 import { type ClusterFormation, programWordOf } from "../raft_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import { idInUseError } from "./new_start.ts";
+import { RemovedError } from "./removed_error.ts";
 
 /** The first and the longest pause between two attempts, in milliseconds. */
 const RETRY_FIRST_MS = 100;
@@ -219,12 +220,11 @@ export class Joiner {
       const fix = otherKindFix(this.#identity.nodeId, endpoint, kind === "the witness");
       throw new DeniedError(`${what}: ${message}`, { fix });
     }
-    const isGone = code === "notFound" && this.#identity.replaces.length > 0;
-    throw new DeniedError(`${what}: ${message}`, {
-      fix: isGone
-        ? keepingKind(this.#identity, joinAnewFix(this.#identity.nodeId, endpoint))
-        : answer.fix,
-    });
+    if (code === "notFound" && this.#identity.replaces.length > 0) {
+      const fix = keepingKind(this.#identity, joinAnewFix(this.#identity.nodeId, endpoint));
+      throw new RemovedError(`${what}: ${message}`, { fix });
+    }
+    throw new DeniedError(`${what}: ${message}`, { fix: answer.fix });
   }
 }
 
