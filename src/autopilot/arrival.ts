@@ -55,7 +55,12 @@ export async function arrive(options: AutopilotOptions, finding: Finding): Promi
   const lock = await takeLock(files, path);
   const arrival = new Arrival(options, finding);
   try {
-    const arrived = await arrival.run().finally(() => lock.release());
+    let arrived: Arrived | null;
+    try {
+      arrived = await arrival.run();
+    } finally {
+      await lock.release();
+    }
     if (arrived === null) return;
     const { nodeId, first } = arrived;
     if (first === "restored") return await finding.origin!.restore(nodeId);
@@ -216,11 +221,13 @@ class Arrival {
   get #reply(): HelloReply {
     const reason = `This node has no id yet: ${this.#waiting.reason}`.slice(0, REASON_LENGTH_MAX);
     const { clusterName, program } = this.#options;
+    // One that only joins is nothing to founders, unless it remembers a cluster.
+    const hasSay = this.#finding.joinsAs === "addSpare" || this.#own.knownClusterId !== "";
     return {
       ...refuseHello("notReady", reason),
       ...program,
       ...{ clusterName, address: this.#envoy.address, instanceId: this.#own.instanceId },
-      ...(this.#finding.joinsAs === "addSpare" && { newcomer: this.#own }),
+      ...(hasSay && { newcomer: this.#own }),
     };
   }
 

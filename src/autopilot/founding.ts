@@ -20,7 +20,7 @@ import { NO_NODE_FIX, SILENT_ADDRESS_FIX } from "../advice.ts";
 import { counted } from "../counted.ts";
 import { deriveClusterId } from "../node/cluster/cluster_id.ts";
 import { isSameMembers } from "../consensus/quorum.ts";
-import type { Address, ClusterId, InstanceId, Member } from "../types.ts";
+import { type Address, ANY_ID, type ClusterId, type InstanceId, type Member } from "../types.ts";
 import type { HelloReply } from "../wire/messages/hello.ts";
 import type { Newcomer } from "../wire/messages/newcomer.ts";
 import type { Sighting } from "./envoy.ts";
@@ -107,7 +107,11 @@ function obstacleOf(sighting: Sighting, facts: FoundingFacts): string | null {
   if (clusterName !== facts.clusterName) {
     return `${address} is a node of cluster "${clusterName}", not of "${facts.clusterName}"`;
   }
-  if (newcomer === undefined) return `${address} founds no cluster: ${reply.reason}`;
+  if (newcomer === undefined) {
+    // A learner or a witness without an id waits for the cluster that the others found.
+    const onlyJoins = reply.nodeId === ANY_ID && reply.instanceId !== "";
+    return onlyJoins ? null : `${address} founds no cluster: ${reply.reason}`;
+  }
   if (newcomer.knownClusterId !== "") {
     return `${address} remembers a cluster; ${clusterGone(newcomer.knownClusterId)}`;
   }
@@ -122,7 +126,14 @@ function propose(
   { peers, expect }: { readonly peers: readonly Peer[]; readonly expect: number },
 ): FoundingStep {
   const all = [{ ...own, address }, ...peers];
-  const written = peers.find(({ isWritten }) => isWritten)?.founders;
+  const bound = peers.filter(({ isWritten }) => isWritten);
+  // A list with one who has written another is never founded.
+  const isOpen = ({ founders }: Peer): boolean =>
+    bound.every((other) =>
+      isSameMembers(other.founders, founders) ||
+      !founders.some(({ instanceId }) => instanceId === other.instanceId)
+    );
+  const written = (bound.find(isOpen) ?? bound[0])?.founders;
   if (written === undefined && all.length < expect) {
     return wait(`it has found ${counted(all.length, "node")} of ${expect}: ${placesOf(all)}`);
   }
