@@ -127,7 +127,6 @@ async function repair(
     await beginAside(runtime, path, { name: asideName(identity.instanceId), reason: "damaged" });
     return { reason, aside: await rejoin(options) };
   } catch (error) {
-    if (error instanceof DeniedError) return error.message;
     if (!(error instanceof NoMemberError)) throw error;
     if (finding === null) return error.message;
     const gone = { clusterId: identity!.clusterId, reason: "damaged" } as const;
@@ -159,7 +158,11 @@ async function giveUpVote(
       if (identity === null || !identity.born) return leader.reply.clusterId;
       const { nodeId: id, instanceId } = identity;
       const change = { action: "suspend", id, address: "", instanceId } as const;
-      const attempt = await envoy.change(leader.address, change);
+      const attempt = await envoy.change(leader.address, change).catch((error) => {
+        // It is refused while another voter is down, which may be back soon.
+        if (error instanceof DeniedError) return { answer: null, reason: error.message };
+        throw error;
+      });
       if (attempt.answer !== null) return attempt.clusterId;
       waiting.say(attempt.reason);
     }
