@@ -11,11 +11,15 @@ import type { NodeId, Term } from "../../types.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { planReplacement, type ReplacementStep } from "./replacement_plan.ts";
 
+/** A look that comes so many election timeouts after the last was held up. */
+const LOOKS_MISSED_MAX = 2;
+
 export class Replacement {
   readonly #node: ThisNode;
   /** Since when members are silent, as far as this node has seen that in `#term`. */
   #silences = new Map<NodeId, { readonly part: string; readonly sinceMs: number }>();
   #term: Term = 0;
+  #lookedMs = -Infinity;
   #waits: string | null = null;
   #timer: TimerHandle | null = null;
 
@@ -45,11 +49,14 @@ export class Replacement {
   }
 
   #look(running: Running): void {
-    const { clock, logger, options, transport } = this.#node;
+    const { clock, logger, options, timing, transport } = this.#node;
     const { consensus, driver } = running;
     const { nodeId, term, configuration, withoutRoom } = consensus.status();
     const nowMs = clock.nowMs();
-    const before = term === this.#term ? this.#silences : null;
+    // What it knew before a pause of its own is old: all may have gone, or spoken, meanwhile.
+    const wasAwake = nowMs - this.#lookedMs < LOOKS_MISSED_MAX * timing.electionTimeoutMs;
+    this.#lookedMs = nowMs;
+    const before = term === this.#term && wasAwake ? this.#silences : null;
     const silent = allMembers(configuration)
       .filter(({ id }) => id !== nodeId && !(consensus.isUp(id) && transport.isConnected(id)));
     this.#silences = new Map(silent.map(({ id, instanceId }) => {
