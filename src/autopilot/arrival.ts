@@ -1,9 +1,9 @@
 /**
- * The arrival of a newcomer: it listens where its node will, tells whoever greets it what it is, and
- * does what founding.ts says, until its data directory has an id and a cluster.
+ * The arrival of a newcomer: it listens where its node will, tells whoever greets it what it is,
+ * and does what founding.ts says, until its data directory has an id and a cluster.
  *
- * Its instance id is durable before anybody hears it. So whoever crashes on the way asks again as the
- * same directory, and gets the same id.
+ * Its instance id is durable before anybody hears it. So whoever crashes on the way asks again as
+ * the same directory, and gets the same id.
  *
  * @module
  */

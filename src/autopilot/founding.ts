@@ -3,16 +3,16 @@
  *
  * 1. Where a cluster of its name answers, it joins that. It remembers it, and founds none from then
  *    on: not when that cluster has lost its quorum, and not when it is gone.
- * 2. It founds only where every address that it has heard of answers, each as a newcomer of its name
- *    that remembers no cluster. One that is silent may be a member with data.
+ * 2. It founds only where every address that it has heard of answers, each as a newcomer of its
+ *    name that remembers no cluster. One that is silent may be a member with data.
  * 3. The founders are the first N of those by their instance ids. It writes them down when each of
  *    them names the same, and that has lasted for a while: a name may resolve late or in part, and
  *    members of a cluster greet whoever they find.
  * 4. It writes down one list, ever. The cluster is founded when each of the N has written down the
  *    same; its id follows from their data directories.
  *
- * So no data directory founds two clusters, and two clusters take 2N newcomers of which neither half
- * hears anything of the other.
+ * So no data directory founds two clusters, and two clusters take 2N newcomers of which neither
+ * half hears anything of the other.
  *
  * @module
  */
@@ -56,6 +56,7 @@ export type FoundingStep =
 /** Another newcomer. */
 type Peer = Newcomer & { readonly address: Address };
 
+/** What follows from one look at all others. */
 export function nextFoundingStep(facts: FoundingFacts): FoundingStep {
   const { clusterName, own, sightings } = facts;
   const replies = sightings.flatMap(({ reply }) =>

@@ -24,7 +24,7 @@ const PEACE_MS = 15_000;
 /** For how many milliseconds a node must have been led to count as one that its cluster hears. */
 const SETTLE_MS = 2_000;
 
-/** How often the node is asked in the time after which it would be replaced: no such silence slips by. */
+/** How often the node is asked in the time after which it is replaced: no silence slips by. */
 const PULSES_PER_SILENCE = 4;
 
 export class Lookout {

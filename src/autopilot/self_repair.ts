@@ -52,7 +52,7 @@ export interface SelfRepair {
 }
 
 /**
- * Repairs the data directory, if `error` has stopped its node for damage. Says why where it does not.
+ * Repairs the data directory, if `error` has stopped its node for damage. Says why if not.
  *
  * @returns Null where nothing was done.
  */

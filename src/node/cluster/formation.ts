@@ -8,7 +8,8 @@
  * peer accepts only when it has stored whom it accepts. So whoever was born is known to all others
  * for good, and an empty directory in its place is accepted by none of them and never born. The
  * price is that the first start waits for everybody; where one node founds the cluster and others
- * join, nobody waits. Nor do founders that have found each other, and each written down all of them.
+ * join, nobody waits. Nor do founders that have found each other, and each written down all of
+ * them.
  *
  * Each node then writes the same first entry: the configuration, with the data directory of every
  * member. It needs no leader, for all nodes know the same of each other.

@@ -2,8 +2,9 @@
  * The addresses at which the members are dialed. The configuration names them; but nodes that moved
  * cannot change that before they have a quorum, and have none before they find each other. So where
  * a member is not reached, other addresses have their turns: the one that it says of itself when it
- * dials this node, those that this node was started with, and where it has found it. Whoever answers there is the member
- * only if it is of its cluster and on its data directory; anybody else counts for nothing.
+ * dials this node, those that this node was started with, and where it has found it. Whoever
+ * answers there is the member only if it is of its cluster and on its data directory; anybody else
+ * counts for nothing.
  *
  * @module
  */

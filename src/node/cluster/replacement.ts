@@ -1,7 +1,7 @@
 /**
  * The replacement of dead members by spares, at a leader that was told how many voters there are to
- * be. It looks once an election timeout, and does what replacement_plan.ts says. Silence counts from
- * when this node leads: what an earlier leader has heard, it does not know.
+ * be. It looks once an election timeout, and does what replacement_plan.ts says. Silence counts
+ * from when this node leads: what an earlier leader has heard, it does not know.
  *
  * @module
  */

@@ -3,8 +3,8 @@
  * or what it waits for. It makes no change that one more failure would punish: behind each, all
  * voters are up. So a majority is never counted among members that are gone.
  *
- * It leaves alone whom a person has placed: a learner that is no spare, one that is drained, a place
- * that is reserved, and the whole of a cluster with a witness.
+ * It leaves alone whom a person has placed: a learner that is no spare, one that is drained, a
+ * place that is reserved, and the whole of a cluster with a witness.
  *
  * @module
  */
@@ -39,12 +39,13 @@ export interface ReplacementStep {
 /** What is to be done now. */
 export interface ReplacementPlan {
   readonly step: ReplacementStep | null;
-  /** Why the voters are not complete, and no step mends that now; null where there is nothing to say. */
+  /** Why the voters are not complete, and no step mends that now; null for nothing to say. */
   readonly waits: string | null;
 }
 
 const NOTHING: ReplacementPlan = { step: null, waits: null };
 
+/** What follows from one look at the members. */
 export function planReplacement(facts: ReplacementFacts): ReplacementPlan {
   if (facts.configuration.witness !== undefined) return NOTHING;
   const silent = facts.configuration.voters.map(({ id }) => id)
