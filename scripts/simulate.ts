@@ -4,7 +4,7 @@
  *
  * Usage: bun scripts/simulate.ts [--seed FIRST] [--seeds COUNT] [--for DURATION] [--nodes N]
  *          [--clients N] [--kinds KIND,…] [--faults LIST] [--jobs N] [--resume FILE]
- *          [--trace FILE] [--witness]
+ *          [--trace FILE] [--witness] [--deployments [--hasty]]
  *
  * With `--resume` each seed appends a line of JSON to FILE, and without `--seed` the first is the
  * one behind the largest in FILE. The summary is that of the whole file. Ctrl-C ends the run; the
@@ -21,6 +21,7 @@ import { silentLogger } from "../src/observability/logger.ts";
 import { TraceWriter } from "../src/observability/trace_writer.ts";
 import { detectMicrotaskDrain, detectRuntime } from "../src/runtime/detect.ts";
 import { allFaultKinds } from "../src/simulator/faults/fault_table.ts";
+import { runDeployment } from "../src/simulator/fleet/deployment.ts";
 import {
   describeFailure,
   describePlan,
@@ -59,6 +60,8 @@ const values = readOptions(import.meta.url, {
   for: { type: "string", default: "60s" },
   nodes: { type: "string" },
   witness: { type: "boolean", default: false },
+  deployments: { type: "boolean", default: false },
+  hasty: { type: "boolean", default: false },
   clients: { type: "string" },
   kinds: { type: "string" },
   faults: { type: "string" },
@@ -153,12 +156,17 @@ function sharedWords(): string[] {
   const words = names.flatMap((name) =>
     values[name] === undefined ? [] : [`--${name}`, values[name]]
   );
-  return values.witness ? [...words, "--witness"] : words;
+  const toggles = (["witness", "deployments", "hasty"] as const).filter((name) => values[name]);
+  return [...words, ...toggles.map((name) => `--${name}`)];
 }
 
 /** What the runs of all seeds have in common. */
 function sharedOptions(): Omit<SimulationOptions, "seed"> {
   const { faults } = values;
+  if (values.hasty && !values.deployments) refuse("--hasty: want --deployments with it");
+  for (const name of ["nodes", "witness", "clients", "kinds", "faults", "trace"] as const) {
+    if (values.deployments && values[name]) refuse(`--${name}: want no --deployments with it`);
+  }
   const kinds = values.kinds?.split(",").filter((word) => word !== "").map((word) => {
     const kind = allFaultKinds.find((one) => one === word);
     return kind ?? refuse(`--kinds: want some of ${allFaultKinds.join(", ")}, not "${word}"`);
@@ -178,28 +186,37 @@ function sharedOptions(): Omit<SimulationOptions, "seed"> {
 }
 
 async function runOne(seed: number): Promise<{ record: SeedRecord; text: string }> {
-  const options = { ...shared, seed };
   const before = process.cpuUsage();
+  const { result, lines } = await (values.deployments ? runFleet(seed) : runCluster(seed));
+  const { user, system } = process.cpuUsage(before);
+  const cpuMs = Math.round((user + system) / 1000);
+  const failed = result.isOk ? [] : [
+    `seed ${seed} failed: ${result.violation}`,
+    `replay: bun scripts/simulate.ts ${result.replay?.join(" ")}`,
+  ];
+  const durationMs = values.deployments ? result.virtualMs : shared.durationMs;
+  const record = { ...result, ...program, durationMs, cpuMs };
+  return { record, text: [...failed, ...lines].join("\n") };
+}
+
+async function runFleet(seed: number): Promise<{ result: SeedResult; lines: readonly string[] }> {
+  return (await runDeployment({ seed, isHasty: values.hasty }, { drain }))!;
+}
+
+async function runCluster(seed: number): Promise<{ result: SeedResult; lines: string[] }> {
   const outcome = await runSeed({
-    options,
+    options: { ...shared, seed },
     hooks: { drain, tracer: trace?.tracer },
     shrinkRunsMax: values.faults === undefined ? SHRINK_RUNS_MAX : 0,
   });
   if (outcome === null) throw new Error("a run ended that nobody stopped");
-  const { user, system } = process.cpuUsage(before);
-  const cpuMs = Math.round((user + system) / 1000);
   const { result, report, failure } = outcome;
   const lines = report !== null
     ? [...describePlan(report.plan), `trace ${report.traceHash}`]
     : failure === null
     ? []
-    : [
-      `seed ${seed} failed: ${failure.violation}`,
-      `replay: bun scripts/simulate.ts ${result.replay?.join(" ")}`,
-      ...describeFailure(failure),
-    ];
-  const record = { ...result, ...program, durationMs: options.durationMs, cpuMs };
-  return { record, text: lines.join("\n") };
+    : describeFailure(failure);
+  return { result, lines };
 }
 
 function printSummary(seconds: number): void {

@@ -63,6 +63,12 @@ export const WITNESS_SEEDS: Runs = { whole: 200, slice: 3 };
 /** How much virtual time each of those takes. */
 export const CLUSTER_MS = 20_000;
 
+/** The rolling deployments, each of a second or two. */
+export const DEPLOYMENT_SEEDS: Runs = { whole: 200, slice: 1 };
+
+/** Those that do not wait, which take half as long. */
+export const HASTY_SEEDS: Runs = { whole: 50, slice: 1 };
+
 /** The runs of clusters that go through releases of a state machine, each of some tenths. */
 export const RELEASE_SEEDS: Runs = { whole: 126, slice: 3 };
 

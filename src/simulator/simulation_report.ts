@@ -206,18 +206,25 @@ export function countKinds(faults: readonly FaultEvent[]): Record<string, number
 /** What happened in a run that failed, for people. */
 export function describeFailure(failure: SimulationFailure): string[] {
   const { plan, timeline, operations, atMs } = failure.fields;
-  const skipped = Math.max(0, timeline.length - TIMELINE_LINES_MAX);
-  const line = (timeMs: number, text: string) => `${timeMs.toFixed(1).padStart(12)} ms  ${text}`;
   return [
     ...describePlan(plan),
     "",
-    "What happened:",
-    ...(skipped === 0 ? [] : [`               … ${skipped} earlier lines`]),
-    ...timeline.slice(skipped).map((entry) => line(entry.atMs, entry.text)),
-    line(atMs, failure.violation),
+    ...describeTimeline([...timeline, { atMs, text: failure.violation }]),
     "",
     "The last operations on the key concerned, or on any:",
     ...operations.map((text) => `  ${text}`),
+  ];
+}
+
+/** The end of a timeline whose last line is what was broken, for people. */
+export function describeTimeline(timeline: readonly TimelineEntry[]): string[] {
+  const skipped = Math.max(0, timeline.length - 1 - TIMELINE_LINES_MAX);
+  return [
+    "What happened:",
+    ...(skipped === 0 ? [] : [`               … ${skipped} earlier lines`]),
+    ...timeline.slice(skipped).map(({ atMs, text }) =>
+      `${atMs.toFixed(1).padStart(12)} ms  ${text}`
+    ),
   ];
 }
 

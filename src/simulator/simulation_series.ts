@@ -40,7 +40,8 @@ export interface SeriesSummary {
   readonly events: number;
   readonly operations: number;
   readonly undecidedKeys: number;
-  readonly electionTimeoutsToServeMax: number;
+  /** Null where no write was to be done after the faults. */
+  readonly electionTimeoutsToServeMax: number | null;
   readonly faults: Readonly<Record<string, number>>;
   readonly violations: readonly number[];
 }
@@ -138,7 +139,7 @@ export function summarize(results: Iterable<SeedResult>): SeriesSummary {
   let events = 0;
   let operations = 0;
   let undecidedKeys = 0;
-  let electionTimeoutsToServeMax = 0;
+  let electionTimeoutsToServeMax: number | null = null;
   const faults: Record<string, number> = {};
   const violations: number[] = [];
   for (const result of results) {
@@ -147,8 +148,10 @@ export function summarize(results: Iterable<SeedResult>): SeriesSummary {
     events += result.events;
     operations += result.operations;
     undecidedKeys += result.undecidedKeys;
-    const toServe = result.electionTimeoutsToServe ?? 0;
-    electionTimeoutsToServeMax = Math.max(electionTimeoutsToServeMax, toServe);
+    const toServe = result.electionTimeoutsToServe;
+    if (toServe !== null) {
+      electionTimeoutsToServeMax = Math.max(electionTimeoutsToServeMax ?? 0, toServe);
+    }
     for (const [kind, count] of Object.entries(result.faults)) {
       faults[kind] = (faults[kind] ?? 0) + count;
     }
@@ -170,6 +173,7 @@ export function summarize(results: Iterable<SeedResult>): SeriesSummary {
 /** A summary in words. */
 export function describeSummary(summary: SeriesSummary): string[] {
   const { seeds, virtualHours, events, operations, faults, violations } = summary;
+  const toServe = summary.electionTimeoutsToServeMax;
   const kinds = Object.entries(faults).sort(([, one], [, other]) => other - one);
   const total = kinds.reduce((sum, [, count]) => sum + count, 0);
   const count = (number: number, what: string) =>
@@ -178,8 +182,10 @@ export function describeSummary(summary: SeriesSummary): string[] {
     `${count(seeds, "seed")}, ${formatDuration(virtualHours * 3_600_000)} of virtual time, ` +
     `${count(events, "event")}, ${count(operations, "operation")}, ${count(total, "fault")}`,
     `faults: ${kinds.map(([kind, times]) => `${kind} ${times}`).join(", ") || "none"}`,
-    `the first write after the faults took at most ${summary.electionTimeoutsToServeMax} ` +
-    wordFor(summary.electionTimeoutsToServeMax, "election timeout"),
+    ...(toServe === null ? [] : [
+      `the first write after the faults took at most ${toServe} ` +
+      wordFor(toServe, "election timeout"),
+    ]),
     violations.length === 0
       ? "no violations"
       : `violations: ${violations.length}, in seeds ${violations.join(", ")}`,

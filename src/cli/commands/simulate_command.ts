@@ -19,16 +19,17 @@ import { type LogFields, silentLogger } from "../../observability/logger.ts";
 import { TraceWriter } from "../../observability/trace_writer.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { allFaultKinds, type FaultKind } from "../../simulator/faults/fault_table.ts";
+import { type DeploymentOutcome, runDeployment } from "../../simulator/fleet/deployment.ts";
 import {
   describeFailure,
   describePlan,
   parseFaultNumbers,
+  type SimulationHooks,
   type SimulationOptions,
 } from "../../simulator/simulation_report.ts";
 import {
   describeSummary,
   runSeed,
-  type SeedOutcome,
   type SeedResult,
   summarize,
 } from "../../simulator/simulation_series.ts";
@@ -41,6 +42,7 @@ const SEED_MAX = 2 ** 32 - 1;
 const SEEDS_MAX = 1_000_000;
 const NODES_MAX = 9;
 const CLIENTS_MAX = 64;
+const DURATION_MS_DEFAULT = 30_000;
 /** At most so many runs are spent on making a failure small. */
 const SHRINK_RUNS_MAX = 200;
 
@@ -60,7 +62,7 @@ const options = settings({
   durationMs: duration({
     flag: "for",
     summary: "How long each runs with faults, in virtual time",
-    defaultText: "30s",
+    defaultText: `${DURATION_MS_DEFAULT / 1000}s`,
   }),
   nodes: optional(integer({
     placeholder: "N",
@@ -70,6 +72,12 @@ const options = settings({
   })),
   witness: toggle({
     summary: "The last node is a witness: 3 or 5 nodes, of which one is destroyed in the end",
+  }),
+  deployments: toggle({
+    summary: "Each seed replaces every machine of a cluster that looks after itself, one by one",
+  }),
+  hasty: toggle({
+    summary: "With --deployments: without waiting, until a majority of the disks is destroyed",
   }),
   clients: optional(integer({
     placeholder: "N",
@@ -92,6 +100,27 @@ const options = settings({
 });
 
 type SimulateOptions = SettingValues<(typeof options)["shape"]>;
+
+/** What became of a seed, of either kind. */
+interface SeedOutcome extends DeploymentOutcome {
+  /** The last operations before a failure, a line each. */
+  readonly operations?: readonly string[];
+}
+
+/** Refuses what a deployment would not heed: its seed decides all, also how long it takes. */
+function checkDeployments(values: SimulateOptions): void {
+  if (values.hasty && !values.deployments) {
+    throw new UsageError("Cannot use --hasty without --deployments", {
+      fix: ["raft simulate --deployments --hasty"],
+    });
+  }
+  const flag = (["nodes", "witness", "clients", "kinds", "faults", "trace"] as const)
+    .find((name) => values[name]) ?? (values.durationMs !== DURATION_MS_DEFAULT && "for");
+  if (!values.deployments || !flag) return;
+  throw new UsageError(`Cannot use --${flag} with --deployments: the seed decides all of one`, {
+    fix: [`leave --${flag} out`],
+  });
+}
 
 function faultNumbers(list: string): number[] {
   const numbers = parseFaultNumbers(list);
@@ -124,6 +153,21 @@ function runOptions(values: SimulateOptions, seed: number): SimulationOptions & 
   };
 }
 
+/** Null where it was stopped. */
+async function runOne(
+  values: SimulateOptions,
+  { seed, ...hooks }: SimulationHooks & { readonly seed: number },
+): Promise<SeedOutcome | null> {
+  if (values.deployments) return await runDeployment({ seed, isHasty: values.hasty }, hooks);
+  const shrinkRunsMax = values.faults === undefined ? SHRINK_RUNS_MAX : 0;
+  const outcome = await runSeed({ options: runOptions(values, seed), hooks, shrinkRunsMax });
+  if (outcome === null) return null;
+  const { result, report, failure } = outcome;
+  if (failure !== null) return { ...failure.fields, result, lines: describeFailure(failure) };
+  const lines = [...describePlan(report!.plan), `trace ${report!.traceHash}`];
+  return { result, lines, timeline: [] };
+}
+
 function replayCommand(result: SeedResult): string | null {
   return result.replay === null ? null : `raft simulate ${result.replay.join(" ")}`;
 }
@@ -137,19 +181,18 @@ function seedLine({ result }: SeedOutcome): string {
 }
 
 /** What people read of a seed that failed. */
-function failureLines({ result, failure }: SeedOutcome): string[] {
-  if (failure === null) return [];
+function failureLines({ result, lines }: SeedOutcome): string[] {
   return [
-    `seed ${result.seed} failed: ${failure.violation}`,
+    `seed ${result.seed} failed: ${result.violation}`,
     `replay: ${replayCommand(result)}`,
-    ...describeFailure(failure),
+    ...lines,
     "",
   ];
 }
 
 function resultOf(outcomes: readonly SeedOutcome[], isStopped: boolean): CommandResult {
   const summary = summarize(outcomes.map(({ result }) => result));
-  const failed = outcomes.filter(({ failure }) => failure !== null);
+  const failed = outcomes.filter(({ result }) => !result.isOk);
   const document: JsonObject = {
     ok: failed.length === 0,
     stopped: isStopped,
@@ -160,18 +203,17 @@ function resultOf(outcomes: readonly SeedOutcome[], isStopped: boolean): Command
     undecidedKeys: summary.undecidedKeys,
     faults: { ...summary.faults },
     results: outcomes.map(({ result }) => ({ seed: result.seed, traceHash: result.traceHash })),
-    violations: failed.map(({ result, failure }) => ({
+    violations: failed.map(({ result, timeline, operations = [] }) => ({
       seed: result.seed,
       violation: result.violation,
       replay: replayCommand(result),
-      timeline: failure!.fields.timeline.map(({ atMs, text }) => ({ atMs, text })),
-      operations: [...failure!.fields.operations],
+      timeline: timeline.map(({ atMs, text }) => ({ atMs, text })),
+      operations: [...operations],
     })),
   };
-  const single = outcomes.length === 1 ? outcomes[0]!.report : null;
   const lines = [
-    ...outcomes.flatMap(failureLines),
-    ...(single === null ? [] : [...describePlan(single.plan), `trace ${single.traceHash}`]),
+    ...failed.flatMap(failureLines),
+    ...(outcomes.length === 1 && failed.length === 0 ? outcomes[0]!.lines : []),
     ...describeSummary(summary),
     ...(isStopped ? ["stopped before the end"] : []),
   ];
@@ -211,6 +253,7 @@ async function openTrace(runtime: Runtime, values: SimulateOptions): Promise<Tra
 }
 
 async function run(context: CommandContext, values: SimulateOptions): Promise<CommandResult> {
+  checkDeployments(values);
   const { host } = context;
   const runtime = await context.runtime();
   const { clock, random } = runtime;
@@ -225,11 +268,7 @@ async function run(context: CommandContext, values: SimulateOptions): Promise<Co
   const outcomes: SeedOutcome[] = [];
   try {
     for (let seed = first; seed < first + values.seeds && !await breathe(); seed += 1) {
-      const outcome = await runSeed({
-        options: runOptions(values, seed),
-        hooks: { breathe, drain, tracer: trace?.tracer },
-        shrinkRunsMax: values.faults === undefined ? SHRINK_RUNS_MAX : 0,
-      });
+      const outcome = await runOne(values, { seed, breathe, drain, tracer: trace?.tracer });
       if (outcome === null) break;
       outcomes.push(outcome);
       if (host.standardError.isTerminal) context.talk(seedLine(outcome));
@@ -256,6 +295,7 @@ export const simulate = declareCommand({
     "raft simulate --seed 1 --seeds 100": "a hundred seeds",
     "raft simulate --seed 7 --for 5m --nodes 5": "five nodes for long",
     "raft simulate --witness --seeds 20": "two or four servers and a witness",
+    "raft simulate --deployments --seeds 20": "rolling deployments with nobody at the keys",
     "raft simulate --seed 7 --trace run.ndjson": "for a model checker",
     "raft simulate --seeds 20 -o json": "for scripts",
   },

@@ -116,6 +116,21 @@ export class SimulatedClients implements Workload {
     write().catch(this.#options.found);
   }
 
+  /** Reads every key that was used once more, and is not idle until then: a lost write shows. */
+  readAll(): void {
+    const worker = this.#hire("client-reader");
+    const keys = new Set(this.history.operations.map(({ key }) => key));
+    const read = async (): Promise<void> => {
+      for (const key of keys) {
+        while (!await this.#read(worker, this.#call(worker, key, { kind: "get" })));
+      }
+      worker.client.close();
+      this.#working -= 1;
+    };
+    this.#working += 1;
+    read().catch(this.#options.found);
+  }
+
   /** Whether what was seen is linearizable. */
   check(): number {
     const { operations } = this.history;
@@ -185,7 +200,8 @@ export class SimulatedClients implements Workload {
     return { key, input, pending: this.history.call({ client: worker.name, key, input }) };
   }
 
-  async #read(worker: KeyValueWorker, { key, pending, input }: Call): Promise<void> {
+  /** True where the query was answered. */
+  async #read(worker: KeyValueWorker, { key, pending, input }: Call): Promise<boolean> {
     const { prng, client } = worker;
     const query = encodeKvQuery({ type: "get", key: encoder.encode(key) });
     // Followers serve linearizable reads too.
@@ -201,9 +217,11 @@ export class SimulatedClients implements Workload {
       const label = `${isLease ? "lease read" : "read"} of ${key}`;
       this.#options.observations.onRead({ committedIndex, index, servedBy, label });
       this.#answered(worker, { key, input, pending }, outputOf(decodeKvResult(result)));
+      return true;
     } catch (error) {
       if (!isExpected(error)) throw error;
       pending.notApplied();
+      return false;
     }
   }
 

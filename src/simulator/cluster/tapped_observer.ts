@@ -33,6 +33,10 @@ export interface ObserverTaps {
   readonly alarmed: (alarm: ToldAlarm) => void;
   /** The node changed role, term or leader. */
   readonly roleChanged: (state: SoftState) => void;
+  /** The node knows that everything up to `index` is committed. */
+  readonly committed?: (index: Index) => void;
+  /** A message goes out. */
+  readonly said?: (message: Message) => void;
 }
 
 /** Passes on what one life of a node reports. */
@@ -88,6 +92,7 @@ export class TappedObserver implements RaftObserver {
   committed(index: Index, term: Term): void {
     this.#tell(() => this.#watch.committed(index, term));
     this.#tell(() => this.#rules.committed(index));
+    this.#tell(() => this.#taps.committed?.(index));
   }
 
   /** An entry is about to be applied. */
@@ -108,7 +113,10 @@ export class TappedObserver implements RaftObserver {
 
   /** A message goes out. */
   said(message: Message, to: NodeId): void {
-    this.#tell(() => this.#rules.said(message, to));
+    this.#tell(() => {
+      this.#rules.said(message, to);
+      this.#taps.said?.(message);
+    });
   }
 
   /** The entries of a message go out. */

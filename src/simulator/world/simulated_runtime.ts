@@ -87,8 +87,12 @@ export class SimulatedMachine {
     return this.#runtime?.process.alive === true ? this.#runtime : null;
   }
 
-  /** Starts a process; the one before it must be dead. */
-  boot(): SimulatedRuntime {
+  /**
+   * Starts a process; the one before it must be dead.
+   *
+   * @param hostName Where others dial it, if the machine has got another address than its name.
+   */
+  boot(hostName: string = this.name): SimulatedRuntime {
     assert(this.runtime === null, () => `machine "${this.name}" runs nothing`);
     this.#bootCount++;
     const { scheduler, network } = this.#world;
@@ -96,7 +100,7 @@ export class SimulatedMachine {
     const random = this.#prng.fork(`process ${this.#bootCount}`);
     this.#runtime = new SimulatedRuntime({
       process,
-      network: network.attach(this.name, process),
+      network: network.attach(hostName, process),
       files: this.disk.mount(process),
       clock: new SimulatedClock({ process, settings: this.clock, prng: random.fork("clock") }),
       random,

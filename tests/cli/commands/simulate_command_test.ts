@@ -4,6 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { seedsOf } from "../../slice.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
 
@@ -49,6 +50,23 @@ describe("raft simulate", () => {
       assert.match(several.errors, /Cannot trace 2 seeds into one file/);
     } finally {
       rmSync(folder, { recursive: true });
+    }
+  });
+
+  for (const seed of seedsOf({ whole: 1, slice: 0 })) {
+    it("runs a deployment, and says what its seed decided", async () => {
+      const line = ["simulate", "--deployments", "--hasty", "--seed", String(seed)];
+      const { exit, output } = await runLine(line);
+      assert.equal(exit, 0);
+      assert.match(output, /voters are replaced, without waiting[^]*no violations/);
+    });
+  }
+
+  it("refuses flags that a deployment would not heed", async () => {
+    for (const flags of [["--hasty"], ["--deployments", "--for", "1s"]]) {
+      const { exit, errors } = await runLine(["simulate", ...flags]);
+      assert.equal(exit, 2);
+      assert.match(errors, /Cannot use --(hasty without|for with) --deployments/);
     }
   });
 
