@@ -5,11 +5,11 @@
  *     bun scripts/mutate.ts [--only NAME,…] [--gates 10] [--slice FIRST]
  *                           [--as-drawn] [--stop-at-first] [--timeout SECONDS] [--table]
  *
- * A mutation names what it is tried under: whole clusters, such as change releases, bare cores, or
- * the inputs of decoders. Each has the seeds that so many gates in a row have, from the slice of
- * this commit on or from the one that is named. Some name the kinds of faults as well, in place of
- * what a seed draws, unless `--as-drawn` is given. A seed that takes longer than the timeout hangs,
- * which counts as caught.
+ * A mutation names what it is tried under: whole clusters, such as change releases, deployments,
+ * bare cores, or the inputs of decoders. Each has the seeds that so many gates in a row have, from
+ * the slice of this commit on or from the one that is named. Some name the kinds of faults as well,
+ * in place of what a seed draws, unless `--as-drawn` is given. A seed that takes longer than the
+ * timeout hangs, which counts as caught.
  *
  * With `--table` it prints a table of them at the end: the number of the trap in tests/traps.ts,
  * what is wrong, how many seeds it took, by which checker it was caught; with the commit and the
@@ -29,6 +29,8 @@ import {
   CLUSTER_SEEDS,
   CORE_SEEDS,
   DECODER_INPUTS,
+  DEPLOYMENT_SEEDS,
+  HASTY_SEEDS,
   RELEASE_SEEDS,
 } from "../tests/slice.ts";
 import {
@@ -65,6 +67,8 @@ const run: MutantRun = {
   seeds: {
     clusters: seedsOf(CLUSTER_SEEDS.slice),
     releases: seedsOf(RELEASE_SEEDS.slice),
+    deployments: seedsOf(DEPLOYMENT_SEEDS.slice),
+    hastyDeployments: seedsOf(HASTY_SEEDS.slice),
     cores: seedsOf(CORE_SEEDS.slice),
     decoders: seedsOf(1),
   },

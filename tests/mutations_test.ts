@@ -32,7 +32,10 @@ describe("mutation", () => {
     const mutation = catalogue.find(({ name }) => name === "session_ignored")!;
     const none = { first: 1, count: 0 };
     const results = await runMutant(root, mutation, {
-      seeds: { clusters: none, releases: none, cores: { first: 1, count: 1_000 }, decoders: none },
+      seeds: {
+        ...{ clusters: none, releases: none, deployments: none, hastyDeployments: none },
+        ...{ cores: { first: 1, count: 1_000 }, decoders: none },
+      },
       seconds: 0,
       inputs: 0,
       timeoutMs: 60_000,

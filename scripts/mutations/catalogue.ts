@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { autopilotMutations } from "./autopilot_mutations.ts";
 import { consensusMutations } from "./consensus_mutations.ts";
 import { decoderMutations } from "./decoder_mutations.ts";
 import type { Mutation } from "./mutation.ts";
@@ -18,6 +19,7 @@ export const catalogue: readonly Mutation[] = [
   ...witnessMutations,
   ...nodeMutations,
   ...witnessNodeMutations,
+  ...autopilotMutations,
   ...storeMutations,
   ...versionMutations,
   ...decoderMutations,

@@ -63,6 +63,8 @@ function wordsOf(mutation: Mutation | null, run: MutantRun): string[] {
   const words: Record<Simulator, () => readonly unknown[]> = {
     clusters: () => [run.seconds, witness, ...kinds],
     releases: () => kinds,
+    deployments: () => [],
+    hastyDeployments: () => [],
     cores: () => [JSON.stringify(cores)],
     decoders: () => [run.inputs],
   };

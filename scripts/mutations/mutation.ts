@@ -7,10 +7,17 @@ import type { FaultKind } from "../../src/simulator/faults/fault_table.ts";
 import type { CorePlanOverrides } from "../../tests/kit/core_plan.ts";
 
 /**
- * Whole nodes on simulated machines, the same as they go through releases of a state machine, bare
- * cores whose messages arrive in any order, or the inputs that tests/fuzz gives each decoder.
+ * Whole nodes on simulated machines, the same as they go through releases of a state machine or
+ * through deployments, bare cores whose messages arrive in any order, or the inputs that tests/fuzz
+ * gives each decoder.
  */
-export type Simulator = "clusters" | "releases" | "cores" | "decoders";
+export type Simulator =
+  | "clusters"
+  | "releases"
+  | "deployments"
+  | "hastyDeployments"
+  | "cores"
+  | "decoders";
 
 /** One wrong change. */
 export interface Mutation {

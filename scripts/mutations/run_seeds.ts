@@ -4,6 +4,7 @@
  *
  *     bun run_seeds.ts clusters FIRST COUNT SECONDS HAS_WITNESS [KIND…]
  *     bun run_seeds.ts releases FIRST COUNT [KIND…]
+ *     bun run_seeds.ts deployments|hastyDeployments FIRST COUNT
  *     bun run_seeds.ts cores FIRST COUNT [JSON]
  *     bun run_seeds.ts decoders FIRST COUNT INPUTS
  *
@@ -14,6 +15,7 @@
  */
 import { detectMicrotaskDrain } from "../../src/runtime/detect.ts";
 import type { FaultKind } from "../../src/simulator/faults/fault_table.ts";
+import { runDeployment } from "../../src/simulator/fleet/deployment.ts";
 import { simulateStateMachine } from "../../src/simulator/simulate_state_machine.ts";
 import { simulate } from "../../src/simulator/simulation.ts";
 import { type CorePlanOverrides, drawCorePlan } from "../../tests/kit/core_plan.ts";
@@ -46,6 +48,8 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
       await simulateStateMachine({ ...trialOf(seed), ...only, faults });
     });
   },
+  deployments: () => deployments(false),
+  hastyDeployments: () => deployments(true),
   decoders: async () => {
     // Loaded for them alone, as it is much.
     const { targets } = await import("../../tests/fuzz/targets.ts");
@@ -61,6 +65,14 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
     });
   },
 };
+
+async function deployments(isHasty: boolean): Promise<(seed: number) => Promise<void>> {
+  const drain = await detectMicrotaskDrain();
+  return async (seed) => {
+    const { violation } = (await runDeployment({ seed, isHasty }, { drain }))!.result;
+    if (violation !== null) throw new Error(`Seed ${seed} failed: ${violation}`);
+  };
+}
 
 const run = await runs[simulator as Simulator]();
 for (let seed = Number(first); seed < Number(first) + Number(count); seed += 1) {
