@@ -1,0 +1,140 @@
+/** How machines with one command come to a cluster and keep it, on virtual time. */
+import assert from "node:assert/strict";
+import { describe } from "node:test";
+import { FOUNDING_PATIENCE_MS, LOOK_AROUND_MS } from "../../src/limits.ts";
+import { FLEET_DATA_PATH, type FleetMachine } from "../../src/simulator/fleet/fleet_machine.ts";
+import { restoreDirectory } from "../../src/storage/repair/restore_directory.ts";
+import { asidesOf, commandWith, FleetWorld, idOf, stories } from "./fleet_world.ts";
+
+const TEMPTATION_MS = 2 * FOUNDING_PATIENCE_MS;
+
+/** Stops all machines, and starts them on these hosts: all must be who they were. */
+async function move(world: FleetWorld, hosts: readonly string[]): Promise<void> {
+  const { machines } = world;
+  const ids = machines.map(idOf);
+  for (const machine of machines) world.retire(machine);
+  for (const [at, machine] of machines.entries()) {
+    machine.host = hosts[at]!;
+    world.enlist(machine);
+    machine.start();
+  }
+  await world.healthy();
+  assert.deepEqual([machines.map(idOf), machines.flatMap(asidesOf)], [ids, []]);
+  assert.ok(await world.isKept());
+}
+
+async function backUp(): Promise<Uint8Array> {
+  const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+  await world.result(world.leader.node!.triggerSnapshot());
+  const { disk } = world.leader.machine;
+  const folder = `${FLEET_DATA_PATH}/snapshots`;
+  return disk.content(`${folder}/${disk.list(folder)[0]}`)!;
+}
+
+async function restore({ machine }: FleetMachine, nodeId: number, backup: Uint8Array) {
+  const runtime = machine.runtime!;
+  const file = await runtime.files.open("backup", "create");
+  file.write([backup], 0);
+  await file.close();
+  const options = { file: "backup", path: FLEET_DATA_PATH, nodeId, clusterName: "fleet" };
+  await restoreDirectory(runtime, { ...options, segmentBytes: 64 * 1024 });
+}
+
+describe("runAutopilot", () => {
+  stories({
+    "waits for its founders, says for whom, and ends when it is asked to": async () => {
+      const world = new FleetWorld();
+      const [one, two, three] = [world.add(), world.add(), world.add()];
+      one.start();
+      two.start();
+      await world.pass(TEMPTATION_MS);
+      assert.match(one.waits!, /^host-3:7238 does not answer, and may be a member/);
+      world.retire(three);
+      await world.until(() => /found 2 nodes of 3: host-1.*host-2/.test(one.waits!), "it says so");
+      one.stop();
+      assert.deepEqual([await world.end(one), one.identity], ["stopped", null]);
+    },
+
+    "founds nothing as a learner or a witness, nor counts one among the founders": async () => {
+      const world = new FleetWorld(commandWith({ expect: 1, voters: 1 }));
+      const learner = world.add({ command: commandWith({ expect: 1, joinsAs: "addLearner" }) });
+      const witness = world.add({ command: commandWith({ expect: 1, joinsAs: "addWitness" }) });
+      const founder = world.add({ command: commandWith({ expect: 2, voters: 2 }) });
+      for (const machine of world.machines) machine.start();
+      await world.pass(TEMPTATION_MS);
+      assert.equal(world.configuration, null);
+      assert.match(founder.waits!, /found 1 node of 2/);
+      world.add({ command: founder.command }).start();
+      await world.until(() => world.hasVoters(3) && world.isMember(learner), "all have joined");
+      assert.equal(world.configuration!.witness, idOf(witness));
+      assert.deepEqual([world.learnerIds, world.configuration!.spares], [
+        [idOf(learner)],
+        undefined,
+      ]);
+    },
+
+    "finds its cluster again when all addresses have changed": async () => {
+      const world = await FleetWorld.found(4);
+      await move(world, world.machines.map(() => world.newHost()));
+    },
+
+    "finds its cluster again when the addresses are swapped": async () => {
+      const world = await FleetWorld.found(3);
+      await move(world, ["host-2", "host-3", "host-1"]);
+    },
+
+    "greets a newcomer in time, also where another address is silent": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const [member] = world.machines;
+      const silent = world.add();
+      silent.start();
+      silent.crash("power_loss");
+      const { machine, host } = world.add();
+      const greetedMs: number[] = [];
+      const onConnection = () => void greetedMs.push(world.nowMs);
+      await world.result(machine.boot(host).network.listen({ host, port: 7238, onConnection }));
+      await world.until(() => greetedMs.length >= 3, `${member!.name} greets`);
+      assert.ok(greetedMs[2]! - greetedMs[1]! < LOOK_AROUND_MS + 100, greetedMs.join());
+    },
+
+    "founds from a backup on one machine, which the others join": async () => {
+      const backup = await backUp();
+      const world = new FleetWorld();
+      const restored: number[] = [];
+      let mayFound = false;
+      for (const machine of [world.add(), world.add(), world.add()]) {
+        machine.command = commandWith({
+          origin: {
+            restores: () =>
+              mayFound ? Promise.resolve(true) : Promise.reject(new Error("no store")),
+            restore: (nodeId) => restore(machine, restored[restored.length] = nodeId, backup),
+          },
+        });
+        machine.start();
+      }
+      await world.pass(TEMPTATION_MS);
+      assert.deepEqual(world.machines.map(({ waits }) => waits), Array(3).fill("no store"));
+      mayFound = true;
+      await world.healthy();
+      assert.deepEqual([restored, world.voterIds], [[1], [1, 2, 3]]);
+      assert.ok(await world.isKept());
+    },
+
+    "goes on with a cluster that was made with --peers, and replaces its machines": async () => {
+      const world = await FleetWorld.listed();
+      for (const machine of world.machines) {
+        machine.stop();
+        await world.end(machine);
+        machine.command = commandWith();
+        machine.start();
+        await world.healthy();
+      }
+      assert.deepEqual(world.machines.map(idOf), [1, 2, 3]);
+      world.retire(world.machines[2]!);
+      await world.join();
+      await world.healthy();
+      assert.deepEqual(world.voterIds, [1, 2, 4]);
+      assert.ok(await world.isKept());
+    },
+  });
+});

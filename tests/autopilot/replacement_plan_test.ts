@@ -1,0 +1,75 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { planReplacement, type ReplacementFacts } from "../../src/node/cluster/replacement_plan.ts";
+import { type Configuration, configurationOf, FORMAT_MAX, type Member } from "../../src/types.ts";
+
+function membersOf(...ids: number[]): Member[] {
+  return ids.map((id) => ({ id, address: `node-${id}:7238`, instanceId: `instance-${id}` }));
+}
+
+/** The plan in words, for 3 voters and the spare 4 unless given; `silent` is in milliseconds. */
+function planOf(
+  silent: Readonly<Record<number, number>>,
+  changed: Partial<Configuration> = {},
+  facts: Partial<ReplacementFacts> = {},
+): string {
+  const first = configurationOf(membersOf(1, 2, 3), FORMAT_MAX);
+  const { step, waits } = planReplacement({
+    configuration: { ...first, learners: membersOf(4), spares: [4], ...changed },
+    ...{ voters: 3, replaceAfterMs: 1_000, silentMs: (id) => silent[id] ?? null },
+    ...{ isFit: () => true, ...facts },
+  });
+  const changes = step?.changes.map(({ action, id }) => `${action} ${id}`) ?? [];
+  return [...changes, ...waits === null ? [] : [waits]].join(", ");
+}
+
+const TWO = { voters: membersOf(1, 2), learners: membersOf(3, 4) };
+
+describe("planReplacement", () => {
+  it("replaces a voter in one change, when its time is over", () => {
+    assert.equal(planOf({}), "");
+    assert.equal(planOf({ 2: 999 }), "");
+    assert.equal(planOf({ 2: 1_000 }), "promote 4, remove 2");
+  });
+
+  it("replaces nobody while a second voter is silent, however shortly", () => {
+    assert.match(planOf({ 2: 1_000, 3: 0 }), /^node 2 .* not replaced while node 3 is silent too/);
+  });
+
+  it("takes only a spare that is up and fit", () => {
+    assert.match(planOf({ 2: 1_000, 4: 0 }), /^node 2 .*: it waits for another node/);
+    assert.match(planOf({ 2: 1_000 }, { spares: [] }), /^node 2 .*: it waits for another node/);
+    assert.match(planOf({ 2: 1_000 }, {}, { isFit: () => false }), /until spare 4 can take/);
+    const both = { learners: membersOf(4, 5), spares: [4, 5] };
+    assert.equal(planOf({ 2: 1_000 }, both, { isFit: (id) => id === 5 }), "promote 5, remove 2");
+  });
+
+  it("gives a vote that is lacking, if all voters are up", () => {
+    assert.equal(planOf({}, TWO), "promote 4");
+    assert.equal(planOf({ 2: 0 }, TWO), "");
+    assert.match(planOf({}, { ...TWO, spares: [] }), /^the cluster has 2 voters of 3: it waits/);
+  });
+
+  it("keeps a vote for one that is drained or catches up, and none for a reserved place", () => {
+    assert.equal(planOf({ 3: 9_000 }, { ...TWO, drained: [3] }), "");
+    assert.equal(planOf({}, { ...TWO, promotions: [3] }), "");
+    const learners = [{ id: 3, address: "node-3:7238", instanceId: "" }, ...membersOf(4)];
+    assert.equal(planOf({ 3: 9_000 }, { ...TWO, learners, promotions: [3] }), "promote 4");
+  });
+
+  it("removes a silent spare, or one that was to get a vote, and no other learner", () => {
+    assert.equal(planOf({ 4: 999 }), "");
+    assert.equal(planOf({ 4: 1_000 }), "remove 4");
+    assert.equal(planOf({ 3: 1_000 }, { ...TWO, promotions: [3] }), "remove 3");
+    assert.equal(planOf({ 4: 9_000 }, { spares: [] }), "");
+  });
+
+  it("takes no vote away where there are more than wanted", () => {
+    assert.equal(planOf({}, {}, { voters: 1 }), "");
+  });
+
+  it("gives nobody up without a time for it, and leaves a cluster with a witness alone", () => {
+    assert.equal(planOf({ 2: 9_000, 4: 9_000 }, {}, { replaceAfterMs: null }), "");
+    assert.equal(planOf({ 2: 9_000 }, { witness: 3 }), "");
+  });
+});

@@ -1,0 +1,153 @@
+/** Who is replaced and who is left alone, on virtual time; deployments show the usual case. */
+import assert from "node:assert/strict";
+import { describe } from "node:test";
+import type { FleetMachine } from "../../src/simulator/fleet/fleet_machine.ts";
+import {
+  asidesOf,
+  commandWith,
+  FleetWorld,
+  idOf,
+  LONG_MS,
+  REPLACE_AFTER_MS,
+  stories,
+} from "./fleet_world.ts";
+
+/** A learner does not get the vote of a dead voter, and is not removed when it is silent. */
+async function isLeftAlone(world: FleetWorld, learner: FleetMachine): Promise<void> {
+  const before = world.configuration;
+  const [dead] = world.followers;
+  dead.crash("kill");
+  await world.pass(LONG_MS);
+  assert.deepEqual(world.configuration, before);
+  assert.match(world.leader.node!.status().notes.join(), /silent .* waits for another node/);
+  dead.start();
+  learner.crash("kill");
+  await world.pass(LONG_MS);
+  assert.deepEqual(world.configuration, before);
+}
+
+describe("Replacement", () => {
+  stories({
+    "tells of a voter that gives way, which comes back as a spare with a new id": async () => {
+      const world = await FleetWorld.found(4);
+      const [dead] = world.followers;
+      const id = idOf(dead);
+      dead.crash("kill");
+      await world.pass(REPLACE_AFTER_MS - 100);
+      assert.deepEqual(world.voterIds, [1, 2, 3]);
+      await world.until(() => !world.rules.isMember(id), "it is replaced");
+      await world.pass(100);
+      const told = `Node 4 takes the place of node ${id}, as node ${id} has been silent for more`;
+      assert.match(await world.eventsOf(world.leader), new RegExp(`voter_replaced[^}]*${told}`));
+      dead.start();
+      await world.healthy();
+      assert.deepEqual([idOf(dead), world.configuration!.spares], [5, [5]]);
+      assert.equal(asidesOf(dead).length, 1);
+      assert.match(await world.eventsOf(dead), /came_back/);
+    },
+
+    "leaves a node with --learner alone": async () => {
+      const world = await FleetWorld.found(3);
+      await isLeftAlone(world, await world.join(commandWith({ joinsAs: "addLearner" })));
+    },
+
+    "leaves a node alone that was demoted by hand, and gives its vote to a spare": async () => {
+      const world = await FleetWorld.found(4);
+      const [demoted] = world.followers;
+      await world.change("demote", demoted);
+      await world.healthy();
+      assert.deepEqual(world.learnerIds, [idOf(demoted)]);
+      await isLeftAlone(world, demoted);
+    },
+
+    "keeps the vote of a drained node for it, however long that is away": async () => {
+      const world = await FleetWorld.found(4);
+      const [drained] = world.followers;
+      await world.change("drain", drained);
+      drained.stop();
+      assert.equal(await world.end(drained), "stopped");
+      await world.pass(LONG_MS);
+      assert.deepEqual(world.learnerIds, [idOf(drained), 4]);
+      assert.equal(world.voterIds.length, 2);
+    },
+
+    "leaves a cluster with a witness alone": async () => {
+      const world = await FleetWorld.found(2, { expect: 2 });
+      const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
+      await world.until(() => world.hasVoters(3), "the witness votes");
+      await world.join();
+      const before = world.configuration;
+      assert.deepEqual([before!.witness, before!.spares], [3, [4]]);
+      for (const silent of [witness, world.followers.find((one) => one !== witness)!]) {
+        silent.crash("kill");
+        await world.pass(LONG_MS);
+        assert.deepEqual(world.configuration, before);
+        silent.start();
+        await world.pass(REPLACE_AFTER_MS);
+      }
+    },
+
+    "replaces and removes nobody without --voters": async () => {
+      const world = await FleetWorld.found(5, { replaceAfterMs: null });
+      const before = world.configuration;
+      world.followers[0].crash("kill");
+      world.machineOf(before!.learners[0]!)!.crash("kill");
+      await world.pass(LONG_MS);
+      assert.deepEqual(world.configuration, before);
+    },
+
+    "waits with fewer nodes than voters, and says so": async () => {
+      const world = await FleetWorld.found(2, { expect: 2 });
+      await world.pass(REPLACE_AFTER_MS);
+      const waits = /has 2 voters of 3: it waits for another node/;
+      assert.match(world.leader.node!.status().notes.join(), waits);
+      assert.match(await world.eventsOf(world.leader), /voters_wait.*has 2 voters of 3/);
+      await world.join();
+      await world.healthy();
+      await world.pass(REPLACE_AFTER_MS);
+      assert.deepEqual(world.leader.node!.status().notes, []);
+    },
+
+    "waits while a second voter is silent, and goes on when that is back": async () => {
+      const world = await FleetWorld.found(6, { expect: 5, voters: 5 });
+      const [dead, second] = world.followers;
+      world.retire(dead);
+      second.crash("kill");
+      await world.pass(LONG_MS);
+      assert.deepEqual(world.voterIds, [1, 2, 3, 4, 5]);
+      assert.match(world.leader.node!.status().notes.join(), /is silent too: start one of them/);
+      second.start();
+      await world.healthy(5);
+    },
+
+    "keeps a node away that was removed by hand, until it is started again": async () => {
+      const world = await FleetWorld.found(4);
+      await world.pass(LONG_MS);
+      const [removed] = world.followers;
+      await world.change("remove", removed);
+      assert.match(await world.end(removed), /was removed from cluster "fleet"/);
+      assert.deepEqual(asidesOf(removed), []);
+      await world.until(() => world.hasVoters(3), "the spare votes");
+      removed.start();
+      await world.healthy();
+      assert.deepEqual([idOf(removed), world.configuration!.spares], [5, [5]]);
+    },
+
+    "does not take a pause, or a partition of a spare, for a removal by hand": async () => {
+      const world = await FleetWorld.found(4);
+      await world.pass(LONG_MS);
+      const [paused] = world.followers;
+      const id = idOf(paused);
+      paused.machine.runtime!.process.pause();
+      await world.until(() => !world.rules.isMember(id), "it is replaced");
+      paused.machine.runtime!.process.resume();
+      await world.healthy();
+      await world.pass(LONG_MS);
+      world.world.network.cut({ from: [paused.host], to: world.machines.map(({ host }) => host) });
+      await world.until(() => !world.rules.isMember(5), "the spare is removed");
+      world.world.network.mendAll();
+      await world.healthy();
+      assert.equal(idOf(paused), 6);
+    },
+  });
+});

@@ -1,0 +1,146 @@
+/** What a node repairs by itself and what it leaves to a person, on virtual time. */
+import assert from "node:assert/strict";
+import { describe } from "node:test";
+import { ASIDES_MAX, SELF_REPAIR_PAUSE_MS } from "../../src/limits.ts";
+import { FLEET_DATA_PATH, type FleetMachine } from "../../src/simulator/fleet/fleet_machine.ts";
+import { readIdentity, writeIdentity } from "../../src/storage/directory/identity_file.ts";
+import { asidesOf, FleetWorld, idOf, LONG_MS, reasonsOf, stories } from "./fleet_world.ts";
+
+const REFUSAL = "Does not repair";
+
+function logOf({ machine: { disk } }: FleetMachine): unknown[] {
+  const folder = `${FLEET_DATA_PATH}/log`;
+  return disk.list(folder).map((name) => [name, disk.content(`${folder}/${name}`)?.slice()]);
+}
+
+/** Damages a machine, which must end with its files as they are; returns why it did not repair. */
+async function refusalOf(world: FleetWorld, machine: FleetMachine): Promise<string> {
+  world.rot(machine);
+  const before = [logOf(machine), asidesOf(machine)];
+  assert.match(await world.end(machine), /\/log\//);
+  assert.deepEqual([logOf(machine), asidesOf(machine)], before);
+  return reasonsOf(machine, REFUSAL);
+}
+
+/** Damages a machine, which must come back with its id and its vote. */
+async function repair(world: FleetWorld, machine: FleetMachine): Promise<void> {
+  const { nodeId, instanceId } = machine.identity!;
+  world.rot(machine);
+  await world.healthy();
+  assert.ok(world.voterIds.includes(nodeId));
+  assert.notEqual(machine.identity!.instanceId, instanceId);
+  assert.ok(asidesOf(machine).includes(`replaced-${instanceId}`));
+}
+
+describe("repairItself", () => {
+  stories({
+    "repairs a node that was started with --id, and tells of it": async () => {
+      const world = await FleetWorld.listed();
+      const { leader } = world;
+      await repair(world, leader);
+      assert.ok(await world.isKept());
+      assert.match(await world.eventsOf(leader), /self_repair/);
+    },
+
+    "leaves a node with --id to a person that does not know who it is": async () => {
+      const world = await FleetWorld.listed();
+      const [machine] = world.followers;
+      world.rot(machine, "identity");
+      assert.match(await world.end(machine), /identity/);
+      assert.match(reasonsOf(machine, REFUSAL), /gets no id by itself/);
+    },
+
+    "repairs nothing where it was not switched on": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      machine.command = { ...machine.command, repairs: false };
+      assert.equal(await refusalOf(world, machine), "");
+    },
+
+    "repairs nothing that no checksum proves": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      machine.crash("kill");
+      await world.work(machine, ({ files }) => files.remove(`${FLEET_DATA_PATH}/hard_state`));
+      machine.start();
+      assert.match(await world.end(machine), /hard_state/);
+      assert.match(reasonsOf(machine, REFUSAL), /no checksum proves damage/);
+    },
+
+    "repairs once a day, and keeps old files within a bound": async () => {
+      const world = await FleetWorld.found(3, { replaceAfterMs: null });
+      const [machine] = world.followers;
+      for (let day = 0; day <= ASIDES_MAX; day += 1) {
+        machine.machine.clock.stepWall(SELF_REPAIR_PAUSE_MS);
+        await repair(world, machine);
+        assert.equal(asidesOf(machine).length, Math.min(day + 1, ASIDES_MAX));
+        await world.write();
+        await world.healthy();
+      }
+      machine.machine.clock.stepWall(SELF_REPAIR_PAUSE_MS - 60_000);
+      assert.match(await refusalOf(world, machine), /does once a day: check the disk/);
+    },
+
+    "repairs one node at a time": async () => {
+      const world = await FleetWorld.found(5, { expect: 5, voters: 5, replaceAfterMs: null });
+      const [first, second] = world.followers;
+      // It has given up its vote, and stays away.
+      first.onStep = () => first.crashAtCall = first.machine.disk.callCount + 1;
+      world.rot(first);
+      await world.until(() => !first.isUp, "the first begins its repair");
+      world.rot(second);
+      await world.pass(LONG_MS);
+      assert.match(second.waits!, new RegExp(`before node ${idOf(first)} has its vote`));
+      assert.deepEqual([asidesOf(second), world.learnerIds], [[], [idOf(first)]]);
+      first.onStep = () => {};
+      first.start();
+      await world.healthy(5);
+    },
+
+    "comes back as a spare where its place was given up in the middle of a repair": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      const id = idOf(machine);
+      world.rot(machine);
+      await world.until(() => world.learnerIds.includes(id), "it has no vote", { everyMs: 1 });
+      machine.machine.runtime!.process.pause();
+      await world.until(() => !world.rules.isMember(id), "it is removed");
+      machine.machine.runtime!.process.resume();
+      await world.healthy();
+      assert.equal(idOf(machine), 4);
+    },
+
+    "leaves a state that deviates to a person": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      machine.crash("kill");
+      await world.work(machine, async (runtime) => {
+        const identity = await readIdentity(runtime, FLEET_DATA_PATH);
+        await writeIdentity(runtime, FLEET_DATA_PATH, { ...identity, deviatesSince: 5 });
+      });
+      machine.start();
+      await world.until(() => machine.node !== null, "it runs");
+      assert.deepEqual(asidesOf(machine), []);
+      assert.match(await refusalOf(world, machine), /its state deviates/);
+    },
+
+    "leaves the only copy untouched": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      assert.match(await refusalOf(world, world.leader), /may hold the only copy/);
+    },
+
+    "waits with its files untouched while the others have no quorum": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine, other] = world.followers;
+      other.crash("kill");
+      world.rot(machine);
+      const before = logOf(machine);
+      await world.pass(LONG_MS);
+      assert.match(machine.waits!, /the others have no leader/);
+      assert.deepEqual([logOf(machine), asidesOf(machine)], [before, []]);
+      other.start();
+      await world.healthy();
+      assert.ok(await world.isKept());
+    },
+  });
+});
