@@ -72,9 +72,17 @@ export class Lookout {
 
   /** Looks until it is closed; stops the node where that was removed. */
   async watch(node: PilotedNode): Promise<void> {
+    await Promise.all([this.#feelPulse(node), this.#lookAround(node)]);
+  }
+
+  /** Looks no more. */
+  close(): void {
+    this.#envoy.close();
+  }
+
+  async #lookAround(node: PilotedNode): Promise<void> {
     const { signal } = this.#envoy;
     const { clock } = this.#options.runtime;
-    void this.#feelPulse(node);
     while (!signal.aborted) {
       // Founders count on a greeting so often, however long an address is silent.
       const nextMs = clock.nowMs() + LOOK_AROUND_MS;
@@ -82,11 +90,6 @@ export class Lookout {
       if (this.isRemoved && !signal.aborted) return await node.stop({ handOver: false });
       await pause(Math.max(0, nextMs - clock.nowMs()), { clock, signal });
     }
-  }
-
-  /** Looks no more. */
-  close(): void {
-    this.#envoy.close();
   }
 
   async #look(status: RaftStatus): Promise<void> {

@@ -120,6 +120,20 @@ describe("Replacement", () => {
       await world.healthy(5);
     },
 
+    "replaces nobody by what it knew before all machines were frozen": async () => {
+      const world = await FleetWorld.found(6, { expect: 5, voters: 5 });
+      const [dead, second] = world.followers;
+      dead.crash("kill");
+      await world.pass(REPLACE_AFTER_MS / 2);
+      second.crash("power_loss");
+      const frozen = world.machines.flatMap(({ machine }) => machine.runtime?.process ?? []);
+      for (const one of frozen) one.pause();
+      await world.pass(LONG_MS);
+      for (const one of frozen) one.resume();
+      await world.pass(LONG_MS);
+      assert.deepEqual(world.voterIds, [1, 2, 3, 4, 5]);
+    },
+
     "keeps a node away that was removed by hand, until it is started again": async () => {
       const world = await FleetWorld.found(4);
       await world.pass(LONG_MS);
