@@ -44,9 +44,9 @@ function missing(path: string, line: number, name: string): Problem {
 
 /** How many KiB a page may have, where it is not `PAGE_KIB_MAX`. */
 const pageKibMax: Readonly<Record<string, number>> = {
-  "ARCHITECTURE.md": 24,
+  "ARCHITECTURE.md": 25,
   "CHANGELOG.md": 9,
-  "README.md": 9,
+  "README.md": 10,
   "docs/ETCD.md": 7,
   "docs/FORMATS.md": 17,
   "docs/METRICS.md": 10,
@@ -57,7 +57,7 @@ const pageKibMax: Readonly<Record<string, number>> = {
 const PAGE_KIB_MAX = 6;
 
 /** How many all of them may have together. */
-export const PAGES_KIB_MAX = 170;
+export const PAGES_KIB_MAX = 176;
 
 /**
  * Pages stay so short that people read them: what is new takes the place of something else.

@@ -207,9 +207,11 @@ class Arrival {
     if (attempt.answer === null) return attempt.reason;
     const { clusterId, answer: { givenId: nodeId, configurationIndex: joinIndex } } = attempt;
     if (nodeId === undefined) return "the leader has given it no id";
-    this.#finding.admitted?.(leader.address);
     this.#options.logger.info("The cluster gives this node an id", { nodeId, clusterId });
-    return { nodeId, first: { instanceId, clusterId, joinIndex } };
+    // What is looked up may lead to no member: one that has greeted it is to be asked again.
+    const { nodeId: id, instanceId: ofLeader } = leader.reply;
+    const members = [{ id, address: leader.address, instanceId: ofLeader }];
+    return { nodeId, first: { instanceId, clusterId, joinIndex, members } };
   }
 
   /** Nobody hears of it before it is durable. */

@@ -34,8 +34,6 @@ class Autopilot {
   readonly #options: AutopilotOptions;
   /** What the next node is to tell of. */
   readonly #events: NonNullable<Place["earlierEvents"]>[number][] = [];
-  /** Where it was given its id, if by this process. */
-  #admittedAt: Address | null = null;
 
   constructor(options: AutopilotOptions) {
     this.#options = options;
@@ -59,7 +57,7 @@ class Autopilot {
   async #step(finding: Finding): Promise<"stopped" | "again"> {
     const { runtime, dataPath } = this.#options;
     if (await runtime.files.size(identityPath(dataPath)) === null) {
-      await arrive(this.#options, { ...finding, admitted: (at) => this.#admittedAt = at });
+      await arrive(this.#options, finding);
       return "again";
     }
     const identity = await readIdentity(runtime, dataPath);
@@ -86,7 +84,7 @@ class Autopilot {
     const lookout = new Lookout(this.#options, { finding, identity, address });
     try {
       await this.#runNode({
-        ...{ nodeId, advertise: address, formation: this.#formationOf(identity, address) },
+        ...{ nodeId, advertise: address, formation: this.#formationOf(identity) },
         ...(stored !== null && stored !== address && { knownAs: stored }),
         found: { voters, replaceAfterMs, members: () => lookout.members },
       }, (node) => void lookout.watch(node).catch(() => {}));
@@ -117,11 +115,11 @@ class Autopilot {
   }
 
   /** How a node comes to take part that has not done so yet. */
-  #formationOf(identity: Identity, address: Address): ClusterFormation {
+  #formationOf(identity: Identity): ClusterFormation {
     const { born, replaces, joinIndex, isAgreed, isWitness, members } = identity;
     if (born || replaces.length > 0) return { kind: "existing" };
-    // It is a member already, and asks whom the lookout finds.
-    const endpoints = [this.#admittedAt ?? address];
+    // It is a member already, and asks who gave it its id, and whom the lookout finds.
+    const endpoints = members.map(({ address }) => address);
     if (joinIndex > 0) return { kind: "join", endpoints, learner: !isWitness };
     if (isAgreed) {
       return { kind: "peers", peers: members.map(({ id, address }) => ({ id, address })) };

@@ -7,7 +7,6 @@ import type { RaftStatus } from "../driver/requests/requests.ts";
 import type { NodeOptions } from "../node/raft_options.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { Runtime } from "../runtime/runtime.ts";
-import type { Address } from "../types.ts";
 import type { Hello, MachineWord } from "../wire/messages/hello.ts";
 import type { Discovery } from "./discovery.ts";
 
@@ -45,8 +44,6 @@ export interface Finding {
   readonly replaceAfterMs: number | null;
   /** What it joins as. Only a spare founds a cluster. */
   readonly joinsAs: "addSpare" | "addLearner" | "addWitness";
-  /** Hears where the leader is that has given an id: no name need lead there. */
-  readonly admitted?: (leader: Address) => void;
   /** A new cluster begins empty unless given. */
   readonly origin?: Origin | undefined;
 }

@@ -176,10 +176,13 @@ describe("raft start --restore", () => {
 
   it("restores nothing while a node of --peers is silent, which may have newer data", async () => {
     const world = await bereft(12);
-    const { host } = world.startNode(1, `${PEERS} ${BACKUP} --restore latest`);
+    const restored = (): number => world.names.filter((name) => name.endsWith(".restored")).length;
+    for (const id of [1, 2]) world.startNode(id, `${PEERS} ${BACKUP} --restore latest`);
     await world.pass(20_000);
-    assert.match(host.standardError.text, /Restores once every listed node answers/);
-    assert.deepEqual(world.names.filter((name) => name.endsWith(".restored")), []);
+    assert.equal(restored(), 0);
+    world.startNode(3, `${PEERS} ${BACKUP} --restore latest`);
+    await world.pass(3_000);
+    assert.equal(restored(), 1);
   });
 
   long("has the lowest id of --peers restore, but not beside its cluster", async () => {
