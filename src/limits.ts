@@ -464,8 +464,10 @@ export const MEMBERS_MAX = 64;
 /** The most voters of a cluster whose nodes find each other: a hello has room for so many. */
 export const FOUNDERS_MAX = 9;
 
-/** How often a node looks where the others are, in milliseconds; and one that has no id yet. */
+/** How often a node looks where the others are, in milliseconds. */
 export const LOOK_AROUND_MS = 2_000;
+
+/** How often one does that has no id yet, in milliseconds. */
 export const NEWCOMER_LOOK_MS = 500;
 
 /**
