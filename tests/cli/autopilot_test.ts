@@ -288,6 +288,7 @@ describe("the flags by which a node finds the others", () => {
     "--id 1 --voters 3": /--voters without --find/,
     "--find a --expect 3 --replace-after 1m": /--replace-after without --voters/,
     "--find a --voters 3 --id 2": /--id with --find[^]*--data raft-data\/2/,
+    "--find a --voters 3 --expect 5": /--expect 5 with --voters 3[^]*--expect out/,
     "--find a --voters 3 --bootstrap": /--bootstrap with --find/,
     "--find a --voters 3 --peers 1=a:1": /--peers with --find/,
     "--find a --voters 3 --join a:1": /--join with --find/,

@@ -54,6 +54,12 @@ export function checkFindFlags(values: Values): void {
   if (expect === undefined && voters === undefined && !learner && !witness) {
     throw refusal("--find without --expect", "say how many nodes found the cluster: --expect 3");
   }
+  if (expect !== undefined && voters !== undefined && expect > voters) {
+    throw refusal(
+      `--expect ${expect} with --voters ${voters}: each founder is a voter, and stays one`,
+      `leave --expect out: ${voters} found the cluster, and the others are spares`,
+    );
+  }
   if (
     voters !== undefined && replaceAfterMs < ELECTION_TIMEOUTS_OF_SILENCE_MIN * electionTimeoutMs
   ) {
