@@ -94,9 +94,14 @@ async function objectionTo(
   if ((identity?.deviatesSince ?? 0) > 0) return "its state deviates, and the others may be wrong";
   if (!canRejoin(identity) && finding === null) return "it cannot rejoin, and gets no id by itself";
   if (identity?.born && identity.members.length === 1) return "it may hold the only copy";
+  const asides = await findAsides(runtime.files, dataPath);
+  // Any file of that name fails its checksum. A repair that was begun may have moved the other.
+  const isOwn = identity !== null || asides.some(({ hasIdentity }) => !hasIdentity) ||
+    (await runtime.files.readDirectory(dataPath)).includes("hard_state");
+  if (!isOwn) return 'it has no file "hard_state" either, and may be no data directory';
   const present = asideName(identity?.instanceId ?? "");
   const nowMs = runtime.clock.wallMs();
-  const last = (await findAsides(runtime.files, dataPath)).find((aside) =>
+  const last = asides.find((aside) =>
     aside.reason === "damaged" && aside.hasIdentity && aside.name !== present &&
     Math.abs(nowMs - aside.atMs) < SELF_REPAIR_PAUSE_MS
   );

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { ASIDES_MAX, SELF_REPAIR_PAUSE_MS } from "../../src/limits.ts";
 import { FLEET_DATA_PATH, type FleetMachine } from "../../src/simulator/fleet/fleet_machine.ts";
+import { setMark } from "../../src/storage/directory/directory_steps.ts";
 import { readIdentity, writeIdentity } from "../../src/storage/directory/identity_file.ts";
 import { asidesOf, FleetWorld, idOf, LONG_MS, reasonsOf, stories } from "./fleet_world.ts";
 
@@ -65,6 +66,19 @@ describe("repairItself", () => {
       machine.start();
       assert.match(await world.end(machine), /hard_state/);
       assert.match(reasonsOf(machine, REFUSAL), /no checksum proves damage/);
+    },
+
+    "moves nothing in somebody else's directory that has a file named identity": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const machine = world.add();
+      await world.work(machine, async ({ files }) => {
+        await files.makeDirectory(`${FLEET_DATA_PATH}/log`);
+        for (const name of ["identity", "log/syslog"]) await setMark(files, FLEET_DATA_PATH, name);
+      });
+      machine.start();
+      await world.pass(LONG_MS);
+      assert.deepEqual(machine.machine.disk.list(`${FLEET_DATA_PATH}/log`), ["syslog"]);
+      assert.match(reasonsOf(machine, REFUSAL), /may be no data directory/);
     },
 
     "repairs once a day, and keeps old files within a bound": async () => {
