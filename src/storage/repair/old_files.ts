@@ -63,19 +63,42 @@ export async function findAsides(files: FileSystem, path: string): Promise<Aside
   return found.sort((a, b) => b.atMs - a.atMs);
 }
 
-/** Makes the folder `name` for what is to be put aside, and removes the oldest beyond the bound. */
+/**
+ * Makes the folder `name` for what is to be put aside, and removes those beyond the bound: first
+ * those without data, then the oldest.
+ */
 export async function beginAside(
-  { files, clock }: Runtime,
+  runtime: Runtime,
   path: string,
   { name, reason }: Pick<Aside, "name" | "reason">,
 ): Promise<void> {
-  const others = (await findAsides(files, path)).filter((aside) => aside.name !== name);
-  for (const old of others.slice(ASIDES_MAX - 1)) await removeAside(files, `${path}/${old.name}`);
+  const { files, clock } = runtime;
+  const [filled, blank]: [Aside[], Aside[]] = [[], []];
+  for (const aside of await findAsides(files, path)) {
+    if (aside.name !== name) (await isBlank(runtime, path, aside) ? blank : filled).push(aside);
+  }
+  for (const old of [...filled, ...blank].slice(ASIDES_MAX - 1)) {
+    await removeAside(files, `${path}/${old.name}`);
+  }
   await files.makeDirectory(`${path}/${name}`);
   await files.syncDirectory(path);
   // It may be one whose removal a killed process has left: that must not come back under this note.
   await files.syncDirectory(`${path}/${name}`);
   await setMark(files, `${path}/${name}`, `${reason}-at-${Math.floor(clock.wallMs())}`);
+}
+
+/** Whether its node was removed before it took part, as is one that starts slowly, each time. */
+async function isBlank(runtime: Runtime, path: string, aside: Aside): Promise<boolean> {
+  if (aside.reason !== "removed") return false;
+  // Its removal was cut short.
+  if (!aside.hasIdentity) return true;
+  try {
+    const { born, replaces } = await readIdentity(runtime, `${path}/${aside.name}`);
+    return !born && replaces.length === 0;
+  } catch (error) {
+    if (error instanceof BadDataError) return false;
+    throw error;
+  }
 }
 
 /**

@@ -81,6 +81,18 @@ describe("the bound on old files", () => {
     }
   });
 
+  it("gives up no data for directories that were removed before they took part", async () => {
+    const runtime = boot();
+    const kept = await live(runtime, 1);
+    for (const atMs of [2, 3, 4]) {
+      await becomeMember(runtime);
+      await writeIdentity(runtime, path, { ...await readIdentity(runtime, path), born: false });
+      await putAside(runtime, atMs, "removed");
+    }
+    const left = await folders(runtime);
+    assert.deepEqual([left.includes(kept), left.length], [true, ASIDES_MAX]);
+  });
+
   it("leaves what an operator has put aside, or into such a folder", async () => {
     const runtime = boot();
     await becomeMember(runtime);
