@@ -16,7 +16,7 @@ import { networkError } from "../shared/system_error.ts";
 interface BunStreamOptions {
   /** Who the other side is, where the socket encrypts. */
   readonly certificate?: PeerCertificate | null;
-  /** Only one that was accepted ends where the other side takes nothing any more. */
+  /** Only one that was accepted is ever reset, or ends where the other side takes nothing more. */
   readonly isDialed?: boolean;
 }
 
@@ -24,6 +24,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
   readonly remoteAddress: string;
   readonly certificate: PeerCertificate | null;
   readonly #socket: BunSocket;
+  readonly #isDialed: boolean;
   /** What the kernel did not take yet, in order; `drain` says when it does. */
   readonly #queue: Uint8Array[] = [];
   /** The sum of the lengths in the queue. */
@@ -48,9 +49,10 @@ export class BunStream implements ByteStream, BunSocketEvents {
   /** Takes over an open socket, and hears its events; see {@linkcode BunSocket.data}. */
   constructor(socket: BunSocket, { certificate = null, isDialed = false }: BunStreamOptions = {}) {
     this.#socket = socket;
+    this.#isDialed = isDialed;
     socket.data = this;
     this.certificate = certificate;
-    this.remoteAddress = joinAddress({ host: socket.remoteAddress, port: socket.remotePort });
+    this.remoteAddress = remoteAddressOf(socket);
     socket.setNoDelay(true);
     socket.setKeepAlive(true, KEEP_ALIVE_MS);
     this.#unwatch = isDialed ? () => {} : watchSocket(socket, () => this.destroy());
@@ -111,7 +113,10 @@ export class BunStream implements ByteStream, BunSocketEvents {
   /** Closes at once. */
   destroy(): void {
     this.#closing = true;
-    if (!this.#gone) this.#socket.terminate();
+    if (this.#gone) return;
+    // As on node:net. A reset would drop what the kernel has taken, and be a failure over there.
+    if (this.#isDialed) this.#socket.close();
+    else this.#socket.terminate();
   }
 
   /** Bytes have come. */
@@ -184,6 +189,11 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 }
 
+/** `HOST:PORT` of the other side, which may have reset the connection before anybody asked. */
+export function remoteAddressOf(socket: BunSocket): string {
+  return joinAddress({ host: socket.remoteAddress ?? "?", port: socket.remotePort ?? 0 });
+}
+
 /**
  * Runs a callback of the program. What it throws is a defect and must stop the program, as it does
  * on node:net; Bun would hand it to the socket's `error` callback.
@@ -224,8 +234,9 @@ export interface BunSocket {
   /** Who hears of it; set before anything can happen on it. */
   data: BunSocketEvents;
   readonly localPort: number;
-  readonly remoteAddress: string;
-  readonly remotePort: number;
+  /** Neither is known of a connection that was reset. */
+  readonly remoteAddress: string | undefined;
+  readonly remotePort: number | undefined;
   /** What the kernel has taken. */
   readonly bytesWritten: number;
   setNoDelay(on: boolean): void;

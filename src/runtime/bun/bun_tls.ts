@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { joinAddress } from "../../address.ts";
 import { joinBytes } from "../../bytes.ts";
 import type { ListenOptions, TlsOptions } from "../runtime.ts";
 import { beginsWithTls } from "../tls_start.ts";
@@ -19,6 +18,7 @@ import {
   type BunSocketEvents,
   type BunSocketHandler,
   BunStream,
+  remoteAddressOf,
   socketHandler,
 } from "./bun_stream.ts";
 
@@ -78,8 +78,7 @@ class Entrance implements BunSocketEvents {
     this.#last = socket;
     this.#options = options;
     this.#security = security;
-    const { remoteAddress: host, remotePort: port } = socket;
-    this.opening = new OpeningStream(joinAddress({ host, port }), options, () => {
+    this.opening = new OpeningStream(remoteAddressOf(socket), options, () => {
       this.#last.terminate();
     });
   }

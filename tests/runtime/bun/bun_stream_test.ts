@@ -1,5 +1,6 @@
 /** Connections over sockets of Bun's own: which ones are, and how they end. */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import * as net from "node:net";
 import process from "node:process";
@@ -43,6 +44,24 @@ async function readLate(own: TlsOptions | null): Promise<number> {
   return bytes;
 }
 
+/** Resolves when a connection has ended that was reset before this process could accept it. */
+async function acceptReset(own: TlsOptions | null): Promise<void> {
+  let closed = (): void => {};
+  const isClosed = new Promise<void>((resolve) => closed = resolve);
+  const listener = await (await detectRuntime()).network.listen({
+    ...{ host: HOST, port: 0, hearsRefused: true },
+    ...own && { tls: own },
+    onConnection: (stream) => stream.start({ data: () => {}, closed }),
+  });
+  const dial = `require("node:net").connect(${listener.port}, "${HOST}")`;
+  execFileSync(process.execPath, [
+    "-e",
+    `const s = ${dial}.on("connect", () => s.resetAndDestroy())`,
+  ]);
+  await isClosed;
+  await listener.close();
+}
+
 describe("BunStream", () => {
   const skip = (runningRuntime !== "bun" || process.platform !== "linux") && "needs Bun on Linux";
 
@@ -60,6 +79,29 @@ describe("BunStream", () => {
     assert.equal(await new Promise((closed) => stream.start({ data, closed })), null);
     assert.equal(text, "early");
     await once(server.close(), "close");
+  });
+
+  it("ends what was dialed without a reset, also at once", { skip }, async () => {
+    const server = net.createServer();
+    await once(server.listen(0, HOST), "listening");
+    const to = { host: HOST, port: (server.address() as net.AddressInfo).port };
+    const accepted = once(server, "connection");
+    const stream = await (await detectRuntime()).network.connect({ ...to, timeoutMs: 60_000 });
+    const [socket] = await accepted as [net.Socket];
+    const closed = new Promise((closed) => stream.start({ data: () => {}, closed }));
+    stream.write(new Uint8Array(10));
+    stream.destroy();
+    let bytes = 0;
+    await once(socket.on("data", (chunk) => bytes += chunk.length), "end");
+    assert.deepEqual([bytes, await closed], [10, null]);
+    await once(server.close(), "close");
+  });
+
+  it("takes a connection that was reset before it was accepted", { skip }, () => acceptReset(null));
+
+  it("takes such a connection where TLS is wanted", { skip }, async () => {
+    const authority = await TestAuthority.create();
+    await acceptReset(await authority.issue({ name: "node-1", isForServers: true }));
   });
 
   it("leaves to the kernel what a slow reader has not taken when it ends", { skip }, async () => {
