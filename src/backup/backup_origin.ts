@@ -16,7 +16,7 @@ import type { File, Runtime } from "../runtime/runtime.ts";
 import { restoreDirectory } from "../storage/repair/restore_directory.ts";
 import { readBackupEnds } from "../storage/snapshots/snapshot_file.ts";
 import { NewerFormatError } from "../storage/storage_errors.ts";
-import type { Index, NodeId } from "../types.ts";
+import type { ClusterId, Index, NodeId } from "../types.ts";
 import {
   type Backup,
   backupsOf,
@@ -76,6 +76,30 @@ export class BackupOrigin {
           "to go on with its data: --restore latest",
           "to begin empty: --new; those backups stay, and the new ones become the latest",
           "if that cluster still has nodes, join it",
+        ],
+      },
+    );
+  }
+
+  /**
+   * Looks whether an empty cluster can have this id. With that of an earlier one it would remove
+   * that one's backups as its own, and one of them that holds more would stay the latest.
+   *
+   * @throws {RaftError} If it cannot, or the place cannot be read.
+   */
+  async checkUnused(clusterId: ClusterId): Promise<void> {
+    const { place, clusterName } = this.#options;
+    const backups = await listBackups(this.#visit, clusterName);
+    const { length } = backups.filter((one) => one.isVerified && one.clusterId === clusterId);
+    if (length === 0) return;
+    throw new RefusedError(
+      `Cannot found a new cluster "${clusterName}": ${place.name} has ` +
+        `${counted(length, "backup")} of one with the same id, want another place or name`,
+      ["the id follows from --cluster and --peers: the backups of both could not be told apart"],
+      {
+        fix: [
+          "give it another --backup or --cluster, or move those backups away",
+          "or found it by one node with --bootstrap --new, and have the others --join",
         ],
       },
     );

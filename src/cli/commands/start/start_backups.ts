@@ -84,9 +84,11 @@ export class StartBackups {
     const origin = this.origin(clusterName, signal);
     const begun = await this.#identity();
     if (values.restore === undefined) {
-      if (values.new || begun !== null) return formation;
+      // Who founds alone draws an id that no cluster had.
+      if (begun !== null || (values.new && others.length === 0)) return formation;
+      const checked = values.new ? origin.checkUnused(listedId) : origin.restores();
       // A cluster that runs is no new one: it says itself what it makes of this node.
-      await origin.restores().catch(async (error) => {
+      await checked.catch(async (error) => {
         if ((await this.#look(endpoints, signal)).clusterId === null) throw error;
       });
       return formation;

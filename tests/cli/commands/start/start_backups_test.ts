@@ -127,6 +127,16 @@ describe("raft start --restore", () => {
     assert.equal(await valueIn(world), "none");
   });
 
+  it("founds nothing anew by --peers that would take the backups there for its own", async () => {
+    const world = await BackupWorld.create(13);
+    await world.startAll(OFTEN);
+    await world.nextBackup();
+    world.stopAll();
+    const started = world.startNode(1, `${PEERS} ${BACKUP} --new --data second`);
+    const { exit, errors } = await world.outcome(started);
+    assert.deepEqual([exit, /same\s+id/.test(errors)], [10, true], errors);
+  });
+
   it("refuses where there is no backup, unless --new is given too", async () => {
     const world = await BackupWorld.create(5);
     const flags = `${BACKUP} --restore latest`;
