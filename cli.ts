@@ -7,6 +7,7 @@ import {
   applyEngineSettings,
   endReluctanceToCompile,
 } from "./src/runtime/shared/engine_settings.ts";
+import { endAtUncaughtErrors } from "./src/runtime/shared/uncaught_errors.ts";
 
 /** Set by scripts/compile.ts; not defined when this runs from source. */
 declare const RAFT_BUILD_VERSION: string | undefined;
@@ -15,6 +16,7 @@ declare const RAFT_BUILD_COMMIT: string | undefined;
 // Before anything is loaded: where it does something, this process begins anew.
 applyEngineSettings();
 endReluctanceToCompile();
+endAtUncaughtErrors();
 
 const { main } = await import("./src/cli/main.ts");
 const { SystemProcess } = await import("./src/runtime/shared/system_process.ts");

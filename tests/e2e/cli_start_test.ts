@@ -88,6 +88,21 @@ describe("raft start", () => {
     }
   });
 
+  it("ends with 1 at an error that nobody catches", async () => {
+    const machine = `export default class {
+      apply() { setTimeout(() => { throw new Error("a defect"); }); return new Uint8Array(); }
+      query() { return new Uint8Array(); }
+      *takeSnapshot() {}
+      async restoreSnapshot() {}
+    }`;
+    writeFileSync(bench.path("machine.js"), machine);
+    const started = await readyNode("--bootstrap", "--state-machine", "machine.js");
+    await runRaft(["propose", "anything", "-e", address, "--timeout", "1s"]);
+    await eventually({ what: "the node to end", look: () => !started.isRunning || null });
+    assert.equal((await started.ended).code, 1);
+    assert.match(bench.log("node"), /a defect/);
+  });
+
   it("stops in good order on SIGINT as well", async () => {
     const started = await readyNode("--bootstrap");
     started.signal("SIGINT");
