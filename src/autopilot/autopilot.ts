@@ -9,7 +9,7 @@
  *
  * @module
  */
-import { InvalidRequestError } from "../errors.ts";
+import { DeniedError, InvalidRequestError } from "../errors.ts";
 import { NEWCOMER_LOOK_MS } from "../limits.ts";
 import { RemovedError, removedError } from "../node/cluster/removed_error.ts";
 import type { ClusterFormation } from "../node/raft_options.ts";
@@ -64,7 +64,14 @@ class Autopilot {
     // That of another cluster, or of one that was founded by mistake, the node refuses.
     const isOwn = identity.clusterName === this.#options.clusterName && !identity.earlierCluster;
     if (!(identity.removed && isOwn) && !await this.#serve(identity, finding)) return "stopped";
-    const { nodeId, clusterId } = identity;
+    const { nodeId, clusterId, deviatesSince } = await readIdentity(runtime, dataPath);
+    if (deviatesSince > 0) {
+      throw new DeniedError(
+        `Node ${nodeId} is a member no more, and its state differs from that of the others since ` +
+          `index ${deviatesSince}: it waits for a person, as they may be the ones that are wrong`,
+        { fix: [`look at what differs, then move "${dataPath}" away, and start the node again`] },
+      );
+    }
     const aside = await makeNewcomer(runtime, dataPath, { clusterId, reason: "removed" });
     const reason = `node ${nodeId} is a member no more`;
     this.#tell("came_back", "Has put its old files aside, and asks for a new id", {

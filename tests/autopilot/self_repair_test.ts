@@ -138,6 +138,19 @@ describe("repairItself", () => {
       assert.match(await refusalOf(world, machine), /its state deviates/);
     },
 
+    "does not bring one back as a spare whose state deviates": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      machine.crash("kill");
+      await world.work(machine, async (runtime) => {
+        const identity = { ...await readIdentity(runtime, FLEET_DATA_PATH), removed: true };
+        await writeIdentity(runtime, FLEET_DATA_PATH, { ...identity, deviatesSince: 5 });
+      });
+      machine.start();
+      assert.match(await world.end(machine), /waits for a person/);
+      assert.deepEqual(asidesOf(machine), []);
+    },
+
     "leaves the only copy untouched": async () => {
       const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
       assert.match(await refusalOf(world, world.leader), /may hold the only copy/);
