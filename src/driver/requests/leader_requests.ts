@@ -120,8 +120,12 @@ export class LeaderRequests {
   transferred(outcome: TransferOutcome): void {
     const transfer = outcome.source as Transfer;
     if (!this.#transfers.delete(transfer)) return;
+    const [next] = this.#transfers;
     if (outcome.failure === null) {
       transfer.resolve({ leaderId: outcome.leaderId, term: outcome.term });
+    } else if (outcome.failure === "replaced" && transfer.target === null && next !== undefined) {
+      // Whoever wants any other leader is served by that one too, as if it had come first.
+      next.result.then(transfer.resolve, transfer.reject);
     } else transfer.reject(this.#transferError(outcome.failure, transfer.target));
   }
 
