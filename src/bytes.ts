@@ -79,5 +79,6 @@ export function putUint32BigEndian(bytes: Uint8Array, offset: number, value: num
  * from. So no Buffer gets past the adapters.
  */
 export function plainBytes(bytes: Uint8Array): Uint8Array {
+  if (bytes.constructor === Uint8Array) return bytes;
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
 }

@@ -219,6 +219,7 @@ export interface BunSocketEvents {
 /** The callbacks of all sockets of a listener: `enter` says who hears of a new one. */
 export function socketHandler(enter: (socket: BunSocket) => void): BunSocketHandler {
   return {
+    binaryType: "uint8array",
     open: (socket) => guard(() => enter(socket)),
     data: (socket, chunk) => guard(() => socket.data.received(chunk)),
     drain: (socket) => socket.data.drained(),
@@ -258,6 +259,8 @@ export interface BunSocket {
 
 /** The callbacks of all connections of a listener. */
 export interface BunSocketHandler {
+  /** A Buffer would have to be made a plain array, which costs more than the copy. */
+  readonly binaryType: "uint8array";
   open(socket: BunSocket): void;
   /** The chunk is a copy of its own. What this throws goes to `error`. */
   data(socket: BunSocket, chunk: Uint8Array): void;

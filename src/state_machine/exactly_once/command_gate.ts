@@ -436,7 +436,7 @@ export class CommandGate {
     const { index, term, logTimeMs } = context;
     const own = this.inForce.isTold ? { ...context } : { index, term, logTimeMs };
     const result: unknown = this.#machine.apply(command.slice(), own);
-    if (isBytes(result)) return result.constructor === Uint8Array ? result : plainBytes(result);
+    if (isBytes(result)) return plainBytes(result);
     const found = ignored(result);
     throw new TypeError(`the state machine's apply returned ${found}, want a Uint8Array`);
   }
@@ -479,7 +479,7 @@ export class CommandGate {
     } catch (cause) {
       throw queryError(cause);
     }
-    if (isBytes(result)) return result.constructor === Uint8Array ? result : plainBytes(result);
+    if (isBytes(result)) return plainBytes(result);
     throw new InvalidRequestError(
       `The state machine has no answer to the query: it returned ${ignored(result)}, want a ` +
         "Uint8Array",
