@@ -24,15 +24,28 @@ export class AssertionError extends Error {
  * States that `condition` is true.
  *
  * A message with values in it is a function: to make the text costs 50 ns a whole number and 350 ns
- * another one, far more than the condition, and nearly all assertions hold.
+ * another one, far more than the condition, and nearly all assertions hold. On the way of every
+ * request even the function is too much, as all but the best compiler allocate it and what it sees
+ * at each call: there up to three values follow a text that has `{}` for each.
  *
  * @param condition What must hold.
  * @param message What does not hold, with both values in it.
  */
-export function assert(condition: boolean, message: string | (() => string)): asserts condition {
-  if (condition) return;
-  const text = typeof message === "string" ? message : message();
-  throw new AssertionError(`Assertion failed: ${text}`);
+export function assert(
+  condition: boolean,
+  message: string | (() => string),
+  first?: unknown,
+  second?: unknown,
+  third?: unknown,
+): asserts condition {
+  if (!condition) throw failure(message, [first, second, third]);
+}
+
+function failure(message: string | (() => string), values: unknown[]): AssertionError {
+  const text = typeof message === "string"
+    ? message.replaceAll("{}", () => String(values.shift()))
+    : message();
+  return new AssertionError(`Assertion failed: ${text}`);
 }
 
 /**

@@ -125,8 +125,8 @@ const replication: readonly Mutation[] = [
     fault: "the quorum's index comes from a sort of texts: 100 before 9",
     trap: 22,
     file: "src/consensus/quorum.ts",
-    find: "reached.sort((a, b) => a - b);",
-    replace: "reached.sort();",
+    find: "reached[at - 1]! > own",
+    replace: "String(reached[at - 1]) > String(own)",
   },
   {
     name: "late_completion_counts",

@@ -35,7 +35,9 @@ export function receiveAppendEntriesRequest(
   }
   assert(
     request.entries === null || request.entries.firstIndex === request.prevLogIndex + 1,
-    () => `entries from ${request.entries?.firstIndex} on do not follow ${request.prevLogIndex}`,
+    "entries from {} on do not follow {}",
+    request.entries?.firstIndex,
+    request.prevLogIndex,
   );
   const appended = request.entries !== null && appendNew(state, request.entries);
   const lastNewIndex = request.entries?.lastIndex ?? request.prevLogIndex;
@@ -87,7 +89,10 @@ export function followLeader(
   // "At most one leader can be elected in a given term" (Election Safety, Figure 3).
   assert(
     request.term > state.currentTerm || state.leaderId === null || state.leaderId === from,
-    () => `two leaders in term ${request.term}: ${state.leaderId} and ${from}`,
+    "two leaders in term {}: {} and {}",
+    request.term,
+    state.leaderId,
+    from,
   );
   const known = request.term === state.currentTerm && state.role === "follower" &&
     state.leaderId === from;
@@ -122,7 +127,7 @@ function appendNew(state: ConsensusState, entries: EntriesSlice): boolean {
   for (const run of cutRuns(entries, firstNewIndex)) {
     state.log.append(run.term, run.count, record.sequence);
   }
-  assert(state.log.lastIndex === entries.lastIndex, () => `log ends at ${state.log.lastIndex}`);
+  assert(state.log.lastIndex === entries.lastIndex, "log ends at {}", state.log.lastIndex);
   for (const entry of entries.configurations) {
     if (entry.index < firstNewIndex) continue;
     const { format } = entry.configuration;

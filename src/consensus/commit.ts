@@ -17,9 +17,10 @@ import type { ConsensusState } from "./state.ts";
  * committed by counting, only by a later one of this term (Figure 8).
  */
 export function maybeCommit(state: ConsensusState): void {
-  assert(state.role === "leader", () => `a ${state.role} does not commit by counting`);
+  assert(state.role === "leader", "a {} does not commit by counting", state.role);
   // A change that waits for servers to have what is committed lets nothing more be committed.
   if (state.waitingChange !== null && !beginWaitingChange(state)) return;
+  if (state.commitIndex === state.log.lastIndex) return;
   const index = quorumIndex(state.membership.latest.configuration, (id) => storedIndex(state, id));
   if (index <= state.commitIndex) return;
   if (state.log.term(index) !== state.currentTerm) return;
@@ -41,7 +42,9 @@ export function maybeCommit(state: ConsensusState): void {
 export function advanceCommitIndex(state: ConsensusState, index: Index): void {
   assert(
     index <= state.log.lastIndex,
-    () => `commit ${index} is after the last ${state.log.lastIndex}`,
+    "commit {} is after the last {}",
+    index,
+    state.log.lastIndex,
   );
   if (index <= state.commitIndex) return;
   state.commitIndex = index;

@@ -366,7 +366,7 @@ export class Consensus {
 
   #stepMessage(from: NodeId, message: Message): void {
     const state = this.#state;
-    assert(from !== state.nodeId, () => `a message from node ${from} to itself`);
+    assert(from !== state.nodeId, "a message from node {} to itself", from);
     state.tracing?.received(from, message);
     switch (message.type) {
       case "requestVoteRequest":

@@ -37,69 +37,62 @@ export function observe(state: ConsensusState): Observed {
 export function checkBasic(state: ConsensusState): void {
   const { log, commitIndex } = state;
   // The terms in the log do not exceed the current term.
-  assert(
-    log.lastTerm <= state.currentTerm,
-    () => `last term ${log.lastTerm} > ${state.currentTerm}`,
-  );
+  assert(log.lastTerm <= state.currentTerm, "last term {} > {}", log.lastTerm, state.currentTerm);
   // What is committed is in the log, and what a snapshot covers is committed.
-  assert(commitIndex <= log.lastIndex, () => `commit ${commitIndex} > last ${log.lastIndex}`);
-  assert(commitIndex >= log.baseIndex, () => `commit ${commitIndex} < base ${log.baseIndex}`);
+  assert(commitIndex <= log.lastIndex, "commit {} > last {}", commitIndex, log.lastIndex);
+  assert(commitIndex >= log.baseIndex, "commit {} < base {}", commitIndex, log.baseIndex);
   // What a snapshot covers is applied, and durable in the snapshot.
-  assert(log.baseIndex <= state.appliableIndex, () => `base ${log.baseIndex} is not appliable`);
-  assert(log.baseIndex <= log.durableIndex, () => `base ${log.baseIndex} is not durable`);
+  assert(log.baseIndex <= state.appliableIndex, "base {} is not appliable", log.baseIndex);
+  assert(log.baseIndex <= log.durableIndex, "base {} is not durable", log.baseIndex);
   // "A server always uses the latest configuration in its log" (§6), or in the snapshot before it.
   const { latest } = state.membership;
-  assert(
-    latest.index <= log.lastIndex,
-    () => `configuration ${latest.index} > last ${log.lastIndex}`,
-  );
+  assert(latest.index <= log.lastIndex, "configuration {} > last {}", latest.index, log.lastIndex);
   // Nobody applies what is not committed, or not durable here.
-  assert(state.appliableIndex <= commitIndex, () => `appliable ${state.appliableIndex} > commit`);
-  assert(
-    log.durableIndex <= log.lastIndex,
-    () => `durable ${log.durableIndex} > last`,
-  );
+  assert(state.appliableIndex <= commitIndex, "appliable {} > commit", state.appliableIndex);
+  assert(log.durableIndex <= log.lastIndex, "durable {} > last", log.durableIndex);
   if (state.role === "leader") checkLeader(state);
   else {
     // Only a leader has a view of others.
-    assert(state.progress.size === 0, () => `a ${state.role} has progress`);
-    assert(state.leaderId !== state.nodeId, () => `a ${state.role} takes itself for the leader`);
+    assert(state.progress.size === 0, "a {} has progress", state.role);
+    assert(state.leaderId !== state.nodeId, "a {} takes itself for the leader", state.role);
   }
   if (state.role === "candidate") {
     // A candidate has voted for itself.
-    assert(state.votedFor === state.nodeId, () => `a candidate voted for ${state.votedFor}`);
+    assert(state.votedFor === state.nodeId, "a candidate voted for {}", state.votedFor);
   }
 }
 
 /** What holds between the moments before and after a step. */
 export function checkDelta(before: Observed, state: ConsensusState): void {
   // "currentTerm: latest term server has seen (increases monotonically)" (Figure 2).
-  assert(state.currentTerm >= before.currentTerm, () => `term fell to ${state.currentTerm}`);
+  assert(state.currentTerm >= before.currentTerm, "term fell to {}", state.currentTerm);
   // "commitIndex: index of highest log entry known to be committed (increases monotonically)".
-  assert(
-    state.commitIndex >= before.commitIndex,
-    () => `commit index fell to ${state.commitIndex}`,
-  );
+  assert(state.commitIndex >= before.commitIndex, "commit index fell to {}", state.commitIndex);
   // What a snapshot covers stays covered.
-  assert(state.log.baseIndex >= before.baseIndex, () => `the base fell to ${state.log.baseIndex}`);
+  assert(state.log.baseIndex >= before.baseIndex, "the base fell to {}", state.log.baseIndex);
   if (state.isWitness && state.log.baseIndex > before.baseIndex) checkNewBase(before, state);
   if (state.currentTerm !== before.currentTerm) return;
   // A vote, once given, stays for the term (§5.2).
   assert(
     before.votedFor === 0 || state.votedFor === before.votedFor,
-    () => `vote changed from ${before.votedFor} to ${state.votedFor} in term ${state.currentTerm}`,
+    "vote changed from {} to {} in term {}",
+    before.votedFor,
+    state.votedFor,
+    state.currentTerm,
   );
   if (before.role !== "leader" || state.role !== "leader") return;
   // "Leader Append-Only: a leader never overwrites or deletes entries in its log" (Figure 3).
   assert(
     state.log.lastIndex >= before.lastIndex,
-    () => `a leader's log shrank to ${state.log.lastIndex}`,
+    "a leader's log shrank to {}",
+    state.log.lastIndex,
   );
   // Nor does it install a snapshot: what it forgets was in its log, and committed.
   assert(
     state.log.baseIndex <= before.commitIndex,
-    () =>
-      `a leader's log starts behind ${state.log.baseIndex}, committed was ${before.commitIndex}`,
+    "a leader's log starts behind {}, committed was {}",
+    state.log.baseIndex,
+    before.commitIndex,
   );
 }
 
@@ -116,21 +109,30 @@ function checkNewBase(before: Observed, { log }: ConsensusState): void {
 }
 
 function checkLeader(state: ConsensusState): void {
-  assert(state.leaderId === state.nodeId, () => `a leader follows ${state.leaderId}`);
+  assert(state.leaderId === state.nodeId, "a leader follows {}", state.leaderId);
   for (const [id, progress] of state.progress) {
     assert(
       progress.matchIndex <= state.log.lastIndex,
-      () => `match of ${id} is ${progress.matchIndex}, the log ends at ${state.log.lastIndex}`,
+      "match of {} is {}, the log ends at {}",
+      id,
+      progress.matchIndex,
+      state.log.lastIndex,
     );
     assert(
       progress.nextIndex > progress.matchIndex && progress.nextIndex <= state.log.lastIndex + 1,
-      () => `next of ${id} is ${progress.nextIndex}, its match ${progress.matchIndex}`,
+      "next of {} is {}, its match {}",
+      id,
+      progress.nextIndex,
+      progress.matchIndex,
     );
     // A follower that needs entries which are compacted gets a snapshot, and no other does.
     assert(
       progress.mode === "rest" ||
         (progress.mode === "snapshot") === (progress.nextIndex <= state.log.baseIndex),
-      () => `${id} is in ${progress.mode}, next ${progress.nextIndex}, base ${state.log.baseIndex}`,
+      "a follower is in {}, next {}, base {}",
+      progress.mode,
+      progress.nextIndex,
+      state.log.baseIndex,
     );
   }
 }

@@ -75,8 +75,8 @@ export class LogView {
 
   /** The term of the entry at `index`, which must be held or be the base. */
   term(index: Index): Term {
-    assert(index >= this.baseIndex, () => `index ${index} is before the base ${this.baseIndex}`);
-    assert(index <= this.#lastIndex, () => `index ${index} is after the last ${this.#lastIndex}`);
+    assert(index >= this.baseIndex, "index {} is before the base {}", index, this.baseIndex);
+    assert(index <= this.#lastIndex, "index {} is after the last {}", index, this.#lastIndex);
     if (index === this.baseIndex) return this.baseTerm;
     return this.#runs[this.#runAt(index)]!.term;
   }
@@ -121,8 +121,8 @@ export class LogView {
 
   /** Adds `count` entries of one term, which the effects with `sequence` append. */
   append(term: Term, count: number, sequence: number): void {
-    assert(count > 0, () => `cannot append ${count} entries`);
-    assert(term >= this.lastTerm, () => `term ${term} is below the last term ${this.lastTerm}`);
+    assert(count > 0, "cannot append {} entries", count);
+    assert(term >= this.lastTerm, "term {} is below the last term {}", term, this.lastTerm);
     if (this.#runs.length === 0 || term > this.lastTerm) {
       this.#runs.push({ term, firstIndex: this.#lastIndex + 1 });
     }
@@ -211,8 +211,8 @@ export class Durability {
   /** Notes that the effects with `sequence` append entries up to `lastIndex`. */
   appended(sequence: number, lastIndex: Index): void {
     const last = this.#unsynced[this.#unsynced.length - 1];
-    assert(last === undefined || last.sequence <= sequence, () => `sequence ${sequence} falls`);
-    assert(lastIndex > this.#durableIndex, () => `${lastIndex} is durable already`);
+    assert(last === undefined || last.sequence <= sequence, "sequence {} falls", sequence);
+    assert(lastIndex > this.#durableIndex, "{} is durable already", lastIndex);
     if (last !== undefined && last.sequence === sequence) last.lastIndex = lastIndex;
     else this.#unsynced.push({ sequence, lastIndex });
   }

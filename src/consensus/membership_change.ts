@@ -128,7 +128,7 @@ function serversBehind(state: ConsensusState, target: Configuration): ChangeRefu
 
 /** The leader's commit index has grown: goes on with the change under way. */
 export function advanceMembership(state: ConsensusState): void {
-  assert(state.role === "leader", () => `a ${state.role} changes no members`);
+  assert(state.role === "leader", "a {} changes no members", state.role);
   const { latest } = state.membership;
   // A witness leaves it to the next leader.
   if (latest.index > state.commitIndex || state.isWitness) return;

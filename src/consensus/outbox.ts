@@ -63,9 +63,9 @@ export class Outbox {
   /** The last word on each timer counts. There are few, and most records change none or two. */
   #changeTimer(change: TimerChange): void {
     const { timers } = this.record;
-    const known = timers.findIndex(({ timer }) => timer === change.timer);
-    if (known === -1) timers.push(change);
-    else timers[known] = change;
+    let at = 0;
+    while (at < timers.length && timers[at]!.timer !== change.timer) at += 1;
+    timers[at] = change;
   }
 }
 

@@ -25,11 +25,12 @@ type Proposal = Input & { readonly type: "propose" };
 /** Takes a batch as a whole, or refuses it as a whole. Only a leader takes anything. */
 export function stepPropose(state: ConsensusState, proposal: Proposal): void {
   const { kind, count, bytes, source } = proposal;
-  assert(count > 0, () => `cannot propose ${count} entries`);
+  assert(count > 0, "cannot propose {} entries", count);
   // A configuration would have to take effect here, where it is appended.
   assert(
     kind === EntryKind.command || kind === EntryKind.tick,
-    () => `cannot propose entries of kind ${kind}`,
+    "cannot propose entries of kind {}",
+    kind,
   );
   const reason = refusalOf(state, proposal);
   if (reason !== null) {

@@ -325,9 +325,9 @@ export class Inflights {
 
   /** Notes a message that was sent. */
   add(lastIndex: Index, bytes: number): void {
-    assert(!this.full, () => `window is full: ${this.count} messages, ${this.#bytes} bytes`);
+    assert(!this.full, "window is full: {} messages, {} bytes", this.count, this.#bytes);
     const last = this.#messages[this.#messages.length - 1];
-    assert(last === undefined || lastIndex > last.lastIndex, () => `${lastIndex} does not ascend`);
+    assert(last === undefined || lastIndex > last.lastIndex, "{} does not ascend", lastIndex);
     this.#messages.push({ lastIndex, bytes });
     this.#bytes += bytes;
   }
@@ -343,7 +343,7 @@ export class Inflights {
       this.#messages = this.#messages.slice(this.#head);
       this.#head = 0;
     }
-    assert(this.#bytes >= 0, () => `bytes in flight are ${this.#bytes}`);
+    assert(this.#bytes >= 0, "bytes in flight are {}", this.#bytes);
   }
 
   /** Forgets everything: what was sent may be lost. */

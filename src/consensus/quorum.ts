@@ -43,15 +43,19 @@ export function quorumIndex(
   configuration: Configuration,
   indexOf: (id: NodeId) => Index,
 ): Index {
-  const indexes = halves(configuration).map((voters) => {
-    const reached = voters.map((member) =>
-      isLost(configuration, member) ? -Infinity : indexOf(member.id)
-    );
-    // Ascending by number: a bare sort would compare as text and commit too much.
-    reached.sort((a, b) => a - b);
-    return reached[reached.length - majority(reached.length)]!;
-  });
-  return Math.min(...indexes);
+  let index = Infinity;
+  for (const voters of halves(configuration)) {
+    // Ascending, by insertion: this runs for each answer, and of few numbers a sort costs more.
+    const reached: Index[] = [];
+    for (const member of voters) {
+      const own = isLost(configuration, member) ? -Infinity : indexOf(member.id);
+      let at = reached.length;
+      for (; at > 0 && reached[at - 1]! > own; at -= 1) reached[at] = reached[at - 1]!;
+      reached[at] = own;
+    }
+    index = Math.min(index, reached[reached.length - majority(reached.length)]!);
+  }
+  return index;
 }
 
 /** Whether a quorum fulfils `test` without the witness. */

@@ -637,9 +637,10 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     const { durableTerm } = this.writer;
     assert(
       message.term <= durableTerm,
-      () =>
-        `a ${message.type} of term ${message.term} goes out while ${durableTerm} ` +
-        "is durable",
+      "a {} of term {} goes out while {} is durable",
+      message.type,
+      message.term,
+      durableTerm,
     );
   }
 

@@ -44,7 +44,9 @@ export class TailCache {
     const last = this.#batches[this.#batches.length - 1];
     assert(
       last === undefined || batch.firstIndex === last.lastIndex + 1,
-      () => `batch starts at ${batch.firstIndex} after ${last?.lastIndex}`,
+      "batch starts at {} after {}",
+      batch.firstIndex,
+      last?.lastIndex,
     );
     this.#batches.push(batch);
     this.#bytes += batch.bytes.length;

@@ -21,11 +21,11 @@ const SHORT_BYTES_MAX = 128;
 /** Eight rows of 256: what a byte adds that is followed by 0 to 7 others. Made when first used. */
 let table: Int32Array | null = null;
 
-/** The CRC-32 of the bytes from `start` up to `end`, which are whole words of 8 bytes. */
-export function crc32OfWords(bytes: Uint8Array, start: number, end: number): number {
-  if (end - start > SHORT_BYTES_MAX) return crc32(bytes.subarray(start, end));
+/** The same of the bytes from `start` up to `end`, which are whole words of 8 bytes. */
+export function crc32OfWords(bytes: Uint8Array, start: number, end: number, seed = 0): number {
+  if (end - start > SHORT_BYTES_MAX) return crc32(bytes.subarray(start, end), seed);
   const rows = table ??= makeTable();
-  let sum = -1;
+  let sum = ~seed;
   for (let at = start; at < end; at += 8) {
     sum = rows[1792 + ((sum ^ bytes[at]!) & 255)]! ^
       rows[1536 + (((sum >>> 8) ^ bytes[at + 1]!) & 255)]! ^

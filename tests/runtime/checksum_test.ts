@@ -9,6 +9,11 @@ describe("crc32OfWords", () => {
     for (let start = 0; start < 200; start += 1) {
       for (let end = start; end <= start + 160; end += 8) {
         assert.equal(crc32OfWords(bytes, start, end), crc32(bytes.subarray(start, end)));
+        const seed = 0xfedcba98 - end;
+        assert.equal(
+          crc32OfWords(bytes, start, end, seed),
+          crc32(bytes.subarray(start, end), seed),
+        );
       }
     }
   });

@@ -154,7 +154,7 @@ export class ApplyLoop {
 
   /** Lets entries up to `index` be applied: now, as far as they are in memory. */
   advance(index: Index): void {
-    assert(index >= this.#appliableIndex, () => `appliable falls to ${index}`);
+    assert(index >= this.#appliableIndex, "appliable falls to {}", index);
     this.#appliableIndex = index;
     if (!this.#running) this.#run();
   }
@@ -333,7 +333,7 @@ export class ApplyLoop {
   /** Applies an entry, or a part of it: then it returns false, and is to be called again. */
   #applyRecord(bytes: Uint8Array, offset: number): boolean {
     const header = recordHeader(bytes, offset);
-    assert(header.index === this.#appliedIndex + 1, () => `entry ${header.index} out of order`);
+    assert(header.index === this.#appliedIndex + 1, "entry {} out of order", header.index);
     if (!this.#isWithin) this.#options.observer?.applying(header, recordPayload(bytes, offset));
     const context = this.#context;
     context.index = header.index;

@@ -164,7 +164,7 @@ export class Proposals {
     const batch = this.#logged[this.#head];
     if (batch === undefined || index < batch.firstIndex) return null;
     const position = index - batch.firstIndex;
-    assert(position < batch.proposals.length, () => `entry ${index} was skipped`);
+    assert(position < batch.proposals.length, "entry {} was skipped", index);
     this.#inLogCount -= 1;
     if (position === batch.proposals.length - 1) this.#advance();
     return batch.proposals[position]!;
@@ -311,6 +311,6 @@ export function encodeProposals(
     offset = sealRecord(bytes, offset, entry);
     entry.index += 1;
   }
-  assert(offset === bytes.length, () => `encoded ${offset} of ${bytes.length} bytes`);
+  assert(offset === bytes.length, "encoded {} of {} bytes", offset, bytes.length);
   return { firstIndex: header.firstIndex, lastIndex: entry.index - 1, bytes };
 }

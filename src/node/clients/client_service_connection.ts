@@ -626,7 +626,7 @@ export class ClientServiceConnection
   }
 
   #scheduleFlush(): void {
-    assert(this.#unansweredCount >= 0, () => `${this.#unansweredCount} requests are unanswered`);
+    assert(this.#unansweredCount >= 0, "{} requests are unanswered", this.#unansweredCount);
     // Nothing more can come into this write: the client goes on while others are answered.
     const isLast = this.#unansweredCount === 0 && !this.#isTaking;
     if (isLast || this.#builder.length >= FLUSH_BYTES) this.#flush();

@@ -79,10 +79,10 @@ export function makeRequestId(
   random: Uint8Array,
   offset = 0,
 ): Uint8Array {
-  assert(Number.isSafeInteger(logTimeMs), () => `log time ${logTimeMs} is not an integer`);
-  assert(logTimeMs >= 0 && logTimeMs <= TIME_MS_MAX, () => `log time ${logTimeMs} is out of range`);
+  assert(Number.isSafeInteger(logTimeMs), "log time {} is not an integer", logTimeMs);
+  assert(logTimeMs >= 0 && logTimeMs <= TIME_MS_MAX, "log time {} is out of range", logTimeMs);
   const left = random.length - offset;
-  assert(left >= REQUEST_ID_RANDOM_BYTES, () => `${left} random bytes, want 10`);
+  assert(left >= REQUEST_ID_RANDOM_BYTES, "{} random bytes, want 10", left);
   const id = new Uint8Array(COMMAND_ID_BYTES);
   const timeMs = Math.max(1, logTimeMs);
   const high = Math.floor(timeMs / TWO_POW_32);

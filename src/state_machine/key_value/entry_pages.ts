@@ -280,7 +280,7 @@ export class EntryPages {
     const page = this.#pageOf(id);
     const word = wordOf(id);
     const end = start + page.words[word + KEY_BYTES]!;
-    assert(end <= bytes.length, () => `a key ends at ${end} of ${bytes.length}`);
+    assert(end <= bytes.length, "a key ends at {} of {}", end, bytes.length);
     page.words[word + KEY_HASH] = keyHash;
     let at = 4 * word + HEADER_BYTES;
     for (let i = start; i < end; i += 1) page.bytes[at++] = bytes[i]!;

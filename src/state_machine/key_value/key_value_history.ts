@@ -326,7 +326,7 @@ export class KeyValueHistory {
   overwriting(id: EntryId, revision: Index): number {
     const pages = this.#pages;
     const before = pages.revision(id);
-    assert(before < revision, () => `a key is written twice at ${revision}`);
+    assert(before < revision, "a key is written twice at {}", revision);
     const bytes = CHANGE_BYTES + pages.contentBytes(id);
     this.#makeRoom(revision, bytes);
     return this.#add(revision, { previous: pages.copy(id), written: id, op: PUT, bytes });
@@ -343,7 +343,7 @@ export class KeyValueHistory {
   removing(id: EntryId, op: Exclude<ChangeOp, "put">, revision: Index): void {
     const pages = this.#pages;
     const before = pages.revision(id);
-    assert(before < revision, () => `a key is written and removed at ${revision}`);
+    assert(before < revision, "a key is written and removed at {}", revision);
     const bytes = CHANGE_BYTES + pages.contentBytes(id);
     this.#makeRoom(revision, bytes);
     const change = { previous: id, written: NO_ENTRY, op: OPS.indexOf(op), bytes };

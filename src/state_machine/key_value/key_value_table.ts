@@ -567,7 +567,7 @@ function placeOf(pairs: Int32Array, hash: number, id: EntryId): number {
   const mask = (pairs.length >>> 1) - 1;
   let place = (hash >>> PART_BITS) & mask;
   while (pairs[2 * place + 1] !== (id | 0)) {
-    assert(pairs[2 * place + 1] !== NO_ENTRY, () => `entry ${id} is not in the index`);
+    assert(pairs[2 * place + 1] !== NO_ENTRY, "entry {} is not in the index", id);
     place = (place + 1) & mask;
   }
   return place;

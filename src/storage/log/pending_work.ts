@@ -55,6 +55,13 @@ export class WorkQueue {
   /** Answers the syncs that are next and whose entries are durable. */
   answer(durableIndex: Index): void {
     const waiting = this.#waiting;
+    const first = waiting[0];
+    // Nearly always there is one sync.
+    if (waiting.length === 1 && isSync(first!)) {
+      if (first.target > durableIndex) return;
+      waiting.pop();
+      return first.done(null);
+    }
     const blocked = waiting.findIndex((work) =>
       isSync(work) ? work.target > durableIndex : !work.makesRoom
     );
@@ -120,16 +127,18 @@ export class PendingRecords {
     const last = this.#batches.at(-1);
     assert(
       last === undefined || batch.firstIndex === last.lastIndex + 1,
-      () => `the batch starts at ${batch.firstIndex}, the last one ends at ${last?.lastIndex}`,
+      "the batch starts at {}, the last one ends at {}",
+      batch.firstIndex,
+      last?.lastIndex,
     );
-    assert(batch.bytes.length > 0, () => `the batch from ${batch.firstIndex} is empty`);
+    assert(batch.bytes.length > 0, "the batch from {} is empty", batch.firstIndex);
     this.#batches.push(batch);
     this.#bytes += batch.bytes.length;
   }
 
   /** Removes and returns the records that fit into `bytesMax`; none if the first is larger. */
   take(bytesMax: number): RecordBatch[] {
-    assert(bytesMax >= 0, () => `the limit is ${bytesMax}`);
+    assert(bytesMax >= 0, "the limit is {}", bytesMax);
     let bytes = 0;
     let count = 0;
     while (count < this.#batches.length) {
@@ -150,7 +159,7 @@ export class PendingRecords {
       }
     }
     this.#bytes -= bytes;
-    assert(this.#bytes >= 0, () => `${this.#bytes} bytes are left`);
+    assert(this.#bytes >= 0, "{} bytes are left", this.#bytes);
     return taken;
   }
 

@@ -200,14 +200,14 @@ export class Segment {
   addUnit(unit: EncodedUnit, batches: readonly RecordBatch[]): void {
     const lastIndex = batches.at(-1)?.lastIndex ?? 0;
     assert(batches[0]?.firstIndex === this.lastIndex + 1, `the unit does not follow the last`);
-    assert(unit.bytes <= this.bytesLeft, () => `${unit.bytes} bytes, left ${this.bytesLeft}`);
+    assert(unit.bytes <= this.bytesLeft, "{} bytes, left {}", unit.bytes, this.bytesLeft);
     const unitEnd = this.end + unit.bytes;
     let position = this.end + UNIT_HEADER_BYTES;
     for (const { firstIndex, bytes } of batches) {
       this.index.add({ index: firstIndex, position, recordsEnd: unit.recordsEnd, unitEnd });
       position += bytes.length;
     }
-    assert(position === unit.recordsEnd, () => `${position}, want ${unit.recordsEnd}`);
+    assert(position === unit.recordsEnd, "{}, want {}", position, unit.recordsEnd);
     this.lastIndex = lastIndex;
     this.lastChecksum = unit.checksum;
     this.end = unitEnd;
@@ -272,8 +272,8 @@ export class PositionIndex {
   add(point: Point): void {
     const last = this.#points.at(-1);
     if (last !== undefined) {
-      assert(point.index > last.index, () => `index ${point.index} after ${last.index}`);
-      assert(point.position > last.position, () => `${point.position} after ${last.position}`);
+      assert(point.index > last.index, "index {} after {}", point.index, last.index);
+      assert(point.position > last.position, "{} after {}", point.position, last.position);
       if (point.position - last.position < POINT_BYTES) return;
     }
     this.#points.push(point);

@@ -117,7 +117,7 @@ export class SegmentStore {
       recordCount: last.lastIndex - first.firstIndex + 1,
       parts: batches.map(({ bytes }) => bytes),
     });
-    assert(unit.bytes <= segment.bytesLeft, () => `${unit.bytes} bytes, left ${segment.bytesLeft}`);
+    assert(unit.bytes <= segment.bytesLeft, "{} bytes, left {}", unit.bytes, segment.bytesLeft);
     // The next units take the pages that these held: fresh memory costs more than the write. (To
     // use old segments again would leave old units where a torn tail must find zeros.)
     if (segment.end - segment.forgottenTo >= this.#options.segmentBytes * FORGOTTEN_SHARE) {
@@ -208,7 +208,7 @@ export class SegmentStore {
   /** The next sequence number, which is never used again. */
   #takeSequence(): number {
     const sequence = this.#nextSequence;
-    assert(sequence < Number.MAX_SAFE_INTEGER, () => `the sequence number is ${sequence}`);
+    assert(sequence < Number.MAX_SAFE_INTEGER, "the sequence number is {}", sequence);
     this.#nextSequence = sequence + 1;
     return sequence;
   }

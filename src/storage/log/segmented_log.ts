@@ -243,8 +243,8 @@ export class SegmentedLog implements Log {
   append(batch: RecordBatch): void {
     this.#checkUsable();
     const wanted = this.#lastIndex + 1;
-    assert(batch.firstIndex === wanted, () => `${batch.firstIndex} comes, not ${wanted}`);
-    assert(batch.lastIndex >= batch.firstIndex, () => `the batch ends at ${batch.lastIndex}`);
+    assert(batch.firstIndex === wanted, "{} comes, not {}", batch.firstIndex, wanted);
+    assert(batch.lastIndex >= batch.firstIndex, "the batch ends at {}", batch.lastIndex);
     this.#pending.push(batch);
     this.#lastIndex = batch.lastIndex;
     // A caller that never syncs must not fill the memory.
@@ -432,7 +432,7 @@ export class SegmentedLog implements Log {
   /** Writes the next unit, or rolls where nothing more fits. */
   #writeUnit(): void {
     assert(!this.#isBusy, "something is under way");
-    assert(this.#durableIndex === this.#writtenIndex, () => `durable to ${this.#durableIndex}`);
+    assert(this.#durableIndex === this.#writtenIndex, "durable to {}", this.#durableIndex);
     const segment = this.#active;
     const fits = recordBytesFor(segment.bytesLeft);
     const bytesMax = Math.max(UNIT_BYTES_MAX, this.#pending.firstRecordBytes);

@@ -59,7 +59,7 @@
 import { assert } from "../../assert.ts";
 import { getUint32, getUint64, isZero, putUint32, putUint64 } from "../../bytes.ts";
 import { ENTRY_BYTES_MAX, UNIT_BYTES_MAX } from "../../limits.ts";
-import { crc32 } from "../../runtime/checksum.ts";
+import { crc32, crc32OfWords } from "../../runtime/checksum.ts";
 import { type Index, INTEGER_MAX } from "../../types.ts";
 import { recordBytes } from "./record.ts";
 
@@ -164,16 +164,16 @@ export function recordBytesFor(unitBytes: number): number {
 /** Completes a unit around its records; without records it is a seal. */
 export function encodeUnit(options: UnitOptions): EncodedUnit {
   const { seed, sequence, position, parts } = options;
-  assert(position % UNIT_HEADER_BYTES === 0, () => `the position ${position} is not aligned`);
-  assert(sequence >= 1 && sequence <= INTEGER_MAX, () => `the sequence is ${sequence}`);
+  assert(position % UNIT_HEADER_BYTES === 0, "the position {} is not aligned", position);
+  assert(sequence >= 1 && sequence <= INTEGER_MAX, "the sequence is {}", sequence);
   let bytesOfRecords = 0;
   let recordChecksum = 0;
   for (const part of parts) {
     bytesOfRecords += part.length;
     recordChecksum = crc32(part, recordChecksum);
   }
-  assert(bytesOfRecords % 8 === 0, () => `${bytesOfRecords} bytes of records are not aligned`);
-  assert(bytesOfRecords <= UNIT_RECORD_BYTES_MAX, () => `the records have ${bytesOfRecords} bytes`);
+  assert(bytesOfRecords % 8 === 0, "{} bytes of records are not aligned", bytesOfRecords);
+  assert(bytesOfRecords <= UNIT_RECORD_BYTES_MAX, "the records have {} bytes", bytesOfRecords);
   const map = mapWeakSectors(parts, position + UNIT_HEADER_BYTES);
   const bytes = unitBytes({ recordBytes: bytesOfRecords, mapBytes: map.length });
   const header = new Uint8Array(UNIT_HEADER_BYTES);
@@ -188,7 +188,7 @@ export function encodeUnit(options: UnitOptions): EncodedUnit {
   putUint32(header, 48, map.length);
   putUint32(header, 52, map.length === 0 ? 0 : crc32(map));
   header[56] = bytesOfRecords === 0 ? UnitKind.seal : UnitKind.records;
-  const checksum = crc32(header.subarray(8), seed);
+  const checksum = crc32OfWords(header, 8, UNIT_HEADER_BYTES, seed);
   putUint32(header, 4, checksum);
   const tail = encodeTail(bytes - UNIT_HEADER_BYTES - bytesOfRecords, { map, checksum });
   const recordsEnd = position + UNIT_HEADER_BYTES + bytesOfRecords;
@@ -200,8 +200,8 @@ function encodeTail(
   bytes: number,
   { map, checksum }: { map: Uint8Array; checksum: number },
 ): Uint8Array {
-  assert(bytes >= map.length + UNIT_TRAILER_BYTES, () => `a tail of ${bytes} bytes is too short`);
-  assert(bytes % 8 === 0, () => `a tail of ${bytes} bytes is not aligned`);
+  assert(bytes >= map.length + UNIT_TRAILER_BYTES, "a tail of {} bytes is too short", bytes);
+  assert(bytes % 8 === 0, "a tail of {} bytes is not aligned", bytes);
   const tail = new Uint8Array(bytes);
   tail.set(map);
   putUint32(tail, bytes - 8, checksum);
@@ -292,6 +292,8 @@ function align8(bytes: number): number {
 /** What a disk writes whole or not at all. */
 export const SECTOR_BYTES = 512;
 
+const NO_MAP = new Uint8Array(0);
+
 /** The least count of bytes other than zero that shows that a sector was written. */
 const EVIDENCE_BYTES = 2;
 
@@ -311,7 +313,7 @@ export function mapWeakSectors(
   parts: readonly Uint8Array[],
   recordsPosition: number,
 ): Uint8Array {
-  assert(recordsPosition > 0, () => `records at ${recordsPosition} have no header before them`);
+  assert(recordsPosition > 0, "records at {} have no header before them", recordsPosition);
   const headerSector = sectorOf(recordsPosition - 1);
   const map: number[] = [];
   let afterRun = headerSector;
@@ -328,7 +330,7 @@ export function mapWeakSectors(
     }
   }
   if (runStart >= 0) pushRun(map, runStart - afterRun, sector - runStart);
-  return Uint8Array.from(map);
+  return map.length === 0 ? NO_MAP : Uint8Array.from(map);
 }
 
 /**

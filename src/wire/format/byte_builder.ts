@@ -57,7 +57,7 @@ export class ByteBuilder {
 
   /** Appends `count` zeros and returns the offset of the first in `bytes`, to be overwritten. */
   reserve(count: number): number {
-    assert(count >= 0, () => `count ${count} is not negative`);
+    assert(count >= 0, "count {} is not negative", count);
     if (this.#end + count > this.#bytes.length) this.#grow(count);
     const offset = this.#end;
     this.#end = offset + count;

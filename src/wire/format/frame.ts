@@ -90,7 +90,7 @@ export class FrameDecoder {
       this.#queue.push(chunk);
       return;
     }
-    assert(this.#queue.length === 0, () => `${this.#queue.length} chunks wait behind none`);
+    assert(this.#queue.length === 0, "{} chunks wait behind none", this.#queue.length);
     this.#chunk = chunk;
     this.#offset = 0;
   }

@@ -242,7 +242,7 @@ export function unionOf<Value extends { readonly type: string }, Common>(
     read: (struct) => {
       const tag = struct.uint16(union.tagByte);
       const type = types.get(tag);
-      assert(type !== undefined, () => `the check of messages lets member ${tag} pass`);
+      assert(type !== undefined, "the check of messages lets member {} pass", tag);
       // Not by spreading, which costs microseconds on Node 20.
       const value = Object.assign({ type }, common.read(struct), members[type]!.read(struct));
       return value as unknown as Value;

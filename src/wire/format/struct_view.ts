@@ -67,7 +67,7 @@ export class StructView {
 
   /** The struct that the pointer at `offset` leads to: an empty one where it is null. */
   static at(bytes: Uint8Array, offset: number): StructView {
-    assert(offset + 8 <= bytes.length, () => `a pointer at ${offset} of ${bytes.length} bytes`);
+    assert(offset + 8 <= bytes.length, "a pointer at {} of {} bytes", offset, bytes.length);
     return new StructView(bytes, target(bytes, offset), getUint32(bytes, offset + 4));
   }
 

@@ -131,10 +131,7 @@ export class StructWriter {
 
   /** A UInt64: an index, a term, an id or another count. */
   integer(byte: number, value: number): void {
-    assert(
-      Number.isSafeInteger(value) && value >= 0,
-      () => `${value} is an integer from 0 to 2^53 − 1`,
-    );
+    assert(Number.isSafeInteger(value) && value >= 0, "{} is an integer from 0 to 2^53 − 1", value);
     putUint64(this.#message.bytes, this.#dataStart + byte, value);
   }
 

@@ -260,7 +260,7 @@ export function writePeerMessage(
   if (message.type === "appendEntriesRequest") {
     return writeAppendEntries(target, { message, records });
   }
-  assert(records.length === 0, () => `a "${message.type}" carries no records`);
+  assert(records.length === 0, 'a "{}" carries no records', message.type);
   if (message.type === "appendEntriesResponse" && message.accepted && !message.storageFull) {
     return writeAccepted(target, message);
   }

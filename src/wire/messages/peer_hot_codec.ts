@@ -131,7 +131,7 @@ function checkRecords(source: AppendEntriesParts): number {
   for (const part of records) recordsBytes += part.length;
   const { entries } = message;
   if (entries === null) {
-    assert(recordsBytes === 0, () => `a heartbeat has no records: ${recordsBytes} bytes`);
+    assert(recordsBytes === 0, "a heartbeat has no records: {} bytes", recordsBytes);
     return 0;
   }
   const { firstIndex, lastIndex } = entries;
@@ -251,7 +251,7 @@ export function writeAccepted(target: ByteBuilder, message: AppendEntriesAccepte
   putInteger(bytes, offset + 48, message.matchIndex);
   const { promiseMs, session, storageFull } = message;
   assert(!storageFull, "the layout has no place for a full disk");
-  assert(promiseMs >= 0 && promiseMs <= PROMISE_MS_MAX, () => `${promiseMs} ms fit into 16 bits`);
+  assert(promiseMs >= 0 && promiseMs <= PROMISE_MS_MAX, "{} ms fit into 16 bits", promiseMs);
   putUint32(bytes, offset + 56, promiseMs << 16);
   putUint32(bytes, offset + 60, session);
   putUint32(bytes, offset + 64, message.ageToken);
