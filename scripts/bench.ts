@@ -5,9 +5,10 @@
  * Usage: npm run bench -- [--against NAME,…] [--scenarios NAME,…] [--seconds N] [--warm-up N]
  *   [--nodes N] [--rounds N] [--in-flight N,…] [--clients N] [--size BYTES] [--keys N]
  *   [--entries N] [--kills N] [--rate N] [--heartbeat MS] [--election-timeout MS]
- *   [--dir FOLDER] [--output FILE] [--list]
+ *   [--older BINARY] [--dir FOLDER] [--output FILE] [--list]
  *
  *   --against    other systems, such as etcd; node, deno and bun are this one from its source
+ *   --older      nodes of another binary as well, under the load of this one
  *   --scenarios  what to measure; everything but `many`, which takes long, unless given
  *   --seconds    how long each load is measured; 5 unless given
  *   --warm-up    how many seconds each load runs before it is measured; 3 unless given
@@ -27,8 +28,9 @@
  * where that is not small, processor time and ratios mean something, and rates do not.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import process from "node:process";
+import { raftSystem } from "./bench/against/raft_system.ts";
 import type { System } from "./bench/cluster.ts";
 import { endOnSignal } from "./bench/end_on_signal.ts";
 import { WARM_UP_MS_DEFAULT } from "./bench/load_plan.ts";
@@ -43,6 +45,7 @@ const usual = scenarios.filter(isUsual).map(({ name }) => name).join(",");
 
 const values = readOptions(import.meta.url, {
   "against": { type: "string", default: "" },
+  "older": { type: "string" },
   "scenarios": { type: "string", default: usual },
   "seconds": { type: "string", default: "5" },
   "warm-up": { type: "string", default: String(WARM_UP_MS_DEFAULT / 1_000) },
@@ -155,7 +158,8 @@ async function measureRound(
 async function main(): Promise<void> {
   const [own, ...others] = systems;
   const isOnlyCounted = named("scenarios", scenarios).every((scenario) => "count" in scenario);
-  const chosen = isOnlyCounted ? [] : [own!, ...named("against", others)];
+  const older = values.older === undefined ? [] : [raftSystem("older", [resolve(values.older)])];
+  const chosen = isOnlyCounted ? [] : [own!, ...older, ...named("against", others)];
   for (const system of chosen) {
     const missing = system.missing();
     if (missing === null) continue;

@@ -1,4 +1,5 @@
 import { existsSync } from "node:fs";
+import { isAbsolute } from "node:path";
 import { detectRuntime, KeyValueClient, RaftClient } from "../../../mod.ts";
 import type { StatusAnswer } from "../../../src/wire/messages/client_messages.ts";
 import { findFreePorts } from "../../../tests/e2e/kit/free_ports.ts";
@@ -153,7 +154,12 @@ export function raftSystem(name: string, command: readonly string[] = [binaryPat
     hasWatches: true,
     isOwn: true,
     describe: () => `raft: ${command.join(" ").replace(`${repositoryRoot}/`, "")}`,
-    missing: () => existsSync(binaryPath) ? null : "there is no dist/raft: run npm run build first",
+    missing: () => {
+      if (!existsSync(binaryPath)) return "there is no dist/raft: run npm run build first";
+      return isAbsolute(command[0]!) && !existsSync(command[0]!)
+        ? `there is no ${command[0]}`
+        : null;
+    },
     create: (options) => createCluster(options, command),
   };
 }
