@@ -4,6 +4,7 @@ import { describe } from "node:test";
 import { FOUNDING_PATIENCE_MS, LOOK_AROUND_MS } from "../../src/limits.ts";
 import { FLEET_DATA_PATH, type FleetMachine } from "../../src/simulator/fleet/fleet_machine.ts";
 import { restoreDirectory } from "../../src/storage/repair/restore_directory.ts";
+import { SPARE_FORMAT } from "../../src/types.ts";
 import { asidesOf, commandWith, FleetWorld, idOf, stories } from "./fleet_world.ts";
 
 const TEMPTATION_MS = 2 * FOUNDING_PATIENCE_MS;
@@ -71,6 +72,18 @@ describe("runAutopilot", () => {
         [idOf(learner)],
         undefined,
       ]);
+    },
+
+    "replaces a founder that is destroyed before its node has run": async () => {
+      const command = commandWith();
+      const world = new FleetWorld({ ...command, node: { ...command.node, holdFormat: true } });
+      for (const machine of [world.add(), world.add({ command }), world.add()]) machine.start();
+      const hasBegun = ({ identity }: FleetMachine): boolean => identity !== null;
+      await world.until(() => world.machines.some(hasBegun), "one founds", { everyMs: 1 });
+      world.retire(world.machines.findLast((machine) => !hasBegun(machine))!);
+      await world.join();
+      await world.healthy();
+      assert.equal(world.configuration!.format, SPARE_FORMAT);
     },
 
     "finds its cluster again when all addresses have changed": async () => {

@@ -34,6 +34,7 @@ import {
   type InstanceId,
   type Member,
   type NodeId,
+  SPARE_FORMAT,
   VERSIONED_FORMAT,
 } from "../../types.ts";
 import { encodeConfiguration } from "../../wire/messages/storage_codec.ts";
@@ -177,11 +178,17 @@ export class Formation {
    * The first configuration: the same on every node, to the byte. So it has the first format and
    * version where there are others, who may be started anew by an older program before they are
    * born: their leader raises them.
+   *
+   * Founders that have found each other all read the format in which ids are given, and begin with
+   * that, whatever else they read or hold: no format is raised while a member is away, so one that
+   * is destroyed early could never be replaced.
    */
   #first(): Configuration {
     const voters = this.#members();
     const word = programWordOf(this.#node.options);
-    const format = voters.length === 1 && !word.holdsFormat ? word.formatMax : FORMAT_MIN;
+    const least = this.#node.identity.isAgreed ? SPARE_FORMAT : FORMAT_MIN;
+    if (voters.length > 1) return configurationOf(voters, least);
+    const format = word.holdsFormat ? least : word.formatMax;
     const first = configurationOf(voters, format);
     if (format < VERSIONED_FORMAT) return first;
     return raisedTo(first, { version: readyVersion(word), words: [word] });
