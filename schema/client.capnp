@@ -663,7 +663,8 @@ struct ChangeMembership {
 
   isDrain @4 :Bool;
   # With demote: for a while only, so that the members are listed as drained. A node that does not
-  # know this field, or whose cluster has format 1, makes plain learners of them.
+  # know this field, or whose cluster has format 1, makes plain learners of them. With rejoin: who
+  # is drained stays so. With promote: a spare is drained no more, and stays a spare.
 
   isWitness @5 :Bool;
   # With rejoin: the data directory is that of a witness.

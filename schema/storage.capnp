@@ -90,6 +90,9 @@ struct Identity {
   isAgreed @21 :Bool;
   # Each of the members had written down the list of them before this directory was made: the node is
   # born without waiting for their hellos.
+
+  keepsDrain @22 :Bool;
+  # The node has made its last repair by itself: if it was drained, it asks to rejoin as such.
 }
 
 struct Newcomer {

@@ -180,7 +180,7 @@ async function giveUpVote(
 /** Returns where the old files are. */
 async function rejoin({ runtime, dataPath, segmentBytes }: AutopilotOptions): Promise<string> {
   const segments = segmentBytes === undefined ? {} : { segmentBytes };
-  const options = { path: dataPath, isNeeded: true, ...segments };
+  const options = { path: dataPath, isNeeded: true, keepsDrain: true, ...segments };
   const { asidePath } = await rejoinDirectory(runtime, options).catch((error) => {
     if (!(error instanceof NoRoomToKeepError)) throw error;
     return rejoinDirectory(runtime, { ...options, keepsNothing: true });

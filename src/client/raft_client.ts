@@ -156,7 +156,10 @@ export interface OpenSnapshotOptions extends RequestOptions {
 export interface ChangeMembershipOptions extends RequestOptions {
   /** Also where too few of the voters that would be left are up to form a quorum. */
   readonly force?: boolean;
-  /** Who is demoted gives the vote away for a while only, and is listed as drained until then. */
+  /**
+   * Who is demoted gives the vote away for a while only, and is listed as drained until then. A
+   * spare stays one: demoted it is drained, and promoted it is so no more.
+   */
   readonly isDrain?: boolean;
 }
 

@@ -25,7 +25,7 @@ export interface ChangeFacts {
   readonly joinIndex: Index;
   /** Skips what protects from a loss of quorum. */
   readonly force: boolean;
-  /** Who is demoted gives the vote away for a while only. */
+  /** Who is demoted is drained, who rejoins stays so, and a spare that is promoted stays one. */
   readonly isDrain: boolean;
   /** The newest format that who asks to join reads; null where nobody does. */
   readonly joinerFormatMax: Format | null;

@@ -48,11 +48,13 @@ export function applyChange(
   const { member } = known;
   switch (action) {
     case "promote": {
+      if (facts.isDrain && known.isSpare) return drainSpare(drafts, known, false);
       const now = known.voter || facts.isCaughtUp(id);
       drafts.set(id, { member, voter: now, promote: !now, drained: false });
       return null;
     }
     case "demote": {
+      if (facts.isDrain && known.isSpare) return drainSpare(drafts, known, true);
       if (facts.isDrain && known.voter && isPairWithWitness(drafts)) {
         return checkDrainOfPair(drafts, id, facts);
       }
@@ -72,6 +74,12 @@ export function applyChange(
       drafts.set(id, { ...known, member: { ...member, address: change.address } });
       return null;
   }
+}
+
+/** A spare has no vote to give away or to get back: while it is drained it is offered none. */
+function drainSpare(drafts: Drafts, spare: Draft, drained: boolean): null {
+  drafts.set(spare.member.id, { ...spare, drained });
+  return null;
 }
 
 function isPairWithWitness(drafts: Drafts): boolean {
@@ -154,8 +162,9 @@ function isFree({ member, voter }: Draft): boolean {
  * A member comes back on another data directory, in the place of one that is lost. What the old one
  * promised, it does not know: so its vote is taken away, and it is a learner that becomes a voter
  * once it has caught up, if the old one was a voter or was to become one; who was drained gets its
- * vote back in this way. The node is answered when the whole change is committed, and listens only
- * then: whoever counts on the votes of the lost one can win no election any more.
+ * vote back in this way, unless it asks to stay so. The node is answered when the whole change is
+ * committed, and listens only then: whoever counts on the votes of the lost one can win no election
+ * any more.
  */
 function rejoin(
   drafts: Drafts,
@@ -189,8 +198,9 @@ function rejoin(
     ...known,
     member: { id, address, instanceId },
     voter: false,
-    promote: !known.isWitness && (voter || promote || drained),
-    drained: false,
+    promote: !known.isWitness &&
+      (voter || promote || (drained && !facts.isDrain && !known.isSpare)),
+    drained: drained && facts.isDrain,
   });
   return null;
 }

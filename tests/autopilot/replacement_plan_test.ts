@@ -26,6 +26,12 @@ function planOf(
 const TWO = { voters: membersOf(1, 2), learners: membersOf(3, 4) };
 
 describe("planReplacement", () => {
+  it("neither promotes nor removes a spare that is drained, and keeps no seat for it", () => {
+    assert.match(planOf({ 3: 1_000 }, { drained: [4] }), /^node 3 .* waits for another node/);
+    assert.equal(planOf({ 4: 1_000 }, { drained: [4] }), "");
+    assert.equal(planOf({}, { ...TWO, spares: [3, 4], drained: [3] }), "promote 4");
+  });
+
   it("replaces a voter in one change, when its time is over", () => {
     assert.equal(planOf({}), "");
     assert.equal(planOf({ 2: 999 }), "");

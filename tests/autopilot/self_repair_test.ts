@@ -5,6 +5,7 @@ import { ASIDES_MAX, SELF_REPAIR_PAUSE_MS } from "../../src/limits.ts";
 import { FLEET_DATA_PATH, type FleetMachine } from "../../src/simulator/fleet/fleet_machine.ts";
 import { setMark } from "../../src/storage/directory/directory_steps.ts";
 import { readIdentity, writeIdentity } from "../../src/storage/directory/identity_file.ts";
+import { rejoinDirectory } from "../../src/storage/repair/rejoin_directory.ts";
 import { asidesOf, FleetWorld, idOf, LONG_MS, reasonsOf, stories } from "./fleet_world.ts";
 
 const REFUSAL = "Does not repair";
@@ -49,6 +50,21 @@ describe("repairItself", () => {
       world.rot(machine, "identity");
       assert.match(await world.end(machine), /identity/);
       assert.match(reasonsOf(machine, REFUSAL), /gets no id by itself/);
+    },
+
+    "leaves a node drained that repairs itself, but not one that a person repairs": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      await world.change("drain", machine);
+      world.rot(machine);
+      await world.until(() => world.isMember(machine) && machine.isLed, "it is back");
+      await world.pass(LONG_MS);
+      assert.deepEqual(world.configuration!.drained, [idOf(machine)]);
+      machine.crash("kill");
+      const options = { path: FLEET_DATA_PATH, isNeeded: true, segmentBytes: 64 * 1024 };
+      await world.work(machine, (runtime) => rejoinDirectory(runtime, options));
+      machine.start();
+      await world.healthy();
     },
 
     "repairs nothing where it was not switched on": async () => {

@@ -191,6 +191,16 @@ describe("a cluster with spares", () => {
     assert.match(events, /Z +a learner is removed, as node 4 has been silent for more than 10s/);
   });
 
+  story("has one that was drained be a spare again", async () => {
+    const fleet = await Fleet.of(4);
+    await fleet.says("drain 4");
+    assert.match(await fleet.says("status"), /node 4 is drained/);
+    assert.match(await fleet.says("undrain 4"), /node 4 is a spare/);
+    await fleet.says("wait healthy");
+    assert.match(await fleet.says("member ls"), /^4 +m4:7238 +no +spare/m);
+    assert.match(await fleet.says("events"), /node 4 is drained no more: it is a spare again/);
+  });
+
   story("says once that a dead voter waits for one, whoever leads", async () => {
     const fleet = await Fleet.of(3);
     const waits = /node 3 has been silent for more than 10s: it waits for another node/g;

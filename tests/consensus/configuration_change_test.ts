@@ -590,12 +590,25 @@ describe("planChange with spares", () => {
     assert.match(outcome(spares, swap, facts({ behind: [4] })), /4 has not caught up$/);
   });
 
-  it("takes off the list whom a person promotes, demotes, drains or removes", () => {
-    for (const given of [{}, { isDrain: true }, facts({ behind: [4] })]) {
+  it("takes off the list whom a person promotes, demotes or removes", () => {
+    for (const given of [{}, facts({ behind: [4] })]) {
       for (const action of ["promote", "demote", "remove"]) {
         assert.deepEqual(after(spares, changes(`${action} 4`), given).spares, [5], action);
       }
     }
+  });
+
+  it("keeps one that is drained, and gives it no vote when that ends", () => {
+    const drained = after(spares, changes("demote 4"), { isDrain: true });
+    assert.deepEqual(drained, { ...spares, drained: [4] });
+    assert.deepEqual(after(drained, changes("promote 4"), { isDrain: true }), spares);
+    const member = membersOf([4])[0]!;
+    const rejoin = { ...member, action: "rejoin", instanceId: "f".repeat(32) } as const;
+    const back = after(drained, [rejoin], {
+      ...facts({ down: [4] }),
+      replaces: [member.instanceId],
+    });
+    assert.deepEqual([show(back), back.spares, back.drained], ["1 2 3 | 4 5 6", [4, 5], []]);
   });
 
   it("keeps one that moves or rejoins, and makes none of a member", () => {

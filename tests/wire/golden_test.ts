@@ -247,6 +247,8 @@ test("what format 8 and protocol 9 add lies where the schema says", () => {
   assert.deepEqual([stored.getLastId(), stored.getWitness()], [2n ** 40n, 4n]);
   const agreed = storage.encodeIdentity({ ...identity, isAgreed: true });
   assert.equal(libraryRoot(agreed).getRoot(Identity).getIsAgreed(), true);
+  const repaired = storage.encodeIdentity({ ...identity, keepsDrain: true });
+  assert.equal(libraryRoot(repaired).getRoot(Identity).getKeepsDrain(), true);
   const [reply, change, answer, status] = spareMessages.map((message) =>
     libraryRoot(encodeClient(message)).getRoot(ClientStruct)
   );

@@ -309,7 +309,7 @@ test("spares and the last id decode to what was encoded, and a spare must be a l
     assert.deepEqual(storage.decodeSnapshotHeader(storage.encodeSnapshotHeader(header)), header);
   }
   assert.throws(() => through({ ...spareConfiguration, spares: [1] }), /want the id of a learner/);
-  const agreed = { ...identity, isAgreed: true } as const;
+  const agreed = { ...identity, isAgreed: true, keepsDrain: true } as const;
   assert.deepEqual(storage.decodeIdentity(storage.encodeIdentity(agreed)), agreed);
 });
 

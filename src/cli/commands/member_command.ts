@@ -428,7 +428,7 @@ export const undrain = declareCommand({
   summary: "Give a drained node its vote back, once it has caught up",
   description:
     "Undoes raft drain. The node becomes a voter by itself once it has the log again: raft wait " +
-    "member ID voter waits for that.",
+    "member ID voter waits for that. A spare is a spare again.",
   examples: { "raft undrain 2": "after maintenance" },
   arguments: theMember,
   async run(context, { arguments: { id } }) {
@@ -436,6 +436,16 @@ export const undrain = declareCommand({
     if (id === membership.witness?.id) {
       const document = { id, configurationIndex: membership.configurationIndex };
       return { document, text: `node ${id} is the witness: no drain takes its vote` };
+    }
+    if (membership.spares?.includes(id)) {
+      const changes = [memberChange("promote", id)];
+      const configurationIndex = await changeMembers(context, {
+        membership,
+        changes,
+        isDrain: true,
+      });
+      const text = `node ${id} is a spare: it gets a vote where one is lacking`;
+      return { document: { id, configurationIndex }, text };
     }
     const { wasVoter, document } = await changeVote(context, { action: "promote", id, membership });
     return {

@@ -260,6 +260,8 @@ function changesBetween(before: KnownMembers, now: KnownMembers): Told[] {
       else tell("member_promoted", member, "has a vote now");
     } else if (!voter && now.drained.includes(id) && !wasDrained) {
       tell("drained", member, "is drained: it has no vote for a while");
+    } else if (member.spare && wasDrained && !now.drained.includes(id)) {
+      tell("undrained", member, "is drained no more: it is a spare again");
     } else if (!voter && former.voter) tell("member_demoted", member, "has no vote any more");
   }
   for (const member of past.values()) tell("member_removed", member, "is no member any more");

@@ -193,12 +193,18 @@ export class Joiner {
   }
 
   #request(): ClientMessage {
-    const { nodeId: id, instanceId, replaces, joinIndex, isWitness } = this.#identity;
+    const { nodeId: id, instanceId, replaces, joinIndex, isWitness, keepsDrain } = this.#identity;
     const { address } = this.#node;
     const request = { type: "changeMembership", requestId: 1, force: false, joinIndex } as const;
     if (replaces.length > 0) {
       const changes: MemberChange[] = [{ action: "rejoin", id, address, instanceId }];
-      return { ...request, changes, replaces, ...(isWitness && { isWitness }) };
+      return {
+        ...request,
+        changes,
+        replaces,
+        ...(isWitness && { isWitness }),
+        ...(keepsDrain && { isDrain: true }),
+      };
     }
     const action = isWitness ? "addWitness" : this.#formation.learner ? "addLearner" : "add";
     const change: MemberChange = { action, id, address, instanceId };

@@ -56,9 +56,10 @@ export function planReplacement(facts: ReplacementFacts): ReplacementPlan {
 
 /** All voters are up: a spare gets a vote that is lacking. */
 function fill(facts: ReplacementFacts): ReplacementPlan {
-  const { voters, drained } = facts.configuration;
+  const { voters, drained, spares = [] } = facts.configuration;
   // Who is drained, or is catching up, comes back to its vote.
-  const seats = voters.length + drained.length + comingVoters(facts.configuration).length;
+  const away = drained.filter((id) => !spares.includes(id));
+  const seats = voters.length + away.length + comingVoters(facts.configuration).length;
   if (seats >= facts.voters) return NOTHING;
   const had = `the cluster has ${counted(seats, "voter")} of ${facts.voters}`;
   const spare = fitSpare(facts);
@@ -91,7 +92,7 @@ function replace(facts: ReplacementFacts, silent: readonly NodeId[]): Replacemen
 /** Nobody waits for a spare, or for one that was to get a vote, that has been silent for long. */
 function sweep(facts: ReplacementFacts): ReplacementStep | null {
   const { configuration } = facts;
-  const learners = [...configuration.spares ?? [], ...comingVoters(configuration)];
+  const learners = [...freeSpares(configuration), ...comingVoters(configuration)];
   const dead = learners.find((id) => isDue(facts, id));
   if (dead === undefined) return null;
   const message = `A learner is removed, as ${silence(facts, dead)}`;
@@ -104,12 +105,17 @@ function comingVoters({ learners, promotions }: Configuration): NodeId[] {
     .map(({ id }) => id);
 }
 
-function fitSpare({ configuration, isFit, silentMs }: ReplacementFacts): NodeId | undefined {
-  return configuration.spares?.find((id) => silentMs(id) === null && isFit(id));
+/** The spares that are not drained. */
+function freeSpares({ spares = [], drained }: Configuration): NodeId[] {
+  return spares.filter((id) => !drained.includes(id));
 }
 
-function noSpare({ configuration: { spares = [] }, silentMs }: ReplacementFacts): string {
-  const up = spares.filter((id) => silentMs(id) === null);
+function fitSpare({ configuration, isFit, silentMs }: ReplacementFacts): NodeId | undefined {
+  return freeSpares(configuration).find((id) => silentMs(id) === null && isFit(id));
+}
+
+function noSpare({ configuration, silentMs }: ReplacementFacts): string {
+  const up = freeSpares(configuration).filter((id) => silentMs(id) === null);
   return up.length === 0
     ? "it waits for another node; start one with the same command"
     : `it waits until ${namedNodes(up, "spare")} can take a vote`;

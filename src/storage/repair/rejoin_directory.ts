@@ -93,6 +93,8 @@ export interface RejoinOptions {
   readonly objection?: RefusedError | null;
   /** Whether nothing of the old files is to be used, however good it is. */
   readonly keepsNothing?: boolean;
+  /** Whether a node that is drained is to stay so. */
+  readonly keepsDrain?: boolean;
   /** The size of new segments of the log. */
   readonly segmentBytes?: number;
   /** Told how far the copying of what is kept is. */
@@ -136,7 +138,7 @@ export async function rejoinDirectory(
     if (!isMarked && isDone(identity, options)) return outcomeOf(path, identity, null);
     if (!isMarked && objection !== null) throw objection;
     if (!isMarked) await checkRoom(runtime, options);
-    if (!isCommitted) identity = await replace(runtime, path, identity);
+    if (!isCommitted) identity = await replace(runtime, identity, options);
     const kept = await makeNew(runtime, identity, options);
     await removeMark(files, path, REJOINING_MARK);
     return outcomeOf(path, identity, kept);
@@ -190,7 +192,11 @@ function refusal(
 }
 
 /** Puts the old files aside and makes the directory that of another instance. */
-async function replace(runtime: Runtime, path: string, before: Identity): Promise<Identity> {
+async function replace(
+  runtime: Runtime,
+  before: Identity,
+  { path, keepsDrain }: RejoinOptions,
+): Promise<Identity> {
   const { files } = runtime;
   const aside = `${path}/${asideName(before.instanceId)}`;
   await files.makeDirectory(aside);
@@ -202,8 +208,10 @@ async function replace(runtime: Runtime, path: string, before: Identity): Promis
   if (names.includes("hard_state")) await files.rename(`${path}/hard_state`, `${aside}/hard_state`);
   await files.syncDirectory(aside);
   await files.syncDirectory(path);
-  const identity = {
-    ...before,
+  const { keepsDrain: _, ...kept } = before;
+  const identity: Identity = {
+    ...kept,
+    ...(keepsDrain && { keepsDrain }),
     instanceId: randomHexId(runtime.random),
     born: false,
     deviatesSince: 0,

@@ -103,6 +103,8 @@ export interface Identity {
    * where they have to meet first.
    */
   readonly isAgreed?: true;
+  /** Its last repair was no person's, and ends no drain; left out otherwise. */
+  readonly keepsDrain?: true;
 }
 
 /** A stretch of the log that one code has written: it ends where the next one begins. */
@@ -173,6 +175,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
     root.bool(34, promiseMs === 0);
     root.bool(35, identity.isWitness === true);
     root.bool(36, identity.isAgreed === true);
+    root.bool(37, identity.keepsDrain === true);
     root.uint16(6, promiseMs ?? 0);
     root.integer(32, identity.renumberTo);
     if (codes !== undefined) {
@@ -215,6 +218,7 @@ export function decodeIdentity(bytes: Uint8Array): Identity {
     ...(codes.length > 0 && { codes }),
     ...(root.bool(35) && { isWitness: true }),
     ...(root.bool(36) && { isAgreed: true }),
+    ...(root.bool(37) && { keepsDrain: true }),
   };
 }
 

@@ -86,6 +86,8 @@ export class Identity extends __S {
     setIsWitness(value: boolean): void { __S.setBit(35, value, this); }
     getIsAgreed(): boolean { return __S.getBit(36, this); }
     setIsAgreed(value: boolean): void { __S.setBit(36, value, this); }
+    getKeepsDrain(): boolean { return __S.getBit(37, this); }
+    setKeepsDrain(value: boolean): void { __S.setBit(37, value, this); }
     override toString(): string { return "Identity_" + super.toString(); }
 }
 export class Newcomer extends __S {
