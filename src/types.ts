@@ -184,6 +184,9 @@ export const SPARE_FORMAT: Format = 8;
 /** In a change that adds a data directory: the cluster is to choose its id. */
 export const ANY_ID: NodeId = 0;
 
+/** Among the data directories that one replaces: whichever has the id, and has lost its vote. */
+export const ANY_INSTANCE: InstanceId = "0".repeat(32);
+
 /** Every {@linkcode MemberAction}, in the order of the schema. */
 export const MEMBER_ACTIONS: readonly MemberAction[] = [
   "add",
@@ -216,7 +219,7 @@ export type MemberAction =
   | "addWitness"
   /** A learner that may be given a vote where one is lacking. */
   | "addSpare"
-  /** It has no vote until it has rejoined and caught up; only a node asks for that, of itself. */
+  /** It has no vote until it has caught up again; only a node that is damaged asks for that. */
   | "suspend";
 
 /** One change of the members; several can be made at once (joint consensus, §6 of the paper). */

@@ -72,8 +72,8 @@ const mutations: readonly Mutation[] = [
     name: "repaired_with_vote",
     fault: "a node repairs itself before the leader has committed that it has no vote",
     file: "src/autopilot/self_repair.ts",
-    find: "if (identity === null || !identity.born) return",
-    replace: "if (true) return",
+    find: "if (!identity.born) return { clusterId }",
+    replace: "if (true) return { clusterId }",
   },
 ];
 

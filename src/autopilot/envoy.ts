@@ -21,6 +21,12 @@ export type Sighting =
   | { readonly address: Address; readonly reply: HelloReply; readonly status: StatusAnswer | null }
   | { readonly address: Address; readonly reply: null; readonly reason: string };
 
+/** Where a leader is. */
+export type LeaderSighting = Sighting & {
+  readonly reply: HelloReply;
+  readonly status: StatusAnswer;
+};
+
 /** What came of a change: its answer and whose cluster gave it, or why to try again. */
 type ChangeAttempt =
   | { readonly answer: MembershipAnswer; readonly clusterId: ClusterId }
@@ -90,8 +96,8 @@ export class Envoy {
   /** Where a node of its cluster leads, among these or by their word; null where none does. */
   async findLeader(
     sightings: readonly Sighting[],
-  ): Promise<Sighting & { reply: HelloReply } | null> {
-    const leads = (one: Sighting): one is Sighting & { reply: HelloReply } =>
+  ): Promise<LeaderSighting | null> {
+    const leads = (one: Sighting): one is LeaderSighting =>
       one.reply !== null && one.status?.role === "leader";
     const hints = sightings.map((one) => one.reply && one.status?.leaderAddress || "");
     return sightings.find(leads) ??

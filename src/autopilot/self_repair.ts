@@ -6,28 +6,43 @@
  * Only for damage that a checksum proves, and once a day: a disk that damages again is to be looked
  * at. A state that deviates waits for a person, as the majority may be the one that is wrong.
  *
- * A directory that does not know its id any more becomes a newcomer's, where the cluster gives ids
- * and has a leader. Its old id is then a member that is silent.
+ * A directory that does not know its id any more does the same for each member that it may be
+ * (forgotten_member.ts), where the cluster is found by a name.
  *
  * @module
  */
 import { BadDataError, DeniedError } from "../errors.ts";
 import { LOOK_AROUND_MS, SELF_REPAIR_PAUSE_MS } from "../limits.ts";
 import { pause } from "../runtime/pause.ts";
-import { REJOINING_MARK } from "../storage/directory/directory_steps.ts";
+import { randomHexId } from "../runtime/runtime.ts";
+import { NEW_IDENTITY, REJOINING_MARK } from "../storage/directory/directory_steps.ts";
 import type { Problem, ProblemKind } from "../storage/inspection/problem.ts";
 import { type DirectoryReport, verifyDirectory } from "../storage/inspection/verify_directory.ts";
-import { beginAside, findAsides, makeNewcomer } from "../storage/repair/old_files.ts";
+import {
+  beginAside,
+  findAsides,
+  makeNewcomer,
+  makeSuccessor,
+} from "../storage/repair/old_files.ts";
 import {
   asideName,
   NoRoomToKeepError,
   rejoinDirectory,
 } from "../storage/repair/rejoin_directory.ts";
 import { NewerFormatError } from "../storage/storage_errors.ts";
-import { type Address, ANY_ID, type ClusterId } from "../types.ts";
+import {
+  type Address,
+  ANY_ID,
+  ANY_INSTANCE,
+  type ClusterId,
+  FORMAT_MIN,
+  type Member,
+  WITNESS_FORMAT,
+} from "../types.ts";
 import type { Identity } from "../wire/messages/storage_codec.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
-import { Envoy, NoMemberError } from "./envoy.ts";
+import { Envoy, type LeaderSighting, NoMemberError, type Sighting } from "./envoy.ts";
+import { findForgotten } from "./forgotten_member.ts";
 import { Waiting } from "./waiting.ts";
 
 /** What only bytes that have changed explain. */
@@ -124,8 +139,14 @@ async function repair(
   const reason = describe(damage);
   logger.warn("Its data directory is damaged: repairs it with the others", { reason });
   try {
-    const clusterId = await giveUpVote(options, identity);
-    if (clusterId === null) return "it was stopped first";
+    const given = await giveUpVote(options, identity);
+    if (given === null) return "it was stopped first";
+    const { clusterId, successor } = given;
+    if (successor !== undefined) {
+      const aside = await makeSuccessor(runtime, path, successor);
+      await rejoin(options);
+      return { reason, aside };
+    }
     if (!canRejoin(identity)) {
       return { reason, aside: await makeNewcomer(runtime, path, { clusterId, reason: "damaged" }) };
     }
@@ -139,41 +160,105 @@ async function repair(
   }
 }
 
+/** A directory has no vote. */
+interface WithoutVote {
+  readonly clusterId: ClusterId;
+  /** Where it had forgotten its id, and takes that again: who it becomes. */
+  readonly successor?: Identity;
+}
+
 /**
- * Waits until the leader has committed that the node has no vote; where it does not know its id,
- * until there is a leader. Returns whose; null where the autopilot ends first.
+ * Waits until the leader has committed that the node has no vote; null where the autopilot ends
+ * first.
  */
 async function giveUpVote(
   options: AutopilotOptions,
   identity: Identity | null,
-): Promise<ClusterId | null> {
+): Promise<WithoutVote | null> {
   const { runtime: { clock }, finding, signal } = options;
   const envoy = new Envoy(options, identity ?? { nodeId: ANY_ID, clusterId: "" });
   const waiting = new Waiting(options, "Waits to repair its data directory");
   const known = identity?.members.map(({ address }) => address).filter(Boolean) ?? [];
+  const attempt = async (): Promise<WithoutVote | string> => {
+    const found = await finding?.discovery.addresses().catch((): Address[] => []) ?? [];
+    const sightings = await envoy.look([...known, ...found]);
+    const leader = await envoy.findLeader(sightings);
+    if (leader === null) {
+      return (identity === null ? otherName(options, sightings) : null) ??
+        "the others have no leader, and this directory may hold what they lack";
+    }
+    if (identity === null) return await suspendForgotten(options, { envoy, leader });
+    const { clusterId } = leader.reply;
+    // One that has not come back from its last repair has no vote.
+    if (!identity.born) return { clusterId };
+    const own = { id: identity.nodeId, address: "", instanceId: identity.instanceId };
+    return await suspend(envoy, { leader, member: own }) ?? { clusterId };
+  };
   try {
     for (; !signal.aborted; await pause(LOOK_AROUND_MS, { clock, signal })) {
-      const found = await finding?.discovery.addresses().catch((): Address[] => []) ?? [];
-      const leader = await envoy.findLeader(await envoy.look([...known, ...found]));
-      if (leader === null) {
-        waiting.say("the others have no leader, and this directory may hold what they lack");
-        continue;
-      }
-      // One that has not come back from its last repair has no vote.
-      if (identity === null || !identity.born) return leader.reply.clusterId;
-      const { nodeId: id, instanceId } = identity;
-      const change = { action: "suspend", id, address: "", instanceId } as const;
-      const attempt = await envoy.change(leader.address, change).catch((error) => {
-        // It is refused while another voter is down, which may be back soon.
-        if (error instanceof DeniedError) return { answer: null, reason: error.message };
-        throw error;
-      });
-      if (attempt.answer !== null) return attempt.clusterId;
-      waiting.say(attempt.reason);
+      const outcome = await attempt();
+      if (typeof outcome !== "string") return outcome;
+      waiting.say(outcome);
     }
     return null;
   } finally {
     envoy.close();
+  }
+}
+
+/** The name of its cluster may have been in the identity alone. */
+function otherName(
+  { clusterName }: AutopilotOptions,
+  sightings: readonly Sighting[],
+): string | null {
+  const members = sightings.flatMap(({ reply }) => reply?.clusterId ? [reply] : []);
+  const [other] = members;
+  if (other === undefined || members.some((one) => one.clusterName === clusterName)) return null;
+  return `it has forgotten its cluster, and looks for "${clusterName}" where "${other.clusterName}" ` +
+    `answers: if that is its own, start it with --cluster ${other.clusterName}`;
+}
+
+/** Takes the vote of each member that the directory may be; or says what it waits for. */
+async function suspendForgotten(
+  { runtime, finding }: AutopilotOptions,
+  { envoy, leader }: { readonly envoy: Envoy; readonly leader: LeaderSighting },
+): Promise<WithoutVote | string> {
+  const { status, reply: { clusterId, clusterName } } = leader;
+  const forgotten = findForgotten({
+    ...{ ...finding!, leader: status, address: await finding!.discovery.ownAddress(null) },
+    sightings: await envoy.look(status.members.map(({ address }) => address)),
+  });
+  if (typeof forgotten === "string") return forgotten;
+  const { silent, own, others } = forgotten;
+  for (const { id, address } of silent) {
+    const waits = await suspend(envoy, { leader, member: { id, address, instanceId: "" } })
+      .catch((error) => error instanceof NoMemberError ? error.message : Promise.reject(error));
+    if (waits !== null) return waits;
+  }
+  if (own === null) return { clusterId };
+  const { id: nodeId, address } = own;
+  const instanceId = randomHexId(runtime.random);
+  const successor: Identity = {
+    ...{ ...NEW_IDENTITY, formatVersion: FORMAT_MIN, clusterId, clusterName, nodeId, instanceId },
+    ...(nodeId === status.witness?.id && { isWitness: true, formatVersion: WITNESS_FORMAT }),
+    members: [...others, { id: nodeId, address, instanceId }].sort((a, b) => a.id - b.id),
+    ...{ replaces: [ANY_INSTANCE], keepsDrain: true },
+  };
+  return { clusterId, successor };
+}
+
+/** Null once it is committed that the member has no vote; else why not. */
+async function suspend(
+  envoy: Envoy,
+  { leader, member }: { readonly leader: LeaderSighting; readonly member: Member },
+): Promise<string | null> {
+  try {
+    const attempt = await envoy.change(leader.address, { action: "suspend", ...member });
+    return attempt.answer === null ? attempt.reason : null;
+  } catch (error) {
+    // It is refused while another voter is down, which may be back soon.
+    if (error instanceof DeniedError) return error.message;
+    throw error;
   }
 }
 

@@ -5,7 +5,7 @@
  * @module
  */
 import { freeId, idInUse, idInUseFix, setAddressFix } from "../advice.ts";
-import type { Member, MemberChange, NodeId } from "../types.ts";
+import { ANY_INSTANCE, type Member, type MemberChange, type NodeId } from "../types.ts";
 import { type ChangeFacts, invalid, notHeardYet, refuse } from "./change_facts.ts";
 import type { ChangeRefusal } from "./effects.ts";
 
@@ -182,7 +182,8 @@ function rejoin(
     drafts.set(id, { ...known, member: { id, address, instanceId } });
     return null;
   }
-  if (!facts.replaces.includes(member.instanceId)) {
+  const isAny = !voter && facts.replaces.includes(ANY_INSTANCE);
+  if (!isAny && !facts.replaces.includes(member.instanceId)) {
     const instance = `${member.instanceId || "none"}, and this one takes the place of ` +
       facts.replaces.join(", ");
     return inUse(drafts, { change, facts, instance });
@@ -207,19 +208,22 @@ function rejoin(
 
 /**
  * The data directory of a member is damaged, and about to be set up anew: it loses its vote before
- * that, and waits for it as one that rejoins. Only one member at a time does.
+ * that, and waits for it as one that rejoins. Only one member at a time does. Who has forgotten
+ * its data directory names the member by its address.
  */
 function suspend(
   drafts: Drafts,
-  { known, change: { id, instanceId }, facts }: {
+  { known, change: { id, address, instanceId }, facts }: {
     readonly known: Draft;
     readonly change: MemberChange;
     readonly facts: ChangeFacts;
   },
 ): ChangeRefusal | null {
   const what = `Cannot suspend node ${id}`;
-  if (instanceId === "") return invalid(`${what}: want its data directory`);
-  if (known.member.instanceId !== instanceId) {
+  if (instanceId === "" && known.member.address !== address) {
+    return invalid(`${what}: want its data directory or its address`);
+  }
+  if (instanceId !== "" && known.member.instanceId !== instanceId) {
     return refuse("refused", `${what} as it is known with another data directory`);
   }
   // While its last answer counts, the leader would give a learner or a witness a vote for it.

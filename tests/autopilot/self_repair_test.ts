@@ -6,7 +6,16 @@ import { FLEET_DATA_PATH, type FleetMachine } from "../../src/simulator/fleet/fl
 import { setMark } from "../../src/storage/directory/directory_steps.ts";
 import { readIdentity, writeIdentity } from "../../src/storage/directory/identity_file.ts";
 import { rejoinDirectory } from "../../src/storage/repair/rejoin_directory.ts";
-import { asidesOf, FleetWorld, idOf, LONG_MS, reasonsOf, stories } from "./fleet_world.ts";
+import { numbersOf } from "../slice.ts";
+import {
+  asidesOf,
+  commandWith,
+  FleetWorld,
+  idOf,
+  LONG_MS,
+  reasonsOf,
+  stories,
+} from "./fleet_world.ts";
 
 const REFUSAL = "Does not repair";
 
@@ -50,6 +59,59 @@ describe("repairItself", () => {
       world.rot(machine, "identity");
       assert.match(await world.end(machine), /identity/);
       assert.match(reasonsOf(machine, REFUSAL), /gets no id by itself/);
+    },
+
+    "takes the vote of one that has forgotten its id first, also at another address": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      world.retire(machine);
+      machine.host = world.newHost();
+      world.enlist(machine);
+      world.rot(machine, "identity");
+      await world.healthy();
+      assert.equal(idOf(machine), 4);
+    },
+
+    "has one that has forgotten its id wait while it may be one of two voters": async () => {
+      const world = await FleetWorld.found(5, { expect: 5, voters: 5 });
+      const [machine, other] = world.followers;
+      other.crash("kill");
+      world.rot(machine, "identity");
+      await world.pass(LONG_MS);
+      assert.match(machine.waits!, /cannot tell whether it is one .* nodes \d.* \d: start/);
+      assert.deepEqual(asidesOf(machine), []);
+      other.start();
+      await world.healthy(5);
+    },
+
+    "gives a witness and a server beside it the ids back that they have forgotten": async () => {
+      const world = await FleetWorld.found(2, { expect: 2 });
+      const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
+      for (const machine of [witness, world.leader]) {
+        await world.until(() => world.hasVoters(3), "all vote");
+        world.rot(machine, "identity");
+        await world.until(() => world.hasVoters(3), "it votes again");
+        assert.deepEqual([world.voterIds, asidesOf(machine)], [[1, 2, 3], ["replaced-unknown1"]]);
+      }
+      assert.ok(await world.isKept());
+    },
+
+    "gives a drained node its id back, wherever the power fails": async () => {
+      for (const calls of numbersOf({ oneIn: 97 })) {
+        const world = await FleetWorld.found(2, { expect: 2 });
+        const [machine] = world.followers;
+        const id = idOf(machine);
+        await world.change("drain", machine);
+        machine.onStep = () => machine.crashAtCall ||= machine.machine.disk.callCount + calls;
+        world.rot(machine, "identity");
+        await world.until(() => !machine.isUp || machine.node !== null, "it crashes, or runs");
+        const hasCrashed = !machine.isUp;
+        machine.crashAtCall = -1;
+        if (hasCrashed) machine.start();
+        await world.until(() => world.isMember(machine) && machine.isLed, "it is back");
+        assert.deepEqual([idOf(machine), world.configuration!.drained], [id, [id]]);
+        if (!hasCrashed) break;
+      }
     },
 
     "leaves a node drained that repairs itself, but not one that a person repairs": async () => {

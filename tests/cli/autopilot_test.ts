@@ -279,6 +279,18 @@ describe("a newcomer", () => {
   });
 });
 
+describe("raft start --self-repair", () => {
+  story("asks for the name of the cluster where that was in a damaged identity", async () => {
+    const fleet = await Fleet.of(3, "--self-repair --cluster shop");
+    fleet.kill(3);
+    fleet.lines.get(3)!.machine.disk.corrupt({ path: "data/identity", offset: 40, mask: 1 });
+    fleet.flags = "--self-repair";
+    fleet.up(3);
+    await fleet.pass(2_000);
+    assert.match(await fleet.stop(3), /if that is its own, start it with --cluster shop/);
+  });
+});
+
 describe("withFindAdvice", () => {
   it("has a damaged node start as before, and not by an id", () => {
     for (const fix of [DAMAGED_DIRECTORY_FIX, DAMAGED_IDENTITY_FIX]) {

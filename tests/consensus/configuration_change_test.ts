@@ -14,6 +14,7 @@ import { allMembers } from "../../src/consensus/quorum.ts";
 import { MEMBERS_MAX } from "../../src/limits.ts";
 import {
   ANY_ID,
+  ANY_INSTANCE,
   type Configuration,
   INTEGER_MAX,
   type MemberAction,
@@ -644,6 +645,16 @@ describe("planChange for a member that gives up its vote", () => {
     const voters = voters123.voters.map((member) => ({ ...member, instanceId: "" }));
     assert.match(outcome({ ...voters123, voters }, changes("suspend 3"), down), /^invalid: /);
     assert.match(outcome(voters123, suspend(4)), /^not_found: /);
+  });
+
+  it("is for whoever names its address, who may then take its id without a vote", () => {
+    const down = facts({ down: [3] });
+    const unknown = { ...suspend(3)[0]!, instanceId: "" };
+    assert.match(outcome(voters123, [{ ...unknown, address: "other:1" }], down), /^invalid: /);
+    const rejoin = [{ ...unknown, action: "rejoin", instanceId: "f".repeat(32) }] as const;
+    const any = { ...down, replaces: [ANY_INSTANCE] };
+    assert.match(outcome(voters123, rejoin, any), /^refused: /);
+    assert.equal(outcome(after(voters123, [unknown], down), rejoin, any), "1 2 | 3+");
   });
 
   it("waits while the leader could give it a vote for what it has said before", () => {

@@ -82,7 +82,7 @@ export class FleetRules {
     );
   }
 
-  /** A data directory that knows who it is begins to put its files aside. */
+  /** A data directory begins to put its files aside. */
   onAside(instanceId: InstanceId): void {
     const { voters = [], votersOld = [] } = this.committed?.configuration ?? {};
     const voter = [...voters, ...votersOld].find((one) => one.instanceId === instanceId);

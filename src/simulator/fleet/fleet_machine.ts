@@ -12,8 +12,7 @@ import { Raft } from "../../library/raft.ts";
 import { type NodeOptions, programWordOf, type RaftOptions } from "../../node/raft_options.ts";
 import type { LogFields, Logger, LogLevel } from "../../observability/logger.ts";
 import { readIdentity } from "../../storage/directory/identity_file.ts";
-import { asideName } from "../../storage/repair/rejoin_directory.ts";
-import type { Address, Index, NodeId } from "../../types.ts";
+import { type Address, ANY_INSTANCE, type Index, type NodeId } from "../../types.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
 import type { FleetRules } from "../checkers/fleet_rules.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
@@ -228,7 +227,11 @@ export class FleetMachine {
   #watch(identity: Identity): Watched {
     const { world: { scheduler }, checkers } = this.#scene;
     const { nodeId, instanceId } = identity;
-    this.#check((rules) => rules.onStart(identity));
+    // One that had forgotten its id must have taken its own again.
+    const replaces = identity.replaces.map((one) =>
+      one === ANY_INSTANCE ? this.identity?.instanceId ?? "" : one
+    );
+    this.#check((rules) => rules.onStart({ ...identity, replaces }));
     this.#givenId = null;
     if (this.#watched?.identity.instanceId === instanceId) {
       return this.#watched = { ...this.#watched, identity };
@@ -302,9 +305,7 @@ export class FleetMachine {
       for (const one of this.#scene.machines) {
         one.#tellCommitted(one.node?.status().commitIndex ?? 0);
       }
-      const instanceId = this.identity?.instanceId ?? "";
-      // One that does not know its id cannot give its vote up, nor use it.
-      if (path.endsWith(asideName(instanceId))) this.#check((rules) => rules.onAside(instanceId));
+      this.#check((rules) => rules.onAside(this.identity?.instanceId ?? ""));
       this.onStep("aside");
     }
     if (number !== this.crashAtCall) return "ok";

@@ -61,15 +61,7 @@ export async function writeIdentity(
  * @throws {BadDataError} If it is damaged or of a newer version.
  */
 export async function readIdentity(runtime: Runtime, path: string): Promise<Identity> {
-  const file = await runtime.files.open(identityPath(path), "read");
-  let bytes = new Uint8Array(IDENTITY_BYTES_USUAL);
-  let count = await file.read(bytes, 0);
-  if (count === bytes.length) {
-    bytes = new Uint8Array(IDENTITY_BYTES_MAX);
-    count = await file.read(bytes, 0);
-  }
-  await file.close();
-  const checked = decodeChecked(MAGIC, bytes.subarray(0, count));
+  const checked = decodeChecked(MAGIC, await readIdentityBytes(runtime, path));
   if (typeof checked === "string") throw damaged(path, checked);
   checkFormatVersion(path, checked.formatVersion, FORMAT_MAX);
   try {
@@ -81,6 +73,19 @@ export async function readIdentity(runtime: Runtime, path: string): Promise<Iden
     if (error instanceof ProtocolError) throw damaged(path, error.message);
     throw error;
   }
+}
+
+/** What that file holds, as far as it can be an identity. */
+export async function readIdentityBytes(runtime: Runtime, path: string): Promise<Uint8Array> {
+  const file = await runtime.files.open(identityPath(path), "read");
+  let bytes = new Uint8Array(IDENTITY_BYTES_USUAL);
+  let count = await file.read(bytes, 0);
+  if (count === bytes.length) {
+    bytes = new Uint8Array(IDENTITY_BYTES_MAX);
+    count = await file.read(bytes, 0);
+  }
+  await file.close();
+  return bytes.subarray(0, count);
 }
 
 /** How a cluster knows a node. */

@@ -10,12 +10,17 @@
  * Then its files are moved, `newcomer` and `creating` are made, and last the identity is moved,
  * which is the commit point. Before that no node starts in it, and doing it again completes it.
  *
+ * One whose identity is damaged and that takes its id again has its files moved, gets the mark
+ * `rejoining`, and then its new identity, which is the commit point: rejoin_directory.ts completes
+ * it. The damaged identity is put aside behind that, and lost where a crash comes between.
+ *
  * @module
  */
 import { BadDataError } from "../../errors.ts";
 import { ASIDES_MAX } from "../../limits.ts";
 import { FileError, type FileSystem, randomHexId, type Runtime } from "../../runtime/runtime.ts";
 import type { ClusterId } from "../../types.ts";
+import type { Identity } from "../../wire/messages/storage_codec.ts";
 import {
   CREATING_MARK,
   REJOINING_MARK,
@@ -24,8 +29,14 @@ import {
   SUBDIRECTORIES,
   takeLock,
 } from "../directory/directory_steps.ts";
-import { identityPath, readIdentity, writeIdentity } from "../directory/identity_file.ts";
+import {
+  identityPath,
+  readIdentity,
+  readIdentityBytes,
+  writeIdentity,
+} from "../directory/identity_file.ts";
 import { writeNewcomer } from "../directory/newcomer_file.ts";
+import { replaceFile } from "../directory/replace_file.ts";
 import { NewerFormatError } from "../storage_errors.ts";
 import { asideName, moveFiles } from "./rejoin_directory.ts";
 
@@ -156,16 +167,7 @@ export async function makeNewcomer(
   const { files, random } = runtime;
   const lock = await takeLock(files, path);
   try {
-    // What a killed process left may be seen and yet not be durable.
-    await files.syncDirectory(path);
-    const name = await retire(runtime, path);
-    const aside = `${path}/${name}`;
-    await beginAside(runtime, path, { name, reason });
-    for (const name of SUBDIRECTORIES) await moveFiles(files, path, { aside, name });
-    for (const name of OWN_FILES) {
-      await files.rename(`${path}/${name}`, `${aside}/${name}`).catch(unless("ENOENT"));
-    }
-    await files.syncDirectory(aside);
+    const aside = await putAside(runtime, path, reason);
     await writeNewcomer(files, path, {
       ...{ instanceId: randomHexId(random), knownClusterId: clusterId },
       ...{ founders: [], isWritten: false, restores: false },
@@ -181,6 +183,47 @@ export async function makeNewcomer(
   } finally {
     await lock.release();
   }
+}
+
+/**
+ * Puts all that a data directory holds aside, and begins to make it that of a member which rejoins.
+ *
+ * @param path The data directory, whose identity is damaged.
+ * @returns Where the old files are.
+ */
+export async function makeSuccessor(
+  runtime: Runtime,
+  path: string,
+  identity: Identity,
+): Promise<string> {
+  const { files } = runtime;
+  const lock = await takeLock(files, path);
+  try {
+    const aside = await putAside(runtime, path, "damaged");
+    const bytes = await readIdentityBytes(runtime, path);
+    await setMark(files, path, REJOINING_MARK);
+    await writeIdentity(runtime, path, identity);
+    await replaceFile(files, aside, { name: "identity", bytes });
+    return aside;
+  } finally {
+    await lock.release();
+  }
+}
+
+/** Moves all but the identity; returns where to. */
+async function putAside(runtime: Runtime, path: string, reason: AsideReason): Promise<string> {
+  const { files } = runtime;
+  // What a killed process left may be seen and yet not be durable.
+  await files.syncDirectory(path);
+  const name = await retire(runtime, path);
+  const aside = `${path}/${name}`;
+  await beginAside(runtime, path, { name, reason });
+  for (const name of SUBDIRECTORIES) await moveFiles(files, path, { aside, name });
+  for (const name of OWN_FILES) {
+    await files.rename(`${path}/${name}`, `${aside}/${name}`).catch(unless("ENOENT"));
+  }
+  await files.syncDirectory(aside);
+  return aside;
 }
 
 /** Sees to it that no node starts with the identity; names its folder, at each attempt alike. */
