@@ -375,7 +375,10 @@ export class RaftNode implements ServedNode {
     const changes = checkMemberChanges(request.changes);
     if (this.#running === null) throw this.#birth.notFormed();
     const { consensus, driver } = this.#running;
-    if (!request.force && consensus.isLeader) await this.#ownAddress.checkNew(changes);
+    if (!request.force && consensus.isLeader) {
+      this.#replacement.checkHeir(this.#running, changes);
+      await this.#ownAddress.checkNew(changes);
+    }
     checkJoiner(this.#node, this.#running, { ...request, changes });
     const configurationIndex = await driver.changeMembership({ ...request, changes });
     const asking = changes.find(({ id }) => id === ANY_ID);

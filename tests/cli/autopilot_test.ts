@@ -106,6 +106,17 @@ describe("raft leave", () => {
     assert.match(await fleet.says("events"), /node 5 has come back with this new id, as node 1 is/);
   });
 
+  story("passes over a spare that is drained, or whose disk is full", async () => {
+    const fleet = await Fleet.of(6);
+    await fleet.says("drain 4");
+    const { disk } = fleet.lines.get(5)!.machine;
+    disk.faults.capacityBytes = disk.usedBytes;
+    for (let count = 0; count < 4; count += 1) await fleet.says(`put a ${"x".repeat(30_000)}`);
+    await fleet.pass(2_000);
+    assert.match(await fleet.says("status"), /node 5.*room/);
+    assert.match(await fleet.says("leave 3"), /node 6 has its vote/);
+  });
+
   story("changes nothing where the quorum would be lost, or nobody is left", async () => {
     const fleet = await Fleet.of(3);
     fleet.kill(3);

@@ -2,7 +2,7 @@
  * The leave of a member: it hands leadership over, and gives its place up. Where a spare has caught
  * up, that gets the vote in the same change, so the cluster never has a voter less.
  *
- * The leader judges who has caught up, and refuses what would lose the quorum.
+ * The leader judges who has caught up and is sound, and refuses what would lose the quorum.
  *
  * @module
  */
@@ -64,7 +64,7 @@ export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Pro
     for (const { id: heir } of heirs) {
       const changes = [{ action: "promote", id: heir }, remove] as const;
       const outcome = await cluster.changeMembership(changes, within()).catch((error) => {
-        // It is behind, or has left itself.
+        // It is behind or unfit, or has left itself.
         if (error instanceof RefusedError || error instanceof NotFoundError) return null;
         throw error;
       });

@@ -6,8 +6,9 @@
  * @module
  */
 import { allMembers, isVoter } from "../../consensus/quorum.ts";
+import { RefusedError } from "../../errors.ts";
 import type { TimerHandle } from "../../runtime/runtime.ts";
-import type { NodeId, Term } from "../../types.ts";
+import type { MemberChange, NodeId, Term } from "../../types.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { planReplacement, type ReplacementStep } from "./replacement_plan.ts";
 
@@ -48,10 +49,26 @@ export class Replacement {
     if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
   }
 
+  /**
+   * Refuses to give the vote of a member that leaves to a spare that the leader would not choose.
+   *
+   * @throws {RefusedError} If the changes would.
+   */
+  checkHeir(running: Running, changes: readonly MemberChange[]): void {
+    if (!changes.some(({ action }) => action === "remove")) return;
+    for (const { action, id } of changes) {
+      if (action !== "promote" || !running.consensus.configuration.spares?.includes(id)) continue;
+      const fault = faultOf(running, id);
+      if (fault !== null) {
+        throw new RefusedError(`Cannot give a vote to spare ${id} as ${fault}`, []);
+      }
+    }
+  }
+
   #look(running: Running): void {
     const { clock, logger, options, timing, transport } = this.#node;
-    const { consensus, driver } = running;
-    const { nodeId, term, configuration, withoutRoom } = consensus.status();
+    const { consensus } = running;
+    const { nodeId, term, configuration } = consensus.status();
     const nowMs = clock.nowMs();
     // What it knew before a pause of its own is old: all may have gone, or spoken, meanwhile.
     const wasAwake = nowMs - this.#lookedMs < LOOKS_MISSED_MAX * timing.electionTimeoutMs;
@@ -69,13 +86,12 @@ export class Replacement {
     if (before === null) this.#waits = null;
     const { latest, committed } = consensus.membership;
     if (latest.index !== committed?.index || configuration.votersOld.length > 0) return;
-    const alarmed = [...driver.states.alarms, ...driver.stuckNodes.all].map(({ nodeId }) => nodeId);
     const { step, waits } = planReplacement({
       voters: options.found!.voters,
       replaceAfterMs: options.found!.replaceAfterMs,
       configuration,
       silentMs: (id) => this.#silences.has(id) ? nowMs - this.#silences.get(id)!.sinceMs : null,
-      isFit: (id) => consensus.isCaughtUp(id) && ![...withoutRoom, ...alarmed].includes(id),
+      isFit: (id) => consensus.isCaughtUp(id) && faultOf(running, id) === null,
     });
     if (waits !== null && waits !== this.#waits) {
       logger.warn("The voters are not complete", { event: "voters_wait", reason: waits });
@@ -92,4 +108,12 @@ export class Replacement {
       (error: Error) => logger.debug("Cannot change the voters now", { reason: error.message }),
     );
   }
+}
+
+/** Why a spare is to get no vote, however far it has caught up; null where it may. */
+function faultOf({ consensus, driver }: Running, id: NodeId): string | null {
+  if (consensus.configuration.drained.includes(id)) return "it is drained";
+  if (consensus.status().withoutRoom.includes(id)) return "its disk has no room";
+  const alarms = [...driver.states.alarms, ...driver.stuckNodes.all];
+  return alarms.some(({ nodeId }) => nodeId === id) ? "there is an alarm about its state" : null;
 }
