@@ -21,8 +21,14 @@ import { Envoy } from "./envoy.ts";
 /** After so many milliseconds without a leader, a person should look. */
 const PEACE_MS = 15_000;
 
-/** For how many milliseconds a node must have been led to count as one that its cluster hears. */
+/**
+ * For how many milliseconds a node must have been led to count as one that its cluster hears,
+ * unless its leader says so before.
+ */
 const SETTLE_MS = 2_000;
+
+/** How often the node is asked until then, in milliseconds. */
+const QUICK_PULSE_MS = 100;
 
 /** How often the node is asked in the time after which it is replaced: no silence slips by. */
 const PULSES_PER_SILENCE = 4;
@@ -42,6 +48,9 @@ export class Lookout {
   #feltMs = -Infinity;
   /** Since when the node is a member that has a leader; null while it is not. */
   #ledSinceMs: number | null = null;
+  /** The last such time of which the leader has said that it hears the node. */
+  #confirmedMs: number | null = null;
+  #isAsking = false;
   /** When it is to say that there is no leader; null while there is one. */
   #warnAtMs: number | null = null;
 
@@ -66,8 +75,7 @@ export class Lookout {
 
   /** Whether the node has followed a leader until just now: then it was not replaced as silent. */
   get wasHeard(): boolean {
-    const nowMs = this.#options.runtime.clock.nowMs();
-    return nowMs - (this.#ledSinceMs ?? nowMs) >= SETTLE_MS && nowMs - this.#feltMs < this.#gapMs;
+    return this.#isSettled && this.#options.runtime.clock.nowMs() - this.#feltMs < this.#gapMs;
   }
 
   /** Looks until it is closed; stops the node where that was removed. */
@@ -116,9 +124,33 @@ export class Lookout {
   async #feelPulse(node: PilotedNode): Promise<void> {
     const { signal } = this.#envoy;
     const { clock } = this.#options.runtime;
-    for (; !signal.aborted; await pause(this.#pulseMs, { clock, signal })) {
-      this.#count(node.status());
+    while (!signal.aborted) {
+      const status = node.status();
+      this.#count(status);
+      if (this.#ledSinceMs !== null && !this.#isSettled) void this.#confirm(status);
+      const pulseMs = Math.min(this.#pulseMs, this.#isSettled ? Infinity : QUICK_PULSE_MS);
+      await pause(pulseMs, { clock, signal });
     }
+  }
+
+  /** A leader that hears the node, and has begun no change, does not replace it for a silence. */
+  async #confirm({ nodeId, leaderAddress }: RaftStatus): Promise<void> {
+    if (this.#isAsking) return;
+    const sinceMs = this.#ledSinceMs;
+    this.#isAsking = true;
+    const [sighting] = await this.#envoy.look([leaderAddress]);
+    this.#isAsking = false;
+    const told = sighting?.reply && sighting.status;
+    if (told?.role !== "leader" || told.joint || told.configurationIndex > told.commitIndex) return;
+    const own = told.members.find(({ id }) => id === nodeId);
+    if (own?.reachable && own.matchIndex >= told.configurationIndex) this.#confirmedMs = sinceMs;
+  }
+
+  get #isSettled(): boolean {
+    const sinceMs = this.#ledSinceMs;
+    if (sinceMs === null) return false;
+    return sinceMs === this.#confirmedMs ||
+      this.#options.runtime.clock.nowMs() - sinceMs >= SETTLE_MS;
   }
 
   #count(status: RaftStatus): void {

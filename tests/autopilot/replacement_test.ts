@@ -147,6 +147,14 @@ describe("Replacement", () => {
       assert.deepEqual([idOf(removed), world.configuration!.spares], [5, [5]]);
     },
 
+    "keeps one away that is removed in its first second": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1, replaceAfterMs: 300_000 });
+      const removed = await world.join();
+      await world.pass(400);
+      await world.change("remove", removed);
+      assert.match(await world.end(removed), /was removed from cluster "fleet"/);
+    },
+
     "does not take a pause, or a partition of a spare, for a removal by hand": async () => {
       const world = await FleetWorld.found(4);
       await world.pass(LONG_MS);
