@@ -17,7 +17,7 @@ function planOf(
   const { step, waits } = planReplacement({
     configuration: { ...first, learners: membersOf(4), spares: [4], ...changed },
     ...{ voters: 3, replaceAfterMs: 1_000, silentMs: (id) => silent[id] ?? null },
-    ...{ isFit: () => true, ...facts },
+    ...{ isFit: () => true, isStarting: () => false, ...facts },
   });
   const changes = step?.changes.map(({ action, id }) => `${action} ${id}`) ?? [];
   return [...changes, ...waits === null ? [] : [waits]].join(", ");

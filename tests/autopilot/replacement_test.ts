@@ -46,6 +46,21 @@ describe("Replacement", () => {
       assert.match(await world.eventsOf(dead), /came_back/);
     },
 
+    "gives a newcomer the time to start, but not for ever": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      await world.pass(REPLACE_AFTER_MS);
+      const [slow, lost] = [world.add(), world.add()];
+      for (const one of [slow, lost]) {
+        one.onStep = () => one.crashAtCall ||= one.machine.disk.callCount + 1;
+        one.start();
+        await world.until(() => !one.isUp, "it has an id");
+      }
+      await world.pass(LONG_MS);
+      slow.start();
+      await world.until(() => !world.rules.isMember(3), "the other one is removed");
+      assert.deepEqual([idOf(slow), world.learnerIds], [2, [2]]);
+    },
+
     "leaves a node with --learner alone": async () => {
       const world = await FleetWorld.found(3);
       await isLeftAlone(world, await world.join(commandWith({ joinsAs: "addLearner" })));

@@ -20,6 +20,8 @@ export class Replacement {
   /** Since when members are silent, as far as this node has seen that in `#term`. */
   #silences = new Map<NodeId, { readonly part: string; readonly sinceMs: number }>();
   #term: Term = 0;
+  /** The highest id at its first look in that term. */
+  #lastId: NodeId = 0;
   #lookedMs = -Infinity;
   #waits: string | null = null;
   #timer: TimerHandle | null = null;
@@ -68,7 +70,7 @@ export class Replacement {
   #look(running: Running): void {
     const { clock, logger, options, timing, transport } = this.#node;
     const { consensus } = running;
-    const { nodeId, term, configuration } = consensus.status();
+    const { nodeId, term, configuration, followers } = consensus.status();
     const nowMs = clock.nowMs();
     // What it knew before a pause of its own is old: all may have gone, or spoken, meanwhile.
     const wasAwake = nowMs - this.#lookedMs < LOOKS_MISSED_MAX * timing.electionTimeoutMs;
@@ -82,6 +84,9 @@ export class Replacement {
       const known = before?.get(id);
       return [id, known?.part === part ? known : { part, sinceMs: nowMs }];
     }));
+    if (term !== this.#term) {
+      this.#lastId = Math.max(...allMembers(configuration).map(({ id }) => id));
+    }
     this.#term = term;
     if (before === null) this.#waits = null;
     const { latest, committed } = consensus.membership;
@@ -91,6 +96,8 @@ export class Replacement {
       replaceAfterMs: options.found!.replaceAfterMs,
       configuration,
       silentMs: (id) => this.#silences.has(id) ? nowMs - this.#silences.get(id)!.sinceMs : null,
+      isStarting: (id) =>
+        id > this.#lastId && followers.some((one) => one.id === id && one.matchIndex === 0),
       isFit: (id) => consensus.isCaughtUp(id) && faultOf(running, id) === null,
     });
     if (waits !== null && waits !== this.#waits) {

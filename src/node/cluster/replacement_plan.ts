@@ -11,6 +11,7 @@
 import { silentVotersFix } from "../../advice.ts";
 import { formatDuration } from "../../config/units.ts";
 import { counted, isOrAre, namedNodes } from "../../counted.ts";
+import { FIRST_ANSWER_MS } from "../../limits.ts";
 import type { Configuration, MemberChange, NodeId } from "../../types.ts";
 
 /** What a leader knows. */
@@ -23,6 +24,8 @@ export interface ReplacementFacts {
   readonly replaceAfterMs: number | null;
   /** For how many milliseconds a member has been silent; null for one that is up. */
   readonly silentMs: (id: NodeId) => number | null;
+  /** Whether a member was added under this leader, and has not answered it yet. */
+  readonly isStarting: (id: NodeId) => boolean;
   /** Whether a spare has caught up, and nothing is wrong with it. */
   readonly isFit: (id: NodeId) => boolean;
 }
@@ -93,7 +96,9 @@ function replace(facts: ReplacementFacts, silent: readonly NodeId[]): Replacemen
 function sweep(facts: ReplacementFacts): ReplacementStep | null {
   const { configuration } = facts;
   const learners = [...freeSpares(configuration), ...comingVoters(configuration)];
-  const dead = learners.find((id) => isDue(facts, id));
+  // One that starts slowly would ask for another id, and be too slow again.
+  const mayCome = (id: NodeId) => facts.isStarting(id) && facts.silentMs(id)! < FIRST_ANSWER_MS;
+  const dead = learners.find((id) => isDue(facts, id) && !mayCome(id));
   if (dead === undefined) return null;
   const message = `A learner is removed, as ${silence(facts, dead)}`;
   return { event: "learner_removed", changes: [change("remove", dead)], message };
