@@ -154,14 +154,15 @@ export async function pruneBackups(place: PlaceVisit, pruning: Pruning): Promise
   }
   const verified = backups.filter((one) => one.isVerified && one.clusterId === clusterId);
   const whole = new Set(verified.flatMap((one) => [one.file, fileOf(one, "verified")]));
-  const lastNumber = verified.at(-1)?.number ?? 0;
+  // Also those without a mark count: a place may take every snapshot, and refuse every mark.
+  const lastNumber = backups.findLast((one) => one.clusterId === clusterId)?.number ?? 0;
   const isOwn = (file: string): boolean => parseBackupName(file)?.clusterId === clusterId;
   const isOvertaken = (file: string): boolean =>
     parseBackupName(file)!.number + OVERTAKEN_BY <= lastNumber;
   for (const { name } of files) {
     if (!isOwn(name) || whole.has(name) || !isOvertaken(name)) continue;
     await place.remove(name);
-    removed(name, "it is of a backup that was not finished, and later ones were");
+    removed(name, "it is of a backup that was not finished, and later ones were written");
   }
   // Not all credentials may ask for these.
   const unfinished = await place.listUnfinished(prefixOf(clusterName)).catch(() => []);

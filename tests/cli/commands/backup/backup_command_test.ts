@@ -47,6 +47,17 @@ describe("raft backup", () => {
     assert.deepEqual(world.names, before);
   });
 
+  it("leaves two snapshots without a mark at most, where the place refuses marks", async () => {
+    const world = await serving(3);
+    const { file } = await world.document(`backup run ${PLACE}`);
+    world.store.disk.faults.onCall = ({ kind, path }) =>
+      kind === "open" && path.includes(".verified") ? "fail" : "ok";
+    for (let count = 0; count < 4; count += 1) {
+      assert.notEqual((await world.run(`backup run ${PLACE}`)).exit, 0);
+    }
+    assert.deepEqual([world.backups.map(({ file }) => file), world.names.length], [[file], 4]);
+  });
+
   it("removes only its own: old backups, and what dead runners have left", async () => {
     const world = await serving(4);
     const { file, clusterId } = await world.document(`backup run ${PLACE}`);
