@@ -665,6 +665,9 @@ export function severalClustersFix(endpoint: Address): Words[] {
   ];
 }
 
+/** How a newcomer begins to say what it waits for. */
+export const NO_ID_YET = "This node has no id yet: ";
+
 /** How a node begins to say that its port has other clusters than the one that is wanted. */
 export const WANTED_ON_SHARED_PORT = "Of the clusters that share this port";
 

@@ -8,7 +8,7 @@
  * @module
  */
 import { splitAddress } from "../address.ts";
-import { ADVERTISE_FIX, NO_QUORUM_FIX } from "../advice.ts";
+import { ADVERTISE_FIX, NO_ID_YET, NO_QUORUM_FIX } from "../advice.ts";
 import { isSameMembers } from "../consensus/quorum.ts";
 import {
   FOUNDING_PATIENCE_MS,
@@ -221,7 +221,7 @@ class Arrival {
   }
 
   get #reply(): HelloReply {
-    const reason = `This node has no id yet: ${this.#waiting.reason}`.slice(0, REASON_LENGTH_MAX);
+    const reason = `${NO_ID_YET}${this.#waiting.reason}`.slice(0, REASON_LENGTH_MAX);
     const { clusterName, program } = this.#options;
     // One that only joins is nothing to founders, unless it remembers a cluster.
     const hasSay = this.#finding.joinsAs === "addSpare" || this.#own.knownClusterId !== "";

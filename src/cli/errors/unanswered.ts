@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { WANTED_ON_SHARED_PORT } from "../../advice.ts";
+import { NO_ID_YET, WANTED_ON_SHARED_PORT } from "../../advice.ts";
 
 /** What is wrong, to go in front of what became of the request, and the way out. */
 export interface Unanswered {
@@ -14,7 +14,7 @@ export interface Unanswered {
 
 /** What a node without an id waits for, by what was seen at its endpoint; null for any other. */
 export function newcomerWaits(seen: string): string | null {
-  return /not ready: This node has no id yet: (.*)/s.exec(seen)?.[1] ?? null;
+  return new RegExp(`not ready: ${NO_ID_YET}(.*)`, "s").exec(seen)?.[1] ?? null;
 }
 
 /** Judges by what was seen at the endpoints, in the words of the client and of the nodes. */

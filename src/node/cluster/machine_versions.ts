@@ -8,7 +8,7 @@ import { NEWER_MACHINE_FIX, olderRulesFix } from "../../advice.ts";
 import type { MembershipRequest } from "../../driver/requests/requests.ts";
 import { RefusedError } from "../../errors.ts";
 import { describeVersions } from "../../state_machine/versioned_state_machine.ts";
-import { type MachineVersion, machineVersionOf, ONE_MACHINE_VERSION } from "../../types.ts";
+import { ANY_ID, type MachineVersion, machineVersionOf, ONE_MACHINE_VERSION } from "../../types.ts";
 import type { MachineStatus } from "../../wire/messages/node_status.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 
@@ -35,8 +35,9 @@ export function checkJoiner(node: ThisNode, running: Running, request: Membershi
   const isOlder = own.newest < needed.newest;
   if (!isOlder && own.oldest <= needed.oldest) return;
   const ids = request.changes.map(({ id }) => id).join(", ");
+  const who = ids === String(ANY_ID) ? "A node that asks for an id" : `Node ${ids}`;
   throw new RefusedError(
-    `Node ${ids} has ${describeVersions(own)} of the state machine, and what it would be sent ` +
+    `${who} has ${describeVersions(own)} of the state machine, and what it would be sent ` +
       `takes ${describeVersions(needed)}`,
     [],
     { fix: isOlder ? NEWER_MACHINE_FIX : olderRulesFix(`node ${nodeId}, which leads`) },
