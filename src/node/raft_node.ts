@@ -70,6 +70,7 @@ import { checkJoiner } from "./cluster/machine_versions.ts";
 import { Members } from "./cluster/members.ts";
 import { NamedNodes } from "./cluster/named_nodes.ts";
 import { checkAdvertised, chooseAddress, OwnAddress } from "./cluster/own_address.ts";
+import { RemovedError } from "./cluster/removed_error.ts";
 import { Replacement } from "./cluster/replacement.ts";
 import { optionsFor, witnessHasNoState } from "./cluster/witness_node.ts";
 import type { Gateway, OpenGateway } from "./gateway.ts";
@@ -754,7 +755,7 @@ export class RaftNode implements ServedNode {
 
   async #tearDown(error: Error | null): Promise<void> {
     this.#endNote = error === null ? "its node was stopped" : `its node failed: ${error.message}`;
-    if (error !== null) {
+    if (error !== null && !(error instanceof RemovedError && this.#node.options.isLeaving?.())) {
       this.#node.logger.error("The node stops", { event: "failed", reason: error.message });
     }
     this.#stopping.abort();

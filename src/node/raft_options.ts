@@ -289,6 +289,12 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds {
     readonly members: () => ReadonlyMap<NodeId, Address>;
   };
   /**
+   * Whether it has asked to be removed: then that is no error.
+   *
+   * @ignore
+   */
+  readonly isLeaving?: () => boolean;
+  /**
    * What has happened to its data directory before this start, for `raft events`.
    *
    * @ignore
@@ -479,6 +485,7 @@ const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> =
   code: true,
   commandLine: true,
   found: true,
+  isLeaving: true,
   earlierEvents: true,
   backups: true,
   serveClient: true,

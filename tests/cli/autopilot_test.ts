@@ -176,7 +176,9 @@ describe("raft start --leave-on-stop", () => {
     await world.pass(500);
     slow.machine.runtime!.process.pause();
     second.host.signal("SIGTERM");
-    assert.match(textOf(await world.outcome(second), 0), /This node was removed/);
+    const said = textOf(await world.outcome(second), 0);
+    assert.match(said, /This node was removed/);
+    assert.doesNotMatch(said, /\berror\b|The node stops/i);
     await world.document("wait healthy --voters 1");
   });
 });

@@ -390,7 +390,8 @@ export class Members {
   /** This node was removed, as it was told in this way: stores that, and stops it. */
   leave(how: string): void {
     if (this.#isLeaving) return;
-    this.#node.logger.error("This node was removed from the cluster", { how });
+    const level = this.#node.options.isLeaving?.() ? "info" : "error";
+    this.#node.logger[level]("This node was removed from the cluster", { how });
     this.#end({ removed: true });
   }
 

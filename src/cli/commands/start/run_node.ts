@@ -236,6 +236,7 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
     : await TraceWriter.open(runtime, values.trace, logger);
   const { stateMachine: path } = values;
   const machine = await openMachine(context, { dataPath: plan.dataPath, path });
+  let [isOver, isLeaving] = [false, false];
   const node = await Raft.start({
     runtime,
     ...plan,
@@ -244,6 +245,7 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
     listen: parseAddress(plan.listen),
     etcd: etcdOptionsOf(values),
     usage: () => context.host.usage(),
+    isLeaving: () => isLeaving,
     ...nodeSettingsOf(values),
     tls: tlsFilesOf(context.globals),
     tlsOptional: values.tlsOptional,
@@ -256,7 +258,6 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
   http.shows(node);
   run.started?.(node);
   await noteMachine(context, plan.dataPath, path);
-  let [isOver, isLeaving] = [false, false];
   const stop = (): void => {
     isLeaving = values.leaveOnStop;
     if (!isOver) stopInTime(context, { node, logger, values });
