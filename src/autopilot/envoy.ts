@@ -8,7 +8,7 @@ import { DeniedError, NotFoundError } from "../errors.ts";
 import { ADDRESS_CHECK_TIMEOUT_MS, HELLO_TIMEOUT_MS } from "../limits.ts";
 import { NodeCertificate } from "../node/port/node_certificate.ts";
 import { silentLogger } from "../observability/logger.ts";
-import type { Runtime } from "../runtime/runtime.ts";
+import { NetworkError, type Runtime } from "../runtime/runtime.ts";
 import { askNode, type Question } from "../transport/ask_node.ts";
 import { helloOfClient } from "../transport/dial.ts";
 import type { Address, ClusterId, MemberChange, NodeId } from "../types.ts";
@@ -19,7 +19,13 @@ import type { AutopilotOptions } from "./autopilot_options.ts";
 /** Who is at an address, or why nobody is. */
 export type Sighting =
   | { readonly address: Address; readonly reply: HelloReply; readonly status: StatusAnswer | null }
-  | { readonly address: Address; readonly reply: null; readonly reason: string };
+  | {
+    readonly address: Address;
+    readonly reply: null;
+    readonly reason: string;
+    /** Somebody is there, with whom TLS has failed. */
+    readonly isUntrusted?: boolean;
+  };
 
 /** Where a leader is. */
 export type LeaderSighting = Sighting & {
@@ -31,6 +37,11 @@ export type LeaderSighting = Sighting & {
 type ChangeAttempt =
   | { readonly answer: MembershipAnswer; readonly clusterId: ClusterId }
   | { readonly answer: null; readonly reason: string };
+
+/** What an envoy needs; it says what the node can read where that is given. */
+type EnvoyOptions =
+  & Pick<AutopilotOptions, "runtime" | "tls" | "tlsOptional" | "signal" | "clusterName">
+  & Partial<Pick<AutopilotOptions, "program">>;
 
 /** For whom an envoy speaks. */
 interface Principal {
@@ -46,7 +57,7 @@ export class NoMemberError extends NotFoundError {}
 export class Envoy {
   /** Where others reach this machine; empty where that is not known. */
   address: Address | "" = "";
-  readonly #options: AutopilotOptions;
+  readonly #options: EnvoyOptions;
   readonly #clusterId: ClusterId | "";
   readonly #certificate: NodeCertificate | null;
   readonly #runtime: Runtime;
@@ -54,7 +65,7 @@ export class Envoy {
   readonly #close = (): void => this.close();
 
   /** Speaks until it is closed, or the autopilot ends. */
-  constructor(options: AutopilotOptions, { nodeId, clusterId }: Principal) {
+  constructor(options: EnvoyOptions, { nodeId, clusterId }: Principal) {
     const { runtime, tls, tlsOptional = false, signal } = options;
     this.#options = options;
     this.#clusterId = clusterId;
@@ -69,6 +80,11 @@ export class Envoy {
   /** Ends when it is closed. */
   get signal(): AbortSignal {
     return this.#closing.signal;
+  }
+
+  /** Reads its certificate, as each question does; rejects where it cannot. */
+  async open(): Promise<void> {
+    await this.#certificate?.open();
   }
 
   /** Ends what it is asking. */
@@ -88,7 +104,8 @@ export class Envoy {
         });
         return { address, reply, status: answer?.type === "statusAnswer" ? answer : null };
       } catch (error) {
-        return { address, reply: null, reason: (error as Error).message };
+        const isUntrusted = error instanceof NetworkError && /TLS/.test(error.code);
+        return { address, reply: null, reason: (error as Error).message, isUntrusted };
       }
     }));
   }
@@ -142,7 +159,7 @@ export class Envoy {
     question: Pick<Question, "ask" | "timeoutMs">,
   ): ReturnType<typeof askNode> {
     const { clusterName, program } = this.#options;
-    await this.#certificate?.open();
+    await this.open();
     const hello = helloOfClient({ clusterId: this.#clusterId, clusterName });
     return await askNode(this.#runtime, {
       ...question,

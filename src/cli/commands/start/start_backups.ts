@@ -4,22 +4,20 @@
  *
  * @module
  */
+import { Envoy } from "../../../autopilot/envoy.ts";
 import { BackupKeeper, reasonOf } from "../../../backup/backup_keeper.ts";
 import { BackupOrigin } from "../../../backup/backup_origin.ts";
 import type { BackupPlace } from "../../../backup/backup_place.ts";
 import type { OpenedSnapshot } from "../../../backup/take_backup.ts";
 import { CLUSTER_DEFAULT } from "../../../config/start_settings.ts";
 import { AbortedError, DeniedError, RefusedError } from "../../../errors.ts";
-import { ADDRESS_CHECK_TIMEOUT_MS, SNAPSHOT_SEND_BYTES_MAX } from "../../../limits.ts";
+import { SNAPSHOT_SEND_BYTES_MAX } from "../../../limits.ts";
 import { deriveClusterId } from "../../../node/cluster/cluster_id.ts";
-import { NodeCertificate } from "../../../node/port/node_certificate.ts";
 import type { BackedUpNode, NodeBackups, NodeOptions } from "../../../node/raft_options.ts";
-import { type Logger, silentLogger } from "../../../observability/logger.ts";
+import type { Logger } from "../../../observability/logger.ts";
 import { pause } from "../../../runtime/pause.ts";
-import { NetworkError, type Runtime } from "../../../runtime/runtime.ts";
+import type { Runtime } from "../../../runtime/runtime.ts";
 import { identityPath, readIdentity } from "../../../storage/directory/identity_file.ts";
-import { askNode } from "../../../transport/ask_node.ts";
-import { helloOfClient } from "../../../transport/dial.ts";
 import type { ClusterId } from "../../../types.ts";
 import type { Identity } from "../../../wire/messages/storage_codec.ts";
 import type { CommandContext } from "../../command.ts";
@@ -187,41 +185,24 @@ export class StartBackups {
     addresses: readonly string[],
     signal: AbortSignal,
   ): Promise<{ readonly clusterId: ClusterId | null; readonly silent: readonly string[] }> {
-    const silent = new Set(addresses);
     const { runtime, values: { id, tlsOptional, cluster = CLUSTER_DEFAULT } } = this.#parts;
-    const tls = this.#tls;
-    const certificate = tls === undefined
-      ? null
-      : new NodeCertificate(runtime, { nodeId: id!, tls, tlsOptional, logger: silentLogger });
-    try {
-      await certificate?.open();
-      const said = await Promise.all(
-        addresses.map((address) =>
-          askNode(certificate?.runtime ?? runtime, {
-            ...{ address, signal, ask: () => null },
-            hello: helloOfClient({ clusterId: "", clusterName: cluster }),
-            ...{ connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS, timeoutMs: ADDRESS_CHECK_TIMEOUT_MS },
-          }).then(
-            ({ reply }) => {
-              silent.delete(address);
-              if (reply.refusal === "wrongCertificate" && reply.clusterId === "") {
-                return reply.reason;
-              }
-              return reply.clusterName === cluster && reply.clusterId !== "" ? reply : null;
-            },
-            (error) =>
-              error instanceof NetworkError && /TLS/.test(error.code) ? error.message : null,
-          )
-        ),
-      );
-      const member = said.find((one) => one !== null && typeof one !== "string");
-      if (member !== undefined) return { clusterId: member.clusterId, silent: [] };
-      const at = said.findIndex((one) => one !== null);
-      if (at < 0) return { clusterId: null, silent: [...silent] };
-      throw new DeniedError(`Cannot tell whether a cluster runs at ${addresses[at]}: ${said[at]}`);
-    } finally {
-      certificate?.close();
+    const options = { runtime, signal, tlsOptional, tls: this.#tls, clusterName: cluster };
+    const envoy = new Envoy(options, { nodeId: id!, clusterId: "" });
+    const sightings = await envoy.open().then(() => envoy.look(addresses)).finally(() =>
+      envoy.close()
+    );
+    const member = sightings.find(({ reply }) => reply?.clusterName === cluster && reply.clusterId);
+    if (member?.reply) return { clusterId: member.reply.clusterId, silent: [] };
+    for (const one of sightings) {
+      const isUntrusted = one.reply === null
+        ? one.isUntrusted
+        : one.reply.refusal === "wrongCertificate" && one.reply.clusterId === "";
+      if (!isUntrusted) continue;
+      const { reason } = one.reply === null ? one : one.reply;
+      throw new DeniedError(`Cannot tell whether a cluster runs at ${one.address}: ${reason}`);
     }
+    const silent = sightings.filter(({ reply }) => reply === null).map(({ address }) => address);
+    return { clusterId: null, silent };
   }
 }
 
