@@ -53,6 +53,9 @@ export type FoundingStep =
   | { readonly type: "found" }
   | { readonly type: "wait"; readonly reason: string };
 
+const FOUNDER_GONE =
+  "if that data directory is gone for good, empty those of all: they hold no data";
+
 /** Another newcomer. */
 type Peer = Newcomer & { readonly address: Address };
 
@@ -160,13 +163,15 @@ function propose(
 function awaitFounders(own: Newcomer, peers: readonly Peer[]): FoundingStep {
   const [first] = own.founders;
   if (own.restores && first!.instanceId !== own.instanceId) {
-    return wait(`${first!.address} restores a backup, and this node joins it then`);
+    return wait(
+      `${first!.address} restores a backup, and this node joins it then; ${FOUNDER_GONE}`,
+    );
   }
   const lacking = lackingOf(own, peers.filter(({ isWritten }) => isWritten));
   if (lacking.length === 0) return { type: "found" };
   return wait(
     `it founds the cluster with ${placesOf(own.founders)}, and ${placesOf(lacking)} has not ` +
-      "agreed yet; if that data directory is gone for good, empty those of all: they hold no data",
+      `agreed yet; ${FOUNDER_GONE}`,
   );
 }
 
