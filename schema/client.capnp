@@ -655,7 +655,7 @@ struct ChangeMembership {
 
   replaces @2 :Data;
   # With rejoin: the data directories that the member may be known by, 16 bytes each, one after the
-  # other; empty otherwise.
+  # other; empty otherwise. 16 zeros stand for any, if the member has no vote.
 
   joinIndex @3 :UInt64;
   # Of a node that asks to join: the configuration that took it in before, or 0. If it is no member
@@ -721,7 +721,7 @@ enum MemberAction {
 
   suspend @9;
   # The data directory named here is damaged: its member has no vote until it has rejoined and caught
-  # up. From protocol version 9 on.
+  # up. One that has forgotten its instance id names the member's address. From protocol version 9 on.
 }
 
 struct MembershipAnswer {

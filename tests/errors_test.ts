@@ -97,6 +97,7 @@ type InCommandsOnly =
   | "TOKEN_WANTED"
   | "UNDECIDED_DEVIATION_FIX"
   | "UNKNOWN_MEMBER_FIX"
+  | "NO_ID_YET"
   | "WANTED_ON_SHARED_PORT";
 
 const named = { clusterId: "c", clusterName: "blue" };

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { FOUNDING_PATIENCE_MS, LOOK_AROUND_MS } from "../../src/limits.ts";
 import { FLEET_DATA_PATH, type FleetMachine } from "../../src/simulator/fleet/fleet_machine.ts";
+import { KeyValueStore } from "../../src/state_machine/key_value/key_value_store.ts";
 import { restoreDirectory } from "../../src/storage/repair/restore_directory.ts";
 import { SPARE_FORMAT } from "../../src/types.ts";
 import { asidesOf, commandWith, FleetWorld, idOf, stories } from "./fleet_world.ts";
@@ -84,6 +85,16 @@ describe("runAutopilot", () => {
       await world.join();
       await world.healthy();
       assert.equal(world.configuration!.format, SPARE_FORMAT);
+    },
+
+    "tells a newcomer whose machine lacks a version so, and calls it no node 0": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const machineVersions = { oldest: 2, newest: 2 };
+      const stateMachine = Object.assign(new KeyValueStore(), { machineVersions });
+      const { command } = world.leader;
+      const newer = world.add({ command: { ...command, node: { ...command.node, stateMachine } } });
+      newer.start();
+      assert.match(await world.end(newer), /A node that asks for an id has version 2 of the state/);
     },
 
     "finds its cluster again when all addresses have changed": async () => {

@@ -169,7 +169,8 @@ describe("raft start --leave-on-stop", () => {
   story("works for a node that was given its id, too", async () => {
     const world = new NodeLines(1);
     world.startNode(1, "--bootstrap");
-    const second = world.startNode(2, `--join ${nodeAddress(1)} --leave-on-stop`);
+    const flags = `--listen ${nodeAddress(2)} --insecure --join ${nodeAddress(1)} --leave-on-stop`;
+    const second = world.start(`start --id 2 ${flags}`, world.world.addMachine("node-2"));
     await world.document("wait healthy --voters 2 -t 20s");
     // It waits for a client that hangs, and hears of its removal meanwhile.
     const slow = world.start(`status --watch -e ${nodeAddress(2)}`);
@@ -300,7 +301,8 @@ describe("raft start --self-repair", () => {
     fleet.flags = "--self-repair";
     fleet.up(3);
     await fleet.pass(2_000);
-    assert.match(await fleet.stop(3), /if that is its own, start it with --cluster shop/);
+    const { text } = fleet.lines.get(3)!.host.standardError;
+    assert.match(text, /if that is its own, start it with --cluster shop/);
   });
 });
 

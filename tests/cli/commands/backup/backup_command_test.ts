@@ -1,6 +1,7 @@
 /** `raft backup`, on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { FileError } from "../../../../src/runtime/runtime.ts";
 import { BackupWorld, PLACE } from "../../../backup/backup_world.ts";
 import { FakeHost } from "../../fake_host.ts";
 import { runLine } from "../../run_line.ts";
@@ -51,7 +52,9 @@ describe("raft backup", () => {
     const world = await serving(3);
     const { file } = await world.document(`backup run ${PLACE}`);
     world.store.disk.faults.onCall = ({ kind, path }) =>
-      kind === "open" && path.includes(".verified") ? "fail" : "ok";
+      kind === "open" && path.includes(".verified")
+        ? new FileError("EACCES", path, "It is refused")
+        : "ok";
     for (let count = 0; count < 4; count += 1) {
       assert.notEqual((await world.run(`backup run ${PLACE}`)).exit, 0);
     }
