@@ -160,6 +160,15 @@ export function silentVotersFix(id: NodeId): string {
   return `start one of them, or raft member remove ${id}`;
 }
 
+/** For a node that has forgotten its id, and does not know which silent member it is. */
+export const FORGOTTEN_ID_FIX =
+  "start what is down, and take out what is gone: raft member remove ID";
+
+/** For one that has forgotten the name of its cluster, and meets a cluster of this name. */
+export function forgottenNameFix(clusterName: string): string {
+  return `if that is its own, start it with --cluster ${clusterName}`;
+}
+
 const START_ONCE = "does a dev server load your module again? start once, when first needed, and " +
   "keep the promise on globalThis: see docs/FRAMEWORKS.md of this package";
 

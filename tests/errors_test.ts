@@ -75,6 +75,9 @@ type InCommandsOnly =
   | "NO_DIRECTORY_FIX"
   | "NO_NODE_FIX"
   | "NO_QUORUM_FIX"
+  | "FORGOTTEN_ID_FIX"
+  | "forgottenNameFix"
+  | "NO_ID_YET"
   | "NO_REVISIONS_FIX"
   | "NO_TLS"
   | "NO_TOKEN"
@@ -97,7 +100,6 @@ type InCommandsOnly =
   | "TOKEN_WANTED"
   | "UNDECIDED_DEVIATION_FIX"
   | "UNKNOWN_MEMBER_FIX"
-  | "NO_ID_YET"
   | "WANTED_ON_SHARED_PORT";
 
 const named = { clusterId: "c", clusterName: "blue" };

@@ -10,6 +10,7 @@
  *
  * @module
  */
+import { FORGOTTEN_ID_FIX } from "../advice.ts";
 import { namedNodes } from "../counted.ts";
 import type { Address, Member } from "../types.ts";
 import type { StatusAnswer } from "../wire/messages/client_messages.ts";
@@ -61,5 +62,5 @@ export function findForgotten(facts: ForgottenFacts): Forgotten | string {
   if (!isNobodyReplaced && doubtful.length <= 1) return { silent, own: null, others };
   const ids = doubtful.map(({ id }) => id);
   return `it has forgotten its id, and cannot tell whether it is one that does not answer, ` +
-    `${namedNodes(ids)}: start what is down, and take out what is gone: raft member remove ID`;
+    `${namedNodes(ids)}: ${FORGOTTEN_ID_FIX}`;
 }

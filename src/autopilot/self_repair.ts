@@ -11,6 +11,7 @@
  *
  * @module
  */
+import { forgottenNameFix } from "../advice.ts";
 import { BadDataError, DeniedError } from "../errors.ts";
 import { LOOK_AROUND_MS, SELF_REPAIR_PAUSE_MS } from "../limits.ts";
 import { pause } from "../runtime/pause.ts";
@@ -214,8 +215,8 @@ function otherName(
   const members = sightings.flatMap(({ reply }) => reply?.clusterId ? [reply] : []);
   const [other] = members;
   if (other === undefined || members.some((one) => one.clusterName === clusterName)) return null;
-  return `it has forgotten its cluster, and looks for "${clusterName}" where "${other.clusterName}" ` +
-    `answers: if that is its own, start it with --cluster ${other.clusterName}`;
+  return `it has forgotten its cluster, and looks for "${clusterName}" where ` +
+    `"${other.clusterName}" answers: ${forgottenNameFix(other.clusterName)}`;
 }
 
 /** Takes the vote of each member that the directory may be; or says what it waits for. */
