@@ -225,7 +225,8 @@ const configurations: readonly Mutation[] = [
     fault: "a member whose data were lost votes on the new directory before it has caught up",
     kinds: ["damaged_rejoin"],
     file: "src/consensus/member_draft.ts",
-    find: "    voter: false,\n    promote: !known.isWitness && (voter || promote || drained),\n",
+    find: "    voter: false,\n    promote: !known.isWitness &&\n" +
+      "      (voter || promote || (drained && !facts.isDrain && !known.isSpare)),\n",
     replace: "    voter,\n    promote,\n",
   },
   {
