@@ -36,6 +36,7 @@ import {
   receiveTimeoutNow,
   stepElectionTimer,
   stepLeaderContactTimer,
+  stepLeaderSilent,
   stepPeerGone,
   stepPeerReached,
   stepPromiseTimer,
@@ -351,6 +352,8 @@ export class Consensus {
         return maybeRaiseFormat(state);
       case "peerGone":
         return stepPeerGone(state, input.peer);
+      case "leaderSilent":
+        return stepLeaderSilent(state);
       case "snapshotEnded":
         return stepSnapshotEnded(state, input);
       case "snapshotReceived":

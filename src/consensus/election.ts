@@ -29,9 +29,49 @@ export function stepElectionTimer(state: ConsensusState): void {
     state.outbox.arm("election");
     return;
   }
+  state.turn = "none";
+  askForPreVotes(state);
+}
+
+/**
+ * It is this node's turn to succeed a leader that has been silent for an election timeout. It has
+ * one, and its election timer runs on: where the turn comes to nothing, chance decides as ever.
+ */
+export function stepLeaderSilent(state: ConsensusState): void {
+  if (state.turn !== "awaited" || state.role !== "follower") return;
+  if (state.leaderId === null || state.leaderContact || state.promised) return;
+  // One that would only hand over leaves its turn to the next.
+  if (state.isWitness || state.storageFull || state.storageStalled || !state.mayCampaign) return;
+  state.turn = "taken";
+  askForPreVotes(state);
+}
+
+/**
+ * This node has granted a pre-vote. On a long line, or with slow disks, an election takes longer
+ * than a turn, and the next in turn would split the votes each time. So it leaves out its own turn;
+ * and of two whose questions have crossed, the one with the smaller id goes on.
+ */
+export function giveWay(state: ConsensusState, to: NodeId): void {
+  if (state.turn === "taken" && state.role === "preCandidate") {
+    if (to > state.nodeId) return;
+    withdraw(state);
+    // Grants are on their way, and would count if it asked again at once.
+    state.outbox.arm("election");
+  }
+  state.turn = "none";
+}
+
+function askForPreVotes(state: ConsensusState): void {
   becomePreCandidate(state);
   requestVotes(state, { preVote: true, leadershipTransfer: false });
   countVotes(state);
+}
+
+/** Stands no more, and waits for the next timeout; the term stays, so the vote stays. */
+function withdraw(state: ConsensusState): void {
+  state.role = "follower";
+  state.votes = new Map();
+  tell(state);
 }
 
 /**
@@ -112,6 +152,7 @@ export function stepPromiseTimer(state: ConsensusState): void {
 /** One election timeout has passed since the leader was heard. */
 export function stepLeaderContactTimer(state: ConsensusState): void {
   state.leaderContact = false;
+  state.turn = "awaited";
 }
 
 /** Leader: steps down where no quorum answered for an election timeout (dissertation §6.2). */
@@ -145,13 +186,7 @@ export function countVotes(state: ConsensusState): void {
   );
   const result = voteResult(state.membership.latest.configuration, state.votes);
   if (result === "pending") return;
-  if (result === "lost") {
-    // Wait for the next timeout; the term stays, so the vote stays.
-    state.role = "follower";
-    state.votes = new Map();
-    tell(state);
-    return;
-  }
+  if (result === "lost") return withdraw(state);
   if (state.role === "preCandidate") {
     campaign(state, { leadershipTransfer: false });
   } else {

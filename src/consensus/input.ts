@@ -182,4 +182,9 @@ export type Input =
    * The process of `peer` is gone: its connections have ended, and nobody listens in its place. May
    * come again while that lasts, and may be wrong.
    */
-  | { readonly type: "peerGone"; readonly peer: NodeId };
+  | { readonly type: "peerGone"; readonly peer: NodeId }
+  /**
+   * The timer `leaderContact` has run out, and those before this node have had their turns to
+   * stand. Need not come: the election timer runs beside it.
+   */
+  | { readonly type: "leaderSilent" };

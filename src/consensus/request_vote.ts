@@ -5,7 +5,7 @@
  */
 import { assert } from "../assert.ts";
 import type { NodeId } from "../types.ts";
-import { countVotes } from "./election.ts";
+import { countVotes, giveWay } from "./election.ts";
 import type { RequestVoteRequest, RequestVoteResponse } from "./messages.ts";
 import { becomeFollower, told } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
@@ -35,6 +35,7 @@ export function receiveRequestVoteRequest(
     const granted = request.term > state.currentTerm && isUpToDate(state, request) &&
       (!state.storageStalled || state.storageFull);
     answer(state, from, { granted, request });
+    if (granted) giveWay(state, from);
   } else {
     // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to
     // follower (§5.1)."

@@ -64,7 +64,8 @@ export function becomePreCandidate(state: ConsensusState): void {
   state.role = "preCandidate";
   state.leaderId = null;
   state.votes = new Map([[state.nodeId, true]]);
-  state.outbox.arm("election");
+  // A turn is a try besides those of the timer, and puts off none of them.
+  if (state.turn !== "taken") state.outbox.arm("election");
   tell(state);
 }
 

@@ -203,6 +203,8 @@ export class ConsensusState {
   verifiedIndex: Index = 0;
   /** The leader of `currentTerm`, where its process is gone; or 0. */
   goneLeaderId: NodeId = 0;
+  /** Its one turn to succeed a leader that is silent: see election.ts. */
+  turn: "none" | "awaited" | "taken" = "none";
   /** No leader was heard since the start, and none was voted for: nobody may lead at all. */
   isUntold = true;
   /** Whom a connection stands to; known as long as `isUntold`. */

@@ -7,12 +7,22 @@
  *
  * The voters notice that at about the same time: each connection with it ends, and its address
  * refuses a new one. If all of them stood at once, votes would be split; so each gives those before
- * it, by id, the time to be elected. (A host without power refuses nothing: then the election
- * timeout decides.)
+ * it, by id, the time to be elected.
  *
  * A turn is a guess of how long an election takes. If it is wrong, a candidate more stands, which
  * is as safe as any election, and votes may be split; so turns come again, later each time, and at
  * worst the election timeout decides as it does without this.
+ *
+ * # Who succeeds a leader whose machine is dead
+ *
+ * That refuses nothing, so only its silence tells, and nobody stands before an election timeout of
+ * it has passed: so long lasts the promise that each has given. Then each voter has one turn, by
+ * id, and the random part of its election timer comes behind the last one. The first waits for a
+ * turn as well, as the others may have heard the leader a little later.
+ *
+ * That random part is also patience with a leader that is only slow, and turns depose one a little
+ * sooner that stops without warning. So where its leader has faltered of late, or it has stood
+ * still itself, a node takes no turn, and makes up for that: it draws from the later half.
  *
  * @module
  */
@@ -21,6 +31,7 @@ import type { TimerChange } from "../consensus/effects.ts";
 import type { Timer } from "../consensus/input.ts";
 import { votingServers } from "../consensus/quorum.ts";
 import type { TimerHandle } from "../runtime/runtime.ts";
+import type { Term } from "../types.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { Inbox } from "./inbox.ts";
 
@@ -32,6 +43,18 @@ const COMMIT_NOTICE_MS_MAX = 10;
  */
 const EARLY_MS_MAX = 1;
 
+/**
+ * With a shorter election timeout there are no turns after a silence, in milliseconds: they would
+ * gain little, and a slow line or a busy machine is silent for so long without any warning.
+ */
+const TURNS_TIMEOUT_MS_MIN = 500;
+
+/** A leader that is heard again after more than so many heartbeats has faltered. */
+const FALTER_HEARTBEATS = 2.5;
+
+/** For how many election timeouts that is remembered. */
+const FALTER_ELECTION_TIMEOUTS = 30;
+
 const TWO_POW_32 = 4294967296;
 
 /** On what the turns of a succession depend. */
@@ -41,7 +64,8 @@ type SuccessionOptions = Pick<DriverOptions, "random" | "heartbeatMs"> & {
 
 type TimerOptions =
   & SuccessionOptions
-  & Pick<DriverOptions, "clock" | "electionTimeoutMs" | "owedMs">;
+  & Pick<DriverOptions, "clock" | "electionTimeoutMs" | "owedMs">
+  & { readonly consensus: Pick<Consensus, "term"> };
 
 interface ArmedTimer {
   /** When it expires, or infinity where it is not armed. */
@@ -64,6 +88,13 @@ export class Timers {
   readonly #due = new Set<Timer>();
   /** Timers that were armed anew or canceled before the core was told of their expiry. */
   readonly #overtaken = new Set<Timer>();
+  /** When a leader was last heard, and of which term. */
+  #heardMs = 0;
+  #heardTerm: Term = 0;
+  /** When one was last heard again that had faltered. */
+  #falteredMs = -Infinity;
+  /** The timer of this node's turn to succeed a silent leader. */
+  #turn: TimerHandle | null = null;
 
   /** Creates timers that tell `driver` when they expire. */
   constructor(options: TimerOptions, driver: Pick<Inbox, "push">) {
@@ -82,7 +113,9 @@ export class Timers {
       return;
     }
     timer.durationMs = this.#delayMs(change.timer);
-    timer.deadlineMs = this.#options.clock.nowMs() + timer.durationMs;
+    const nowMs = this.#options.clock.nowMs();
+    timer.deadlineMs = nowMs + timer.durationMs;
+    if (change.timer === "leaderContact") this.#leaderHeard(nowMs);
     // A promise that is shorter does not end one of an earlier life.
     if (change.timer === "promise" && timer.deadlineMs < this.#owedUntilMs) {
       timer.deadlineMs = this.#owedUntilMs;
@@ -115,6 +148,7 @@ export class Timers {
       if (timer.handle !== null) this.#options.clock.clearTimer(timer.handle);
       timer.handle = null;
     }
+    this.#cancelTurn();
   }
 
   #timer(name: Timer): ArmedTimer {
@@ -149,8 +183,50 @@ export class Timers {
     }
     timer.deadlineMs = Infinity;
     if (name === "succession") this.#succession.come();
+    if (name === "leaderContact") this.#awaitTurn(lateMs);
     this.#due.add(name);
     this.#driver.push({ type: "timer", timer: name });
+  }
+
+  #leaderHeard(nowMs: number): void {
+    const { heartbeatMs, consensus: { term } } = this.#options;
+    const isLate = nowMs - this.#heardMs > FALTER_HEARTBEATS * heartbeatMs;
+    if (isLate && term === this.#heardTerm) this.#falteredMs = nowMs;
+    this.#heardMs = nowMs;
+    this.#heardTerm = term;
+    this.#cancelTurn();
+  }
+
+  /** The leader has been silent for an election timeout, and for `lateMs` more. */
+  #awaitTurn(lateMs: number): void {
+    const { clock, random, heartbeatMs, electionTimeoutMs, consensus } = this.#options;
+    const { nodeId, leaderId, configuration } = consensus;
+    const election = this.#timer("election");
+    if (leaderId === null || configuration.witness === nodeId) return;
+    if (election.deadlineMs === Infinity) return;
+    const turnMs = turnMsOf(heartbeatMs);
+    const turnsMs = turnMs * votingServers(configuration).length;
+    if (electionTimeoutMs < TURNS_TIMEOUT_MS_MIN || turnsMs >= electionTimeoutMs) return;
+    const nowMs = clock.nowMs();
+    const isCalm = lateMs <= heartbeatMs &&
+      nowMs - this.#falteredMs >= FALTER_ELECTION_TIMEOUTS * electionTimeoutMs;
+    const leastMs = isCalm ? turnsMs : electionTimeoutMs / 2;
+    const leftMs = leastMs + (electionTimeoutMs - leastMs) * random.uint32() / TWO_POW_32;
+    election.deadlineMs = nowMs + leftMs;
+    election.durationMs = election.deadlineMs - this.#heardMs;
+    this.#set("election", election);
+    if (!isCalm) return;
+    const dueMs = nowMs - lateMs + turnMs * (1 + rankOf(consensus));
+    this.#turn = clock.setTimer(() => {
+      this.#turn = null;
+      if (clock.nowMs() - dueMs <= heartbeatMs) this.#driver.push({ type: "leaderSilent" });
+    }, Math.max(0, dueMs - nowMs));
+  }
+
+  #cancelTurn(): void {
+    if (this.#turn === null) return;
+    this.#options.clock.clearTimer(this.#turn);
+    this.#turn = null;
   }
 
   #delayMs(timer: Timer): number {
@@ -184,6 +260,15 @@ const TURN_MS_MAX = 50;
 /** From here on the election timeout comes first, whatever it is. */
 const TRIES_MAX = 24;
 
+function turnMsOf(heartbeatMs: number): number {
+  return Math.min(TURN_MS_MAX, Math.max(TURN_MS_MIN, heartbeatMs / 2));
+}
+
+/** How many have their turns before this node. */
+function rankOf({ nodeId, leaderId, configuration }: SuccessionOptions["consensus"]): number {
+  return votingServers(configuration).filter(({ id }) => id < nodeId && id !== leaderId).length;
+}
+
 /** The turns of one node. */
 export class SuccessionTurns {
   readonly #options: SuccessionOptions;
@@ -201,12 +286,10 @@ export class SuccessionTurns {
    */
   delayMs(): number {
     const { random, heartbeatMs, consensus } = this.#options;
-    const { nodeId, leaderId, configuration } = consensus;
     // It is the first turn after that leader.
-    if (leaderId !== null) this.#tries = 0;
-    const rank =
-      votingServers(configuration).filter(({ id }) => id < nodeId && id !== leaderId).length;
-    const turnMs = Math.min(TURN_MS_MAX, Math.max(TURN_MS_MIN, heartbeatMs / 2));
+    if (consensus.leaderId !== null) this.#tries = 0;
+    const rank = rankOf(consensus);
+    const turnMs = turnMsOf(heartbeatMs);
     const before = this.#tries === 0 ? rank : rank + 1;
     // A little by chance, for nodes that do not agree on who is before them.
     return turnMs * 2 ** this.#tries * (before + random.uint32() / TWO_POW_32 / 4);

@@ -12,6 +12,15 @@ import {
 import { accepted, appendEntries, rejected, requestVote, vote } from "../kit/core_messages.ts";
 import type { CoreNode } from "../../src/simulator/cores/node.ts";
 
+/** Node 2 of four, which has not heard node 4, its leader, for an election timeout. */
+function nodeOfSilentLeader(promiseMs = 0): CoreNode {
+  const node = loneNode({ id: 2, voters: [1, 2, 3, 4], currentTerm: 1, promiseMs });
+  node.receive(4, appendEntries({ term: 2 }));
+  node.fire("leaderContact");
+  node.takeOutgoing();
+  return node;
+}
+
 describe("election", () => {
   it("asks every voter for a pre-vote first, and no learner", () => {
     const configuration = configurationOf([1, 2, 3], { learners: [4] });
@@ -207,6 +216,46 @@ describe("election", () => {
     node.run({ type: "peerGone", peer: 2 });
     node.fire("succession");
     assert.equal(node.core.status().role, "preCandidate");
+  });
+
+  it("has one turn to succeed a silent leader, which puts off no timeout", () => {
+    const node = nodeOfSilentLeader();
+    const arming = node.timers.get("election");
+    node.run({ type: "leaderSilent" });
+    assert.deepEqual([roleOf(node), node.takeOutgoing().length], ["preCandidate", 3]);
+    assert.equal(node.timers.get("election"), arming);
+    node.run({ type: "leaderSilent" });
+    assert.deepEqual(node.takeOutgoing(), []);
+    node.fire("election");
+    assert.equal(node.timers.has("election"), true);
+  });
+
+  it("leaves out its turn where it is bound, unfit to lead, or has granted a pre-vote", () => {
+    const cases: Record<string, (node: CoreNode) => void> = {
+      "heard again": (node) => node.receive(4, appendEntries({ term: 2 })),
+      "a later term": (node) => node.receive(3, requestVote({ term: 3 })),
+      "granted": (node) => node.receive(3, requestVote({ term: 3, preVote: true })),
+      "full": (node) => node.run({ type: "storageRoom", isFull: true }),
+      "stalled": (node) => node.run({ type: "storageStalled" }),
+      "deviates": (node) => node.run({ type: "stateDeviates" }),
+      "promised": () => {},
+    };
+    for (const [what, run] of Object.entries(cases)) {
+      const node = nodeOfSilentLeader(what === "promised" ? 1_000 : 0);
+      run(node);
+      node.takeOutgoing();
+      node.run({ type: "leaderSilent" });
+      assert.deepEqual([roleOf(node), node.takeOutgoing()], ["follower", []], what);
+    }
+  });
+
+  it("gives way in its turn to a smaller id that asks at the same time, and to no other", () => {
+    for (const [from, role] of [[1, "follower"], [3, "preCandidate"]] as const) {
+      const node = nodeOfSilentLeader();
+      node.run({ type: "leaderSilent" });
+      node.receive(from, requestVote({ term: 3, preVote: true }));
+      assert.equal(roleOf(node), role);
+    }
   });
 
   it("does not stand in succession where the leader is heard again, or another stood", () => {

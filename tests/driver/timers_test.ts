@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import type { Timer } from "../../src/consensus/input.ts";
 import { SuccessionTurns, Timers } from "../../src/driver/timers.ts";
 import type { Random } from "../../src/runtime/runtime.ts";
+import { configurationOf } from "../../src/simulator/cores/log.ts";
 import { MembershipWorld } from "../node/cluster/membership_world.ts";
 import { HandClock } from "../hand_clock.ts";
 
@@ -28,25 +29,34 @@ class UnevenClock extends HandClock {
   }
 }
 
+/** What timers know of a core. */
+function factsOf(
+  facts: { voters: number[]; nodeId: number; leaderId: number | null; witness?: number },
+) {
+  const { voters, nodeId, leaderId, witness } = facts;
+  const configuration = { ...configurationOf(voters), ...(witness && { witness }) };
+  return { nodeId, leaderId, term: 1, configuration };
+}
+
+type Facts = ReturnType<typeof factsOf>;
+
 /** Timers, and what expired when. */
 class TimersWorld {
   readonly clock = new UnevenClock();
-  readonly expired: [Timer, number][] = [];
+  /** With the turns to succeed a leader that is silent. */
+  readonly expired: [Timer | "turn", number][] = [];
   readonly timers: Timers;
   /** What the next election timeout is drawn from, from 0 to 1. */
   fraction = 0.5;
 
-  constructor(owedMs = 0) {
+  constructor(owedMs = 0, consensus: Facts = factsOf({ voters: [], nodeId: 1, leaderId: null })) {
     const random: Random = {
       uint32: () => Math.floor(this.fraction * 0xffffffff),
       fill: (target) => target,
     };
-    const configuration = { voters: [], votersOld: [], learners: [], promotions: [], drained: [] };
-    this.timers = new Timers({
-      ...{ ...OPTIONS, clock: this.clock, random, owedMs },
-      consensus: { nodeId: 1, leaderId: null, configuration: { ...configuration, format: 1 } },
-    }, {
+    this.timers = new Timers({ ...OPTIONS, clock: this.clock, random, owedMs, consensus }, {
       push: (input) => {
+        if (input.type === "leaderSilent") return void this.expired.push(["turn", this.clock.atMs]);
         assert.ok(input.type === "timer");
         this.expired.push([input.timer, this.clock.atMs]);
       },
@@ -54,12 +64,27 @@ class TimersWorld {
   }
 
   /** What expired, in order. */
-  names(): Timer[] {
+  names(): string[] {
     return this.expired.map(([timer]) => timer);
   }
 
   arm(timer: Timer): void {
     this.timers.change({ timer, armed: true });
+  }
+
+  /** The leader is heard at this time. */
+  hear(atMs: number): void {
+    this.clock.advance(atMs);
+    this.arm("election");
+    this.arm("leaderContact");
+  }
+
+  /** What expires from now on, and how many milliseconds from now. */
+  rest(): string[] {
+    const { atMs } = this.clock;
+    this.expired.length = 0;
+    this.clock.advance(atMs + 5_000);
+    return this.expired.map(([name, dueMs]) => `${name} ${Math.round(dueMs - atMs)}`);
   }
 
   cancel(timer: Timer): void {
@@ -235,6 +260,55 @@ describe("Timers", () => {
     assert.equal(world.clock.waiting, 0);
     world.clock.advance(10_000);
     assert.deepEqual(world.expired, []);
+  });
+});
+
+describe("Timers of a node whose leader is silent", () => {
+  const FOLLOWER = { voters: [1, 2, 3], nodeId: 3, leaderId: 2 };
+
+  it("give it a turn behind the promise, by id, and draw the timeout behind all turns", () => {
+    for (const [nodeId, turn] of [[1, "turn 1050"], [3, "turn 1100"]] as const) {
+      const world = new TimersWorld(0, factsOf({ ...FOLLOWER, nodeId }));
+      world.fraction = 0.1;
+      world.hear(0);
+      assert.deepEqual(world.rest(), ["leaderContact 1000", turn, "election 1235"]);
+    }
+  });
+
+  it("give a witness none", () => {
+    const world = new TimersWorld(0, factsOf({ ...FOLLOWER, witness: 3 }));
+    world.hear(0);
+    assert.deepEqual(world.rest(), ["leaderContact 1000", "election 2500"]);
+  });
+
+  it("give none for a while where the leader has faltered, and draw from the later half", () => {
+    for (const [untilMs, hasTurn] of [[29_000, false], [31_000, true]] as const) {
+      const world = new TimersWorld(0, factsOf(FOLLOWER));
+      world.hear(0);
+      for (let atMs = 300; atMs < untilMs; atMs += 100) world.hear(atMs);
+      const wanted = hasTurn ? ["turn 1100", "election 1575"] : ["election 1750"];
+      assert.deepEqual(world.rest(), ["leaderContact 1000", ...wanted]);
+    }
+  });
+
+  it("do not hold the time without a leader against the next one", () => {
+    const facts = factsOf(FOLLOWER);
+    const world = new TimersWorld(0, facts);
+    world.hear(0);
+    facts.term += 1;
+    world.hear(1_060);
+    assert.deepEqual(world.rest(), ["leaderContact 1000", "turn 1100", "election 1575"]);
+  });
+
+  it("trap 13: give none where this process stood still", () => {
+    for (const fromMs of [0, 1_050]) {
+      const world = new TimersWorld(0, factsOf(FOLLOWER));
+      world.hear(0);
+      world.clock.advance(fromMs);
+      world.clock.pause(1_300 - fromMs);
+      assert.deepEqual(world.names(), ["leaderContact"]);
+      assert.match(world.rest().join(), /^election \d+$/);
+    }
   });
 });
 
