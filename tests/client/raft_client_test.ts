@@ -165,6 +165,39 @@ describe("RaftClient.propose", () => {
     client.close();
   });
 
+  it("leaves it much sooner for one that leads a later term", async () => {
+    const cluster = await ScriptedCluster.start();
+    const client = clientOf(cluster);
+    await cluster.settle(client.propose(COMMAND));
+    await cluster.run(1_000);
+    cluster.node(1).machine.runtime?.process.pause();
+    cluster.leaderId = 2;
+    cluster.term += 1;
+    const startMs = cluster.nowMs;
+    await cluster.settle(client.propose(COMMAND));
+    const tookMs = cluster.nowMs - startMs;
+    assert.ok(tookMs >= 200 && tookMs < 250, `took ${tookMs} ms`);
+    client.close();
+  });
+
+  it("stays with a leader that hangs while no other leads, and asks the others seldom", async () => {
+    const cluster = await ScriptedCluster.start();
+    const client = clientOf(cluster);
+    await cluster.settle(client.propose(COMMAND));
+    await cluster.run(1_000);
+    const before = cluster.node(2).received("status").length;
+    const { process } = cluster.node(1).machine.runtime!;
+    process.pause();
+    const outcome = client.propose(COMMAND);
+    await cluster.run(900);
+    process.resume();
+    assert.equal((await cluster.settle(outcome)).duplicate, false);
+    await cluster.run(3_000);
+    assert.equal(cluster.received("propose").length, 2);
+    assert.equal(cluster.node(2).received("status").length - before, 2);
+    client.close();
+  });
+
   it("waits through an election without a storm of questions", async () => {
     const cluster = await ScriptedCluster.start();
     const client = clientOf(cluster);

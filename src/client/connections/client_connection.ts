@@ -7,7 +7,8 @@
  * the next, which is cheaper than a queue while most requests are answered long before their
  * deadline. A connection that owes answers and is silent is asked for its status; if that stays
  * unanswered too, the connection is given up, so that requests to a node that hangs can go
- * elsewhere before their own deadline.
+ * elsewhere before their own deadline. Long before that it is _overdue_, if it owes the answer to a
+ * command or a query: its owner looks whether another node leads by now, and then recalls those.
  *
  * Nobody knows how long the line is before the first answer. So a try to connect is not given up
  * for being slow: every {@linkcode CONNECT_TIMEOUT_MS} a further one begins beside it, as its
@@ -74,6 +75,12 @@ export const CONNECT_TIMEOUT_MS_MAX = 10_000;
  * slow line as long as two round trips, if that is more.
  */
 const SILENCE_MS = 1_000;
+
+/**
+ * How long it may be silent before it is overdue, in milliseconds, or two round trips again: so
+ * much it costs to send a request to a dead leader just before the next one is elected.
+ */
+const OVERDUE_MS = 200;
 
 /** How long a connection may be silent before the next request gets a new one, in milliseconds. */
 const FORGOTTEN_MS = 4 * 60 * 1000;
@@ -165,6 +172,8 @@ export interface ConnectionOwner {
   connectionDelayed(failure: SendFailure): void;
   /** The node was silent, was asked how it is, and said so. */
   connectionProbed?(status: StatusAnswer): void;
+  /** It is overdue; may be said again while that lasts. */
+  connectionOverdue?(): void;
   /** The node takes no further request on it; that it is over is told later. */
   connectionDismissed?(failure: SendFailure): void;
   /** The connection is over, or never came about; requests in flight fail after this call. */
@@ -210,6 +219,9 @@ export class ClientConnection {
   /** When to begin a further one. */
   #nextTryMs: number;
   #silenceMs = SILENCE_MS;
+  #overdueMs = OVERDUE_MS;
+  /** When the first command or query was sent since bytes last arrived; null where none was. */
+  #askedMs: number | null = null;
   /**
    * A request has ended without an answer, and nothing was heard since. Where each is given up
    * sooner than silence is noticed, that goes on to count from the first.
@@ -273,6 +285,31 @@ export class ClientConnection {
     return nowMs - this.#heardMs + sleptMs > FORGOTTEN_MS;
   }
 
+  /** Whether a command or a query waits here, and the node has been silent for long. */
+  get isOverdue(): boolean {
+    if (this.#clock.nowMs() < this.#overdueAtMs) return false;
+    return this.#pending.requestIds().some((id) => isMovable(this.#pending.get(id)));
+  }
+
+  get #overdueAtMs(): number {
+    return Math.max(this.#heardMs, this.#askedMs ?? 0) + this.#overdueMs;
+  }
+
+  /**
+   * Another node leads: if this one is overdue, its commands and queries fail, to be sent there.
+   * What cannot be repeated goes on to wait, as the node may only be slow.
+   */
+  recall(): void {
+    if (!this.isOverdue) return;
+    const reason = "no answer, and another node leads by now";
+    for (const requestId of this.#pending.requestIds()) {
+      if (!isMovable(this.#pending.get(requestId))) continue;
+      const sent = requestId < this.#firstUnsentId;
+      this.#isOwed ||= sent;
+      this.#take(requestId)?.failed({ kind: "lost", sent, reason });
+    }
+  }
+
   /** Lets a connection go on which nobody waits for anything, without a word to its owner. */
   retire(): void {
     assert(this.pendingCount === 0, () => `${this.pendingCount} requests are unanswered`);
@@ -296,7 +333,12 @@ export class ClientConnection {
     if (this.#state === "closed") return false;
     if (request.message.type === "watch") this.#beginningCount += 1;
     else if (this.#pending.size - this.#beginningCount >= CONNECTION_REQUESTS_MAX) return false;
-    if (this.pendingCount === 0 && !this.#isOwed) this.#heardMs = this.#clock.nowMs();
+    const wasIdle = this.pendingCount === 0 && !this.#isOwed;
+    if (wasIdle) this.#heardMs = this.#clock.nowMs();
+    if (isMovable(request)) {
+      this.#askedMs ??= wasIdle ? this.#heardMs : this.#clock.nowMs();
+      this.#timer.arm(this.#overdueAtMs);
+    }
     this.#enqueue(request);
     return true;
   }
@@ -422,6 +464,7 @@ export class ClientConnection {
     if (this.isClosed) return;
     this.#heardMs = this.#clock.nowMs();
     this.#probedMs = null;
+    this.#askedMs = null;
     this.#isOwed = false;
     this.#mayHurry = true;
     for (const piece of piecesOf(chunk, this.#pending.size)) decoder.push(piece);
@@ -551,6 +594,7 @@ export class ClientConnection {
     this.#sleepFreeMs = this.#clock.wallMs() - this.#heardMs;
     const wayMs = this.#heardMs - (attempt.dial.reachedAtMs ?? this.#heardMs);
     this.#silenceMs = Math.max(SILENCE_MS, 2 * wayMs);
+    this.#overdueMs = Math.max(OVERDUE_MS, 2 * wayMs);
     decoder.frameBytesMax = FRAME_BYTES_MAX;
     handOver({
       data: (chunk) => this.#onData(decoder, chunk),
@@ -603,10 +647,12 @@ export class ClientConnection {
   #onTimer(): void {
     const nowMs = this.#clock.nowMs();
     let earliestMs = Infinity;
+    let hasMovable = false;
     for (const requestId of this.#pending.requestIds()) {
       const request = this.#pending.get(requestId);
       if (request === null) continue;
       if (request.deadlineMs > nowMs) {
+        hasMovable ||= isMovable(request);
         earliestMs = Math.min(earliestMs, request.deadlineMs);
         continue;
       }
@@ -621,6 +667,13 @@ export class ClientConnection {
       earliestMs = Math.min(earliestMs, this.#nextTryMs);
     } else if (this.pendingCount > 0) {
       earliestMs = Math.min(earliestMs, this.#checkSilence(nowMs));
+    }
+    if (this.isClosed) return;
+    if (hasMovable) {
+      // An answer to another request may end the silence, and a new one begin.
+      const isOverdue = nowMs >= this.#overdueAtMs;
+      earliestMs = Math.min(earliestMs, isOverdue ? nowMs + this.#overdueMs : this.#overdueAtMs);
+      if (isOverdue) this.#options.owner.connectionOverdue?.();
     }
     if (earliestMs < Infinity && !this.isClosed) this.#timer.arm(earliestMs);
   }
@@ -702,6 +755,12 @@ export class ClientConnection {
       this.#take(requestId)?.failed({ ...failure, sent });
     }
   }
+}
+
+/** Whether a request is answered soon, and may be sent to another node once more. */
+function isMovable(request: ConnectionRequest | null): boolean {
+  const type = request?.message.type;
+  return type === "propose" || (type === "query" && !request?.connectByMs);
 }
 
 function isNotTaken(answer: ClientAnswer): boolean {

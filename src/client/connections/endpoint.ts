@@ -32,6 +32,8 @@ export interface EndpointContext {
   readonly opened: (endpoint: Endpoint, reply: HelloReply) => void;
   /** An endpoint that was silent said how it is. */
   readonly probed: (endpoint: Endpoint, status: StatusAnswer) => void;
+  /** An endpoint owes the answer to a command or a query, and has been silent for long. */
+  readonly overdue: (endpoint: Endpoint) => void;
   /** A connection of an endpoint ended, or takes long to come about. */
   readonly closed: (endpoint: Endpoint, failure: SendFailure) => void;
 }
@@ -105,6 +107,16 @@ export class Endpoint {
   /** Whether requests can be sent at once. */
   get isOpen(): boolean {
     return this.#connection?.isOpen === true;
+  }
+
+  /** Whether it owes the answer to a command or a query, and has been silent for long. */
+  get isOverdue(): boolean {
+    return this.#connection?.isOverdue === true;
+  }
+
+  /** Another node leads: where this one is overdue, commands and queries go there. */
+  recall(): void {
+    this.#connection?.recall();
   }
 
   /** Requests under way. */
@@ -186,6 +198,7 @@ export class Endpoint {
     return {
       connectionOpened: (reply) => this.#opened(reply),
       connectionProbed: (status) => this.#context.probed(this, status),
+      connectionOverdue: () => this.#context.overdue(this),
       connectionDelayed: (failure) => this.#delayed(failure),
       connectionDismissed: (failure) => {
         if (this.#connection !== connection()) return;

@@ -8,6 +8,10 @@
  * believed again before the next answer. What a follower's *status* says of the leader only adds an
  * address to ask: after a failure such words are old.
  *
+ * A leader whose machine is dead refuses nothing. So the others are asked as well while the leader
+ * is overdue with an answer; when one of them leads, what waits is recalled and sent there. They
+ * say for how long they have heard no leader, and so when it is worth asking again.
+ *
  * Where a follower has heard of its leader since the client has failed to reach it, only the way
  * from here to there is closed, as it is behind a load balancer. Then the follower takes the place
  * of the leader, on a connection on which it hands requests on: the detour. Every now and then the
@@ -15,6 +19,7 @@
  *
  * @module
  */
+import { ELECTION_TIMEOUT_MS_DEFAULT } from "../../limits.ts";
 import type { Clock, DialingRuntime, Random } from "../../runtime/runtime.ts";
 import { Backoff } from "../../transport/backoff.ts";
 import type { Address, NodeId, Term } from "../../types.ts";
@@ -51,6 +56,14 @@ const BACKOFF_FIRST_MS = 20;
 /** No delay is longer than this, in milliseconds: well below an election, as it adds to one. */
 const BACKOFF_MAX_MS = 400;
 
+/**
+ * Where the usual election timeout has just passed, the next round comes within so many
+ * milliseconds; later within a quarter of the time since.
+ */
+const ELECTION_PAUSE_MS = 50;
+
+const TWO_POW_32 = 4294967296;
+
 /** What waits for the finder. */
 export interface LeaderFinderOwner {
   /** Where to look. */
@@ -77,6 +90,8 @@ export class LeaderFinder {
   #leader: Endpoint | null = null;
   /** The term in which the leader said that it leads; 0 where it was only named. */
   #leaderTerm: Term = 0;
+  /** The one that it has replaced before that was overdue; null for none. */
+  #former: Endpoint | null = null;
   #round = 0;
   #lastRoundMs = -Infinity;
   /** When a leader last said who the members are, or was asked. */
@@ -119,6 +134,17 @@ export class LeaderFinder {
     const delayMs = this.#backoff.nextMs();
     if (delayMs === 0) this.#clock.defer(() => this.#startRound());
     else this.#timer.arm(this.#clock.nowMs() + delayMs);
+  }
+
+  /** `endpoint` is overdue with an answer: it may be dead, and another node lead. */
+  doubt(endpoint: Endpoint): void {
+    if (endpoint === this.#leader) {
+      // It is said again and again, and the leader may only be slow.
+      if (this.#clock.nowMs() - this.#lastRoundMs >= BACKOFF_MAX_MS) this.#startRound();
+    } else if (endpoint === this.#former) {
+      this.#former = null;
+      endpoint.recall();
+    }
   }
 
   /**
@@ -166,15 +192,19 @@ export class LeaderFinder {
 
   #startRound(): void {
     this.#isScheduled = false;
-    if (this.#isClosed || !this.#owner.isWaiting) return;
+    if (this.#isClosed) return;
+    const isInDoubt = this.#leader?.isOverdue === true;
+    if (!isInDoubt && !this.#owner.isWaiting) return;
     this.#round++;
     this.#lastRoundMs = this.#clock.nowMs();
     for (const endpoint of [...this.#directory.values()]) {
       // One that is still being dialed has not been looked at anew.
       if (!endpoint.isProbed) endpoint.isDown = false;
     }
-    if (this.#leader === null) {
-      for (const endpoint of [...this.#directory.values()]) this.#probe(endpoint);
+    if (this.#leader === null || isInDoubt) {
+      for (const endpoint of [...this.#directory.values()]) {
+        if (endpoint !== this.#leader) this.#probe(endpoint);
+      }
     }
     this.#owner.progressed();
     if (this.#owner.isWaiting) this.wake();
@@ -201,6 +231,7 @@ export class LeaderFinder {
       return;
     }
     this.learnStatus(endpoint, answer);
+    this.#expectElection(answer);
     // Members that were not known before are asked in the same round.
     if (this.#leader === null) {
       for (const other of [...this.#directory.values()]) {
@@ -208,6 +239,18 @@ export class LeaderFinder {
       }
     }
     this.#owner.progressed();
+  }
+
+  /** Has the next round come soon after a node that hears no leader may have got a new one. */
+  #expectElection({ role, leaderContactAgeMs }: StatusAnswer): void {
+    const leader = this.#leader;
+    if (role === "leader" || !(leader === null ? this.#owner.isWaiting : leader.isOverdue)) return;
+    const overMs = leaderContactAgeMs - ELECTION_TIMEOUT_MS_DEFAULT;
+    const pauseMs = Math.max(ELECTION_PAUSE_MS, overMs / 4) *
+      (1 - this.#random.uint32() / TWO_POW_32 / 2);
+    // The first in turn waits for about as long behind the timeout.
+    const delayMs = Math.max(0, ELECTION_PAUSE_MS - overMs) + pauseMs;
+    this.#timer.arm(this.#clock.nowMs() + delayMs);
   }
 
   /** Takes in what a node says of itself and of the others. */
@@ -220,8 +263,12 @@ export class LeaderFinder {
     if (endpoint.isWitness) this.dismiss(endpoint);
     else if (status.role !== "leader") this.#learnFollower(endpoint, status);
     else if (status.term > this.#leaderTerm) {
+      const former = this.#leader;
       this.#leader = endpoint.direct ?? endpoint;
       this.#leaderTerm = status.term;
+      if (former === null || former === this.#leader) return;
+      if (former.isOverdue) former.recall();
+      else this.#former = former;
     }
   }
 
