@@ -11,6 +11,9 @@
  * leader that does not know what that means refuses the connection, and the client is named the
  * leader as if it had asked for nothing.
  *
+ * The answer to a command is lost as well where the leader is overdue with it, and this node
+ * follows another one by now, or leads.
+ *
  * @module
  */
 import {
@@ -19,6 +22,7 @@ import {
   type OutgoingRequest,
   type SendFailure,
 } from "../../client/connections/client_connection.ts";
+import { EarliestTimer } from "../../client/pending/earliest_timer.ts";
 import type {
   LeaderHint,
   MembershipOutcome,
@@ -55,6 +59,9 @@ import type { NodeActivity } from "../../wire/messages/node_activity.ts";
 
 /** How long a leader that refuses such connections is not asked again, in milliseconds. */
 const REFUSED_MS = 10_000;
+
+/** While a leader is overdue, it is looked so often whether another one leads, in milliseconds. */
+const LOOK_MS = 20;
 
 /** What the leader answered in place of a result, for the client word by word. */
 export class ForwardedError extends RaftError {
@@ -242,7 +249,14 @@ class Forwarder implements Requests {
 
   #connect(leader: Line["leader"]): Line {
     const { clusterId, clusterName } = this.#node.status();
-    const connection = new ClientConnection(this.#runtime, {
+    const { clock } = this.#runtime;
+    const look = (): void => {
+      if (!connection.isOverdue) return;
+      if ((this.#node.leader?.id ?? leader.id) !== leader.id) connection.recall();
+      else timer.arm(clock.nowMs() + LOOK_MS);
+    };
+    const timer = new EarliestTimer(clock, look);
+    const connection: ClientConnection = new ClientConnection(this.#runtime, {
       address: leader.address,
       clusterId,
       clusterName,
@@ -252,7 +266,9 @@ class Forwarder implements Requests {
       owner: {
         connectionOpened: () => {},
         connectionDelayed: () => {},
+        connectionOverdue: look,
         connectionClosed: ({ kind }) => {
+          timer.clear();
           this.#connections.delete(connection);
           if (kind === "denied") line.refusedAtMs = this.#runtime.clock.nowMs();
         },

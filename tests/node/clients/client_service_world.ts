@@ -208,7 +208,7 @@ export class ManualBackend implements Requests {
   }
 
   nodeId: NodeId = 1;
-  leader: LeaderHint = { id: 9, address: "n9:7238" };
+  leader: LeaderHint | null = { id: 9, address: "n9:7238" };
   logTimeMs = 1234;
 }
 

@@ -136,10 +136,29 @@ describe("a follower that is to hand requests on", () => {
     assert.equal(leader.service.connectionCount, 0, "the connection to it has ended");
   });
 
+  it("gives up a command at a silent leader once another leads, and nothing else", async () => {
+    const { leader, follower, client } = await followerWorld();
+    leader.backend.adminGate = new Promise(() => {});
+    client.propose(5);
+    client.send({ ...change, isDrain: false });
+    await follower.run(300);
+    follower.backend.leader = null;
+    await follower.run(300);
+    assert.deepEqual(client.answers, []);
+    follower.backend.leader = { id: 3, address: "n3:7238" };
+    await follower.run(30);
+    const { requestId, code, applied } = lastError(client);
+    assert.deepEqual([requestId, code, applied], [5, "leadershipLost", "unknown"]);
+    assert.equal(client.answers.length, 1);
+  });
+
   it("keeps no connection to a former leader that it was asking for a sign of life", async () => {
     const { leader, follower, client } = await followerWorld();
     const next = await ServiceWorld.start("n3", leader.world);
-    client.propose(5);
+    // A change cannot be repeated, so it waits for the former leader however long that takes.
+    let answerChange = (): void => {};
+    leader.backend.adminGate = new Promise((resolve) => answerChange = resolve);
+    client.send({ ...change, isDrain: false });
     await follower.run(20);
     follower.backend.leader = { id: 3, address: "n3:7238" };
     client.propose(6);
@@ -149,9 +168,9 @@ describe("a follower that is to hand requests on", () => {
     const latency = { minMs: 200, typicalMs: 200, tailChance: 0, tailMs: 200 };
     leader.world.network.link("n2", "n1").latency = latency;
     await follower.run(150);
-    leader.answerAll(NOTHING);
+    answerChange();
     await follower.run(1_000);
-    assert.deepEqual(client.answers.toSorted(byText), ["proposeAnswer 5", "proposeAnswer 6"]);
+    assert.deepEqual(client.answers.toSorted(byText), ["membershipAnswer 8", "proposeAnswer 6"]);
     assert.equal(leader.service.connectionCount, 0);
   });
 
