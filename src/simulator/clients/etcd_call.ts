@@ -69,12 +69,12 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
   }
 
   /** Sends a message, which fits into a frame. */
-  send(request: Sendable<Request>): void {
+  send(request: Sendable<Request>, { isLast = false }: { readonly isLast?: boolean } = {}): void {
     const message = encodeMessage(this.#options.request, request);
     const bytes = new Uint8Array(MESSAGE_HEADER_BYTES + message.length);
     putUint32BigEndian(bytes, 1, message.length);
     bytes.set(message, MESSAGE_HEADER_BYTES);
-    this.#send(FrameType.data, STREAM, bytes);
+    this.#send(FrameType.data, STREAM, bytes, isLast ? Flag.endStream : 0);
   }
 
   /** Whether more may be sent to it than it has allowed already. */
