@@ -194,6 +194,11 @@ export abstract class Cluster {
     node.process = null;
   }
 
+  /** Stops one node as if its machine had died: nothing refuses, and nothing answers. */
+  freeze(position: number): void {
+    this.#nodes[position]!.process?.signal("SIGSTOP");
+  }
+
   /** Ends every process and removes the folder. */
   async dispose(): Promise<void> {
     await Promise.all(this.#nodes.map((_, position) => this.kill(position)));

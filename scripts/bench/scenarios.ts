@@ -1,6 +1,6 @@
 import type { CountScenario, Scenario } from "./scenario.ts";
 import { connections, many } from "./scenarios/capacity_scenarios.ts";
-import { catchUp, failover, idle, restart } from "./scenarios/event_scenarios.ts";
+import { catchUp, death, failover, idle, restart } from "./scenarios/event_scenarios.ts";
 import { followers } from "./scenarios/follower_scenario.ts";
 import { gets, large, memory, openLoop, puts } from "./scenarios/load_scenarios.ts";
 import { pauses } from "./scenarios/pause_scenario.ts";
@@ -10,7 +10,7 @@ import { wire } from "./scenarios/wire_scenario.ts";
 /** Everything that can be measured or counted, in the order of a run. */
 export const scenarios: readonly (Scenario | CountScenario)[] = [
   ...[wire, puts, gets, followers, large, openLoop, connections],
-  ...[failover, restart, catchUp, memory, pauses, many, idle, watchOne, watchMany],
+  ...[failover, death, restart, catchUp, memory, pauses, many, idle, watchOne, watchMany],
 ];
 
 /** Whether a scenario is measured where none is named. */

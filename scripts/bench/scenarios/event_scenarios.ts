@@ -24,7 +24,10 @@ async function acknowledgedAfter(prober: Prober, sinceMs: number): Promise<numbe
   }
 }
 
-async function killLeader(cluster: Cluster): Promise<number> {
+/** Ends the node at a position; a promise is awaited before anything is written. */
+type Ending = (position: number) => Promise<void> | void;
+
+async function loseLeader(cluster: Cluster, end: Ending): Promise<number> {
   const leader = positionOf(cluster, (await cluster.leader()).address);
   await elapse(SETTLE_MS);
   const prober = await cluster.prober();
@@ -33,12 +36,20 @@ async function killLeader(cluster: Cluster): Promise<number> {
       await acknowledgedAfter(prober, performance.now());
     }
     const killedMs = performance.now();
-    await cluster.kill(leader);
+    await end(leader);
     return await acknowledgedAfter(prober, killedMs);
   } finally {
     prober.close();
+    await cluster.kill(leader);
     cluster.spawn(leader);
   }
+}
+
+/** The times from the end of so many leaders to the next acknowledged write. */
+async function outages(cluster: Cluster, count: number, end: Ending): Promise<Figures> {
+  const times: number[] = [];
+  while (times.length < count) times.push(await loseLeader(cluster, end));
+  return { medianMs: median(times), leastMs: Math.min(...times), mostMs: Math.max(...times) };
 }
 
 /** From kill -9 of the leader to the next acknowledged write. */
@@ -48,14 +59,23 @@ export const failover: Scenario = {
   compaction: true,
   nodesMin: 3,
   measure: async (cluster, { kills }) => {
-    const times: number[] = [];
-    for (let kill = 0; kill < kills; kill += 1) times.push(await killLeader(cluster));
-    const figures = {
-      medianMs: median(times),
-      leastMs: Math.min(...times),
-      mostMs: Math.max(...times),
-    };
+    const figures = await outages(cluster, kills, (position) => cluster.kill(position));
     return [{ name: "kill -9 of the leader", figures }];
+  },
+};
+
+/**
+ * The same where the leader's machine dies. A stopped process is near to that: its kernel still
+ * acknowledges what is sent there, which no node and no client goes by.
+ */
+export const death: Scenario = {
+  name: "death",
+  summary: "kill -STOP of the leader, as if its machine died, to the next acknowledged write",
+  compaction: true,
+  nodesMin: 3,
+  measure: async (cluster, { kills }) => {
+    const figures = await outages(cluster, kills, (position) => cluster.freeze(position));
+    return [{ name: "kill -STOP of the leader", figures }];
   },
 };
 
