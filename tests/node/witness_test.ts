@@ -271,7 +271,11 @@ async function joining(seed: string, second: MemberStart = {}): Promise<ReleaseW
   world.start(1, { formation: { kind: "bootstrap" }, stateMachine: silentRelease(1), holdFormat });
   world.start(2, { stateMachine: silentRelease(1), ...second });
   await world.settled([1, 2]);
-  if (holdFormat) await world.deploy(1, silentRelease(1));
+  if (holdFormat) {
+    await world.deploy(1, silentRelease(1));
+    // Only a leader that reads the format can say who else does not.
+    await world.lead(1);
+  }
   world.start(3, { witness: true, isForeign: true });
   return world;
 }

@@ -246,6 +246,8 @@ export class LeaderFinder {
     const leader = this.#leader;
     if (role === "leader" || !(leader === null ? this.#owner.isWaiting : leader.isOverdue)) return;
     const overMs = leaderContactAgeMs - ELECTION_TIMEOUT_MS_DEFAULT;
+    // Another round comes before that in any case.
+    if (-overMs > 2 * BACKOFF_MAX_MS) return;
     const pauseMs = Math.max(ELECTION_PAUSE_MS, overMs / 4) *
       (1 - this.#random.uint32() / TWO_POW_32 / 2);
     // The first in turn waits for about as long behind the timeout.
