@@ -88,6 +88,8 @@ export interface HistoryView {
   readonly lastRevision: Index;
   readonly revisionOffset: number;
   readonly bounds: HistoryBounds;
+  /** How many of the changes nobody reads any more: whoever draws them counts on. */
+  drawnCount: number;
   /** Is to be called once. */
   readonly close: () => void;
 }
@@ -150,6 +152,8 @@ export class KeyValueHistory {
   #linkedTo = 0;
   /** What they add to the bytes. */
   #sizes = new Uint32Array(ROOM_FIRST);
+  /** Those that are not closed. */
+  #views: HistoryView[] = [];
 
   /** Creates the history of these entries; it keeps nothing until it begins. */
   constructor({ pages, order }: EntryPlaces) {
@@ -359,13 +363,13 @@ export class KeyValueHistory {
 
   /**
    * The changes as they are now; what comes later does not change the view. Until it is closed the
-   * rooms of what was forgotten are not used again.
+   * rooms of what was forgotten are not used again, but for copies that it has drawn or never had.
    */
   view(): HistoryView {
     const pages = this.#pages;
     this.#link();
     pages.hold();
-    return {
+    const view: HistoryView = {
       pages,
       revisions: this.#inOrder(this.#revisions, new Float64Array(this.#end - this.#start)),
       previous: this.#inOrder(this.#previous, new Uint32Array(this.#end - this.#start)),
@@ -376,8 +380,14 @@ export class KeyValueHistory {
       lastRevision: this.#lastRevision,
       revisionOffset: this.revisionOffset,
       bounds: this.bounds,
-      close: () => pages.letGo(),
+      drawnCount: 0,
+      close: () => {
+        this.#views = this.#views.filter((other) => other !== view);
+        pages.letGo();
+      },
     };
+    this.#views.push(view);
+    return view;
   }
 
   /** Begins as a snapshot says; the changes that are kept follow, by `restore`. */
@@ -557,8 +567,21 @@ export class KeyValueHistory {
     const place = this.#heldFrom & this.#mask;
     const previous = this.#previous[place]!;
     if (this.#ops[place] !== PUT) this.#order.remove(previous);
-    else if (previous !== NO_ENTRY) this.#pages.releaseCopy(previous);
+    else if (previous !== NO_ENTRY) {
+      // Views of the keys and walks hold the pages too, but know no copy of a forgotten change.
+      if (this.#isToBeDrawn(this.#heldFrom)) this.#pages.releaseCopy(previous);
+      else this.#pages.discard(previous);
+    }
     this.#heldFrom += 1;
+  }
+
+  /** Whether a view has yet to draw a change. Only earlier ones take their key from its copy. */
+  #isToBeDrawn(number: number): boolean {
+    for (let at = 0; at < this.#views.length; at += 1) {
+      const { end, ops, drawnCount } = this.#views[at]!;
+      if (number < end && number >= end - ops.length + drawnCount) return true;
+    }
+    return false;
   }
 
   /** Forgets the changes of the oldest revision. */

@@ -75,6 +75,7 @@ export function* encodeHistory(
     writer.putInteger(attachment?.deadlineMs ?? 0);
     writer.putPart(bytes, keyStart, keyEnd);
     if (!isNew) writer.putPart(bytes, valueStart, valueEnd);
+    view.drawnCount = at + 1;
     for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
   }
   if (view.revisionOffset > 0) writer.putInteger(view.revisionOffset);

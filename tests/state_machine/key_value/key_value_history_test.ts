@@ -371,6 +371,40 @@ describe("the history of the key-value store", () => {
     assert.deepEqual(restored.state(), replica.state());
   });
 
+  it("keeps for a snapshot what that has yet to draw, and no more", async () => {
+    const fresh = started({ changesMax: 200 });
+    let written = 0;
+    const write = (replica: Replica, count: number) => {
+      for (const end = written + count; written < end; written += 1) {
+        const value = new Uint8Array(4_000).fill(written);
+        replica.apply({ ...putOf(`${written % 50}`, ""), value } as KvCommand);
+      }
+    };
+    write(fresh, 200);
+    for (const replica of [await Replica.restored(fresh.snapshot()), fresh]) {
+      const { pageBytes } = replica.table;
+      const wanted = [...replica.snapshot()];
+      const late = replica.snapshot();
+      // Another one that is drawn to its end takes nothing from it.
+      assert.deepEqual([...replica.snapshot()], wanted);
+      write(replica, 2_000);
+      const heldBytes = replica.table.pageBytes;
+      assert.deepEqual([...late], wanted);
+      // The history of then, that of now, and the keys of then, none in whole pages; not all ten.
+      assert.ok(heldBytes < 4 * pageBytes, `${heldBytes} bytes after ${pageBytes}`);
+      // A chunk has 16 changes: they are forgotten behind those that are drawn, and ahead of them.
+      for (const count of [5, 20, 40]) {
+        const atOnce = [...replica.snapshot()];
+        const drawn: Uint8Array[] = [];
+        for (const chunk of replica.snapshot()) {
+          drawn.push(chunk);
+          write(replica, count);
+        }
+        assert.deepEqual(drawn, atOnce);
+      }
+    }
+  });
+
   it("has the front told of changes before they go", () => {
     const replica = started({ changesMax: 3 });
     const { history } = replica;
