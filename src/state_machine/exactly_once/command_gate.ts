@@ -565,7 +565,7 @@ export class CommandGate {
   }
 
   /** Whatever the machine makes of chunks that cannot be read, it does not go on with a part. */
-  async #restoreMachine(source: ByteSource, apart: readonly Uint8Array[]): Promise<void> {
+  async #restoreMachine(source: ByteSource, apart: Uint8Array[]): Promise<void> {
     try {
       const chunks = apart.length === 0 ? source : inOne(source, apart);
       await this.#machine.restoreSnapshot(chunks, ...this.inForce.told);
@@ -625,11 +625,9 @@ export class CommandGate {
   }
 }
 
-/** Chunks, and others behind them. */
-async function* inOne(
-  source: ByteSource,
-  behind: readonly Uint8Array[],
-): AsyncGenerator<Uint8Array, void> {
+/** Chunks, and others behind them, which are taken out: their memory is free once they are read. */
+async function* inOne(source: ByteSource, behind: Uint8Array[]): AsyncGenerator<Uint8Array, void> {
   yield* source;
-  yield* behind;
+  behind.reverse();
+  while (behind.length > 0) yield behind.pop()!;
 }
