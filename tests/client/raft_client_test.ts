@@ -180,7 +180,7 @@ describe("RaftClient.propose", () => {
     client.close();
   });
 
-  it("stays with a leader that hangs while no other leads, and asks the others seldom", async () => {
+  it("stays with a leader that hangs while no other leads, and asks others seldom", async () => {
     const cluster = await ScriptedCluster.start();
     const client = clientOf(cluster);
     await cluster.settle(client.propose(COMMAND));

@@ -11,7 +11,7 @@ import {
   type SimulatedNode,
 } from "../../src/simulator/cluster/simulated_cluster.ts";
 import { PutRequest, PutResponse } from "../../src/wire/etcd/key_value_messages.ts";
-import { seedsOf } from "../slice.ts";
+import { sliceOf } from "../slice.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 
 await preloadEtcdPort();
@@ -19,7 +19,7 @@ await preloadEtcdPort();
 const ELECTION_TIMEOUT_MS = 1_000;
 const HEARTBEAT_MS = 100;
 const BOUND_MS = 1_300;
-const SEEDS = seedsOf({ whole: 20, slice: 1 });
+const SEEDS = sliceOf(Array.from({ length: 19 }, (_, at) => at + 1), { oneIn: 19 });
 
 type Shape = Omit<SimulatedClusterOptions, "world">;
 type Write = () => Promise<unknown>;
