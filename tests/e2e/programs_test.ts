@@ -54,6 +54,13 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
     assert.equal(ran.stdout, "hello\nstreams\n");
   });
 
+  clusterIt("inherit no settings of the engine, whatever the lock is called", async (cluster) => {
+    const ran = await runRaft(lockLine(cluster, "start", "--", "env"));
+    assertExit(ran, 0);
+    assert.match(ran.stdout, /^RAFT_LOCK_NAME=start$/m);
+    assert.doesNotMatch(ran.stdout, /^(BUN_JSC|MIMALLOC)_/m);
+  });
+
   clusterIt(
     "end with a lock that is broken, all that they have started, and be it deaf",
     async (cluster) => {

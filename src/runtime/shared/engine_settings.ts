@@ -29,6 +29,12 @@ const SETTINGS: Readonly<Record<string, string>> = Object.fromEntries([
   ["BUN_JSC_thresholdForJITAfterWarmUp", "1000"],
   ["BUN_JSC_thresholdForOptimizeAfterWarmUp", "100"],
   ["BUN_JSC_thresholdForOptimizeSoon", "100"],
+  // The best compiler takes seconds of a node's first minute under load. It takes a sixth less,
+  // for code that is as fast, where it copies fewer callees into each caller, and does not compile
+  // a function a second time for a loop that runs: ours come back after some milliseconds.
+  ["BUN_JSC_globalInliningPlanBudgetForFTL", "1500"],
+  ["BUN_JSC_maximumFunctionForCallInlineCandidateBytecodeCostForFTL", "100"],
+  ["BUN_JSC_useOSREntryToFTL", "0"],
 ]);
 
 /**
@@ -75,6 +81,13 @@ function mayLast(): boolean {
   return hasWord("start") || hasWord("bench");
 }
 
+/** A program that this one starts may be another Bun, which ends at a setting that it lacks. */
+function forget(): void {
+  for (const [name, value] of Object.entries(SETTINGS)) {
+    if (process.env[name] === value) delete process.env[name];
+  }
+}
+
 /**
  * Executes a compiled binary on Linux once more where it may last. For a key that is named like
  * such a command it costs a client some milliseconds. Returns only if nothing was done: also where
@@ -84,7 +97,7 @@ export function applyEngineSettings(): void {
   if (!mayLast() || !isCompiled() || process.platform !== "linux") return;
   // They buy speed with memory, and a witness is to be small. Its data directory is not known yet.
   if (hasWord("--witness") || ["1", "true"].includes(process.env["RAFT_WITNESS"] ?? "")) return;
-  if (Object.keys(SETTINGS).every((name) => process.env[name] !== undefined)) return;
+  if (Object.keys(SETTINGS).every((name) => process.env[name] !== undefined)) return forget();
   // What is not UTF-8 would not survive: the next process could not tell it from what was meant.
   if (hasUnreadableWords()) return;
   // Bun warns that the call is experimental.
