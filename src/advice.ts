@@ -164,6 +164,11 @@ export function silentVotersFix(id: NodeId): string {
 export const FORGOTTEN_ID_FIX =
   "start what is down, and take out what is gone: raft member remove ID";
 
+/** For one that has forgotten whether it is a witness. */
+export function forgottenPartFix(isWitness: boolean): string {
+  return `if that is this one, start it ${isWitness ? "with" : "without"} --witness`;
+}
+
 /** For one that has forgotten the name of its cluster, and meets a cluster of this name. */
 export function forgottenNameFix(clusterName: string): string {
   return `if that is its own, start it with --cluster ${clusterName}`;

@@ -10,7 +10,7 @@
  *
  * @module
  */
-import { FORGOTTEN_ID_FIX } from "../advice.ts";
+import { FORGOTTEN_ID_FIX, forgottenPartFix } from "../advice.ts";
 import { namedNodes } from "../counted.ts";
 import type { Address, Member } from "../types.ts";
 import type { StatusAnswer } from "../wire/messages/client_messages.ts";
@@ -40,7 +40,8 @@ export interface Forgotten {
 /** What follows from one look at all members; or what is waited for. */
 export function findForgotten(facts: ForgottenFacts): Forgotten | string {
   const { address, leader, sightings, joinsAs, replaceAfterMs } = facts;
-  const { clusterId, members, configurationIndex, witness, promotions, spares = [] } = leader;
+  const { clusterId, members, configurationIndex, witness } = leader;
+  const { promotions, drained, spares = [] } = leader;
   const met = sightings.flatMap((one) => one.reply?.clusterId === clusterId ? [one] : []);
   const isOld = met.some((one) => one.reply && (one.status?.term ?? 0) > leader.term);
   if (isOld || leader.joint || configurationIndex > leader.commitIndex) {
@@ -54,11 +55,18 @@ export function findForgotten(facts: ForgottenFacts): Forgotten | string {
   const isNobodyReplaced = witness !== undefined || replaceAfterMs === null;
   const [only] = silent;
   if (only === undefined) return { silent, own: null, others };
-  const isOwn = silent.length === 1 && only.address === address &&
-    (only.id === witness?.id) === (joinsAs === "addWitness");
-  const isPlaced = !only.voter && ![...spares, ...promotions].includes(only.id);
-  if (isOwn && (isNobodyReplaced || isPlaced)) return { silent, own: only, others };
-  const doubtful = isNobodyReplaced ? silent : silent.filter(({ voter }) => voter);
+  if (silent.length === 1 && only.address === address) {
+    const wasWitness = only.id === witness?.id;
+    if (wasWitness !== (joinsAs === "addWitness")) {
+      return `it has forgotten its id, and node ${only.id} at its address is ` +
+        `${wasWitness ? "the" : "no"} witness: ${forgottenPartFix(wasWitness)}`;
+    }
+    const isPlaced = drained.includes(only.id) ||
+      (!only.voter && ![...spares, ...promotions].includes(only.id));
+    if (isNobodyReplaced || isPlaced) return { silent, own: only, others };
+  }
+  // Who is silent at its address is likely to be this one: no voter is to lose its vote for that.
+  const doubtful = silent.filter((one) => isNobodyReplaced || one.voter || one.address === address);
   if (!isNobodyReplaced && doubtful.length <= 1) return { silent, own: null, others };
   const ids = doubtful.map(({ id }) => id);
   return `it has forgotten its id, and cannot tell whether it is one that does not answer, ` +

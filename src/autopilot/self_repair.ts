@@ -21,6 +21,7 @@ import type { Problem, ProblemKind } from "../storage/inspection/problem.ts";
 import { type DirectoryReport, verifyDirectory } from "../storage/inspection/verify_directory.ts";
 import {
   beginAside,
+  completeAsides,
   findAsides,
   makeNewcomer,
   makeSuccessor,
@@ -83,6 +84,7 @@ export async function repairItself(
   const { identity, problems } = report;
   const isCutShort = (await runtime.files.readDirectory(path)).includes(REJOINING_MARK);
   if (isCutShort && identity !== null) {
+    await completeAsides(runtime.files, path);
     return { reason: "a repair was cut short", aside: await rejoin(options) };
   }
   const damage = problems.find(({ kind, isHarmless }) => PROVEN.has(kind) && isHarmless !== true);

@@ -84,6 +84,37 @@ describe("repairItself", () => {
       await world.healthy(5);
     },
 
+    "takes no vote from a voter that is down for a spare that has forgotten its id": async () => {
+      const world = await FleetWorld.found(3, { replaceAfterMs: 10 * LONG_MS });
+      const spare = await world.join();
+      const [voter] = world.followers;
+      voter.crash("kill");
+      world.rot(spare, "identity");
+      await world.pass(LONG_MS);
+      assert.deepEqual([world.voterIds, asidesOf(spare)], [[1, 2, 3], []]);
+      voter.start();
+      await world.until(() => world.isMember(spare) && spare.isLed, "it is back");
+      assert.deepEqual(world.voterIds, [1, 2, 3]);
+    },
+
+    "gives a drained spare its id back": async () => {
+      const world = await FleetWorld.found(3);
+      const spare = await world.join();
+      await world.change("drain", spare);
+      world.rot(spare, "identity");
+      await world.until(() => world.isMember(spare) && spare.isLed, "it is back");
+      assert.deepEqual([idOf(spare), world.configuration!.drained], [4, [4]]);
+    },
+
+    "asks for the flag of a witness that has forgotten that it is one": async () => {
+      const world = await FleetWorld.found(2, { expect: 2 });
+      const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
+      witness.command = commandWith();
+      world.rot(witness, "identity");
+      await world.pass(LONG_MS);
+      assert.match(witness.waits!, /node 3 at its address is the witness: .* with --witness/);
+    },
+
     "gives a witness and a server beside it the ids back that they have forgotten": async () => {
       const world = await FleetWorld.found(2, { expect: 2 });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
@@ -110,6 +141,7 @@ describe("repairItself", () => {
         if (hasCrashed) machine.start();
         await world.until(() => world.isMember(machine) && machine.isLed, "it is back");
         assert.deepEqual([idOf(machine), world.configuration!.drained], [id, [id]]);
+        assert.deepEqual(asidesOf(machine), ["replaced-unknown1"]);
         if (!hasCrashed) break;
       }
     },

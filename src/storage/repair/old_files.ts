@@ -210,6 +210,17 @@ export async function makeSuccessor(
   }
 }
 
+/**
+ * A crash has cut {@linkcode makeSuccessor} short behind the new identity, and the damaged one is
+ * lost: an empty one says that its folder is complete.
+ */
+export async function completeAsides(files: FileSystem, path: string): Promise<void> {
+  for (const { name, hasIdentity } of await findAsides(files, path)) {
+    if (hasIdentity || !name.startsWith(asideName("unknown"))) continue;
+    await setMark(files, `${path}/${name}`, "identity");
+  }
+}
+
 /** Moves all but the identity; returns where to. */
 async function putAside(runtime: Runtime, path: string, reason: AsideReason): Promise<string> {
   const { files } = runtime;
