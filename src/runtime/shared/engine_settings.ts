@@ -13,6 +13,7 @@
 import process from "node:process";
 import { setTimeout } from "node:timers";
 import { hasUnreadableWords } from "./exact_words.ts";
+import { heapSettings } from "./heap_settings.ts";
 
 /** Whoever sets one of them has decided. */
 const SETTINGS: Readonly<Record<string, string>> = Object.fromEntries([
@@ -82,8 +83,8 @@ function mayLast(): boolean {
 }
 
 /** A program that this one starts may be another Bun, which ends at a setting that it lacks. */
-function forget(): void {
-  for (const [name, value] of Object.entries(SETTINGS)) {
+function forget(settings: Readonly<Record<string, string>>): void {
+  for (const [name, value] of Object.entries(settings)) {
     if (process.env[name] === value) delete process.env[name];
   }
 }
@@ -97,7 +98,11 @@ export function applyEngineSettings(): void {
   if (!mayLast() || !isCompiled() || process.platform !== "linux") return;
   // They buy speed with memory, and a witness is to be small. Its data directory is not known yet.
   if (hasWord("--witness") || ["1", "true"].includes(process.env["RAFT_WITNESS"] ?? "")) return;
-  if (Object.keys(SETTINGS).every((name) => process.env[name] !== undefined)) return forget();
+  const heap = hasWord("start") ? heapSettings(process.constrainedMemory()) : {};
+  const settings = { ...SETTINGS, ...heap };
+  if (Object.keys(settings).every((name) => process.env[name] !== undefined)) {
+    return forget(settings);
+  }
   // What is not UTF-8 would not survive: the next process could not tell it from what was meant.
   if (hasUnreadableWords()) return;
   // Bun warns that the call is experimental.
@@ -105,7 +110,7 @@ export function applyEngineSettings(): void {
   process.on("warning", unheard);
   try {
     const command = [process.argv0, ...process.argv.slice(2)];
-    const environment = { ...SETTINGS, ...process.env };
+    const environment = { ...settings, ...process.env };
     (process as unknown as Executing).execve(process.execPath, command, environment);
   } catch {
     // The binary was moved, say; the program works without as well.
