@@ -24,6 +24,7 @@ import { raftCommand } from "../tests/e2e/kit/run_raft.ts";
 import { endOnSignal } from "./bench/end_on_signal.ts";
 import { median } from "./bench/figures.ts";
 import { ownMebibytes, trafficBytes, writtenBytes } from "./bench/processes.ts";
+import { say } from "./bench/say.ts";
 import { Trio, TRIO_PORTS, type TrioOptions } from "./bench/trio.ts";
 import { readDuration, readOptions, readWholeNumber, refuse } from "./command_line.ts";
 
@@ -52,15 +53,6 @@ const runs = readWholeNumber(values, "runs");
 const roundTrips = values["round-trips"].split(",")
   .map((one) => readWholeNumber({ "round-trips": one }, "round-trips", 0));
 const ports = await findFreePorts(2 * roundTrips.length * TRIO_PORTS);
-
-/** Prints a row of a table. */
-function say(name: string, ...cells: readonly (string | number)[]): void {
-  const text = (cell: string | number): string =>
-    typeof cell === "string"
-      ? cell
-      : cell.toFixed(Number.isInteger(cell) || cell >= 100 ? 0 : cell < 1 ? 3 : 1);
-  console.log([name.padEnd(44), ...cells.map((cell) => text(cell).padStart(13))].join(""));
-}
 
 /** Resolves when a put is acknowledged, and a while after. */
 async function writesGoOn({ acknowledgedPath }: Trio): Promise<void> {

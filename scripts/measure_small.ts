@@ -1,0 +1,299 @@
+/**
+ * Measures what three nodes need of small machines, as processes on loopback; on Linux, as root.
+ *
+ * Usage: bun scripts/measure_small.ts [--binary BIN] [--only PART,…] [--for DURATION]
+ *                                     [--memory MIB] [--rate N]
+ *
+ *   memory  each node in a control group (version 1) of --memory (192), with a copy of the program
+ *           that counts too: 100,000 keys of 200 bytes, then --rate (1000) puts a second --for a
+ *           time (1m); in the end a follower is killed, and starts again
+ *   disk    each node on a disk of its own, ext4 on a loop device: the bytes and syncs that reach
+ *           the busiest one at 10 and at 100 puts a second, each --for that time, and in a day
+ *   etcd    the same of the etcd in the path, if there is one
+ *
+ * It fails where a put fails, the kernel kills a node, or another leader is elected. The nodes are
+ * dist/raft unless given, the load always.
+ */
+import { Buffer } from "node:buffer";
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import process from "node:process";
+import { detectRuntime, RaftClient } from "../mod.ts";
+import type { LoadDocument } from "../src/cli/commands/bench/load_generator.ts";
+import {
+  ELECTION_TIMEOUT_MS_DEFAULT,
+  HEARTBEAT_MS_DEFAULT,
+  SEGMENT_BYTES_DEFAULT,
+  SNAPSHOT_BYTES_APART_MIN,
+  SNAPSHOT_BYTES_LARGE,
+  SNAPSHOT_EVERY_DEFAULT,
+} from "../src/limits.ts";
+import { unitBytes } from "../src/storage/log/unit.ts";
+import { elapse, eventually } from "../tests/e2e/kit/eventually.ts";
+import { OwnProcess } from "../tests/e2e/kit/own_process.ts";
+import { cleanEnvironment } from "../tests/e2e/kit/run_raft.ts";
+import { SmallDisk } from "../tests/e2e/kit/small_disk.ts";
+import { etcdSystem } from "./bench/against/etcd_system.ts";
+import { raftSystem } from "./bench/against/raft_system.ts";
+import type { Cluster, ClusterNode, System } from "./bench/cluster.ts";
+import { endOnSignal } from "./bench/end_on_signal.ts";
+import type { LoadPlan } from "./bench/load_plan.ts";
+import { MemoryGroup } from "./bench/memory_group.ts";
+import { memoryMebibytes, ownMebibytes } from "./bench/processes.ts";
+import { binaryPath } from "./bench/repository.ts";
+import { say } from "./bench/say.ts";
+import { readDuration, readOptions, readWholeNumber, refuse } from "./command_line.ts";
+
+const DAY_SECONDS = 86_400;
+const WAIT_MS = 600_000;
+const LOOK_MS = 250;
+/** Into so many parts the time is cut, to show whether memory grows. */
+const ROWS = 12;
+const MANY_KEYS = { keys: 100_000, valueBytes: 200 };
+const FEW_KEYS = { keys: 10_000, valueBytes: 128 };
+/** What one of those puts takes in the log. */
+const RECORD_BYTES = 224;
+/** So many fill the history, and bring the files of the log to their full size. */
+const AGEING_PUTS = 110_000;
+/** The file system writes what was left within five seconds. */
+const SETTLE_MS = 6_000;
+
+const values = readOptions(import.meta.url, {
+  "binary": { type: "string", default: binaryPath },
+  "only": { type: "string", default: "memory,disk,etcd" },
+  "for": { type: "string", default: "1m" },
+  "memory": { type: "string", default: "192" },
+  "rate": { type: "string", default: "1000" },
+});
+const binary = resolve(values.binary);
+const forMs = readDuration(values, "for");
+const mebibytes = readWholeNumber(values, "memory");
+const rate = readWholeNumber(values, "rate");
+
+/** Prints what should be zero, and has the script fail where it is not. */
+function sayFaults(name: string, ...counts: readonly number[]): void {
+  say(name, ...counts);
+  if (counts.some((count) => count !== 0)) process.exitCode = 1;
+}
+
+/** Runs `body` with a cluster of which no node runs yet, and a client for its status. */
+async function withCluster(
+  system: System,
+  body: (cluster: Cluster, client: RaftClient) => Promise<void>,
+): Promise<void> {
+  const cluster = await system.create({
+    folder: mkdtempSync(join(folder, `${system.name}-`)),
+    heartbeatMs: HEARTBEAT_MS_DEFAULT,
+    electionTimeoutMs: ELECTION_TIMEOUT_MS_DEFAULT,
+    compaction: true,
+  });
+  const endpoints = cluster.nodes.map(({ address }) => address);
+  const client = new RaftClient(await detectRuntime(), { endpoints, timeoutMs: WAIT_MS });
+  try {
+    await body(cluster, client);
+  } finally {
+    client.close();
+    await Promise.all(cluster.nodes.map((_, position) => cluster.kill(position)));
+    unmountAll();
+    await cluster.dispose();
+  }
+}
+
+/** Runs puts to their end, also where some fail. */
+async function put(
+  cluster: Cluster,
+  plan: Pick<LoadPlan, "keys" | "valueBytes"> & Partial<LoadPlan>,
+): Promise<LoadDocument> {
+  const command = cluster.loadCommand({
+    ...{ operation: "put", endpoint: (await cluster.leader()).address, clients: 8, inFlight: 256 },
+    ...{ warmUpMs: 0, durationMs: WAIT_MS, count: null, rate: null, skipPreload: false },
+    ...plan,
+  });
+  const load = new OwnProcess({ command, environment: cleanEnvironment() });
+  await load.ended;
+  const { stdout, stderr } = load.output;
+  if (stdout.length === 0) throw new Error(`The load has no result: ${Buffer.concat(stderr)}`);
+  return JSON.parse(Buffer.concat(stdout).toString());
+}
+
+/** Resolves to the most memory that each node has had of its own by the end of something. */
+async function mostOwn(cluster: Cluster, during: Promise<unknown>): Promise<number[]> {
+  const most = cluster.nodes.map(() => 0);
+  let isOver = false;
+  const end = (): void => void (isOver = true);
+  during.then(end, end);
+  while (!isOver) {
+    cluster.nodes.forEach(({ pid }, at) => most[at] = Math.max(most[at]!, ownMebibytes(pid) || 0));
+    await elapse(LOOK_MS);
+  }
+  await during;
+  return most;
+}
+
+/** Kills a follower, and resolves when it has applied again what the leader has. */
+async function restartFollower(cluster: Cluster): Promise<void> {
+  const leader = await cluster.leader();
+  const position = cluster.nodes.findIndex((node) => node !== leader);
+  const node = cluster.nodes[position]!;
+  const index = await cluster.appliedIndex(leader) ?? 0;
+  await cluster.kill(position);
+  cluster.spawn(position);
+  const look = async () => !node.isRunning || (await cluster.appliedIndex(node) ?? -1) >= index;
+  await eventually({
+    what: "a restart",
+    withinMs: WAIT_MS,
+    look: async () => await look() || null,
+  });
+}
+
+async function memory(): Promise<void> {
+  const groups = [1, 2, 3].map((id) => {
+    // Pages of a file count for the group that reads them first.
+    const copy = join(folder, `raft${id}`);
+    execFileSync("install", [binary, copy]);
+    execFileSync("sync", [copy]);
+    execFileSync("dd", [`if=${copy}`, "iflag=nocache", "count=0", "status=none"]);
+    return new MemoryGroup(`raft-small-${process.pid}-${id}`, mebibytes);
+  });
+  // The words are `start --id ID …`.
+  const cases = groups.map(({ entrancePath }, at) => `${at + 1}) echo $$ > "${entrancePath}";;`);
+  const enter = `set -e; case $3 in ${cases.join(" ")} esac; exec "$0/raft$3" "$@"`;
+  await withCluster(raftSystem("raft", ["sh", "-c", enter, folder]), async (cluster, client) => {
+    const leader = await cluster.start();
+    const { term } = await client.status({ endpoint: leader.address });
+    const roles = cluster.nodes.map((node) => node === leader ? "leader" : "follower");
+    say(`in ${mebibytes} MiB: most RssAnon, MiB`, ...roles);
+    try {
+      const filled = put(cluster, { ...MANY_KEYS, count: MANY_KEYS.keys, eachKeyOnce: true });
+      say("while the keys are written", ...await mostOwn(cluster, filled));
+      const endpoint = cluster.nodes.map(({ address }) => address).join(",");
+      const steady = put(cluster, { ...MANY_KEYS, endpoint, rate, durationMs: forMs });
+      for (let row = 1; row <= ROWS; row += 1) {
+        const most = await mostOwn(cluster, row === ROWS ? steady : elapse(forMs / ROWS));
+        say(`up to ${Math.round(row * forMs / ROWS / 1000)} s`, ...most);
+      }
+      const load = await steady;
+      const peaks = cluster.nodes.map(({ pid }) => memoryMebibytes(pid).most);
+      say("peak with the pages of the program", ...peaks);
+      say("pages waited for", ...groups.map(({ majorFaults }) => majorFaults));
+      say(`puts a second, of ${rate}`, load.opsPerSecond);
+      const waits = [load.p50Micros, load.p99Micros, load.maxMicros];
+      say("wait of a put, ms: median, p99, longest", ...waits.map((micros) => micros / 1000));
+      sayFaults("failed puts", (await filled).errors + load.errors);
+      const last = await client.status({ endpoint: (await cluster.leader()).address });
+      sayFaults("elections", last.term - term);
+      say("while a follower starts again", ...await mostOwn(cluster, restartFollower(cluster)));
+    } finally {
+      sayFaults("kills by the kernel", ...groups.map(({ kills }) => kills));
+    }
+  });
+}
+
+/** What has reached a disk. */
+type Wear = SmallDisk["counters"];
+
+/** Where disks are mounted. */
+const mounted: string[] = [];
+
+function unmountAll(): void {
+  for (const path of mounted.splice(0)) spawnSync("umount", ["--lazy", path]);
+}
+
+/** Resolves to what has reached each disk during something, or a moment later. */
+async function wearOf(
+  disks: readonly SmallDisk[],
+  during: () => Promise<unknown>,
+): Promise<Wear[]> {
+  const before = disks.map(({ counters }) => counters);
+  await during();
+  await elapse(SETTLE_MS);
+  return disks.map(({ counters }, at) => ({
+    writtenBytes: counters.writtenBytes - before[at]!.writtenBytes,
+    flushes: counters.flushes - before[at]!.flushes,
+  }));
+}
+
+/** The names in a folder of a data directory, ascending. */
+function namesIn({ dataPath }: ClusterNode, name: string): string[] {
+  return readdirSync(join(dataPath, name)).sort((one, other) => one.localeCompare(other));
+}
+
+/**
+ * The bytes of each put that a short run does not see: its share of a snapshot, and the zeros that
+ * a file of the log has first. Their syncs are fewer than one for a thousand puts.
+ */
+async function rareBytes(node: ClusterNode, client: RaftClient): Promise<number> {
+  await client.triggerSnapshot({ endpoint: node.address });
+  const { size } = statSync(join(node.dataPath, "snapshots", namesIn(node, "snapshots").at(-1)!));
+  const apartBytes = size < SNAPSHOT_BYTES_LARGE ? 0 : Math.max(size, SNAPSHOT_BYTES_APART_MIN);
+  const share = size / Math.max(SNAPSHOT_EVERY_DEFAULT, apartBytes / RECORD_BYTES);
+  const zeros = unitBytes({ recordBytes: RECORD_BYTES, mapBytes: 0 });
+  say("bytes a put: of zeros, of snapshots", zeros, Math.round(share));
+  return zeros + share;
+}
+
+async function disk(system: System): Promise<void> {
+  const missing = system.missing();
+  if (missing !== null) return console.log(missing);
+  await withCluster(system, async (cluster, client) => {
+    const disks = cluster.nodes.map(({ dataPath }) => {
+      mounted.push(dataPath);
+      return SmallDisk.mount(dataPath, { mebibytes: 2048, isOrdinary: true });
+    });
+    const leader = await cluster.start();
+    console.log(system.describe());
+    let { errors } = await put(cluster, { ...FEW_KEYS, count: AGEING_PUTS });
+    const rare = system.isOwn ? await rareBytes(leader, client) : 0;
+    const segments = () => cluster.nodes.map((node) => system.isOwn ? namesIn(node, "log") : []);
+    await elapse(SETTLE_MS);
+    say("puts a second", "reached", "bytes a put", "syncs a put", "GB a day", "syncs a day");
+    for (const rate of [10, 100]) {
+      const before = segments();
+      let load!: LoadDocument;
+      const wears = await wearOf(disks, async () => {
+        // Puts that share a sync after the machine has stood still would look cheaper.
+        load = await put(cluster, {
+          ...FEW_KEYS,
+          clients: 1,
+          inFlight: 1,
+          rate,
+          durationMs: forMs,
+        });
+      });
+      // Zeros that fell into this time are not to count twice.
+      const zeros = segments().map((names, at) =>
+        SEGMENT_BYTES_DEFAULT * names.filter((name) => !before[at]!.includes(name)).length
+      );
+      const written = Math.max(...wears.map(({ writtenBytes }, at) => writtenBytes - zeros[at]!));
+      const bytes = written / load.operations + rare;
+      const flushes = Math.max(...wears.map((wear) => wear.flushes)) / load.operations;
+      const puts = rate * DAY_SECONDS;
+      const day = [bytes * puts / 1e9, flushes * puts];
+      say(`${rate}`, load.opsPerSecond, bytes, flushes.toFixed(2), ...day);
+      errors += load.errors;
+    }
+    sayFaults("failed puts", errors);
+  });
+}
+
+const parts: Readonly<Record<string, () => Promise<void>>> = {
+  memory,
+  disk: () => disk(raftSystem("raft", [binary])),
+  etcd: () => disk(etcdSystem),
+};
+const chosen = values.only.split(",").map((name) =>
+  parts[name] ?? refuse(`--only: want some of ${Object.keys(parts).join(", ")}, not "${name}"`)
+);
+const folder = mkdtempSync(join(tmpdir(), "raft-small-"));
+process.on("exit", () => {
+  unmountAll();
+  rmSync(folder, { recursive: true, force: true });
+});
+endOnSignal();
+for (const part of chosen) {
+  await part();
+  console.log();
+}
+process.exit();
