@@ -77,6 +77,7 @@ type InCommandsOnly =
   | "NO_QUORUM_FIX"
   | "FORGOTTEN_ID_FIX"
   | "forgottenNameFix"
+  | "forgottenPartFix"
   | "NO_ID_YET"
   | "NO_REVISIONS_FIX"
   | "NO_TLS"
