@@ -61,6 +61,9 @@ const TEMPTATION_MS = 2 * FOUNDING_PATIENCE_MS + NAME_LATE_MS_MAX;
 /** The same where each of their looks waits for an address that is silent. */
 const PARTITION_MS = 2 * TEMPTATION_MS;
 
+/** Founders need seconds in which all answer: faults that have left them none for so long pause. */
+const FOUNDING_FAULTS_MS = 90_000;
+
 /** The ways back from a lost majority. */
 const WAY_BACK = /raft recover plan|--restore latest/;
 
@@ -125,7 +128,11 @@ class Deployment {
       this.#faults.supervise(fleet.add());
       await fleet.pass(this.#prng.range(0, this.#prng.chance(0.2) ? 4_000 : 200));
     }
+    const calmAtMs = fleet.nowMs + FOUNDING_FAULTS_MS;
+    await fleet.until(() => fleet.configuration !== null || fleet.nowMs >= calmAtMs, "time passes");
+    if (fleet.configuration === null) await this.#calm();
     await this.#settle("the cluster is founded");
+    this.#faults.isCalm = false;
     const clients = this.#clients = this.#hire();
     await fleet.until(() => clients.answeredCount > 0, "a client is answered");
     await (this.#options.isHasty ? this.#hasten(clients) : this.#roll(clients));
