@@ -167,7 +167,7 @@ describe("RaftClient.propose", () => {
 
   it("leaves it much sooner for one that leads a later term", async () => {
     const cluster = await ScriptedCluster.start();
-    const client = clientOf(cluster);
+    const client = clientOf(cluster, { nearest: cluster.endpoints[0]! });
     await cluster.settle(client.propose(COMMAND));
     await cluster.run(1_000);
     cluster.node(1).machine.runtime?.process.pause();
@@ -177,6 +177,11 @@ describe("RaftClient.propose", () => {
     await cluster.settle(client.propose(COMMAND));
     const tookMs = cluster.nowMs - startMs;
     assert.ok(tookMs >= 200 && tookMs < 250, `took ${tookMs} ms`);
+    // The connection to it is given up, though nothing waits there: no read goes to it.
+    await cluster.run(1_300);
+    const askedMs = cluster.nowMs;
+    await cluster.settle(client.query(COMMAND, { consistency: "stale" }));
+    assert.ok(cluster.nowMs - askedMs < 50, `a read took ${cluster.nowMs - askedMs} ms`);
     client.close();
   });
 

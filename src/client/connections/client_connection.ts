@@ -308,6 +308,10 @@ export class ClientConnection {
       this.#isOwed ||= sent;
       this.#take(requestId)?.failed({ kind: "lost", sent, reason });
     }
+    if (!this.isOpen || this.pendingCount > 0) return;
+    // Nothing is left whose silence would end it, and the next read would go there.
+    this.#probedMs = this.#clock.nowMs();
+    this.#probe();
   }
 
   /** Lets a connection go on which nobody waits for anything, without a word to its owner. */
@@ -335,7 +339,8 @@ export class ClientConnection {
     else if (this.#pending.size - this.#beginningCount >= CONNECTION_REQUESTS_MAX) return false;
     const wasIdle = this.pendingCount === 0 && !this.#isOwed;
     if (wasIdle) this.#heardMs = this.#clock.nowMs();
-    if (isMovable(request)) {
+    // Else the timer is set: to set it for a time that is past would have it fire at each request.
+    if ((this.#askedMs === null || this.pendingCount === 0) && isMovable(request)) {
       this.#askedMs ??= wasIdle ? this.#heardMs : this.#clock.nowMs();
       this.#timer.arm(this.#overdueAtMs);
     }

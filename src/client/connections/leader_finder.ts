@@ -62,6 +62,9 @@ const BACKOFF_MAX_MS = 400;
  */
 const ELECTION_PAUSE_MS = 50;
 
+/** For how many milliseconds requests may still be under way to a leader that was replaced. */
+const FORMER_MS = 2_000;
+
 const TWO_POW_32 = 4294967296;
 
 /** What waits for the finder. */
@@ -90,8 +93,8 @@ export class LeaderFinder {
   #leader: Endpoint | null = null;
   /** The term in which the leader said that it leads; 0 where it was only named. */
   #leaderTerm: Term = 0;
-  /** The one that it has replaced before that was overdue; null for none. */
-  #former: Endpoint | null = null;
+  /** The one that it has replaced before that was overdue, and when; null for none. */
+  #former: { readonly endpoint: Endpoint; readonly atMs: number } | null = null;
   #round = 0;
   #lastRoundMs = -Infinity;
   /** When a leader last said who the members are, or was asked. */
@@ -141,9 +144,11 @@ export class LeaderFinder {
     if (endpoint === this.#leader) {
       // It is said again and again, and the leader may only be slow.
       if (this.#clock.nowMs() - this.#lastRoundMs >= BACKOFF_MAX_MS) this.#startRound();
-    } else if (endpoint === this.#former) {
+    } else if (endpoint === this.#former?.endpoint) {
+      // Later it is a follower like others, where a query may take long.
+      const isRecent = this.#clock.nowMs() - this.#former.atMs < FORMER_MS;
       this.#former = null;
-      endpoint.recall();
+      if (isRecent) endpoint.recall();
     }
   }
 
@@ -268,9 +273,10 @@ export class LeaderFinder {
       const former = this.#leader;
       this.#leader = endpoint.direct ?? endpoint;
       this.#leaderTerm = status.term;
-      if (former === null || former === this.#leader) return;
+      // A node may be known at two addresses.
+      if (former === null || former === this.#leader || former.nodeId === status.nodeId) return;
       if (former.isOverdue) former.recall();
-      else this.#former = former;
+      else this.#former = { endpoint: former, atMs: this.#clock.nowMs() };
     }
   }
 
