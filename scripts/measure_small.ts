@@ -1,12 +1,12 @@
 /**
- * Measures what three nodes need of small machines, as processes on loopback; on Linux, as root.
+ * Measures what nodes (three) need of small machines, as processes on loopback; on Linux, as root.
  *
  * Usage: bun scripts/measure_small.ts [--binary BIN] [--only PART,…] [--for DURATION]
- *                                     [--memory MIB] [--rate N]
+ *                                     [--memory MIB] [--rate N] [--nodes N]
  *
  *   memory  each node in a control group (version 1) of --memory (192), with a copy of the program
  *           that counts too: 100,000 keys of 200 bytes, then --rate (1000) puts a second --for a
- *           time (1m); in the end a follower is killed, and starts again
+ *           time (1m); in the end one is killed, a follower if there is any, and starts again
  *   disk    each node on a disk of its own, ext4 on a loop device: the bytes and syncs that reach
  *           the busiest one at 10 and at 100 puts a second, each --for that time, and in a day
  *   etcd    the same of the etcd in the path, if there is one
@@ -65,12 +65,14 @@ const values = readOptions(import.meta.url, {
   "only": { type: "string", default: "memory,disk,etcd" },
   "for": { type: "string", default: "1m" },
   "memory": { type: "string", default: "192" },
+  "nodes": { type: "string", default: "3" },
   "rate": { type: "string", default: "1000" },
 });
 const binary = resolve(values.binary);
 const forMs = readDuration(values, "for");
 const mebibytes = readWholeNumber(values, "memory");
 const rate = readWholeNumber(values, "rate");
+const nodeCount = readWholeNumber(values, "nodes");
 
 /** Prints what should be zero, and has the script fail where it is not. */
 function sayFaults(name: string, ...counts: readonly number[]): void {
@@ -88,6 +90,7 @@ async function withCluster(
     heartbeatMs: HEARTBEAT_MS_DEFAULT,
     electionTimeoutMs: ELECTION_TIMEOUT_MS_DEFAULT,
     compaction: true,
+    nodeCount,
   });
   const endpoints = cluster.nodes.map(({ address }) => address);
   const client = new RaftClient(await detectRuntime(), { endpoints, timeoutMs: WAIT_MS });
@@ -132,10 +135,10 @@ async function mostOwn(cluster: Cluster, during: Promise<unknown>): Promise<numb
   return most;
 }
 
-/** Kills a follower, and resolves when it has applied again what the leader has. */
-async function restartFollower(cluster: Cluster): Promise<void> {
+/** Kills a follower or the only node, and resolves when it has applied again what there was. */
+async function restartOne(cluster: Cluster): Promise<void> {
   const leader = await cluster.leader();
-  const position = cluster.nodes.findIndex((node) => node !== leader);
+  const position = Math.max(0, cluster.nodes.findIndex((node) => node !== leader));
   const node = cluster.nodes[position]!;
   const index = await cluster.appliedIndex(leader) ?? 0;
   await cluster.kill(position);
@@ -149,7 +152,8 @@ async function restartFollower(cluster: Cluster): Promise<void> {
 }
 
 async function memory(): Promise<void> {
-  const groups = [1, 2, 3].map((id) => {
+  const groups = Array.from({ length: nodeCount }, (_, at) => {
+    const id = at + 1;
     // Pages of a file count for the group that reads them first.
     const copy = join(folder, `raft${id}`);
     execFileSync("install", [binary, copy]);
@@ -184,7 +188,7 @@ async function memory(): Promise<void> {
       sayFaults("failed puts", (await filled).errors + load.errors);
       const last = await client.status({ endpoint: (await cluster.leader()).address });
       sayFaults("elections", last.term - term);
-      say("while a follower starts again", ...await mostOwn(cluster, restartFollower(cluster)));
+      say("while a node starts again", ...await mostOwn(cluster, restartOne(cluster)));
     } finally {
       sayFaults("kills by the kernel", ...groups.map(({ kills }) => kills));
     }
