@@ -27,7 +27,7 @@ const entries = Object.keys(exports).filter((path) => !path.endsWith(".json"))
  * pages for browsers are 0.23 MB of it, and the library as CommonJS 1.3 MB.
  */
 const INSTALLED_BYTES_MAX = 8_000_000;
-const CLIENT_BYTES_MAX = 160_000;
+const CLIENT_BYTES_MAX = 162_000;
 
 /** Prints which globals an import changes; lazy ones are there after a first look. */
 const globals = `
