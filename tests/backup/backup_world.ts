@@ -5,10 +5,9 @@ import type { FileSystem } from "../../src/runtime/runtime.ts";
 import type { SimulatedMachine } from "../../src/simulator/world/simulated_runtime.ts";
 import type { RunningLine } from "../cli/line_world.ts";
 import { nodeAddress, NodeLines } from "../cli/node_lines.ts";
-// What the commands load when they need it: that takes time of this process, not of the world.
-import "../../src/autopilot/autopilot.ts";
-import "../../src/backup/folder_place.ts";
-import "../../src/cli/commands/start/start_backups.ts";
+import { loadAutopilot, loadBackups } from "../../src/cli/commands/start/optional_parts.ts";
+
+await Promise.all([loadAutopilot(), loadBackups()]);
 
 export const PLACE = "/backups";
 export const IDS: readonly number[] = [1, 2, 3];

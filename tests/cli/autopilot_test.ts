@@ -2,9 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { DAMAGED_DIRECTORY_FIX, DAMAGED_IDENTITY_FIX } from "../../src/advice.ts";
-// A start loads it in the time of this process, which does not pass for the world.
-import "../../src/autopilot/autopilot.ts";
 import { withFindAdvice } from "../../src/cli/commands/start/find_advice.ts";
+import { loadAutopilot } from "../../src/cli/commands/start/optional_parts.ts";
 import { reportError } from "../../src/cli/errors/error_report.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
 import { BadDataError } from "../../src/errors.ts";
@@ -15,6 +14,8 @@ import { FakeHost } from "./fake_host.ts";
 import { LineWorld, type RanLine, type RunningLine } from "./line_world.ts";
 import { nodeAddress, NodeLines } from "./node_lines.ts";
 import { runLine } from "./run_line.ts";
+
+await loadAutopilot();
 
 const FIND = "--find m1,m2,m3 --voters 3 --replace-after 10s";
 

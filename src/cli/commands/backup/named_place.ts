@@ -5,6 +5,7 @@
  * @module
  */
 import type { BackupPlace } from "../../../backup/backup_place.ts";
+import { FolderPlace } from "../../../backup/folder_place.ts";
 import type { SettingValues } from "../../../config/settings.ts";
 import type { storeSettings } from "../../../config/store_settings.ts";
 import { UsageError } from "../../../config/usage_error.ts";
@@ -71,7 +72,6 @@ export async function openPlace(
   const runtime = await context.runtime();
   const bucket = bucketOf(named, values);
   if (bucket === null) {
-    const { FolderPlace } = await import("../../../backup/folder_place.ts");
     // No shell has replaced it in a variable or a file.
     const home = environment["HOME"];
     return new FolderPlace(runtime, home ? named.replace(/^~(?=\/|$)/, () => home) : named);

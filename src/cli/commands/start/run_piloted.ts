@@ -12,6 +12,7 @@ import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext } from "../../command.ts";
 import { readTextFile } from "../../line/resolve_settings.ts";
 import { dataPathOf, isNamed, planFound } from "./node_plan.ts";
+import { loadAutopilot } from "./optional_parts.ts";
 import { withFindAdvice } from "./find_advice.ts";
 import { findingOf } from "./find_flags.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
@@ -28,7 +29,7 @@ import {
 export async function runPiloted(context: CommandContext, run: NodeRun): Promise<NodeId | null> {
   const { values, logger, http, runtime } = run;
   const { host } = context;
-  const { runAutopilot } = await import("../../../autopilot/autopilot.ts");
+  const { runAutopilot } = await loadAutopilot();
   const known = await readKnownAs(runtime, dataPathOf(values)).catch(() => null);
   const plan = isNamed(values)
     ? { dataPath: dataPathOf(values), clusterName: "", listen: values.listen ?? "0.0.0.0:0" }

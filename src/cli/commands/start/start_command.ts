@@ -28,6 +28,7 @@ import { dataPathOf, isNamed, type StartValues } from "./node_plan.ts";
 import { styleFor } from "../../output/style.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 import { isTextLog, type NodeRun, runNode } from "./run_node.ts";
+import { loadBackups } from "./optional_parts.ts";
 import { runPiloted } from "./run_piloted.ts";
 
 /**
@@ -112,7 +113,7 @@ async function backupsOf(context: CommandContext, run: NodeRun): Promise<NodeRun
   if (values.backup === undefined || values.witness) return undefined;
   const known = await readKnownAs(runtime, dataPathOf(values)).catch(() => null);
   if (known?.isWitness) return undefined;
-  const { StartBackups } = await import("./start_backups.ts");
+  const { StartBackups } = await loadBackups();
   return await StartBackups.open(context, run);
 }
 
