@@ -24,6 +24,7 @@ import {
   type TermRun,
 } from "../types.ts";
 import { acknowledge, receiveAppendEntriesRequest } from "./append_entries.ts";
+import { type Checkpoint, loadState, optionsOf, saveState } from "./checkpoint.ts";
 import { maybeCommit, offerAppliable } from "./commit.ts";
 import {
   mayUseLease,
@@ -139,6 +140,15 @@ export class Consensus {
     checkBasic(this.#state);
   }
 
+  /** A core that goes on as the one did that the checkpoint was taken of; it uses that up. */
+  static resume(checkpoint: Checkpoint): Consensus {
+    const core = new Consensus(optionsOf(checkpoint));
+    core.takeEffects();
+    loadState(core.#state, checkpoint);
+    core.#formatTold = checkpoint.membership.formatSeen;
+    return core;
+  }
+
   /** The id of this node. */
   get nodeId(): NodeId {
     return this.#state.nodeId;
@@ -185,6 +195,21 @@ export class Consensus {
   /** The index of the last entry, durable or not. */
   get lastIndex(): Index {
     return this.#state.log.lastIndex;
+  }
+
+  /** The term of that entry. */
+  get lastTerm(): Term {
+    return this.#state.log.lastTerm;
+  }
+
+  /** Every entry up to here is durable at this node. */
+  get durableIndex(): Index {
+    return this.#state.log.durableIndex;
+  }
+
+  /** The entry before the first one that the log holds. */
+  get baseIndex(): Index {
+    return this.#state.log.baseIndex;
   }
 
   /** The last stretches of one term in the log, at most so many, oldest first. */
@@ -256,6 +281,7 @@ export class Consensus {
   /** Hands out what the steps since the last call want done. */
   takeEffects(): Effects {
     const { membership, outbox } = this.#state;
+    this.#state.noteJoining();
     replicate(this.#state);
     if (membership.formatSeen > this.#formatTold) {
       this.#formatTold = membership.formatSeen;
@@ -264,6 +290,11 @@ export class Consensus {
     const effects = this.#state.outbox.take();
     this.#state.tracing?.ready(effects);
     return effects;
+  }
+
+  /** All that it knows, right after its effects were taken; the next step changes it. */
+  checkpoint(): Checkpoint {
+    return saveState(this.#state);
   }
 
   /** A heartbeat was repeated on a way where it comes sooner: for the trace alone. */

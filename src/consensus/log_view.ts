@@ -18,6 +18,16 @@ interface LogViewOptions {
   readonly termRuns: readonly TermRun[];
 }
 
+/** All that a {@linkcode LogView} knows: see checkpoint.ts. */
+export interface SavedLog extends LogViewOptions {
+  readonly durability: SavedDurability;
+}
+
+interface SavedDurability {
+  readonly durableIndex: Index;
+  readonly unsynced: readonly UnsyncedAppend[];
+}
+
 /** The terms of a log. */
 export class LogView {
   #baseIndex: Index;
@@ -165,6 +175,22 @@ export class LogView {
     this.#durability.installed(index);
   }
 
+  /** For a checkpoint. */
+  save(): SavedLog {
+    return {
+      baseIndex: this.#baseIndex,
+      baseTerm: this.#baseTerm,
+      lastIndex: this.#lastIndex,
+      termRuns: this.#runs,
+      durability: this.#durability.save(),
+    };
+  }
+
+  /** Takes from a checkpoint what the constructor has not. */
+  load({ durability }: SavedLog): void {
+    this.#durability.load(durability);
+  }
+
   /** The position of the run that holds `index`. */
   #runAt(index: Index): number {
     const runs = this.#runs;
@@ -241,5 +267,16 @@ export class Durability {
       done += 1;
     }
     if (done > 0) this.#unsynced = this.#unsynced.slice(done);
+  }
+
+  /** For a checkpoint. */
+  save(): SavedDurability {
+    return { durableIndex: this.#durableIndex, unsynced: this.#unsynced };
+  }
+
+  /** Goes on from a checkpoint. */
+  load({ durableIndex, unsynced }: SavedDurability): void {
+    this.#durableIndex = durableIndex;
+    this.#unsynced = [...unsynced];
   }
 }

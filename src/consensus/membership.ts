@@ -18,6 +18,16 @@ export interface IndexedConfiguration {
   readonly configuration: Configuration;
 }
 
+/** All that a {@linkcode Membership} knows: see checkpoint.ts. */
+export interface SavedMembership {
+  readonly version: number;
+  readonly configurations: readonly IndexedConfiguration[];
+  /** For each of them. */
+  readonly joinedAt: readonly (readonly [NodeId, Index])[][];
+  readonly commitIndex: Index;
+  readonly formatSeen: Format;
+}
+
 /** The configurations of the log, as far as they can still matter. */
 export class Membership {
   /** Grows with every change of what is in effect, committed, or kept for those who leave. */
@@ -115,6 +125,26 @@ export class Membership {
       this.#configurations.shift();
     }
     if (this.latestCommitted !== before) this.version += 1;
+  }
+
+  /** For a checkpoint. */
+  save(): SavedMembership {
+    return {
+      version: this.version,
+      configurations: this.#configurations,
+      joinedAt: this.#configurations.map((entry) => [...this.#joinedAt.get(entry)!]),
+      commitIndex: this.#commitIndex,
+      formatSeen: this.#formatSeen,
+    };
+  }
+
+  /** Goes on from a checkpoint. */
+  load({ version, configurations, joinedAt, commitIndex, formatSeen }: SavedMembership): void {
+    this.version = version;
+    this.#configurations = [...configurations];
+    configurations.forEach((entry, place) => this.#joinedAt.set(entry, new Map(joinedAt[place])));
+    this.#commitIndex = commitIndex;
+    this.#formatSeen = formatSeen;
   }
 
   #push(entry: IndexedConfiguration): void {

@@ -41,6 +41,18 @@ export class WitnessDuty {
   }
 }
 
+/** What a {@linkcode Progress} keeps to itself: see checkpoint.ts. */
+export interface SavedProgress {
+  readonly sendingIsVoid: boolean;
+  readonly isAsked: boolean;
+  readonly asks: { readonly index: Index; readonly count: number };
+  readonly activeBefore: boolean;
+  readonly heard: boolean;
+  readonly lost: boolean;
+  readonly awaitedChecks: number;
+  readonly inflights: readonly InflightMessage[];
+}
+
 /** The leader's view of one follower. */
 export class Progress {
   /** The follower's log is durable and equal to the leader's up to here. Only grows. */
@@ -287,6 +299,32 @@ export class Progress {
     }
   }
 
+  /** For a checkpoint. */
+  save(): SavedProgress {
+    return {
+      sendingIsVoid: this.#sendingIsVoid,
+      isAsked: this.#isAsked,
+      asks: this.#asks,
+      activeBefore: this.#activeBefore,
+      heard: this.#heard,
+      lost: this.#lost,
+      awaitedChecks: this.#awaitedChecks,
+      inflights: this.inflights.messages,
+    };
+  }
+
+  /** Goes on from a checkpoint. */
+  load(saved: SavedProgress): void {
+    this.#sendingIsVoid = saved.sendingIsVoid;
+    this.#isAsked = saved.isAsked;
+    this.#asks = saved.asks;
+    this.#activeBefore = saved.activeBefore;
+    this.#heard = saved.heard;
+    this.#lost = saved.lost;
+    this.#awaitedChecks = saved.awaitedChecks;
+    for (const { lastIndex, bytes } of saved.inflights) this.inflights.add(lastIndex, bytes);
+  }
+
   #startAnew(mode: ProgressMode, nextIndex: Index): void {
     this.mode = mode;
     this.nextIndex = nextIndex;
@@ -316,6 +354,11 @@ export class Inflights {
   /** How many messages are unacknowledged. */
   get count(): number {
     return this.#messages.length - this.#head;
+  }
+
+  /** Those messages. */
+  get messages(): InflightMessage[] {
+    return this.#messages.slice(this.#head);
   }
 
   /** Whether nothing more may be sent. */

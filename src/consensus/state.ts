@@ -324,8 +324,13 @@ export class ConsensusState {
    * data directory; a place that was made for whoever comes may have been its predecessor's.
    */
   get hasJoined(): boolean {
-    this.#hasJoined ||= this.#hasOwn(this.membership.held);
+    this.noteJoining();
     return this.#hasJoined;
+  }
+
+  /** Called for each record of effects, so that what a truncation leaves depends on no reader. */
+  noteJoining(): void {
+    this.#hasJoined ||= this.#hasOwn(this.membership.held);
   }
 
   /** Whether this node, and no other data directory under its id, is a member. */
@@ -347,6 +352,11 @@ export class ConsensusState {
   joinedAnew(index: Index): void {
     assert(!this.hasJoined, () => `node ${this.nodeId} has joined before ${index}`);
     this.#joinIndex = index;
+  }
+
+  /** For a checkpoint: what it keeps to itself, as the constructor takes it. */
+  save(): Pick<ConsensusOptions, "instanceId" | "joinIndex" | "hasJoined"> {
+    return { instanceId: this.#instanceId, joinIndex: this.#joinIndex, hasJoined: this.#hasJoined };
   }
 
   #hasOwn(configurations: readonly IndexedConfiguration[]): boolean {
