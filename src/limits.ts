@@ -636,6 +636,21 @@ export const REHEARSAL_READS_MAX = 5;
 /** The most snapshots that a node keeps besides its newest, for rehearsals. */
 export const OLDER_SNAPSHOTS_MAX = 3;
 
+/** How many bytes a node's black box keeps unless told otherwise, and the least and the most. */
+export const BLACK_BOX_BYTES_DEFAULT: number = 4 * MIB;
+/** See {@linkcode BLACK_BOX_BYTES_DEFAULT}. */
+export const BLACK_BOX_BYTES_MIN: number = 256 * KIB;
+/** See {@linkcode BLACK_BOX_BYTES_DEFAULT}. */
+export const BLACK_BOX_BYTES_MAX: number = 64 * MIB;
+/** For how long it keeps a time without trouble, in milliseconds. */
+export const BLACK_BOX_CALM_MS = 600_000;
+/** About how many bytes of it one answer brings. */
+export const BLACK_BOX_ANSWER_BYTES: number = 256 * KIB;
+/** The most characters of a line in the file of an incident. */
+export const INCIDENT_LINE_CHARACTERS_MAX: number = 64 * MIB;
+/** A replay of an incident tells so many findings, and counts the others. */
+export const INCIDENT_FINDINGS_MAX = 100;
+
 /**
  * The most frames of HTTP/2 that a client sends at once and that bring no call further: as many
  * calls as it may have may all be cancelled, and the next ones.

@@ -72,6 +72,9 @@ export const HASTY_SEEDS: Runs = { whole: 50, slice: 1 };
 /** The runs of clusters that go through releases of a state machine, each of some tenths. */
 export const RELEASE_SEEDS: Runs = { whole: 126, slice: 3 };
 
+/** The runs of clusters whose incidents are saved and run again, each of a second or two. */
+export const INCIDENT_SEEDS: Runs = { whole: 100, slice: 1 };
+
 /** The inputs that each decoder gets. */
 export const DECODER_INPUTS: Runs = { whole: 4_000, slice: 100 };
 

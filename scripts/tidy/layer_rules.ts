@@ -9,7 +9,8 @@ import { lineOf, type Problem, type SourceFile } from "./source_file.ts";
 const below = (...parts: readonly string[][]): readonly string[] => parts.flat();
 const floor = ["base", "collections", "runtime", "consensus"];
 const parts = ["wire", "storage", "state_machine", "transport", "observability", "config"];
-const running = [...floor, ...parts, "driver", "client", "node", "detection"];
+const recorded = ["black_box", "incident"];
+const running = [...floor, ...parts, "driver", "client", "node", "detection", "black_box"];
 const layers: Readonly<Record<string, readonly string[]>> = {
   base: [],
   collections: ["base"],
@@ -21,12 +22,15 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   transport: below(floor, ["wire"]),
   observability: below(floor, ["wire"]),
   config: floor,
+  "black_box": floor,
+  // Makes one story of the black boxes of all nodes.
+  incident: below(floor, ["black_box"]),
   driver: below(floor, parts),
   client: below(floor, ["wire", "state_machine", "transport", "observability", "config"], [
     "detection",
   ]),
   // A node is a client of its leader where it hands requests on.
-  node: below(floor, parts, ["driver", "client", "detection"]),
+  node: below(floor, parts, ["driver", "client", "detection", "black_box"]),
   // Runs one node after the other, and does between them what a person would.
   autopilot: running,
   // Writes snapshots to a place and brings them back; a node is handed what it needs of that.
@@ -38,7 +42,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   simulator: below(running, ["autopilot", "gateways", "library"]),
   // Reads what a cluster has done, as its tools and its clients do.
   rehearsal: below(floor, parts, ["client", "detection"]),
-  testing: below(floor, parts, ["simulator", "rehearsal"]),
+  testing: below(floor, parts, ["simulator", "rehearsal"], recorded),
   adapters: ["base", "runtime"],
   // Finds the runtime at hand, where a program hands none in.
   detection: ["base", "runtime", "adapters"],
@@ -48,6 +52,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   cli: below(running, ["autopilot", "backup", "gateways", "pages", "library"], [
     "simulator",
     "rehearsal",
+    "incident",
     "adapters",
   ]),
   entry: below(running, ["library", "adapters", "cli"]),

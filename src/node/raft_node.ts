@@ -5,6 +5,8 @@
  *
  * @module
  */
+import type { BlackBox } from "../black_box/black_box.ts";
+import type { PagesRead } from "../black_box/pages.ts";
 import {
   checkFreshness,
   checkMemberChanges,
@@ -15,6 +17,7 @@ import {
 import type { RaftClient } from "../client/raft_client.ts";
 import { Consensus } from "../consensus/consensus.ts";
 import { allMembers, isVoter } from "../consensus/quorum.ts";
+import type { ConsensusOptions } from "../consensus/state.ts";
 import { NO_ACTIVITY } from "../driver/activity.ts";
 import { NOTHING_APPLIED } from "../driver/apply/apply_loop.ts";
 import { restoreState } from "../driver/apply/restore_state.ts";
@@ -91,6 +94,7 @@ import { StoreRoom } from "./status/store_room.ts";
 import { WitnessWatch } from "./status/witness_watch.ts";
 import { watchDirectory } from "./storage/directory_watch.ts";
 import { openKeptRecording } from "./storage/kept_recording.ts";
+import { openBlackBox } from "./storage/open_black_box.ts";
 import { closeStorage, openStorage } from "./storage/open_storage.ts";
 import {
   isAloneFromBirth,
@@ -159,6 +163,8 @@ export class RaftNode implements ServedNode {
   #etcd: Gateway | null = null;
   /** Null where nobody takes any here. */
   #backups: NodeBackups | null = null;
+  /** Null where it keeps none. */
+  #blackBox: BlackBox | null = null;
   /** Lets another node have the state machine. */
   #endService: () => void = () => {};
 
@@ -229,6 +235,7 @@ export class RaftNode implements ServedNode {
       const parts = { gate: node.#gate, logger: node.#node.logger };
       node.#startPosition = await restoreState(runtime, storage, parts);
       await node.#peers.code.begin();
+      node.#blackBox = await openBlackBox(node.#node);
       await options.observer?.opened(nodeStart(storage));
       await port.listen((hello) => node.helloReply(hello));
       await chooseAddress(node.#node);
@@ -415,6 +422,11 @@ export class RaftNode implements ServedNode {
   async openRecording(version: number): Promise<RecordingReader> {
     const { commitIndex } = this.#withState().driver;
     return await openKeptRecording(this.#node.storage, { version, commitIndex });
+  }
+
+  /** Pages of its black box, from a stretch on; see {@linkcode Requests}. */
+  readBlackBox(fromStretch: number): PagesRead {
+    return this.#blackBox?.read(fromStretch) ?? { bytes: new Uint8Array(0), nextStretch: 0 };
   }
 
   /** What has happened; see {@linkcode Requests}. */
@@ -638,7 +650,7 @@ export class RaftNode implements ServedNode {
     const contents = this.#birth.contents();
     const owesNothing = this.#birth.hasFormed || isAloneFromBirth(this.nodeId, contents);
     const owedMs = owesNothing ? 0 : owedMsOf(identity, timing);
-    const consensus = new Consensus({
+    const consensus = this.#createCore({
       nodeId: this.nodeId,
       instanceId: identity.instanceId,
       isWitness: identity.isWitness,
@@ -699,6 +711,14 @@ export class RaftNode implements ServedNode {
     this.#peers.begin(this.#node.running);
     this.#waiters.check();
     this.news?.changed("members");
+  }
+
+  #createCore(options: ConsensusOptions): Consensus {
+    const { clusterId, instanceId } = this.#node.identity;
+    const { timing: { heartbeatMs, electionTimeoutMs }, options: { version = "" } } = this.#node;
+    const { nodeId } = this;
+    const owner = { nodeId, clusterId, instanceId, version, heartbeatMs, electionTimeoutMs };
+    return this.#blackBox?.createCore(options, owner) ?? new Consensus(options);
   }
 
   #beginBackups(): void {
@@ -773,6 +793,7 @@ export class RaftNode implements ServedNode {
     this.#client?.close(this.#endNote);
     await this.#members.settled();
     transport.close();
+    if (this.#blackBox !== null) await this.#blackBox.close(error);
     const failure = await closeStorage(storage, port);
     this.#endService();
     const reason = error ?? failure;

@@ -24,6 +24,8 @@ import type { Tracer } from "../consensus/tracing.ts";
 import type { NodeSettings } from "../driver/driver_options.ts";
 import { InvalidRequestError } from "../errors.ts";
 import {
+  BLACK_BOX_BYTES_MAX,
+  BLACK_BOX_BYTES_MIN,
   ELECTION_TIMEOUT_MS_DEFAULT,
   ELECTION_TIMEOUT_MS_MAX,
   ENTRY_BYTES_MAX,
@@ -236,6 +238,13 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds {
    * given.
    */
   readonly unreceivedBytesMax?: number;
+  /**
+   * The most bytes of the black box, in which the node keeps what `raft incident save` collects:
+   * 4 MiB unless given, at least 256 KiB, or 0 for none.
+   */
+  readonly blackBoxBytes?: number;
+  /** Keeps the black box in the data directory too, so that it outlasts a crash; off by default. */
+  readonly savesBlackBox?: boolean;
   /**
    * Brings a log of the application's own; one in files of the data directory unless given.
    *
@@ -453,6 +462,7 @@ const RANGES: Readonly<Record<NumberOption, NumberRange>> = {
   appendBytesMax: { min: 1 },
   tailCacheBytesMax: { min: 0 },
   unreceivedBytesMax: { min: 0 },
+  blackBoxBytes: { min: 0, max: BLACK_BOX_BYTES_MAX, isInteger: true },
   formatMax: { min: FORMAT_MIN, isInteger: true },
 };
 
@@ -477,6 +487,7 @@ const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> =
   leaseReads: true,
   holdFormat: true,
   holdVersion: true,
+  savesBlackBox: true,
   openLog: true,
   openHardState: true,
   openSnapshots: true,
@@ -613,6 +624,10 @@ function checkNumbers(options: NodeOptions): void {
     throw new InvalidRequestError(
       `Cannot use segmentBytes ${segmentBytes}: want a multiple of ${SEGMENT_BYTES_STEP}`,
     );
+  }
+  const { blackBoxBytes = 0 } = options;
+  if (blackBoxBytes > 0 && blackBoxBytes < BLACK_BOX_BYTES_MIN) {
+    throw invalid("blackBoxBytes", blackBoxBytes, `at least ${BLACK_BOX_BYTES_MIN}, or 0 for none`);
   }
   if (electionTimeoutMs > heartbeatMs) return;
   throw new InvalidRequestError(

@@ -20,6 +20,8 @@ const URGENT_EVENTS = ["alarm", "other_code"];
 
 /** A logger that remembers events, and hands every line on. */
 export class Journal implements Logger {
+  /** Is told each event as it happens. */
+  listener: ((name: string, fields: LogFields) => void) | null = null;
   readonly #logger: Logger;
   readonly #clock: Clock;
   #events: KeptEvent[] = [];
@@ -54,6 +56,7 @@ export class Journal implements Logger {
 
   /** Remembers an event that is worth no line. */
   note(name: string, message: string, fields: LogFields = {}): void {
+    this.listener?.(name, fields);
     const details = JSON.stringify(fields);
     const isLarge = details.length > EVENT_CHARACTERS_MAX;
     // The next one is told from the last also after a restart, and where two come at once.

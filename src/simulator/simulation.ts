@@ -13,7 +13,7 @@ import { preloadEtcdPort } from "../library/gateways.ts";
 import { PropertyViolation } from "./checkers/raft_properties.ts";
 import { keyValueParties } from "./clients/key_value_parties.ts";
 import { SimulatedClients } from "./clients/simulated_clients.ts";
-import type { Workload } from "./clients/workload.ts";
+import type { SubjectScene, Workload } from "./clients/workload.ts";
 import { isRefusing, SimulatedCluster, type SimulatedNode } from "./cluster/simulated_cluster.ts";
 import { Timeline } from "./cluster/timeline.ts";
 import { allFaultKinds } from "./faults/fault_table.ts";
@@ -117,13 +117,13 @@ class Simulation {
     const cluster = new SimulatedCluster({
       ...plan,
       ...own,
-      ...{ answersEtcd, world, timeline, tracer },
+      ...{ answersEtcd, world, timeline, tracer, blackBoxBytes: hooks.blackBoxes?.bytes },
     });
     this.#cluster = cluster;
     const only = options.faults === undefined ? null : new Set(options.faults);
     this.#faults = new SimulatedFaults({ ...plan.faults, world, cluster, timeline, only });
     this.#unfinished = subject?.unfinished ?? (() => null);
-    subject?.begin?.({ world, cluster, timeline, isCalm: () => this.#faults.isStopped });
+    subject?.begin?.(this.#scene);
     cluster.startAll();
     const workload = {
       ...plan.workload,
@@ -146,6 +146,7 @@ class Simulation {
       await this.#rest("the faults ended", stoppedAtMs);
       this.#check();
       if (this.#cluster.witness !== null) await this.#destroyOne();
+      this.#hooks.blackBoxes?.take(this.#scene);
       return this.#report(stoppedAtMs);
     } catch (error) {
       if (error instanceof SimulationStopped) throw error;
@@ -160,6 +161,11 @@ class Simulation {
         cause: error,
       });
     }
+  }
+
+  get #scene(): SubjectScene {
+    const isCalm = (): boolean => this.#faults.isStopped;
+    return { world: this.#world, cluster: this.#cluster, timeline: this.#timeline, isCalm };
   }
 
   #found(error: unknown): void {

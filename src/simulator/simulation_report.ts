@@ -6,7 +6,7 @@
 import type { Tracer } from "../consensus/tracing.ts";
 import { counted } from "../counted.ts";
 import type { MicrotaskDrain } from "../runtime/runtime.ts";
-import type { SimulationSubject } from "./clients/workload.ts";
+import type { SimulationSubject, SubjectScene } from "./clients/workload.ts";
 import type { TimelineEntry } from "./cluster/timeline.ts";
 import type { FaultKind } from "./faults/fault_table.ts";
 import type { FaultEvent } from "./faults/simulated_faults.ts";
@@ -49,6 +49,12 @@ export interface SimulationHooks {
    * @ignore
    */
   readonly tracer?: Tracer | undefined;
+  /**
+   * Has the nodes keep black boxes of so many bytes, and takes the scene when the run has passed.
+   *
+   * @ignore
+   */
+  readonly blackBoxes?: { readonly bytes: number; readonly take: (scene: SubjectScene) => void };
   /** Awaited now and then, so that the real world gets its turn; true ends the run. */
   readonly breathe?: () => Promise<boolean>;
 }

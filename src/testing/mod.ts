@@ -111,3 +111,4 @@ export type {
   RehearsalReport,
   RehearsedVersion,
 } from "../rehearsal/rehearsal_report.ts";
+export { type Replay, type ReplayFinding, replayIncident } from "../incident/replay_incident.ts";

@@ -100,6 +100,12 @@ export interface SimulatedClusterOptions {
    * @ignore
    */
   readonly tracer?: Tracer | undefined;
+  /**
+   * The bytes of the black box that each node keeps on its disk; none unless given.
+   *
+   * @ignore
+   */
+  readonly blackBoxBytes?: number | undefined;
 }
 
 const PORT = 7238;
@@ -337,7 +343,7 @@ export class SimulatedCluster {
   start(node: SimulatedNode): void {
     const { heartbeatMs, electionTimeoutMs, segmentBytes, appendBytesMax } = this.#options;
     const { snapshotEvery, trailingEntries, leaseReads, tracer } = this.#options;
-    const { tailCacheBytesMax, unreceivedBytesMax } = this.#options;
+    const { tailCacheBytesMax, unreceivedBytesMax, blackBoxBytes = 0 } = this.#options;
     const runtime = node.machine.boot();
     node.up = true;
     node.lastError = null;
@@ -372,7 +378,7 @@ export class SimulatedCluster {
       ...(unreceivedBytesMax === undefined ? {} : { unreceivedBytesMax }),
       ...(leaseReads === undefined ? {} : { leaseReads }),
       ...this.#partOf(node),
-      formatMax,
+      ...{ formatMax, blackBoxBytes, savesBlackBox: true },
     }).then((running) => {
       if (node.machine.runtime !== runtime) return;
       node.running = running;

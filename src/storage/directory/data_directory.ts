@@ -8,6 +8,7 @@
  *   log/           segments, and nothing else (segmented_log.ts)
  *   spare/         segments in preparation; emptied at each start
  *   snapshots/     snapshots (snapshot_directory.ts)
+ *   black_box      what the core was told of late; nothing needs it (black_box/pages.ts)
  *   lock.*         who uses the directory right now
  *   newcomer       only while it has no id, where the cluster gives that (newcomer_file.ts)
  *   creating       only while the directory is being made
@@ -42,6 +43,7 @@ import { assert } from "../../assert.ts";
 import { BadDataError, DeniedError } from "../../errors.ts";
 import { SEGMENT_BYTES_DEFAULT } from "../../limits.ts";
 import {
+  type File,
   type FileLock,
   type FileSystem,
   randomHexId,
@@ -88,6 +90,9 @@ interface OpenDataDirectoryOptions {
   /** What a new one knows from the start, as it was a newcomer. */
   readonly first?: Partial<Identity>;
 }
+
+/** The name of the file that a node's black box is kept in. */
+export const BLACK_BOX_FILE = "black_box";
 
 /** Names that show that a directory was ours. */
 const OWN_NAMES: ReadonlySet<string> = new Set(["hard_state", "log", "spare", "snapshots", "cut"]);
@@ -239,6 +244,16 @@ export class DataDirectory {
   openSnapshots(): Promise<SnapshotDirectory> {
     assert(!this.#isClosed, () => `"${this.path}" is closed`);
     return SnapshotDirectory.open(this.#runtime, this.path);
+  }
+
+  /**
+   * Opens the file of the black box, or makes it.
+   *
+   * @ignore
+   */
+  openBlackBox(): Promise<File> {
+    assert(!this.#isClosed, () => `"${this.path}" is closed`);
+    return this.#runtime.files.open(`${this.path}/${BLACK_BOX_FILE}`, "write");
   }
 
   /**

@@ -1,0 +1,185 @@
+/**
+ * The packing of a stretch's happenings into bytes, about five for each row. Each item begins with
+ * a byte:
+ *
+ * - 0: a time, as the tenths of milliseconds since the last one. It ends a turn.
+ * - 31: JSON, behind its length in bytes.
+ * - else a row: its kind in the low five bits, and above them the low three of its peer, where it
+ *   has one. It is told by how it differs from the last row with the same byte: a number whose bits
+ *   say which fields do, and the difference of each. The first such row has its length before that.
+ *
+ * A number has its sign in the lowest bit of its first byte and six bits above that; each further
+ * byte has seven more, and the highest bit of a byte says that one follows.
+ *
+ * @module
+ */
+import type { Happening } from "./happening.ts";
+import type { Jotting } from "./notebook.ts";
+import { FIRST_PEER_KIND, type Row } from "./rows.ts";
+
+const TIME = 0;
+const JSON_TEXT = 31;
+const TICKS_PER_MS = 10;
+
+/** No item but JSON is longer, in bytes. */
+const ITEM_BYTES_MAX = 256;
+
+/** A happening as it is stored. */
+export type Stored = Row | Happening;
+
+/** What happened at a node at one time. */
+export interface StoredTurn {
+  /** By the clock of its black box. */
+  readonly atMs: number;
+  readonly stored: readonly Stored[];
+}
+
+/** Shared by all packers: what is in it is handed on before anything else runs. */
+const scratch = new Uint8Array(4096);
+const encoder = new TextEncoder();
+
+/** Packs one stretch. */
+export class Packer {
+  readonly #append: (bytes: Uint8Array) => void;
+  /** By the first byte. */
+  readonly #lastRows = new Array<Row | undefined>(256);
+  #lastTicks = 0;
+
+  /** `append` takes the bytes, and copies them. */
+  constructor(append: (bytes: Uint8Array) => void) {
+    this.#append = append;
+  }
+
+  /** Packs what follows what was packed before. */
+  pack(jottings: readonly Jotting[]): void {
+    let at = 0;
+    for (let i = 0; i < jottings.length; i += 1) {
+      const jotting = jottings[i]!;
+      if (typeof jotting === "object") at = this.#putRow(at, jotting);
+      else if (typeof jotting === "number") {
+        const ticks = Math.floor(jotting * TICKS_PER_MS);
+        scratch[at] = TIME;
+        at = putNumber(at + 1, ticks - this.#lastTicks);
+        this.#lastTicks = ticks;
+      } else {
+        const text = encoder.encode(jotting);
+        scratch[at] = JSON_TEXT;
+        this.#append(scratch.subarray(0, putNumber(at + 1, text.length)));
+        this.#append(text);
+        at = 0;
+      }
+      if (at < scratch.length - ITEM_BYTES_MAX) continue;
+      this.#append(scratch.subarray(0, at));
+      at = 0;
+    }
+    this.#append(scratch.subarray(0, at));
+  }
+
+  #putRow(start: number, row: Row): number {
+    const kind = row[0]!;
+    const head = kind < FIRST_PEER_KIND ? kind : kind | (row[1]! & 7) << 5;
+    scratch[start] = head;
+    let at = start + 1;
+    let last = this.#lastRows[head];
+    this.#lastRows[head] = row;
+    if (last === undefined) {
+      at = putNumber(at, row.length);
+      last = row.map(() => 0);
+    }
+    let changed = 0;
+    for (let i = 1; i < row.length; i += 1) if (row[i] !== last[i]) changed |= 1 << (i - 1);
+    at = putNumber(at, changed);
+    for (let i = 1; changed !== 0; i += 1, changed >>= 1) {
+      if ((changed & 1) === 1) at = putNumber(at, row[i]! - last[i]!);
+    }
+    return at;
+  }
+}
+
+function putNumber(start: number, value: number): number {
+  let at = start;
+  let rest = Math.abs(value);
+  let byte = (rest & 63) << 1 | (value < 0 ? 1 : 0);
+  for (rest = Math.floor(rest / 64); rest > 0; rest = Math.floor(rest / 128)) {
+    scratch[at++] = byte | 128;
+    byte = rest & 127;
+  }
+  scratch[at] = byte;
+  return at + 1;
+}
+
+/** The turns of a stretch, up to the last one that is whole: a crash may have cut it anywhere. */
+export function* unpack(bytes: Uint8Array): Generator<StoredTurn> {
+  const reader = new Reader(bytes);
+  let stored: Stored[] = [];
+  let ticks = 0;
+  while (reader.isWhole) {
+    const head = reader.byte();
+    if (head === TIME) {
+      ticks += reader.number();
+      if (reader.isWhole) yield { atMs: ticks / TICKS_PER_MS, stored };
+      stored = [];
+    } else {
+      const item = head === JSON_TEXT ? reader.json() : reader.row(head);
+      if (item === null) return;
+      stored.push(item);
+    }
+  }
+}
+
+/** No row has more fields: the bits that say which have changed are those of one integer. */
+const ROW_LENGTH_MAX = 31;
+
+class Reader {
+  readonly #bytes: Uint8Array;
+  readonly #lastRows = new Array<Row | undefined>(256);
+  #at = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+  }
+
+  /** Whether all that was read was there. */
+  get isWhole(): boolean {
+    return this.#at <= this.#bytes.length;
+  }
+
+  byte(): number {
+    return this.#bytes[this.#at++] ?? 0;
+  }
+
+  number(): number {
+    const first = this.byte();
+    let value = (first & 127) >> 1;
+    let byte = first;
+    for (let unit = 64; byte > 127; unit *= 128) {
+      byte = this.byte();
+      value += (byte & 127) * unit;
+    }
+    return (first & 1) === 1 ? -value : value;
+  }
+
+  row(head: number): Row | null {
+    let row = this.#lastRows[head]?.slice();
+    if (row === undefined) {
+      const length = this.number();
+      if (!(length >= 1 && length <= ROW_LENGTH_MAX)) return null;
+      row = Array.from({ length }, (_, i) => i === 0 ? head & 31 : 0);
+    }
+    const changed = this.number();
+    for (let i = 1; i < row.length; i += 1) if (changed >> (i - 1) & 1) row[i]! += this.number();
+    return this.#lastRows[head] = row;
+  }
+
+  json(): Happening | null {
+    const length = this.number();
+    const start = this.#at;
+    this.#at += length;
+    if (!(length > 0) || !this.isWhole) return null;
+    try {
+      return JSON.parse(new TextDecoder().decode(this.#bytes.subarray(start, this.#at)));
+    } catch {
+      return null;
+    }
+  }
+}

@@ -1,0 +1,37 @@
+/**
+ * An incident of a simulated cluster, with what the simulator knows has happened.
+ *
+ * @module
+ */
+import { type IncidentTurn, openIncident } from "../../src/incident/incident_file.ts";
+import type { GivenBox } from "../../src/incident/make_incident.ts";
+import { BLACK_BOX_BYTES_DEFAULT } from "../../src/limits.ts";
+import type { SubjectScene } from "../../src/simulator/clients/workload.ts";
+import { simulate } from "../../src/simulator/simulation.ts";
+import type { SimulationOptions } from "../../src/simulator/simulation_report.ts";
+import { BLACK_BOX_FILE } from "../../src/storage/directory/data_directory.ts";
+
+/** Runs a seed, and takes the black boxes from all data directories that its nodes have had. */
+export async function recordSeed(options: SimulationOptions, bytes = BLACK_BOX_BYTES_DEFAULT) {
+  let scene: SubjectScene | undefined;
+  const report = await simulate(options, { blackBoxes: { bytes, take: (given) => scene = given } });
+  const { world: { scheduler }, cluster } = scene!;
+  // The last turns are saved with the next ones.
+  await scheduler.run({ untilMs: scheduler.nowMs + 1_000 });
+  const boxes = cluster.nodes.flatMap(({ id, machine: { disk } }) =>
+    disk.list(".").flatMap((name): GivenBox[] => {
+      const pages = disk.content(`${name}/${BLACK_BOX_FILE}`);
+      return pages === null ? [] : [{ source: `node ${id}`, pages }];
+    })
+  );
+  return { report, cluster, boxes };
+}
+
+/** All turns of a file. */
+export async function turnsOf(file: Uint8Array): Promise<IncidentTurn[]> {
+  const all: IncidentTurn[] = [];
+  for await (const turns of (await openIncident(file)).turns) {
+    for (const turn of turns) all.push(turn);
+  }
+  return all;
+}
