@@ -7,16 +7,18 @@
  *   memory  each node in a control group (version 1) of --memory (192), with a copy of the program
  *           that counts too: 100,000 keys of 200 bytes, then --rate (1000) puts a second --for a
  *           time (1m); in the end one is killed, a follower if there is any, and starts again
+ *   behind  the same with a full history; a follower misses so much that it needs the leader's
+ *           snapshot, first frozen, then killed, and is to catch up within that time
  *   disk    each node on a disk of its own, ext4 on a loop device: the bytes and syncs that reach
  *           the busiest one at 10 and at 100 puts a second, each --for that time, and in a day
  *   etcd    the same of the etcd in the path, if there is one
  *
- * It fails where a put fails, the kernel kills a node, or another leader is elected. The nodes are
- * dist/raft unless given, the load always.
+ * It fails where a put fails, the kernel kills a node, another leader is elected, or a follower
+ * stays behind. The nodes are dist/raft unless given, the load always.
  */
 import { Buffer } from "node:buffer";
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import process from "node:process";
@@ -62,7 +64,7 @@ const SETTLE_MS = 6_000;
 
 const values = readOptions(import.meta.url, {
   "binary": { type: "string", default: binaryPath },
-  "only": { type: "string", default: "memory,disk,etcd" },
+  "only": { type: "string", default: "memory,behind,disk,etcd" },
   "for": { type: "string", default: "1m" },
   "memory": { type: "string", default: "192" },
   "nodes": { type: "string", default: "3" },
@@ -109,8 +111,9 @@ async function put(
   cluster: Cluster,
   plan: Pick<LoadPlan, "keys" | "valueBytes"> & Partial<LoadPlan>,
 ): Promise<LoadDocument> {
+  const endpoint = plan.endpoint ?? (await cluster.leader()).address;
   const command = cluster.loadCommand({
-    ...{ operation: "put", endpoint: (await cluster.leader()).address, clients: 8, inFlight: 256 },
+    ...{ operation: "put", endpoint, clients: 8, inFlight: 256 },
     ...{ warmUpMs: 0, durationMs: WAIT_MS, count: null, rate: null, skipPreload: false },
     ...plan,
   });
@@ -151,7 +154,8 @@ async function restartOne(cluster: Cluster): Promise<void> {
   });
 }
 
-async function memory(): Promise<void> {
+/** The groups of the nodes, and the system whose nodes enter them. */
+function confined(part: string): { groups: MemoryGroup[]; system: System } {
   const groups = Array.from({ length: nodeCount }, (_, at) => {
     const id = at + 1;
     // Pages of a file count for the group that reads them first.
@@ -159,12 +163,17 @@ async function memory(): Promise<void> {
     execFileSync("install", [binary, copy]);
     execFileSync("sync", [copy]);
     execFileSync("dd", [`if=${copy}`, "iflag=nocache", "count=0", "status=none"]);
-    return new MemoryGroup(`raft-small-${process.pid}-${id}`, mebibytes);
+    return new MemoryGroup(`raft-small-${process.pid}-${part}-${id}`, mebibytes);
   });
   // The words are `start --id ID …`.
   const cases = groups.map(({ entrancePath }, at) => `${at + 1}) echo $$ > "${entrancePath}";;`);
   const enter = `set -e; case $3 in ${cases.join(" ")} esac; exec "$0/raft$3" "$@"`;
-  await withCluster(raftSystem("raft", ["sh", "-c", enter, folder]), async (cluster, client) => {
+  return { groups, system: raftSystem("raft", ["sh", "-c", enter, folder]) };
+}
+
+async function memory(): Promise<void> {
+  const { groups, system } = confined("memory");
+  await withCluster(system, async (cluster, client) => {
     const leader = await cluster.start();
     const { term } = await client.status({ endpoint: leader.address });
     const roles = cluster.nodes.map((node) => node === leader ? "leader" : "follower");
@@ -192,6 +201,56 @@ async function memory(): Promise<void> {
     } finally {
       sayFaults("kills by the kernel", ...groups.map(({ kills }) => kills));
     }
+  });
+}
+
+/** Resolves to the seconds until a node has what the leader has; null where it takes too long. */
+async function catchUp(cluster: Cluster, node: ClusterNode): Promise<number | null> {
+  const startMs = performance.now();
+  const leader = await cluster.leader();
+  while (node.isRunning && performance.now() - startMs < forMs) {
+    const index = await cluster.appliedIndex(leader) ?? Infinity;
+    await elapse(LOOK_MS);
+    const isThere = (await cluster.appliedIndex(node) ?? 0) >= index;
+    if (isThere) return (performance.now() - startMs) / 1000;
+  }
+  return null;
+}
+
+async function behind(): Promise<void> {
+  if (nodeCount < 3) return console.log("No follower can be away: want three nodes or more");
+  const { groups, system } = confined("behind");
+  await withCluster(system, async (cluster, client) => {
+    const leader = await cluster.start();
+    const position = cluster.nodes.findIndex((node) => node !== leader);
+    const node = cluster.nodes[position]!;
+    const group = groups[position]!;
+    const endpoint = leader.address;
+    const all = { ...MANY_KEYS, endpoint, count: MANY_KEYS.keys, eachKeyOnce: true };
+    let errors = (await put(cluster, all)).errors + (await put(cluster, all)).errors;
+    await client.triggerSnapshot({ endpoint: node.address });
+    say(`a follower in ${mebibytes} MiB`, "caught up, s", "most RssAnon", "pages waited");
+    let missed = 0;
+    for (const how of ["frozen", "killed"]) {
+      if (how === "frozen") cluster.freeze(position);
+      else await cluster.kill(position);
+      errors += (await put(cluster, all)).errors;
+      await client.triggerSnapshot({ endpoint });
+      const steady = put(cluster, { ...MANY_KEYS, endpoint, rate, durationMs: forMs });
+      const { majorFaults } = group;
+      if (how === "frozen") process.kill(node.pid, "SIGCONT");
+      else cluster.spawn(position);
+      const seconds = catchUp(cluster, node);
+      const most = await mostOwn(cluster, steady);
+      say(how, await seconds ?? "never", most[position]!, group.majorFaults - majorFaults);
+      if (await seconds === null) missed += 1;
+      errors += (await steady).errors;
+    }
+    const log = readFileSync(`${node.dataPath}.log`, "utf8");
+    say("snapshots that it has installed", log.split("Installed a snapshot").length - 1);
+    sayFaults("times that it did not catch up", missed);
+    sayFaults("failed puts", errors);
+    sayFaults("kills by the kernel", ...groups.map(({ kills }) => kills));
   });
 }
 
@@ -284,6 +343,7 @@ async function disk(system: System): Promise<void> {
 
 const parts: Readonly<Record<string, () => Promise<void>>> = {
   memory,
+  behind,
   disk: () => disk(raftSystem("raft", [binary])),
   etcd: () => disk(etcdSystem),
 };
