@@ -99,6 +99,16 @@ export interface HookedStateMachine extends ToldMachine {
    */
   takeSnapshotInParts?(memory?: SnapshotFrameMemory): SnapshotParts | null;
 
+  /** Whether {@linkcode HookedStateMachine.dropState} is called, which this machine has then. */
+  readonly dropsState?: boolean;
+
+  /**
+   * A snapshot is restored next: the machine may let go of its state, so that a node needs no
+   * memory for two. Until it is restored there is no command, tick, query, hash, snapshot or news
+   * for watches; where that fails, the node ends.
+   */
+  dropState?(): void;
+
   /** About how many bytes the state has in a snapshot, now and soon; rather more than fewer. */
   readonly snapshotBytes?: number;
 

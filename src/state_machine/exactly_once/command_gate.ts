@@ -192,6 +192,8 @@ export class CommandGate {
   readonly inForce: VersionInForce;
   readonly #machine: HookedStateMachine;
   #table: Deduplication;
+  /** How large the table was that was dropped for a snapshot; null where it is there. */
+  #dropped: Pick<Deduplication, "count" | "answerBytes"> | null = null;
   #sessions: SessionTable;
   readonly #frameMemory = new SnapshotFrameMemory();
   #format: Format = FORMAT_MIN;
@@ -259,12 +261,12 @@ export class CommandGate {
 
   /** How many answers are remembered, those of sessions included. */
   get answerCount(): number {
-    return this.#table.count + this.#sessions.answerCount;
+    return (this.#dropped ?? this.#table).count + this.#sessions.answerCount;
   }
 
   /** The bytes of the answers that are remembered. */
   get answerBytes(): number {
-    return this.#table.answerBytes + this.#sessions.answerBytes;
+    return (this.#dropped ?? this.#table).answerBytes + this.#sessions.answerBytes;
   }
 
   /** How many sessions there are. */
@@ -533,11 +535,13 @@ export class CommandGate {
   get snapshotBytes(): number | null {
     const { snapshotBytes } = this.#machine;
     if (snapshotBytes === undefined) return null;
-    return snapshotBytes + ANSWER_BYTES * this.#table.count + this.#table.answerBytes;
+    const { count, answerBytes } = this.#dropped ?? this.#table;
+    return snapshotBytes + ANSWER_BYTES * count + answerBytes;
   }
 
   /**
    * Replaces the tables and the state of the machine; see {@linkcode StateMachine.restoreSnapshot}.
+   * Where the machine drops its state first, the answers go too, and a failure leaves neither.
    *
    * @param taken The format and the version of the cluster where the snapshot was taken.
    * @throws {BadDataError} If the bytes are not a snapshot of such a gate and machine.
@@ -550,6 +554,7 @@ export class CommandGate {
     try {
       this.inForce.restore(taken.machineVersion ?? MACHINE_VERSION_MIN);
       this.useFormat(taken.format);
+      if (this.#machine.dropsState === true) this.#dropState();
       const sessions = await restoreSessions(source, this.#sessions.limits);
       const apart: Uint8Array[] = [];
       const table = await restoreDeduplication(source, this.#table.limits, (bytes) => {
@@ -558,10 +563,19 @@ export class CommandGate {
       await this.#restoreMachine(source, apart);
       this.#sessions = sessions;
       this.#table = table;
+      this.#dropped = null;
       this.#isWithin = false;
     } finally {
       await source.close();
     }
+  }
+
+  /** Sessions stay: requests are judged by who owns them. */
+  #dropState(): void {
+    const { count, answerBytes, limits } = this.#table;
+    this.#dropped = { count, answerBytes };
+    this.#table = new Deduplication(limits);
+    this.#machine.dropState!();
   }
 
   /** Whatever the machine makes of chunks that cannot be read, it does not go on with a part. */

@@ -390,6 +390,14 @@ export class KeyValueHistory {
     return view;
   }
 
+  /** Tells the revisions and the bytes of another one, and has none of its changes. */
+  standFor(other: KeyValueHistory): void {
+    if (other.isOn) this.restoreBeginning(other);
+    this.#bytes = other.bytes;
+    this.watchedFrom = other.watchedFrom;
+    this.beforeForget = other.beforeForget;
+  }
+
   /** Begins as a snapshot says; the changes that are kept follow, by `restore`. */
   restoreBeginning(
     { start, keptFrom, lastRevision, bounds }:

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { assert } from "../../assert.ts";
 import { ProtocolError, type RefusedError } from "../../errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../limits.ts";
 import { type Format, FORMAT_MIN, type Index, type LogTimeMs } from "../../types.ts";
@@ -116,6 +117,7 @@ export class KeyValueStore implements HookedStateMachine {
    * @ignore
    */
   readonly watches: MachineWatches = new KeyValueWatches(() => this.history, {
+    assertWhole: () => this.#assertWhole(),
     lastCommandOf: () => this.#revision,
   });
   /**
@@ -154,6 +156,8 @@ export class KeyValueStore implements HookedStateMachine {
   /** What others are told as long as it is. */
   #countsBefore = { keys: 0, leases: 0 };
   #quotaBefore: QuotaState = { usedBytes: 0, quotaBytes: 0, fullness: 0 };
+  /** The table is an outline, until a snapshot is restored. */
+  #isDropped = false;
   readonly #removeKey = (key: string): void => {
     const { table } = this.#data;
     table.delete(table.find(fromByteString(key)), { op: "expire", revision: this.#revision });
@@ -165,6 +169,13 @@ export class KeyValueStore implements HookedStateMachine {
    * @ignore
    */
   stepsAtOnce: number = STEPS_AT_ONCE;
+
+  /**
+   * See {@linkcode HookedStateMachine.dropsState}: for a store that no program looks at itself.
+   *
+   * @ignore
+   */
+  dropsState = false;
 
   /**
    * Called when the store may have another quota.
@@ -213,6 +224,7 @@ export class KeyValueStore implements HookedStateMachine {
    * @ignore
    */
   leaseOf(key: Uint8Array): Index {
+    this.#assertWhole();
     const { table, leases } = this.#data;
     const id = leases.attachmentCount === 0 ? NO_ENTRY : table.find(key);
     return id === NO_ENTRY ? 0 : table.attachmentOf(id)?.leaseId ?? 0;
@@ -481,6 +493,7 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   #answer(bytes: Uint8Array, context: QueryContext): KvResult | LongWork<KvResult> {
+    this.#assertWhole();
     let query: KvQuery;
     try {
       query = decodeKvQuery(bytes);
@@ -525,6 +538,7 @@ export class KeyValueStore implements HookedStateMachine {
 
   /** A hash of all keys and leases; see {@linkcode StateMachine.stateHash}. */
   stateHash(): StateHash {
+    this.#assertWhole();
     const { table, leases } = this.#data;
     let hash = hashInteger(HASH_SEED, this.#revision);
     hash = hashInteger(hash, leases.nowMs);
@@ -567,6 +581,7 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   #snapshotParts(memory?: SnapshotFrameMemory): SnapshotParts {
+    this.#assertWhole();
     const { table, leases, settings } = this.#data;
     const entries = table.view();
     const { nowMs } = leases;
@@ -591,6 +606,22 @@ export class KeyValueStore implements HookedStateMachine {
     return storeBytes(this.#data) + Math.min(bytes + HISTORY_GROWTH_BYTES, bounds.bytesMax);
   }
 
+  /**
+   * Lets go of keys and changes; see {@linkcode HookedStateMachine.dropState}. Settings and leases
+   * stay, by which requests are judged, and all figures. The table itself is not touched: a
+   * snapshot or a long answer that has begun keeps it until its end.
+   *
+   * @ignore
+   */
+  dropState(): void {
+    this.#data = { ...this.#data, table: this.#data.table.outline() };
+    this.#isDropped = true;
+  }
+
+  #assertWhole(): void {
+    assert(!this.#isDropped, "the store is read while a snapshot replaces it");
+  }
+
   /** Replaces the state; where it rejects, the state is as before. */
   async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const { table, leases, settings, revision } = await restoreKeyValueStore(chunks);
@@ -599,6 +630,7 @@ export class KeyValueStore implements HookedStateMachine {
     this.#data = { table, leases, settings };
     this.#revision = revision;
     this.#work = null;
+    this.#isDropped = false;
     this.access.rulesChanged();
     this.quotaChanged();
   }

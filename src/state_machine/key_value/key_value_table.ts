@@ -213,6 +213,15 @@ export class KeyValueTable {
     this.history.moveTo({ pages: this.#pages, order: this.#order });
   }
 
+  /** A table that tells the size and the revisions of this one, and has none of its entries. */
+  outline(): KeyValueTable {
+    const outline = new KeyValueTable();
+    outline.#index = new KeyIndex(outline.#pages, this.count);
+    outline.#contentBytes = this.#contentBytes;
+    outline.history.standFor(this.history);
+    return outline;
+  }
+
   /**
    * The entries of a range, ascending: as they were as of a revision that the history has readable,
    * or as they are, where it is 0. For a key that is not there any more it tells none, as there may
@@ -483,11 +492,12 @@ class KeyIndex {
   readonly #pages: EntryPages;
   readonly #parts: (Int32Array | null)[] = Array.from({ length: PARTS }, () => null);
   readonly #counts = new Uint32Array(PARTS);
-  #count = 0;
+  #count: number;
 
-  /** Creates an empty table of entries in `pages`. */
-  constructor(pages: EntryPages) {
+  /** Creates an empty table of entries in `pages`; that of an outline counts what it has not. */
+  constructor(pages: EntryPages, count = 0) {
     this.#pages = pages;
+    this.#count = count;
   }
 
   /** How many keys there are. */

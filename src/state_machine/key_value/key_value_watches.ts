@@ -188,6 +188,7 @@ export type WatchedHistory = Pick<
 export class KeyValueWatches implements MachineWatches {
   readonly #historyOf: () => WatchedHistory;
   readonly #lastCommandOf: () => Index;
+  readonly #assertWhole: () => void;
   readonly #changesAtOnce: number;
   readonly #topics = new Map<string, Topic>();
   readonly #keys = new WatchedKeys<Topic>();
@@ -223,17 +224,20 @@ export class KeyValueWatches implements MachineWatches {
    * Creates the watches of a store.
    *
    * @param historyOf What has changed there; a snapshot may replace it.
-   * @param options Which command was applied last, and how many changes a lap goes on at once.
+   * @param options Which command was applied last, what throws where the changes may not be read,
+   * and how many changes a lap goes on at once.
    */
   constructor(
     historyOf: () => WatchedHistory,
-    { lastCommandOf, changesAtOnce = CATCH_UP_CHANGES }: {
+    { lastCommandOf, assertWhole = () => {}, changesAtOnce = CATCH_UP_CHANGES }: {
       readonly lastCommandOf: () => Index;
+      readonly assertWhole?: () => void;
       readonly changesAtOnce?: number;
     },
   ) {
     this.#historyOf = historyOf;
     this.#lastCommandOf = lastCommandOf;
+    this.#assertWhole = assertWhole;
     this.#changesAtOnce = changesAtOnce;
   }
 
@@ -264,6 +268,7 @@ export class KeyValueWatches implements MachineWatches {
     requestId: number,
     lastIndex: Index = 0,
   ): WatchHandle | null {
+    this.#assertWhole();
     const wanted = readWatch(request);
     const name = nameOf(wanted);
     const bytes = bytesOf(name);
@@ -323,6 +328,7 @@ export class KeyValueWatches implements MachineWatches {
   /** Tells those who are up to date what was applied; see {@linkcode MachineWatches.follow}. */
   follow(): boolean {
     if (this.#count === 0) return false;
+    this.#assertWhole();
     const history = this.#historyOf();
     const { lastRevision, start, end } = history;
     const { number } = this.#front;
@@ -339,6 +345,7 @@ export class KeyValueWatches implements MachineWatches {
 
   /** Tells some who are behind what they missed; see {@linkcode MachineWatches.catchUp}. */
   catchUp(): boolean {
+    this.#assertWhole();
     const history = this.#historyOf();
     // Who takes part in one that the history has passed finds that with the next.
     const isPassed = this.#lap !== null && this.#lap.number < history.start;
