@@ -171,7 +171,8 @@ export class RaftNode implements ServedNode {
   private constructor(port: Port, options: NodeOptions, storage: RaftStorage) {
     const node = new ThisNode({ options, storage, port, owner: this.#owner });
     this.#node = node;
-    this.#stateMachine = options.stateMachine ?? new KeyValueStore();
+    this.#stateMachine = options.stateMachine ??
+      Object.assign(new KeyValueStore(), { dropsState: true });
     this.#gate = new CommandGate(this.#stateMachine);
     const machine = this.#stateMachine;
     this.#storeRoom = machine instanceof KeyValueStore ? new StoreRoom(node, machine) : null;

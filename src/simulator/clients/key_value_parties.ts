@@ -41,6 +41,7 @@ export function keyValueParties(
 class ToldStore extends KeyValueStore {
   /** Whatever looks at two keys is applied in parts. */
   override stepsAtOnce = 1;
+  override dropsState = true;
   readonly #chronicle: KeyValueChronicle;
   #toldTo: Index = 0;
   #isWithin = false;
