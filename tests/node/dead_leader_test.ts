@@ -162,6 +162,34 @@ describe("the death of the leader's machine holds up writes for 1.3 s at most", 
   });
 });
 
+describe("clients that wait for a leader which stands still", () => {
+  itWith("dial nobody for half a second, and then not all at once", THREE, async (world) => {
+    const { leader, heirs: [heir] } = world;
+    const endpoints = [world.cluster.addressOf(leader.id)];
+    const runtime = world.world.addMachine("crowd").boot();
+    const stores = Array.from(
+      { length: 12 },
+      () => new KeyValueClient(new RaftClient(runtime, { endpoints, timeoutMs: 10_000 })),
+    );
+    const putAll = () => Promise.all(stores.map((store) => store.put("key", "value")));
+    await world.result(putAll());
+    await world.result(putAll());
+    const connected = (): number => heir!.running!.readings().clientConnections;
+    assert.equal(connected(), 0);
+    const { process } = leader.machine.runtime!;
+    process.pause();
+    const written = putAll();
+    await world.pass(450);
+    assert.equal(connected(), 0);
+    await world.pass(170);
+    assert.ok(connected() > 0 && connected() < stores.length, `${connected()} have dialed`);
+    await world.pass(230);
+    assert.equal(connected(), stores.length);
+    process.resume();
+    await world.result(written);
+  });
+});
+
 describe("turns after the death of the leader's machine", () => {
   itWith("split no votes on lines that are longer than a turn", THREE, async (world) => {
     const { leader, heirs: [first, second] } = world;

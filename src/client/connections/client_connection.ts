@@ -172,8 +172,8 @@ export interface ConnectionOwner {
   connectionDelayed(failure: SendFailure): void;
   /** The node was silent, was asked how it is, and said so. */
   connectionProbed?(status: StatusAnswer): void;
-  /** It is overdue; may be said again while that lasts. */
-  connectionOverdue?(): void;
+  /** It is overdue, and was last heard then; may be said again while that lasts. */
+  connectionOverdue?(heardMs: number): void;
   /** The node takes no further request on it; that it is over is told later. */
   connectionDismissed?(failure: SendFailure): void;
   /** The connection is over, or never came about; requests in flight fail after this call. */
@@ -244,6 +244,8 @@ export class ClientConnection {
   #mayHurry = true;
   /** When bytes last arrived, or when the first of the unanswered requests was sent. */
   #heardMs = 0;
+  /** When bytes last arrived, whatever was sent since. */
+  #arrivedMs = -Infinity;
   /** When the status was asked for because of silence; null while there is no such question. */
   #probedMs: number | null = null;
   /** The time of day less the clock's when the connection opened: the sleep of a machine adds. */
@@ -467,7 +469,7 @@ export class ClientConnection {
 
   #onData(decoder: FrameDecoder, chunk: Uint8Array): void {
     if (this.isClosed) return;
-    this.#heardMs = this.#clock.nowMs();
+    this.#arrivedMs = this.#heardMs = this.#clock.nowMs();
     this.#probedMs = null;
     this.#askedMs = null;
     this.#isOwed = false;
@@ -678,7 +680,7 @@ export class ClientConnection {
       // An answer to another request may end the silence, and a new one begin.
       const isOverdue = nowMs >= this.#overdueAtMs;
       earliestMs = Math.min(earliestMs, isOverdue ? nowMs + this.#overdueMs : this.#overdueAtMs);
-      if (isOverdue) this.#options.owner.connectionOverdue?.();
+      if (isOverdue) this.#options.owner.connectionOverdue?.(this.#arrivedMs);
     }
     if (earliestMs < Infinity && !this.isClosed) this.#timer.arm(earliestMs);
   }

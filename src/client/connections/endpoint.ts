@@ -33,7 +33,7 @@ export interface EndpointContext {
   /** An endpoint that was silent said how it is. */
   readonly probed: (endpoint: Endpoint, status: StatusAnswer) => void;
   /** An endpoint owes the answer to a command or a query, and has been silent for long. */
-  readonly overdue: (endpoint: Endpoint) => void;
+  readonly overdue: (endpoint: Endpoint, heardMs: number) => void;
   /** A connection of an endpoint ended, or takes long to come about. */
   readonly closed: (endpoint: Endpoint, failure: SendFailure) => void;
 }
@@ -198,7 +198,7 @@ export class Endpoint {
     return {
       connectionOpened: (reply) => this.#opened(reply),
       connectionProbed: (status) => this.#context.probed(this, status),
-      connectionOverdue: () => this.#context.overdue(this),
+      connectionOverdue: (heardMs) => this.#context.overdue(this, heardMs),
       connectionDelayed: (failure) => this.#delayed(failure),
       connectionDismissed: (failure) => {
         if (this.#connection !== connection()) return;

@@ -62,6 +62,12 @@ const BACKOFF_MAX_MS = 400;
  */
 const ELECTION_PAUSE_MS = 50;
 
+/**
+ * The others are asked within so many milliseconds after an overdue leader was last heard: with the
+ * usual election timeout nobody has replaced it yet, and there is time left to dial.
+ */
+const DOUBT_MS_MAX = 800;
+
 /** For how many milliseconds requests may still be under way to a leader that was replaced. */
 const FORMER_MS = 2_000;
 
@@ -139,14 +145,21 @@ export class LeaderFinder {
     else this.#timer.arm(this.#clock.nowMs() + delayMs);
   }
 
-  /** `endpoint` is overdue with an answer: it may be dead, and another node lead. */
-  doubt(endpoint: Endpoint): void {
+  /**
+   * `endpoint` is overdue with an answer: it may be dead, and another node lead.
+   *
+   * @param heardMs When it was last heard, by the clock.
+   */
+  doubt(endpoint: Endpoint, heardMs: number): void {
+    const nowMs = this.#clock.nowMs();
     if (endpoint === this.#leader) {
       // It is said again and again, and the leader may only be slow.
-      if (this.#clock.nowMs() - this.#lastRoundMs >= BACKOFF_MAX_MS) this.#startRound();
+      if (nowMs - this.#lastRoundMs < BACKOFF_MAX_MS) return;
+      // Then all its clients doubt at once, and their handshakes would hold up the followers.
+      this.#timer.arm(nowMs + this.#jittered(Math.max(0, heardMs + DOUBT_MS_MAX - nowMs)));
     } else if (endpoint === this.#former?.endpoint) {
       // Later it is a follower like others, where a query may take long.
-      const isRecent = this.#clock.nowMs() - this.#former.atMs < FORMER_MS;
+      const isRecent = nowMs - this.#former.atMs < FORMER_MS;
       this.#former = null;
       if (isRecent) endpoint.recall();
     }
@@ -253,11 +266,15 @@ export class LeaderFinder {
     const overMs = leaderContactAgeMs - ELECTION_TIMEOUT_MS_DEFAULT;
     // Another round comes before that in any case.
     if (-overMs > 2 * BACKOFF_MAX_MS) return;
-    const pauseMs = Math.max(ELECTION_PAUSE_MS, overMs / 4) *
-      (1 - this.#random.uint32() / TWO_POW_32 / 2);
+    const pauseMs = this.#jittered(Math.max(ELECTION_PAUSE_MS, overMs / 4));
     // The first in turn waits for about as long behind the timeout.
     const delayMs = Math.max(0, ELECTION_PAUSE_MS - overMs) + pauseMs;
     this.#timer.arm(this.#clock.nowMs() + delayMs);
+  }
+
+  /** Between half and all of a time. */
+  #jittered(boundMs: number): number {
+    return boundMs * (1 - this.#random.uint32() / TWO_POW_32 / 2);
   }
 
   /** Takes in what a node says of itself and of the others. */

@@ -88,7 +88,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       clusterId: options.clusterId,
       opened: (endpoint, reply) => this.#onOpened(endpoint, reply),
       probed: (endpoint, status) => this.finder.learnStatus(endpoint, status),
-      overdue: (endpoint) => this.finder.doubt(endpoint),
+      overdue: (endpoint, heardMs) => this.finder.doubt(endpoint, heardMs),
       closed: (endpoint, { cluster = null }) => {
         this.finder.dismiss(endpoint);
         this.#saw(endpoint, cluster);
