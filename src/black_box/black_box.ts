@@ -14,10 +14,11 @@ import { AssertionError } from "../assert.ts";
 import { Consensus } from "../consensus/consensus.ts";
 import type { Effects } from "../consensus/effects.ts";
 import type { Input } from "../consensus/input.ts";
+import type { AppendEntriesRequest } from "../consensus/messages.ts";
 import type { ConsensusOptions } from "../consensus/state.ts";
 import { RaftError } from "../errors.ts";
 import type { Clock, File } from "../runtime/runtime.ts";
-import type { Index } from "../types.ts";
+import type { Index, NodeId } from "../types.ts";
 import { BoxFile } from "./box_file.ts";
 import type { BoxEvent, BoxOwner, Happening } from "./happening.ts";
 import { Notebook } from "./notebook.ts";
@@ -36,6 +37,8 @@ export interface BlackBoxOptions {
 const JOTTINGS_MAX = 256;
 /** How often the file is written, in milliseconds; with trouble at once. */
 const SAVE_MS = 250;
+/** It is synced so long after trouble began: by then an election's own syncs are over. */
+const SYNC_MS = 1_000;
 /** After so long with nothing but heartbeats and reads it is not, so that the disk may rest. */
 const REST_MS = 60_000;
 /** A stretch ends after so many milliseconds, or with such a share of the black box. */
@@ -71,6 +74,7 @@ export class BlackBox {
   #stretch = { endMs: 0, bytes: 0, bytesMin: 0 };
   #saveAtMs = 0;
   #restAtMs = 0;
+  #syncAtMs = Infinity;
   #savedIndex: Index = 0;
   /** How far the time of day was ahead of its clock when it last looked. */
   #wallAheadMs = 0;
@@ -90,6 +94,7 @@ export class BlackBox {
       notebook: this.#notebook,
       turned: () => this.#turned(core),
       troubled: () => this.#troubled(),
+      noteNow: (happening) => this.#noteNow(happening, false),
     });
     this.#owner = owner;
     const { tracer: _, ...kept } = options;
@@ -139,7 +144,9 @@ export class BlackBox {
     this.#saveAtMs = atMs + SAVE_MS;
     if (core.lastIndex !== this.#savedIndex) this.#restAtMs = atMs + REST_MS;
     this.#savedIndex = core.lastIndex;
-    if (atMs < this.#restAtMs) this.#file?.save();
+    const isSynced = atMs >= this.#syncAtMs;
+    if (isSynced) this.#syncAtMs = Infinity;
+    if (isSynced || atMs < this.#restAtMs) this.#file?.save({ isSynced });
   }
 
   #checkWallClock(): void {
@@ -181,6 +188,7 @@ export class BlackBox {
     this.#pages.markTrouble();
     this.#saveAtMs = 0;
     this.#restAtMs = this.#nowMs + REST_MS;
+    this.#syncAtMs = Math.min(this.#syncAtMs, this.#nowMs + SYNC_MS);
   }
 
   #pack(atMs: number): void {
@@ -214,6 +222,7 @@ interface Recorder {
   /** Its effects were taken. */
   turned(): void;
   troubled(): void;
+  noteNow(happening: Happening): void;
 }
 
 /** A core that has all that goes in and comes out written down. */
@@ -228,6 +237,12 @@ class RecordedCore extends Consensus {
   override joinedAnew(index: Index): void {
     this.#recorder.notebook.note({ type: "joinedAnew", index });
     super.joinedAnew(index);
+  }
+
+  override repeated(to: NodeId, message: AppendEntriesRequest): void {
+    const send = { type: "message", to, message } as const;
+    this.#recorder.noteNow({ type: "send", send, isRepeated: true });
+    super.repeated(to, message);
   }
 
   override step(input: Input): void {

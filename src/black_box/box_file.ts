@@ -1,8 +1,8 @@
 /**
  * The file of a black box, which has each page at its place. It is written beside the loop, one
- * write at a time, and never synced: a process that is killed leaves it, a machine that loses power
- * what the system had written by then. A disk that is full, slow or broken costs the node nothing
- * here: pages stay unsaved, and are tried again with the next ones.
+ * write at a time, and synced only after trouble: a process that is killed leaves it, a machine that
+ * loses power what the system had written by then. A disk that is full, slow or broken costs the
+ * node nothing here: pages stay unsaved, and are tried again with the next ones.
  *
  * @module
  */
@@ -23,6 +23,7 @@ export class BoxFile {
   #saving: Promise<void> | null = null;
   /** It was asked to save again while it did. */
   #isAsked = false;
+  #isSyncAsked = false;
 
   /** Keeps `pages` in `file`. */
   constructor(file: File, pages: Pages) {
@@ -30,9 +31,10 @@ export class BoxFile {
     this.#pages = pages;
   }
 
-  /** Begins to write the pages that are unsaved. */
-  save(): void {
+  /** Begins to write the pages that are unsaved, and with `isSynced` to make all durable. */
+  save({ isSynced = false }: { readonly isSynced?: boolean } = {}): void {
     this.#isAsked = true;
+    this.#isSyncAsked ||= isSynced;
     this.#saving ??= this.#saveWhileAsked();
   }
 
@@ -46,8 +48,10 @@ export class BoxFile {
   async #saveWhileAsked(): Promise<void> {
     while (this.#isAsked) {
       this.#isAsked = false;
-      const places = [...this.#pages.unsaved].sort((a, b) => a - b);
-      await this.#saveAll(places);
+      const isSynced = this.#isSyncAsked;
+      this.#isSyncAsked = false;
+      await this.#saveAll([...this.#pages.unsaved].sort((a, b) => a - b));
+      if (isSynced) await new Promise((resolve) => this.#file.sync(resolve)).catch(() => {});
     }
     this.#saving = null;
   }

@@ -65,8 +65,11 @@ export type Standing =
 /** What a core has done with the inputs of a turn; `effects` comes last. */
 export type Output =
   | Standing
-  /** Whether entries went out, and how many, the input `sent` tells. */
-  | { readonly type: "send"; readonly send: Send }
+  /**
+   * Whether entries went out, and how many, the input `sent` tells. `isRepeated`: not the core's,
+   * but a heartbeat that the transport sent ahead of large entries.
+   */
+  | { readonly type: "send"; readonly send: Send; readonly isRepeated?: true }
   | { readonly type: "read"; readonly readId: number; readonly readIndex: Index }
   | ({ readonly type: "promised" } & RoundPromised)
   /** The entries behind this one gave way to those of a leader. */

@@ -13,7 +13,7 @@
  * 28       content (packing.ts), and zeros up to 4,096
  * ```
  *
- * Pages lie in any order, and none is synced. Whatever a crash tears or loses, a stretch counts up
+ * Pages lie in any order. Whatever a crash tears or loses, a stretch counts up
  * to its first page that is missing or not full.
  *
  * # What is kept

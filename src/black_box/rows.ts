@@ -118,16 +118,16 @@ export function promisedRow({ readSequence, term, promiseMs }: RoundPromised): R
 
 /** The last row of a turn. */
 export function effectsRow(core: Consensus, { timers, appliableIndex }: Effects): Row {
+  let changed = 0;
   let armed = 0;
-  let canceled = 0;
   for (let i = 0; i < timers.length; i += 1) {
-    const change = timers[i]!;
-    if (change.armed) armed |= TIMER_BITS[change.timer];
-    else canceled |= TIMER_BITS[change.timer];
+    const bit = TIMER_BITS[timers[i]!.timer];
+    changed |= bit;
+    if (timers[i]!.armed) armed |= bit;
   }
   const { commitIndex, lastIndex, durableIndex } = core;
   const isAppliable = appliableIndex === null ? 0 : 1;
-  return [EFFECTS, commitIndex, lastIndex, durableIndex, isAppliable, armed, canceled];
+  return [EFFECTS, commitIndex, lastIndex, durableIndex, isAppliable, armed, changed - armed];
 }
 
 function messageRow(peer: NodeId, message: Message): number[] | null {

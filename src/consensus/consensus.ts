@@ -297,7 +297,7 @@ export class Consensus {
     return saveState(this.#state);
   }
 
-  /** A heartbeat was repeated on a way where it comes sooner: for the trace alone. */
+  /** A heartbeat was repeated on a way where it comes sooner: for trace and black box alone. */
   repeated(to: NodeId, message: AppendEntriesRequest): void {
     this.#state.tracing?.sent(to, message);
   }

@@ -12,7 +12,7 @@
  * @module
  */
 import { clockOffsets } from "./clock_offsets.ts";
-import type { MessageEnd, Run } from "./runs.ts";
+import { type MessageEnd, type Run, timeOf } from "./runs.ts";
 
 /** The least that a message takes, in milliseconds. */
 const WAY_MS_MIN = 0.01;
@@ -34,11 +34,17 @@ interface Alike {
 export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
   const groups = groupsOf(tracks.flat());
   for (const { sendings: [sending], arrivals: [arrival] } of groups) {
-    if (arrival!.isDated) arrival!.cause = sending!;
+    if (arrival!.isDated && isSurelyFirst(sending!)) arrival!.cause = sending!;
   }
   merge(tracks, clockOffsets(tracks));
   for (const group of groups) pair(group);
   return merge(tracks, new Map());
+}
+
+/** Right behind a gap, a sending may repeat one that is not recorded. */
+function isSurelyFirst(sending: MessageEnd): boolean {
+  const { timesMs, beginning: { options, heartbeatMs } } = sending.run;
+  return options !== undefined || timeOf(sending) - timesMs[0]! > 2 * heartbeatMs;
 }
 
 /** Those that have ends of both kinds. */
@@ -56,29 +62,31 @@ function groupsOf(runs: readonly Run[]): Alike[] {
 }
 
 /**
- * Pairs them from the last arrival back, each with the latest sending that can be its own. Those
- * that are left over were lost.
+ * Pairs them from the last arrival back, each with the latest sending that can be its own. Sendings
+ * that are left over were lost; arrivals that are have come twice.
  */
-function pair({ sendings, arrivals }: Alike): void {
-  if (sendings.length === 1 && arrivals.length === 1 && arrivals[0]!.isDated) return;
-  const timeOf = ({ run, turn }: MessageEnd): number => run.timesMs[turn]!;
-  for (const ends of [sendings, arrivals]) ends.sort((a, b) => timeOf(a) - timeOf(b));
+function pair({ sendings, arrivals: all }: Alike): void {
+  if (sendings.length === 1 && all.length === 1 && all[0]!.cause !== null) return;
+  for (const ends of [sendings, all]) ends.sort((a, b) => timeOf(a) - timeOf(b));
+  for (const arrival of all) arrival.cause = null;
+  const arrivals = all.filter((one) => mayBeOf(one, sendings[0]!));
   let last = sendings.length - 1;
   for (let place = arrivals.length - 1; place >= 0; place -= 1) {
     const arrival = arrivals[place]!;
-    const latestMs = timeOf(arrival) + DOUBT_MS;
-    while (last > place && timeOf(sendings[last]!) > latestMs) last -= 1;
-    const sending = sendings[last];
-    const isFit = sending !== undefined &&
-      (timeOf(sending) <= latestMs || isRecordedAround(sending.run, timeOf(arrival)));
-    arrival.cause = isFit ? sending : null;
-    if (isFit) last -= 1;
+    while (last > 0 && timeOf(sendings[last]!) > timeOf(arrival) + DOUBT_MS) last -= 1;
+    // The first sending is kept for the first arrival, whatever the clocks say.
+    if (last > 0 || place === 0) arrival.cause = sendings[last--]!;
   }
 }
 
-/** Where the sender recorded long before an arrival, it has the sending, whatever its clock says. */
-function isRecordedAround({ timesMs, beginning }: Run, atMs: number): boolean {
-  return timesMs[0]! < atMs - (beginning.options === undefined ? beginning.electionTimeoutMs : 0);
+/**
+ * Whether an arrival may be that of a sending. Where the sender has recorded since well before it,
+ * no sending is missing, whatever the clocks say.
+ */
+function mayBeOf(arrival: MessageEnd, sending: MessageEnd): boolean {
+  if (timeOf(sending) <= timeOf(arrival) + DOUBT_MS) return true;
+  const { timesMs, beginning: { options, electionTimeoutMs } } = sending.run;
+  return timesMs[0]! < timeOf(arrival) - (options === undefined ? electionTimeoutMs : 0);
 }
 
 /** How far a track is in the merge. */
@@ -102,31 +110,41 @@ class Cursor {
     this.#nextRun();
   }
 
-  /** When its next turn is by its own clock. */
-  get ownMs(): number {
-    return this.run === undefined ? Infinity : this.run.timesMs[this.#turn]! + this.#offsetMs;
-  }
-
-  /** When that can be at the earliest; infinite while it waits for a sending. */
+  /** When its next turn can be at the earliest; infinite while it waits for a sending. */
   get dueMs(): number {
-    let atMs = this.ownMs;
-    const arrivals = this.run?.arrivals ?? [];
+    if (this.run === undefined) return Infinity;
+    const { arrivals, timesMs } = this.run;
+    let atMs = timesMs[this.#turn]! + this.#offsetMs;
     for (let at = this.#arrival; arrivals[at]?.turn === this.#turn; at += 1) {
       const { cause } = arrivals[at]!;
       if (cause === null) continue;
       if (!this.#isDone(cause)) return Infinity;
-      atMs = Math.max(atMs, cause.run.timesMs[cause.turn]! + WAY_MS_MIN);
+      atMs = Math.max(atMs, timeOf(cause) + WAY_MS_MIN);
     }
     return atMs;
   }
 
-  /** Gives its next turn this time. A sending that it still waits for was not its own. */
+  /** The arrival of its next turn whose sending it waits for, if there is one. */
+  get awaited(): MessageEnd | undefined {
+    const arrivals = this.run?.arrivals ?? [];
+    for (let at = this.#arrival; arrivals[at]?.turn === this.#turn; at += 1) {
+      const { cause } = arrivals[at]!;
+      if (cause !== null && !this.#isDone(cause)) return arrivals[at];
+    }
+  }
+
+  /** How long that message has taken if the clocks are right; infinite where there is none. */
+  get awaitedWayMs(): number {
+    const cause = this.awaited?.cause ?? null;
+    if (cause === null) return Infinity;
+    const sentMs = timeOf(cause) + (this.#offsets.get(cause.run) ?? 0);
+    return timeOf(this.awaited!) + (this.#offsets.get(this.run!) ?? 0) - sentMs;
+  }
+
+  /** Gives its next turn this time. */
   take(atMs: number): void {
     const run = this.run!;
-    for (; run.arrivals[this.#arrival]?.turn === this.#turn; this.#arrival += 1) {
-      const arrival = run.arrivals[this.#arrival]!;
-      if (arrival.cause !== null && !this.#isDone(arrival.cause)) arrival.cause = null;
-    }
+    while (run.arrivals[this.#arrival]?.turn === this.#turn) this.#arrival += 1;
     this.#offsetMs = atMs - run.timesMs[this.#turn]!;
     run.timesMs[this.#turn] = atMs;
     this.#doneCounts.set(run, this.#turn += 1);
@@ -150,23 +168,29 @@ function merge(tracks: readonly (readonly Run[])[], offsets: ReadonlyMap<Run, nu
   const cursors = tracks.map((runs) => new Cursor(runs, { doneCounts, offsets }));
   const order: Run[] = [];
   for (let nowMs = -Infinity;;) {
-    // Where all wait for each other, a pair is wrong.
-    const next = earliest(cursors, (one) => one.dueMs) ?? earliest(cursors, (one) => one.ownMs);
-    if (next === null) return order;
-    nowMs = Math.max(nowMs, next.atMs);
-    order.push(next.cursor.run!);
-    next.cursor.take(nowMs);
+    const next = leastOf(cursors, (one) => one.dueMs);
+    if (next !== null) {
+      nowMs = Math.max(nowMs, next.dueMs);
+      order.push(next.run!);
+      next.take(nowMs);
+      continue;
+    }
+    // Where all wait for each other a pair is wrong: the one that the clocks agree with least.
+    const wrong = leastOf(cursors, (one) => one.awaitedWayMs);
+    if (wrong === null) return order;
+    wrong.awaited!.cause = null;
   }
 }
 
-function earliest(
-  cursors: readonly Cursor[],
-  timeOf: (cursor: Cursor) => number,
-): { readonly cursor: Cursor; readonly atMs: number } | null {
+/** Null where all are infinite. */
+function leastOf(cursors: readonly Cursor[], valueOf: (cursor: Cursor) => number): Cursor | null {
   let found = null;
+  let least = Infinity;
   for (const cursor of cursors) {
-    const atMs = timeOf(cursor);
-    if (atMs < (found?.atMs ?? Infinity)) found = { cursor, atMs };
+    const value = valueOf(cursor);
+    if (value >= least) continue;
+    found = cursor;
+    least = value;
   }
   return found;
 }

@@ -3,14 +3,17 @@
  * messages tell: a way there takes about as long as a way back. Only a run that has exchanged none
  * is placed by its node's other runs, or at last by its time of day.
  *
- * An offset is a guess, and clocks drift: causal_order.ts mends what would arrive before it is sent.
+ * An offset is a guess, and clocks drift: causal_order.ts mends what would arrive too early.
  *
  * @module
  */
-import type { MessageEnd, Run } from "./runs.ts";
+import { type Run, timeOf } from "./runs.ts";
 
 /** So many messages of each way are looked at: the first ones, before the clocks have drifted. */
-const SAMPLES_MAX = 100;
+const SAMPLES_MAX = 1_000;
+
+/** By so many milliseconds the time of day may differ from a monotonic clock without any jump. */
+const WALL_DOUBT_MS = 100;
 
 /** By how much later than it was sent each message from one run arrived at another, by its clock. */
 type Delays = Map<Run, Map<Run, number[]>>;
@@ -23,18 +26,24 @@ export function clockOffsets(tracks: readonly (readonly Run[])[]): Map<Run, numb
   const offsets = new Map<Run, number>();
   while (offsets.size < runs.length) {
     const lone = runs.find((run) => !offsets.has(run))!;
-    const [first, offsetMs] = besideOwnRuns(tracks, offsets) ?? [lone, lone.wallAheadMs.first];
-    offsets.set(first, offsetMs);
-    const placed = [first];
-    for (const run of placed) {
-      for (const [other, there] of delays.get(run) ?? []) {
-        if (offsets.has(other)) continue;
-        offsets.set(other, offsets.get(run)! - aheadMs(there, delays.get(other)!.get(run)!));
-        placed.push(other);
-      }
-    }
+    const placed = byMessages(delays, offsets) ?? besideOwnRuns(tracks, offsets);
+    offsets.set(...placed ?? [lone, lone.wallAheadMs.first]);
   }
   return offsets;
+}
+
+/** The run without an offset that has the most to go by in one that has, and its own; or null. */
+function byMessages(delays: Delays, offsets: ReadonlyMap<Run, number>): [Run, number] | null {
+  let best = null;
+  for (const [run, offsetMs] of offsets) {
+    for (const [other, there] of delays.get(run)!) {
+      if (offsets.has(other)) continue;
+      const back = delays.get(other)!.get(run)!;
+      const weight = (there.length + 1) * (back.length + 1);
+      if (weight > (best?.weight ?? 0)) best = { weight, other, offsetMs, there, back };
+    }
+  }
+  return best && [best.other, best.offsetMs - aheadMs(best.there, best.back)];
 }
 
 function delaysOf(runs: readonly Run[]): Delays {
@@ -43,7 +52,6 @@ function delaysOf(runs: readonly Run[]): Delays {
     const ways = delays.get(from)!;
     return ways.get(to) ?? ways.set(to, []).get(to)!;
   };
-  const timeOf = ({ run, turn }: MessageEnd): number => run.timesMs[turn]!;
   for (const run of runs) {
     for (const arrival of run.arrivals) {
       const { cause } = arrival;
@@ -56,40 +64,38 @@ function delaysOf(runs: readonly Run[]): Delays {
   return delays;
 }
 
-/** How far the clock at the other end is ahead. Messages that waited say little: quick ones count. */
+/** How far the clock at the other end is ahead, by the quickest message of each way. */
 function aheadMs(there: readonly number[], back: readonly number[]): number {
-  const quick = (samples: readonly number[]): number | undefined =>
-    [...samples].sort((a, b) => a - b)[samples.length >> 2];
-  const [thereMs, backMs] = [quick(there), quick(back)];
-  if (thereMs === undefined) return -backMs!;
-  return backMs === undefined ? thereMs : (thereMs - backMs) / 2;
+  const [thereMs, backMs] = [Math.min(...there), Math.min(...back)];
+  if (there.length === 0) return -backMs;
+  return back.length === 0 ? thereMs : (thereMs - backMs) / 2;
 }
 
-/** A run without an offset beside one of its track that has one, and its own by that; or null. */
+/**
+ * A run without an offset beside one of its track that has one, and its own by that; or null. Only
+ * the time of day says for how long a node was down, and that may have jumped: so the node counts
+ * that says the shortest time, and last of all one that says less than none.
+ */
 function besideOwnRuns(
   tracks: readonly (readonly Run[])[],
   offsets: ReadonlyMap<Run, number>,
 ): [Run, number] | null {
-  for (const runs of tracks) {
-    for (const [place, run] of runs.entries()) {
-      if (offsets.has(run)) continue;
-      const [before, next] = [runs[place - 1], runs[place + 1]];
-      const later = runs.slice(place + 1).find((other) => offsets.has(other));
-      let offsetMs: number;
-      if (before !== undefined && offsets.has(before)) {
-        offsetMs = offsets.get(before)! + downMs(before, run);
-      } else if (next !== undefined && next === later) {
-        offsetMs = offsets.get(next)! - downMs(run, next);
-      } else continue;
-      if (later === undefined) return [run, offsetMs];
-      const latestMs = offsets.get(later)! + later.timesMs[0]! - run.timesMs.at(-1)!;
-      return [run, Math.min(offsetMs, latestMs)];
-    }
-  }
-  return null;
-}
-
-/** For how long the clock of a black box stood between two runs: only the time of day can say. */
-function downMs(before: Run, after: Run): number {
-  return Math.max(0, after.wallAheadMs.first - before.wallAheadMs.last);
+  const guesses = tracks.flatMap((runs) =>
+    runs.slice(1).flatMap((after, place) => {
+      const before = runs[place]!;
+      if (offsets.has(before) === offsets.has(after)) return [];
+      const saidMs = after.wallAheadMs.first - before.wallAheadMs.last;
+      const doubt = saidMs < -WALL_DOUBT_MS ? Number.MAX_VALUE : saidMs;
+      const downMs = Math.max(0, saidMs);
+      if (offsets.has(after)) {
+        return [{ doubt, run: before, offsetMs: offsets.get(after)! - downMs }];
+      }
+      const later = runs.slice(place + 2).find((other) => offsets.has(other));
+      const latestMs = later && offsets.get(later)! + later.timesMs[0]! - after.timesMs.at(-1)!;
+      const offsetMs = Math.min(offsets.get(before)! + downMs, latestMs ?? Infinity);
+      return [{ doubt, run: after, offsetMs }];
+    })
+  );
+  const [best] = guesses.sort((a, b) => a.doubt - b.doubt);
+  return best === undefined ? null : [best.run, best.offsetMs];
 }

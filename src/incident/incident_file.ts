@@ -219,9 +219,7 @@ class TurnReader {
     this.#lastMs = atMs;
     const distances = (causes as number[]).values();
     const happenings = stored.map(happeningIn).map((happening): IncidentHappening => {
-      if (happening.type === "send") {
-        return { type: "send", send: happening.send, number: this.#sendingsCount += 1 };
-      }
+      if (happening.type === "send") return { ...happening, number: this.#sendingsCount += 1 };
       if (happening.type !== "input") return happening;
       const { input } = happening;
       const distance = input.type === "message" ? distances.next().value ?? 0 : 0;

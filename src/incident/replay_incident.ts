@@ -146,6 +146,7 @@ class ReplayedCore {
       case "clock":
         return null;
       default:
+        if (happening.type === "send" && happening.isRepeated === true) return null;
         if (this.#standingLeft > 0) this.#standingLeft -= 1;
         else this.#recorded.push(happening);
         return happening.type === "effects" ? this.#compareEffects(core) : null;

@@ -29,6 +29,11 @@ export interface MessageEnd {
   number: number;
 }
 
+/** When that was, by the clock that its run has now. */
+export function timeOf({ run, turn }: MessageEnd): number {
+  return run.timesMs[turn]!;
+}
+
 /** The happening that is stored so. */
 export function happeningIn(stored: Stored): Happening {
   return Array.isArray(stored) ? happeningOf(stored) : stored as Happening;
@@ -95,15 +100,17 @@ function saidBy(message: Message): (number | string | boolean | null)[] | null {
   const { term } = message;
   switch (message.type) {
     case "appendEntriesRequest": {
-      const { prevLogIndex, leaderCommit, readSequence, isNotice } = message;
-      return ["a", term, prevLogIndex, leaderCommit, readSequence, isNotice ? 1 : 0];
+      const { prevLogIndex, leaderCommit, readSequence, provenToken, session, isNotice } = message;
+      return ["a", term, prevLogIndex, leaderCommit, readSequence, provenToken, session, +isNotice];
     }
-    case "appendEntriesResponse":
+    case "appendEntriesResponse": {
+      const round = [term, message.readSequence, message.session, +message.storageFull];
       return message.accepted
-        ? ["y", term, message.matchIndex, message.readSequence, message.ageToken]
-        : ["n", term, message.prevLogIndex, message.readSequence, message.hintIndex];
+        ? ["y", ...round, message.matchIndex, message.ageToken]
+        : ["n", ...round, message.prevLogIndex, message.hintIndex, message.hintTerm];
+    }
     case "requestVoteRequest":
-      return ["v", term, message.lastLogIndex, message.preVote];
+      return ["v", term, message.lastLogIndex, message.preVote, message.leadershipTransfer];
     case "requestVoteResponse":
       return ["g", term, message.voteGranted, message.preVote];
     case "readIndexRequest":
@@ -114,7 +121,7 @@ function saidBy(message: Message): (number | string | boolean | null)[] | null {
       return ["t", term];
     case "installSnapshotResponse":
       if (message.status !== "installed") return null;
-      return ["s", term, message.lastIncludedIndex];
+      return ["s", term, message.lastIncludedIndex, message.snapshotId, message.session];
     case "installSnapshotRequest":
       return null;
   }

@@ -7,6 +7,7 @@ import type { Target } from "./fuzzer.ts";
 import { certificateTargets } from "./certificate_targets.ts";
 import { gatewayTargets } from "./gateway_targets.ts";
 import { httpTargets } from "./http_targets.ts";
+import { incidentTargets } from "./incident_targets.ts";
 import { machineTargets } from "./machine_targets.ts";
 import { nodeTargets } from "./node_targets.ts";
 import { storageTargets } from "./storage_targets.ts";
@@ -23,4 +24,5 @@ export const targets: readonly Target[] = [
   ...nodeTargets,
   ...gatewayTargets,
   ...httpTargets,
+  ...incidentTargets,
 ];

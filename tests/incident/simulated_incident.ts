@@ -8,11 +8,21 @@ import type { GivenBox } from "../../src/incident/make_incident.ts";
 import { BLACK_BOX_BYTES_DEFAULT } from "../../src/limits.ts";
 import type { SubjectScene } from "../../src/simulator/clients/workload.ts";
 import { simulate } from "../../src/simulator/simulation.ts";
-import type { SimulationOptions } from "../../src/simulator/simulation_report.ts";
+import type { SimulationOptions, SimulationReport } from "../../src/simulator/simulation_report.ts";
 import { BLACK_BOX_FILE } from "../../src/storage/directory/data_directory.ts";
 
+/** A run that has ended. */
+export interface RecordedSeed {
+  readonly report: SimulationReport;
+  readonly cluster: SubjectScene["cluster"];
+  readonly boxes: readonly GivenBox[];
+}
+
 /** Runs a seed, and takes the black boxes from all data directories that its nodes have had. */
-export async function recordSeed(options: SimulationOptions, bytes = BLACK_BOX_BYTES_DEFAULT) {
+export async function recordSeed(
+  options: SimulationOptions,
+  bytes: number = BLACK_BOX_BYTES_DEFAULT,
+): Promise<RecordedSeed> {
   let scene: SubjectScene | undefined;
   const report = await simulate(options, { blackBoxes: { bytes, take: (given) => scene = given } });
   const { world: { scheduler }, cluster } = scene!;
