@@ -215,6 +215,8 @@ export interface Requests {
   status(): RaftStatus;
   /** What the node is doing, which it notes while it is asked. */
   activity(): NodeActivity;
+  /** Pages of its black box, from a stretch on, and the stretch to ask for next: 0 for none. */
+  readBlackBox(fromStretch: number): { readonly bytes: Uint8Array; readonly nextStretch: number };
   /** What has happened behind the event with this number; where nothing has, waits so long. */
   eventsSince(after: number, waitMs: number): Promise<readonly ToldEvent[]>;
 }
