@@ -85,6 +85,10 @@ struct ClientMessage {
     recordingOpened @28 :RecordingOpened;
     readEntries @29 :ReadEntries;
     entriesData @30 :EntriesData;
+
+    # From the client, from protocol version 9 on, and the answer:
+    readBlackBox @31 :ReadBlackBox;
+    blackBoxData @32 :BlackBoxData;
   }
 }
 
@@ -848,6 +852,23 @@ struct EntriesData {
 
   data @0 :Data;
   # Whole records as the log has them: at most 1 MiB, or one that is larger.
+}
+
+struct ReadBlackBox {
+  # Reads what the node that is asked has recorded of its core, whoever leads and also where nobody does.
+
+  fromStretch @0 :UInt64;
+  # Only stretches with at least this number; 0 for all.
+}
+
+struct BlackBoxData {
+  # Some of a black box; nothing from a node that keeps none.
+
+  nextStretch @0 :UInt64;
+  # What to ask for next; 0 where these were the last.
+
+  bytes @1 :Data;
+  # The pages of whole stretches, 4,096 bytes each, as in the file black_box.
 }
 
 struct Events {

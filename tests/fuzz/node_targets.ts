@@ -88,7 +88,7 @@ function helloOfThird(world: ClusterWorld): Uint8Array {
 /** What clients ask for, but for other members: without them nobody could serve. */
 const requestTypes = [
   ...["propose", "query", "status", "triggerSnapshot", "openSnapshot", "readSnapshot"],
-  ...["watch", "cancelWatch", "events", "transferLeadership"],
+  ...["watch", "cancelWatch", "events", "readBlackBox", "transferLeadership"],
 ];
 const requests = clientMessages.filter(({ type }) => requestTypes.includes(type));
 const commandId = new Uint8Array(16).fill(1);

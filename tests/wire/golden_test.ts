@@ -152,6 +152,26 @@ test("golden: propose and its answer", () => {
   assert.deepEqual(answered.getResult().toUint8Array(), bytesOf("result"));
 });
 
+test("golden: the question for a black box, and its answer", () => {
+  const [request, answer] = clientMessages.filter(({ type }) => /blackBox/i.test(type))
+    .map(encodeClient);
+  assert.deepEqual(words(request!), [
+    ...["0000000005000000", "0000000002000100"],
+    ...["9374f3af1d000000", "0b00000000000000", "0000000001000000"],
+    ...["0700000000000000"],
+  ]);
+  assert.deepEqual(words(answer!), [
+    ...["0000000007000000", "0000000002000100"],
+    ...["3c3df5f21e000000", "0b00000000000000", "0000000001000100"],
+    ...["0900000000000000", "010000001a000000", "0102030000000000"],
+  ]);
+  const asked = libraryRoot(request!).getRoot(ClientStruct).getReadBlackBox();
+  assert.equal(asked.getFromStretch(), 7n);
+  const answered = libraryRoot(answer!).getRoot(ClientStruct).getBlackBoxData();
+  assert.equal(answered.getNextStretch(), 9n);
+  assert.deepEqual(answered.getBytes().toUint8Array(), new Uint8Array([1, 2, 3]));
+});
+
 test("golden: query and its answer", () => {
   const query = encodeClient(clientMessages[3]!);
   assert.deepEqual(words(query), [

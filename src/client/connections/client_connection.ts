@@ -503,6 +503,7 @@ export class ClientConnection {
       case "snapshotData":
       case "recordingOpened":
       case "entriesData":
+      case "blackBoxData":
       case "errorAnswer":
         this.#onAnswer(message);
         return;

@@ -73,6 +73,7 @@ import {
   type QueryAnswer,
   type QueryOutcome,
   type QueryRequest,
+  type ReadBlackBoxRequest,
 } from "../../wire/messages/client_messages.ts";
 import type { Holder } from "../port/memory_limit.ts";
 import type { ClientJudge } from "./access_control.ts";
@@ -438,6 +439,8 @@ export class ClientServiceConnection
         return this.#node.cancelWatch(this, message.requestId);
       case "events":
         return this.#administer(message.requestId, () => this.#tellEvents(message));
+      case "readBlackBox":
+        return this.#tellBlackBox(message);
       case "status":
       case "activity":
         writeClientMessage(this.#builder, {
@@ -558,6 +561,17 @@ export class ClientServiceConnection
     } finally {
       this.#eventWaitsCount--;
     }
+  }
+
+  /** Answered at once, so that a client which asks much and reads nothing is paused in time. */
+  #tellBlackBox({ requestId, fromStretch }: ReadBlackBoxRequest): void {
+    const { bytes, nextStretch } = this.#node.readBlackBox(fromStretch);
+    if (bytes.length > RESULT_BYTES_MAX) {
+      const message = `Cannot send ${bytes.length} bytes at once: want at most ${RESULT_BYTES_MAX}`;
+      return this.#writeError(requestId, new TooLargeError(message));
+    }
+    writeClientMessage(this.#builder, { type: "blackBoxData", requestId, nextStretch, bytes });
+    this.#scheduleFlush();
   }
 
   async #perform(request: AdminRequest): Promise<AdminAnswer> {

@@ -221,6 +221,11 @@ class Forwarder implements Requests {
     return this.#node.eventsSince(after, waitMs);
   }
 
+  /** The black box of this node. */
+  readBlackBox(fromStretch: number): ReturnType<Requests["readBlackBox"]> {
+    return this.#node.readBlackBox(fromStretch);
+  }
+
   /**
    * Ends every connection; whoever waits for an answer is told that it is lost. What is asked for
    * later, to tidy up behind a client that is gone, has a connection until it is answered.

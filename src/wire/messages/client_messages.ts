@@ -157,6 +157,23 @@ export interface EventsAnswer {
   readonly events: readonly ToldEvent[];
 }
 
+/** Reads some of the black box of the node that is asked, from protocol version 9 on. */
+export interface ReadBlackBoxRequest {
+  readonly type: "readBlackBox";
+  readonly requestId: number;
+  /** Only stretches with at least this number. */
+  readonly fromStretch: number;
+}
+
+/** The pages of whole stretches (black_box/pages.ts). */
+export interface BlackBoxDataAnswer {
+  readonly type: "blackBoxData";
+  readonly requestId: number;
+  /** What to ask for next; 0 where these were the last. */
+  readonly nextStretch: number;
+  readonly bytes: Uint8Array;
+}
+
 /** The command was applied, now or (a retry) before. */
 export interface ProposeAnswer extends ProposalOutcome {
   readonly type: "proposeAnswer";
@@ -374,6 +391,7 @@ export type ClientRequest =
   | WatchRequest
   | CancelWatchRequest
   | EventsRequest
+  | ReadBlackBoxRequest
   | StatusRequest
   | ActivityRequest
   | AdminRequest
@@ -385,6 +403,7 @@ export type ClientAnswer =
   | QueryAnswer
   | WatchAnswer
   | EventsAnswer
+  | BlackBoxDataAnswer
   | StatusAnswer
   | AdminAnswer
   | BackupAnswer

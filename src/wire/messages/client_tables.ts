@@ -425,6 +425,13 @@ export const MESSAGES: Codec<Exclude<ClientMessage, Greeting>> = unionOf<
       entriesData: member(Which.ENTRIES_DATA, layouts.clientEntriesDataLayout, {
         data: data(0),
       }),
+      readBlackBox: member(Which.READ_BLACK_BOX, layouts.clientReadBlackBoxLayout, {
+        fromStretch: integer(0),
+      }),
+      blackBoxData: member(Which.BLACK_BOX_DATA, layouts.clientBlackBoxDataLayout, {
+        nextStretch: integer(0),
+        bytes: data(0),
+      }),
       watch: member(Which.WATCH, layouts.clientWatchLayout, {
         consistency: choice(0, CONSISTENCIES),
         maxAgeMs: duration(8),

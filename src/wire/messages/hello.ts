@@ -68,6 +68,9 @@ export const WITNESS_PROTOCOL = 8;
 /** The protocol version from which on a leader gives ids, takes spares, and suspends a vote. */
 export const SPARE_PROTOCOL = 9;
 
+/** The protocol version from which on a node hands out its black box. */
+export const BLACK_BOX_PROTOCOL = 9;
+
 /** What a node says of its state machine when it greets. */
 export interface MachineWord {
   /** The versions that it can act as; left out where it says none. */

@@ -128,6 +128,10 @@ export class ManualBackend implements Requests {
     return Promise.resolve([{ ...event, number: after + 1 }]);
   }
 
+  readBlackBox(fromStretch: number): { bytes: Uint8Array; nextStretch: number } {
+    return { bytes: new Uint8Array(256 * 1024), nextStretch: fromStretch + 1 };
+  }
+
   status(): RaftStatus {
     return {
       ...plainStatus,

@@ -33,7 +33,9 @@ export enum ClientMessage_Which {
     OPEN_RECORDING = 25,
     RECORDING_OPENED = 26,
     READ_ENTRIES = 27,
-    ENTRIES_DATA = 28
+    ENTRIES_DATA = 28,
+    READ_BLACK_BOX = 29,
+    BLACK_BOX_DATA = 30
 }
 export class ClientMessage extends __S {
     static readonly HELLO = ClientMessage_Which.HELLO;
@@ -65,6 +67,8 @@ export class ClientMessage extends __S {
     static readonly RECORDING_OPENED = ClientMessage_Which.RECORDING_OPENED;
     static readonly READ_ENTRIES = ClientMessage_Which.READ_ENTRIES;
     static readonly ENTRIES_DATA = ClientMessage_Which.ENTRIES_DATA;
+    static readonly READ_BLACK_BOX = ClientMessage_Which.READ_BLACK_BOX;
+    static readonly BLACK_BOX_DATA = ClientMessage_Which.BLACK_BOX_DATA;
     static override readonly _capnp = { displayName: "ClientMessage", id: "d7b8dbd934361d16", size: new __O(16, 1) };
     getChecksum(): number { return __S.getUint32(0, this); }
     setChecksum(value: number): void { __S.setUint32(0, value, this); }
@@ -551,6 +555,44 @@ export class ClientMessage extends __S {
     isEntriesData(): boolean { return __S.getUint16(4, this) === 28; }
     setEntriesData(value: EntriesData): void {
         __S.setUint16(4, 28, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
+    adoptReadBlackBox(value: capnp.Orphan<ReadBlackBox>): void {
+        __S.setUint16(4, 29, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownReadBlackBox(): capnp.Orphan<ReadBlackBox> { return __S.disown(this.getReadBlackBox()); }
+    getReadBlackBox(): ReadBlackBox {
+        __S.testWhich("readBlackBox", __S.getUint16(4, this), 29, this);
+        return __S.getStruct(0, ReadBlackBox, this);
+    }
+    hasReadBlackBox(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initReadBlackBox(): ReadBlackBox {
+        __S.setUint16(4, 29, this);
+        return __S.initStructAt(0, ReadBlackBox, this);
+    }
+    isReadBlackBox(): boolean { return __S.getUint16(4, this) === 29; }
+    setReadBlackBox(value: ReadBlackBox): void {
+        __S.setUint16(4, 29, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
+    adoptBlackBoxData(value: capnp.Orphan<BlackBoxData>): void {
+        __S.setUint16(4, 30, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownBlackBoxData(): capnp.Orphan<BlackBoxData> { return __S.disown(this.getBlackBoxData()); }
+    getBlackBoxData(): BlackBoxData {
+        __S.testWhich("blackBoxData", __S.getUint16(4, this), 30, this);
+        return __S.getStruct(0, BlackBoxData, this);
+    }
+    hasBlackBoxData(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initBlackBoxData(): BlackBoxData {
+        __S.setUint16(4, 30, this);
+        return __S.initStructAt(0, BlackBoxData, this);
+    }
+    isBlackBoxData(): boolean { return __S.getUint16(4, this) === 30; }
+    setBlackBoxData(value: BlackBoxData): void {
+        __S.setUint16(4, 30, this);
         __S.copyFrom(value, __S.getPointer(0, this));
     }
     override toString(): string { return "ClientMessage_" + super.toString(); }
@@ -1198,6 +1240,24 @@ export class EntriesData extends __S {
     initData(length: number): capnp.Data { return __S.initData(0, length, this); }
     setData(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
     override toString(): string { return "EntriesData_" + super.toString(); }
+}
+export class ReadBlackBox extends __S {
+    static override readonly _capnp = { displayName: "ReadBlackBox", id: "d7bb6d5dd79792a5", size: new __O(8, 0) };
+    getFromStretch(): bigint { return __S.getUint64(0, this); }
+    setFromStretch(value: bigint): void { __S.setUint64(0, value, this); }
+    override toString(): string { return "ReadBlackBox_" + super.toString(); }
+}
+export class BlackBoxData extends __S {
+    static override readonly _capnp = { displayName: "BlackBoxData", id: "df43337fefa5080c", size: new __O(8, 1) };
+    getNextStretch(): bigint { return __S.getUint64(0, this); }
+    setNextStretch(value: bigint): void { __S.setUint64(0, value, this); }
+    adoptBytes(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownBytes(): capnp.Orphan<capnp.Data> { return __S.disown(this.getBytes()); }
+    getBytes(): capnp.Data { return __S.getData(0, this); }
+    hasBytes(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initBytes(length: number): capnp.Data { return __S.initData(0, length, this); }
+    setBytes(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    override toString(): string { return "BlackBoxData_" + super.toString(); }
 }
 export class Events extends __S {
     static override readonly _capnp = { displayName: "Events", id: "bb9b9b434224194b", size: new __O(16, 0) };

@@ -80,6 +80,20 @@ export const clientAlarmLayout: StructLayout = {
   },
 };
 
+export const clientBlackBoxDataLayout: StructLayout = {
+  name: "BlackBoxData",
+  dataWords: 1,
+  pointers: 1,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "nextStretch", tag: -1, byte: 0, signed: false },
+      { kind: "data", name: "bytes", tag: -1, slot: 0 },
+    ],
+  },
+};
+
 export const clientMemberChangeLayout: StructLayout = {
   name: "MemberChange",
   dataWords: 2,
@@ -651,13 +665,26 @@ export const clientEntriesDataLayout: StructLayout = {
   },
 };
 
+export const clientReadBlackBoxLayout: StructLayout = {
+  name: "ReadBlackBox",
+  dataWords: 1,
+  pointers: 0,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "fromStretch", tag: -1, byte: 0, signed: false },
+    ],
+  },
+};
+
 export const clientClientMessageLayout: StructLayout = {
   name: "ClientMessage",
   dataWords: 2,
   pointers: 1,
   body: {
     tagByte: 4,
-    tagCount: 29,
+    tagCount: 31,
     fields: [
       { kind: "integer", name: "requestId", tag: -1, byte: 8, signed: false },
       { kind: "struct", name: "hello", tag: 0, slot: 0, layout: peerHelloLayout },
@@ -685,6 +712,8 @@ export const clientClientMessageLayout: StructLayout = {
       { kind: "struct", name: "recordingOpened", tag: 26, slot: 0, layout: clientRecordingOpenedLayout },
       { kind: "struct", name: "readEntries", tag: 27, slot: 0, layout: clientReadEntriesLayout },
       { kind: "struct", name: "entriesData", tag: 28, slot: 0, layout: clientEntriesDataLayout },
+      { kind: "struct", name: "readBlackBox", tag: 29, slot: 0, layout: clientReadBlackBoxLayout },
+      { kind: "struct", name: "blackBoxData", tag: 30, slot: 0, layout: clientBlackBoxDataLayout },
     ],
   },
 };

@@ -52,7 +52,9 @@ export enum ClientMessage_Which {
     OPEN_RECORDING = 25,
     RECORDING_OPENED = 26,
     READ_ENTRIES = 27,
-    ENTRIES_DATA = 28
+    ENTRIES_DATA = 28,
+    READ_BLACK_BOX = 29,
+    BLACK_BOX_DATA = 30
 }
 export enum Command_Which {
     PUT = 0,
