@@ -235,6 +235,13 @@ export function size(metadata: SettingMetadata & QuantityRange): Setting<number>
   return setting(parsed(parse, SIZE_FORMS), { placeholder: "SIZE", ...metadata });
 }
 
+/** A size within its range, or 0. */
+export function sizeOrZero(metadata: SettingMetadata & QuantityRange): Setting<number> {
+  const parse = (value: string): number =>
+    parseSize(value, parseFloat(value) === 0 ? {} : metadata);
+  return setting(parsed(parse, SIZE_FORMS), { placeholder: "SIZE", ...metadata });
+}
+
 /** A size that may be without a bound: `none`, which is 0. */
 export function sizeOrNone(metadata: SettingMetadata): Setting<number> {
   const parse = (value: string): number => {

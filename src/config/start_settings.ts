@@ -7,6 +7,9 @@
 import {
   BACKUP_EVERY_MS_DEFAULT,
   BACKUP_EVERY_MS_MIN,
+  BLACK_BOX_BYTES_DEFAULT,
+  BLACK_BOX_BYTES_MAX,
+  BLACK_BOX_BYTES_MIN,
   CONNECTIONS_MAX,
   ELECTION_TIMEOUT_MS_DEFAULT,
   ELECTION_TIMEOUT_MS_MAX,
@@ -41,6 +44,7 @@ import {
   settings,
   type SettingShape,
   size,
+  sizeOrZero,
   text,
   toggle,
 } from "./settings.ts";
@@ -126,6 +130,13 @@ export const nodeSettings = {
     summary: "Keep up to this much of older snapshots and log, for raft rehearse",
     min: 0,
     defaultText: formatSize(0),
+    isConfigurable: true,
+  }),
+  blackBoxBytes: sizeOrZero({
+    summary: "Record this much of what happens, for raft incident save; 0 for nothing",
+    min: BLACK_BOX_BYTES_MIN,
+    max: BLACK_BOX_BYTES_MAX,
+    defaultText: formatSize(BLACK_BOX_BYTES_DEFAULT),
     isConfigurable: true,
   }),
   witness: toggle({

@@ -48,7 +48,9 @@ export async function takeLock(files: FileSystem, path: string): Promise<FileLoc
 
 /** The names in a directory but for those that one may have that is taken for empty. */
 export function strangeNames(names: readonly string[]): string[] {
-  return names.filter((name) => !/^(?:lost\+found$|lock|newcomer(?:\.new)?$)/.test(name));
+  return names.filter((name) =>
+    !/^(?:lost\+found$|lock|newcomer(?:\.new)?$|black_box$)/.test(name)
+  );
 }
 
 /** Marks a data directory, durably, as one in which something is not complete. */

@@ -17,7 +17,7 @@ import {
 /** What this program makes in a data directory. */
 const OWN_NAME = new RegExp(
   "^(?:(?:identity|hard_state|newcomer)(?:\\.new)?|log|spare|snapshots|cut|replaced-\\w+|" +
-    "lock\\..+|creating|restoring|rejoining|state-machine)$",
+    "lock\\..+|creating|restoring|rejoining|state-machine|black_box)$",
 );
 /** What a node writes to. */
 const WRITTEN = /^(?:\.|hard_state|\w+\.new|log|log\/.+|spare|snapshots)$/;

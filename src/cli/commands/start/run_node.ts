@@ -247,6 +247,7 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
     usage: () => context.host.usage(),
     isLeaving: () => isLeaving,
     ...nodeSettingsOf(values),
+    savesBlackBox: true,
     tls: tlsFilesOf(context.globals),
     tlsOptional: values.tlsOptional,
     insecure: values.insecure,
