@@ -11,7 +11,6 @@ import type {
 import { integer, optional, settings, text, toggle } from "../../../config/settings.ts";
 import { CLUSTER_DEFAULT } from "../../../config/start_settings.ts";
 import { formatDuration, formatSize } from "../../../config/units.ts";
-import { UsageError } from "../../../config/usage_error.ts";
 import { counted } from "../../../counted.ts";
 import { BadDataError } from "../../../errors.ts";
 import { Sha256 } from "../../../runtime/sha256.ts";
@@ -22,11 +21,9 @@ import { SnapshotFault } from "../../../storage/snapshots/snapshot_format.ts";
 import { NewerFormatError } from "../../../storage/storage_errors.ts";
 import { type Configuration, machineVersionOf } from "../../../types.ts";
 import { givenRevisions } from "../../../backup/given_revisions.ts";
-import { isDirectory, SavedFile } from "../../../backup/saved_file.ts";
 import { verifySnapshot } from "../../../backup/verified_state.ts";
-import { shellWord, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
-import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { ExitCode } from "../../errors/exit_codes.ts";
 import {
   configurationText,
   machineVersionRows,
@@ -35,49 +32,10 @@ import {
 import { readContents, type SnapshotContents } from "../../../backup/read_contents.ts";
 import { readSnapshotFile, snapshotFields } from "./snapshot_contents.ts";
 import { withProgress } from "../../output/progress_bar.ts";
+import { openTarget, type Target } from "../../output/save_target.ts";
 import { labeledLines } from "../../output/style.ts";
 import { interruptible } from "../../terminal.ts";
 import { BASE_TEXT } from "../../../storage/directory/witness_files.ts";
-
-/** Where the bytes go. */
-interface Target {
-  write(bytes: Uint8Array): Promise<void>;
-  finish(): Promise<void>;
-  discard(): Promise<void>;
-}
-
-/** A backup is there as a whole or the command fails, whatever its reader is content with. */
-function standardOutput({ host: { standardOutput } }: CommandContext): Target {
-  const checkReader = (): void => {
-    if (!standardOutput.readerIsGone) return;
-    throw new CommandFailure("the snapshot was not saved: nobody reads standard output any more", {
-      exit: ExitCode.failed,
-      fix: [
-        "look at what became of the program behind the pipe, then save it again",
-        "or save it to a file: raft snapshot save FILE",
-      ],
-      isRetryable: true,
-    });
-  };
-  return {
-    write: async (bytes) => {
-      await standardOutput.write(bytes);
-      checkReader();
-    },
-    finish: () => Promise.resolve(checkReader()),
-    discard: () => Promise.resolve(),
-  };
-}
-
-/** A pipe or a device that was named as a file. */
-async function streamAt({ host }: CommandContext, path: string): Promise<Target> {
-  const stream = await host.files.openStream(path);
-  return {
-    write: (bytes) => stream.write(bytes),
-    finish: () => Promise.resolve(),
-    discard: () => stream.close(),
-  };
-}
 
 /** A file that was saved. */
 interface Saved {
@@ -139,20 +97,6 @@ async function open(context: CommandContext): Promise<SnapshotDownload> {
   return await cluster.openSnapshot({ consistency, timeoutMs: context.remainingMs() });
 }
 
-/** The file that is meant: in a directory, one that is named for this second. */
-async function fileAt(context: CommandContext, path: string): Promise<string> {
-  const runtime = await context.runtime();
-  if (await isDirectory(runtime, path)) {
-    const time = new Date(runtime.clock.wallMs()).toISOString().replace(/:|\.\d+/g, "");
-    return `${path.replace(/\/+$/, "")}/raft-${time}.snapshot`;
-  }
-  if (!path.endsWith("/")) return path;
-  throw new CommandFailure(`there is no directory "${path}" that can be read: nothing was saved`, {
-    exit: ExitCode.notFound,
-    fix: [`is its disk mounted? else make it: mkdir -p ${shellWord(toBytes(path))}`],
-  });
-}
-
 /** `raft snapshot save FILE|-` */
 export const snapshotSave = declareCommand({
   name: "snapshot save",
@@ -180,26 +124,14 @@ export const snapshotSave = declareCommand({
     overwrite: toggle({ summary: "Replace the file if it exists" }),
   }),
   async run(context, { arguments: { file: named }, options: { overwrite } }) {
-    const isStream = named === "-";
-    const file = isStream ? named : await fileAt(context, named);
-    if (isStream && context.globals.field !== undefined) {
-      throw new UsageError("Cannot print a field: standard output gets the snapshot itself", {
-        fix: ["leave out --field, or name a FILE"],
-      });
-    }
-    const runtime = await context.runtime();
-    const target = isStream
-      ? standardOutput(context)
-      : await context.host.files.isStream(file)
-      ? await streamAt(context, file)
-      : await SavedFile.create(runtime, { path: file, overwrite });
+    const { file, target } = await openTarget(context, { what: "snapshot", named, overwrite });
     const { source, checksum, configuration } = await take(context, target);
     const { nodeId, index, term, totalBytes: bytes, clusterId } = source;
     const machineVersion = machineVersionOf(configuration);
     const document = { file, index, term, bytes, clusterId, checksum, nodeId, machineVersion };
     const line = `saved ${formatSize(bytes)} up to index ${index}, term ${term}, of node ` +
       `${nodeId}, cluster ${clusterId}${machineVersionText(configuration)}`;
-    if (!isStream) {
+    if (file !== "-") {
       return {
         document,
         text: [file === named ? line : `${line}, to ${file}`, `sha256 ${checksum}`],
