@@ -141,6 +141,9 @@ export const catalogue: Catalogue = [
   ]),
   ...entries("TROUBLESHOOTING", () => import("./commands/bench/bench_command.ts"), ["bench"]),
   ...entries("TROUBLESHOOTING", () => import("./commands/doctor/doctor_command.ts"), ["doctor"]),
+  ...entries("TROUBLESHOOTING", () => import("./commands/incident/incident_command.ts"), [
+    "incident save",
+  ]),
   ...entries("TROUBLESHOOTING", () => import("./commands/simulate_command.ts"), ["simulate"]),
   ...entries("TROUBLESHOOTING", () => import("./commands/help_command.ts"), ["error"]),
   ...entries("SET-UP", () => import("./commands/tls/tls_command.ts"), [

@@ -37,6 +37,7 @@ import { type CommandContext, type CommandResult, declareCommand } from "../comm
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import type { JsonObject } from "../output/json.ts";
 import { onStopSignals } from "../terminal.ts";
+import { runIncident } from "./incident/run_incident.ts";
 
 const SEED_MAX = 2 ** 32 - 1;
 const SEEDS_MAX = 1_000_000;
@@ -97,6 +98,10 @@ const options = settings({
     placeholder: "FILE",
     summary: "Write every transition of one seed for a model checker; see docs/TRACE.md",
   })),
+  incident: optional(text({
+    placeholder: "FILE",
+    summary: "Run what raft incident save has recorded on the core of this raft, and compare",
+  })),
 });
 
 type SimulateOptions = SettingValues<(typeof options)["shape"]>;
@@ -118,6 +123,16 @@ function checkDeployments(values: SimulateOptions): void {
     .find((name) => values[name]) ?? (values.durationMs !== DURATION_MS_DEFAULT && "for");
   if (!values.deployments || !flag) return;
   throw new UsageError(`Cannot use --${flag} with --deployments: the seed decides all of one`, {
+    fix: [`leave --${flag} out`],
+  });
+}
+
+/** Refuses every other flag of its own: an incident has happened as it has. */
+function checkIncident({ incident: _, seeds, durationMs, ...others }: SimulateOptions): void {
+  const given = { ...others, seeds: seeds !== 1, for: durationMs !== DURATION_MS_DEFAULT };
+  const [flag] = Object.entries(given).find(([, value]) => (value ?? false) !== false) ?? [];
+  if (flag === undefined) return;
+  throw new UsageError(`Cannot use --${flag} with --incident: the file decides all that happens`, {
     fix: [`leave --${flag} out`],
   });
 }
@@ -253,6 +268,10 @@ async function openTrace(runtime: Runtime, values: SimulateOptions): Promise<Tra
 }
 
 async function run(context: CommandContext, values: SimulateOptions): Promise<CommandResult> {
+  if (values.incident !== undefined) {
+    checkIncident(values);
+    return await runIncident(context, values.incident);
+  }
   checkDeployments(values);
   const { host } = context;
   const runtime = await context.runtime();
@@ -289,7 +308,9 @@ export const simulate = declareCommand({
     "and much else happen to it. Every answer is checked: nothing acknowledged may be lost, and " +
     "what clients saw must be linearizable.\n\n" +
     "The same seed and options give the same run on every machine. A failure is made small, and " +
-    "its command repeats it exactly. Exit 1 if any promise was broken. Ctrl-C ends it early.",
+    "its command repeats it exactly. Exit 1 if any promise was broken. Ctrl-C ends it early.\n\n" +
+    "With --incident the core is told all that each node's was told then. Exit 1 if it does " +
+    "anything else than was recorded, or fails.",
   examples: {
     "raft simulate": "one random seed, 30 s of virtual time",
     "raft simulate --seed 1 --seeds 100": "a hundred seeds",
@@ -297,6 +318,7 @@ export const simulate = declareCommand({
     "raft simulate --witness --seeds 20": "two or four servers and a witness",
     "raft simulate --deployments --seeds 20": "rolling deployments with nobody at the keys",
     "raft simulate --seed 7 --trace run.ndjson": "for a model checker",
+    "raft simulate --incident night.incident": "what real nodes have recorded",
     "raft simulate --seeds 20 -o json": "for scripts",
   },
   isForShell: false,
