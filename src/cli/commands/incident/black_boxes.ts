@@ -51,7 +51,7 @@ export async function readBox(context: CommandContext, source: string): Promise<
     throw new CommandFailure(`Cannot find ${what}: nothing was saved`, {
       exit: ExitCode.notFound,
       fix: [
-        `name the directory that raft start was given with --data, or a copy of its ${BLACK_BOX_FILE}`,
+        `name the data directory of a node, or a copy of the file ${BLACK_BOX_FILE} in it`,
         ...(isFolder ? ["raft 0.2.0 and older keep none, nor does --black-box-bytes 0"] : []),
       ],
       cause: error,

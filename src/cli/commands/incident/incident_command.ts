@@ -85,7 +85,7 @@ function resultOf({ header, bytes, nodeIds, boxes }: Collected, file: string): C
     },
     text: [
       `saved ${spanText(durationMs)} up to ${to!.replace(/\.\d+/, "")} of ${namedNodes(nodes)}: ` +
-      `${formatSize(bytes.length)}${file === "-" ? "" : ` in ${file}`}`,
+      `${formatSize(Math.ceil(bytes.length / 1024) * 1024)}${file === "-" ? "" : ` in ${file}`}`,
       ...sources.map(({ nodeId, source }) => `  node ${nodeId} from ${source}`),
       ...missing.map((box) => `  nothing from ${missingText(box)}`),
       ...(missing.some(({ isSilent }) => isSilent)
