@@ -153,6 +153,15 @@ describe("root in the directory of a service", () => {
     assert.deepEqual(fs.readdirSync(bench.path("roots")), ["file"]);
   });
 
+  asRoot("writes its black box by no link to what is root's", async () => {
+    fs.rmSync(`${data}/black_box`, { force: true });
+    fs.writeFileSync(bench.path("roots-file"), "root's");
+    fs.symlinkSync(bench.path("roots-file"), `${data}/black_box`);
+    const error = errorOf(await run([...startWords(data), "--stop-with-input", "--json"]));
+    assert.match(error.message, /has links to what does not: black_box/);
+    assert.equal(fs.readFileSync(bench.path("roots-file"), "utf8"), "root's");
+  });
+
   asRoot("needs no permission of Deno's but for that directory", async () => {
     const folder = serviceFolder("deno");
     const script = `

@@ -307,6 +307,19 @@ describe("ClientService: bounds", () => {
     assert.deepEqual(world.warnings, []);
   });
 
+  it("hands out no more of its black box than a client reads", async () => {
+    const world = await ServiceWorld.start();
+    const client = await world.connect();
+    client.stream.pause();
+    const count = WRITE_BUFFER_BYTES_MAX / (256 * 1024) + 10;
+    const request = { type: "readBlackBox", requestId: 1, fromStretch: 0 } as const;
+    client.send(...Array.from({ length: count }, () => request));
+    await world.run(100);
+    const waitingBytes = world.accepted[0]!.writeBufferedBytes;
+    assert.ok(waitingBytes > PAUSE_BYTES && waitingBytes < 2 * PAUSE_BYTES, `${waitingBytes}`);
+    assert.deepEqual(world.warnings, []);
+  });
+
   it("refuses reads whose answers pile up, and cuts off who still does not read", async () => {
     const world = await ServiceWorld.start();
     const client = await world.connect();

@@ -169,6 +169,7 @@ describe("openDataDirectory", () => {
       await assert.rejects(openDataDirectory(place.runtime, optionsOf(place)), /data of an etcd/);
       await rm(`${path}/member`, { recursive: true });
       await mkdir(`${path}/lost+found`);
+      await writeFile(`${path}/black_box`, "");
       await (await openDataDirectory(place.runtime, optionsOf(place))).close();
     }));
 
