@@ -1,0 +1,234 @@
+/**
+ * Records incidents on real processes under a light load, two of each kind, and runs each again.
+ *
+ * Usage: bun scripts/incidents.ts --out DIR [--only KIND] [--at-once N]
+ *
+ * The kinds: killed-leader, partition, stopped-disk, full-disk, clock-jump. Beside each
+ * KIND-N.incident are KIND-N.faults, which says what was done to which node and when, and the logs
+ * of the nodes. Disks need root; a clock jump needs libfaketime, and moves the time of day of one
+ * process alone. What cannot be done here is left out, and said. The exit code is 0 where every
+ * replay is as it was recorded. The program is dist/raft; see tests/e2e/kit/run_raft.ts.
+ */
+import { spawnSync } from "node:child_process";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import process from "node:process";
+import { elapse, eventually } from "../tests/e2e/kit/eventually.ts";
+import { KeyWriter } from "../tests/e2e/kit/key_writer.ts";
+import { runRaft } from "../tests/e2e/kit/run_raft.ts";
+import { mountSkip, SmallDisk } from "../tests/e2e/kit/small_disk.ts";
+import { TestCluster } from "../tests/e2e/kit/test_cluster.ts";
+import type { TestNode } from "../tests/e2e/kit/test_node.ts";
+import { needsTool } from "../tests/tools.ts";
+import { endOnSignal } from "./bench/end_on_signal.ts";
+import { readOptions, readWholeNumber, refuse } from "./command_line.ts";
+
+/** How long all is well before and behind a fault, and how long that lasts, in milliseconds. */
+const CALM_MS = 3_000;
+const FAULT_MS = 5_000;
+
+/** One recording. */
+interface Scene {
+  readonly cluster: TestCluster;
+  /** The node that something happens to. */
+  readonly node: TestNode;
+  /** Whether this is the second of its kind. */
+  readonly isSecond: boolean;
+  /** Writes a line of the fault log. */
+  readonly note: (text: string) => void;
+  /** What is to be undone in the end, in this order, once no node runs. */
+  readonly undo: (() => void)[];
+}
+
+interface Kind {
+  /** Why it cannot be done here, or false. */
+  readonly skip: string | false;
+  /** Called before the nodes start; returns what does the fault, and ends it. */
+  readonly prepare: (scene: Scene) => () => Promise<void>;
+}
+
+const faketime = ["/usr/lib", "/usr/local/lib"].filter((path) => existsSync(path))
+  .flatMap((path) => [path, ...readdirSync(path).map((name) => join(path, name))])
+  .map((path) => join(path, "faketime", "libfaketimeMT.so.1")).find((path) => existsSync(path));
+
+/** The file systems that are frozen: who writes to one cannot even be killed. */
+const frozen = new Set<string>();
+
+function freeze(path: string, isFrozen: boolean): void {
+  const { status, stderr } = spawnSync("fsfreeze", [isFrozen ? "--freeze" : "--unfreeze", path]);
+  if (status !== 0) throw new Error(`Cannot freeze or thaw "${path}": ${stderr}`);
+  if (isFrozen) frozen.add(path);
+  else frozen.delete(path);
+}
+
+function mount({ undo }: Scene, path: string, mebibytes: number): SmallDisk {
+  const disk = SmallDisk.mount(path, { mebibytes, isOrdinary: true });
+  undo.unshift(() => disk.unmount());
+  return disk;
+}
+
+const kinds: Readonly<Record<string, Kind>> = {
+  "killed-leader": {
+    skip: false,
+    prepare: ({ node, isSecond, note }) => async () => {
+      note(`kill -9 of node ${node.id}`);
+      await node.kill();
+      await elapse(FAULT_MS);
+      if (!isSecond) return;
+      note(`node ${node.id} is started again`);
+      await node.start();
+    },
+  },
+  "partition": {
+    skip: false,
+    prepare: ({ cluster, node, note }) => async () => {
+      note(`node ${node.id} is cut off from the other nodes; what is sent meanwhile comes later`);
+      cluster.isolate(node);
+      await elapse(FAULT_MS);
+      note("the network is whole again");
+      cluster.heal();
+    },
+  },
+  "stopped-disk": {
+    skip: mountSkip || needsTool("fsfreeze"),
+    prepare(scene) {
+      const { cluster, node, note } = scene;
+      // Its disk is a file on another one. While that is frozen writes return, and syncs do not.
+      const below = join(cluster.folder, "below");
+      mount(scene, below, 64);
+      symlinkSync(join(below, "image"), `${node.dataPath}.image`);
+      mount(scene, node.dataPath, 32);
+      return async () => {
+        freeze(below, true);
+        note(`the disk of node ${node.id} stops`);
+        await elapse(FAULT_MS);
+        freeze(below, false);
+        note(`the disk of node ${node.id} goes on`);
+      };
+    },
+  },
+  "full-disk": {
+    skip: mountSkip,
+    prepare(scene) {
+      const { cluster, node, note } = scene;
+      const disk = mount(scene, node.dataPath, 32);
+      return async () => {
+        const { store } = await cluster.client();
+        disk.fill();
+        note(`the disk of node ${node.id} is filled; puts of 64 KiB use up what its log has left`);
+        const look = async (): Promise<true | null> => {
+          await store.put("large", "v".repeat(64 * 1024)).catch(() => {});
+          return node.log.includes("no room") || null;
+        };
+        await eventually({ what: `node ${node.id} to have no room`, look });
+        note(`node ${node.id} logs that it has no room`);
+        await elapse(FAULT_MS);
+        disk.free();
+        note(`the disk of node ${node.id} has room again`);
+      };
+    },
+  },
+  "clock-jump": {
+    skip: faketime === undefined && "needs libfaketime",
+    prepare({ cluster, node, isSecond, note }) {
+      const path = join(cluster.folder, "clock");
+      writeFileSync(path, "+0");
+      const variables = ["FAKETIME_NO_CACHE=1", "FAKETIME_DONT_FAKE_MONOTONIC=1"];
+      const faking = [`LD_PRELOAD=${faketime}`, `FAKETIME_TIMESTAMP_FILE=${path}`, ...variables];
+      node.command = ["env", ...faking, ...node.command];
+      return async () => {
+        const jump = isSecond ? "-10m" : "+1h";
+        writeFileSync(`${path}.new`, jump);
+        renameSync(`${path}.new`, path);
+        note(`the time of day of node ${node.id} jumps by ${jump}`);
+        await elapse(FAULT_MS);
+      };
+    },
+  },
+};
+
+/** Records one, and runs it again; whether that was as recorded. */
+async function record(kind: string, number: number): Promise<boolean> {
+  const stem = join(out, `${kind}-${number}`);
+  const flags = ["--election-timeout", "1s", "--segment-bytes", "1MiB"];
+  const cluster = await TestCluster.create({ flags, isProxied: kind === "partition" });
+  const notes: { readonly atMs: number; readonly text: string }[] = [];
+  const note = (text: string): void => void notes.push({ atMs: Date.now(), text });
+  const isSecond = number === 2;
+  const node = cluster.node(1 + Math.floor(3 * Math.random()));
+  const scene: Scene = { cluster, node, isSecond, note, undo: [] };
+  try {
+    const strike = kinds[kind]!.prepare(scene);
+    await cluster.start();
+    // The second one is of a follower.
+    const leader = isSecond && kind !== "killed-leader" ? cluster.others(node)[0]! : node;
+    await cluster.lead(leader);
+    note(`node ${leader.id} leads, by a transfer if another one did; two clients begin to write`);
+    const { store } = await cluster.client();
+    const writer = new KeyWriter(store, { prefix: "key/", count: 2, pauseMs: 40 });
+    await elapse(CALM_MS);
+    await strike();
+    await elapse(CALM_MS);
+    await writer.stop();
+    const { acknowledged, refused, unknown } = writer;
+    note(
+      `node ${(await cluster.leader()).id} leads; ${acknowledged.size} writes were acknowledged, ` +
+        `${refused.size} refused, ${unknown.size} of unknown outcome`,
+    );
+    const data = node.isRunning ? [] : ["--data", node.dataPath];
+    const save = ["incident", "save", `${stem}.incident`, "--overwrite", ...data];
+    const fromMs = Date.parse((await cluster.document(save)).from);
+    const lines = notes.map(({ atMs, text }) =>
+      `${new Date(atMs).toISOString()} ${
+        ((atMs - fromMs) / 1000).toFixed(3).padStart(7)
+      }s ${text}\n`
+    );
+    writeFileSync(`${stem}.faults`, lines.join(""));
+  } finally {
+    await Promise.all(cluster.nodes.filter((one) => one.isRunning).map((one) => one.kill()));
+    for (const { id, log } of cluster.nodes) writeFileSync(`${stem}.node-${id}.log`, log);
+    for (const undo of scene.undo) undo();
+    await cluster.dispose();
+  }
+  const { exit, stdout, stderr } = await runRaft(["simulate", "--incident", `${stem}.incident`]);
+  console.log(`${kind}-${number}: ${stdout}${stderr}`.trimEnd());
+  return exit === 0;
+}
+
+const values = readOptions(import.meta.url, {
+  "out": { type: "string" },
+  "only": { type: "string" },
+  "at-once": { type: "string", default: "1" },
+});
+const out = values.out ?? refuse("--out: want the directory for the files");
+const wanted = Object.keys(kinds).filter((kind) => (values.only ?? kind) === kind);
+if (wanted.length === 0) refuse(`--only: want one of ${Object.keys(kinds).join(", ")}`);
+const atOnce = readWholeNumber(values, "at-once");
+mkdirSync(out, { recursive: true });
+endOnSignal();
+process.on("exit", () => {
+  for (const path of [...frozen]) freeze(path, false);
+});
+
+const todo = wanted.flatMap((kind) => {
+  const { skip } = kinds[kind]!;
+  if (skip !== false) console.log(`${kind}: left out, as it ${skip}`);
+  return skip === false ? [1, 2].map((number) => ({ kind, number })) : [];
+});
+await Promise.all(Array.from({ length: atOnce }, async () => {
+  for (let next = todo.shift(); next !== undefined; next = todo.shift()) {
+    const { kind, number } = next;
+    const isSame = await record(kind, number).catch((error) => {
+      console.log(`${kind}-${number}: ${error}`);
+      return false;
+    });
+    if (!isSame) process.exitCode = 1;
+  }
+}));
