@@ -100,6 +100,12 @@ describe("the manual", () => {
     assert.equal((await cluster.run(["query", "all"])).stdout, '{"count":5}');
   });
 
+  itWithCluster({ name: "does what docs/INCIDENTS.md says" }, async (cluster) => {
+    await cluster.start();
+    await cluster.caughtUp();
+    await followPage("INCIDENTS.md", { folder: cluster.folder, endpoints: cluster.endpoints });
+  });
+
   itWithCluster(
     { name: "does what docs/ETCD.md says", isPlain: true, skip: needsTool("etcdctl") },
     async (cluster) => {
