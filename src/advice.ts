@@ -1123,3 +1123,9 @@ export const ETCD_DATABASE_FIX: readonly string[] = [
 /** For clients without a certificate, which have none of the flags of `raft`. */
 export const ETCD_WAY_IN =
   "clients of etcd need https:// and a certificate, see raft help tls client";
+
+/** What to do where a file is no incident. */
+export const NO_INCIDENT_FIX: Words = {
+  program: "save one with the command line: raft incident save FILE",
+  command: "save one: raft incident save FILE",
+};

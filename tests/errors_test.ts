@@ -173,6 +173,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   MAKE_CERTIFICATES_FIX: [advice.MAKE_CERTIFICATES_FIX],
   mistakenFounderFix: advice.mistakenFounderFix(3, { member: "a:1", path: "d", clusterId: "c" }),
   noFormation: [advice.noFormation(3, "data/3")],
+  NO_INCIDENT_FIX: [advice.NO_INCIDENT_FIX],
   noInodesFix: [advice.noInodesFix(3)],
   notCaughtUpFix: [advice.notCaughtUpFix(3)],
   otherClusterFix: advice.otherClusterFix("blue"),

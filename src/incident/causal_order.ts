@@ -34,7 +34,8 @@ interface Alike {
 export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
   const groups = groupsOf(tracks.flat());
   for (const { sendings: [sending], arrivals: [arrival] } of groups) {
-    if (arrival!.isDated && isSurelyFirst(sending!)) arrival!.cause = sending!;
+    if (arrival!.isDated) arrival!.cause = sending!;
+    sending!.isRepeat = !isSurelyFirst(sending!);
   }
   merge(tracks, clockOffsets(tracks));
   for (const group of groups) pair(group);
@@ -69,6 +70,7 @@ function pair({ sendings, arrivals: all }: Alike): void {
   if (sendings.length === 1 && all.length === 1 && all[0]!.cause !== null) return;
   for (const ends of [sendings, all]) ends.sort((a, b) => timeOf(a) - timeOf(b));
   for (const arrival of all) arrival.cause = null;
+  for (const sending of sendings.slice(1)) sending.isRepeat = true;
   const arrivals = all.filter((one) => mayBeOf(one, sendings[0]!));
   let last = sendings.length - 1;
   for (let place = arrivals.length - 1; place >= 0; place -= 1) {
@@ -85,8 +87,10 @@ function pair({ sendings, arrivals: all }: Alike): void {
  */
 function mayBeOf(arrival: MessageEnd, sending: MessageEnd): boolean {
   if (timeOf(sending) <= timeOf(arrival) + DOUBT_MS) return true;
-  const { timesMs, beginning: { options, electionTimeoutMs } } = sending.run;
-  return timesMs[0]! < timeOf(arrival) - (options === undefined ? electionTimeoutMs : 0);
+  const atMs = timeOf(arrival);
+  return sending.run.track.some(({ timesMs, beginning: { options, electionTimeoutMs } }) =>
+    timesMs[0]! < atMs - (options === undefined ? electionTimeoutMs : 0) && atMs <= timesMs.at(-1)!
+  );
 }
 
 /** How far a track is in the merge. */
@@ -110,11 +114,15 @@ class Cursor {
     this.#nextRun();
   }
 
-  /** When its next turn can be at the earliest; infinite while it waits for a sending. */
+  /** When its next turn is by its own clock; infinite at its end. */
+  get ownMs(): number {
+    return this.run === undefined ? Infinity : this.run.timesMs[this.#turn]! + this.#offsetMs;
+  }
+
+  /** When that can be at the earliest; infinite while it waits for a sending. */
   get dueMs(): number {
-    if (this.run === undefined) return Infinity;
-    const { arrivals, timesMs } = this.run;
-    let atMs = timesMs[this.#turn]! + this.#offsetMs;
+    const arrivals = this.run?.arrivals ?? [];
+    let atMs = this.ownMs;
     for (let at = this.#arrival; arrivals[at]?.turn === this.#turn; at += 1) {
       const { cause } = arrivals[at]!;
       if (cause === null) continue;
@@ -133,10 +141,9 @@ class Cursor {
     }
   }
 
-  /** How long that message has taken if the clocks are right; infinite where there is none. */
+  /** How long that message has taken, if the clocks are right. */
   get awaitedWayMs(): number {
-    const cause = this.awaited?.cause ?? null;
-    if (cause === null) return Infinity;
+    const cause = this.awaited!.cause!;
     const sentMs = timeOf(cause) + (this.#offsets.get(cause.run) ?? 0);
     return timeOf(this.awaited!) + (this.#offsets.get(this.run!) ?? 0) - sentMs;
   }
@@ -168,18 +175,33 @@ function merge(tracks: readonly (readonly Run[])[], offsets: ReadonlyMap<Run, nu
   const cursors = tracks.map((runs) => new Cursor(runs, { doneCounts, offsets }));
   const order: Run[] = [];
   for (let nowMs = -Infinity;;) {
-    const next = leastOf(cursors, (one) => one.dueMs);
-    if (next !== null) {
-      nowMs = Math.max(nowMs, next.dueMs);
-      order.push(next.run!);
-      next.take(nowMs);
+    const first = leastOf(cursors, (one) => one.ownMs);
+    if (first === null) return order;
+    const circle = circleBefore(first, cursors);
+    if (circle.length > 0) {
+      // A pair is wrong: rather one of a message that was said before, and that the clocks deny.
+      const repeated = circle.filter(({ awaited }) => awaited!.cause!.isRepeat);
+      const wrong = leastOf(repeated.length > 0 ? repeated : circle, (one) => one.awaitedWayMs);
+      wrong!.awaited!.cause = null;
       continue;
     }
-    // Where all wait for each other a pair is wrong: the one that the clocks agree with least.
-    const wrong = leastOf(cursors, (one) => one.awaitedWayMs);
-    if (wrong === null) return order;
-    wrong.awaited!.cause = null;
+    const next = leastOf(cursors, (one) => one.dueMs)!;
+    nowMs = Math.max(nowMs, next.dueMs);
+    order.push(next.run!);
+    next.take(nowMs);
   }
+}
+
+/** Those of which each waits for the next, where a cursor waits for such; else none. */
+function circleBefore(first: Cursor, cursors: readonly Cursor[]): Cursor[] {
+  const path: Cursor[] = [];
+  for (let cursor = first; cursor.awaited !== undefined;) {
+    if (path.includes(cursor)) return path.slice(path.indexOf(cursor));
+    path.push(cursor);
+    const { track } = cursor.awaited.cause!.run;
+    cursor = cursors.find(({ run }) => run?.track === track)!;
+  }
+  return [];
 }
 
 /** Null where all are infinite. */

@@ -55,7 +55,7 @@ function delaysOf(runs: readonly Run[]): Delays {
   for (const run of runs) {
     for (const arrival of run.arrivals) {
       const { cause } = arrival;
-      if (cause === null) continue;
+      if (cause === null || cause.isRepeat) continue;
       between(run, cause.run);
       const samples = between(cause.run, run);
       if (samples.length < SAMPLES_MAX) samples.push(timeOf(arrival) - timeOf(cause));

@@ -12,6 +12,7 @@
  *
  * @module
  */
+import { NO_INCIDENT_FIX } from "../advice.ts";
 import type { Happening, Output } from "../black_box/happening.ts";
 import type { Stored } from "../black_box/packing.ts";
 import { ROW_FIELDS } from "../black_box/rows.ts";
@@ -39,7 +40,7 @@ export interface IncidentHeader {
   readonly rows: Readonly<Record<number, string>>;
 }
 
-/** The last happening of a run: nothing is known of the node from here until the next one begins. */
+/** The last happening of a run: nothing is known of the node until its next one begins. */
 export interface RunEnd {
   readonly type: "end";
 }
@@ -169,9 +170,7 @@ async function* partsOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
 function headerOf(line: string): IncidentHeader {
   const header = parsed(line) as Partial<IncidentHeader> | null;
   if (typeof header?.incident !== "number") {
-    throw new BadDataError("Cannot read the incident as the file is none", [
-      "save one with: raft incident save FILE",
-    ]);
+    throw new BadDataError("Cannot read the incident as the file is none", [NO_INCIDENT_FIX]);
   }
   if (header.incident > INCIDENT_VERSION) {
     throw new BadDataError(

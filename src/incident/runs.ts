@@ -25,6 +25,8 @@ export interface MessageEnd {
   readonly isDated: boolean;
   /** Of an arrival: the sending, where that is known. */
   cause: MessageEnd | null;
+  /** Of a sending: the same was sent before, or may have been. */
+  isRepeat: boolean;
   /** Of a sending: its place among all of the incident, from 1 on, once that is known. */
   number: number;
 }
@@ -42,6 +44,8 @@ export function happeningIn(stored: Stored): Happening {
 /** What one process has recorded without a gap. */
 export class Run {
   readonly beginning: Beginning;
+  /** All runs of its data directory. */
+  readonly track: readonly Run[];
   /** The time of each turn: by the clock of its black box, and later by that of the incident. */
   readonly timesMs: number[] = [];
   readonly sendings: MessageEnd[] = [];
@@ -51,8 +55,9 @@ export class Run {
   readonly #contents: Uint8Array[] = [];
 
   /** An empty one. */
-  constructor(beginning: Beginning) {
+  constructor(beginning: Beginning, track: readonly Run[]) {
     this.beginning = beginning;
+    this.track = track;
   }
 
   /** Adds the stretch that follows. */
@@ -91,7 +96,8 @@ export class Run {
     const said = message === null ? null : saidBy(message);
     const key = said && [way.from, way.to, way.hasEntries ? 1 : 0, ...said].join();
     const isDated = message !== null && isDatedMessage(message);
-    return { run: this, turn: this.timesMs.length, key, isDated, cause: null, number: 0 };
+    const turn = this.timesMs.length;
+    return { run: this, turn, key, isDated, cause: null, isRepeat: false, number: 0 };
   }
 }
 
@@ -171,7 +177,7 @@ export function tracksOf(stretches: readonly Stretch[]): Run[][] {
     const runs = tracks.at(-1)!;
     const goesOn = isSameTrack && last?.isFollowed === true && last.number + 1 === number &&
       beginning.checkpoint !== undefined;
-    if (!goesOn) runs.push(new Run(beginning));
+    if (!goesOn) runs.push(new Run(beginning, runs));
     runs.at(-1)!.add(content);
     last = stretch;
   }

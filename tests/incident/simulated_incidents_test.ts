@@ -123,7 +123,6 @@ describe("an incident of the simulator", () => {
         assert.ok(inputsCount > 100 && (pairsCount > 20 || header.tracks.length === 1));
         checkEnd(turns, recorded);
         if (seed % 3 === 0) continue;
-        console.log("ERR", seed, worstErrorMs(turns, recorded));
         assert.ok(worstErrorMs(turns, recorded) < recorded.report.plan.heartbeatMs);
       }
     });
