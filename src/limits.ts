@@ -646,6 +646,20 @@ export const BLACK_BOX_BYTES_MAX: number = 64 * MIB;
 export const BLACK_BOX_CALM_MS = 600_000;
 /** About how many bytes of it one answer brings. */
 export const BLACK_BOX_ANSWER_BYTES: number = 256 * KIB;
+/** The story of an incident keeps so many messages for drawing, and thins out the others. */
+export const STORY_MESSAGES_MAX = 40_000;
+/** The same for the states of all logs; of roles and terms it keeps a quarter as many. */
+export const STORY_STATES_MAX = 20_000;
+/** It keeps so many moments, the heaviest ones. */
+export const STORY_MOMENTS_MAX = 2_000;
+/** Its summary tells so many episodes. */
+export const STORY_EPISODES_MAX = 8;
+/** A message whose arrival is not among so many later sendings counts as lost. */
+export const STORY_UNDER_WAY_MAX = 100_000;
+/** A file with more nodes, or more runs of one node, is damaged. */
+export const STORY_NODES_MAX = 256;
+/** See {@linkcode STORY_NODES_MAX}. */
+export const STORY_RUNS_MAX = 20_000;
 /** The most characters of a line in the file of an incident. */
 export const INCIDENT_LINE_CHARACTERS_MAX: number = 64 * MIB;
 /** A replay of an incident tells so many findings, and counts the others. */
