@@ -6,7 +6,7 @@ import { pathToFileURL } from "node:url";
 import { describe, it } from "node:test";
 import type { Locator, Page } from "playwright-core";
 import { lessons } from "../../src/browser/learn/lessons.ts";
-import { isOnThisMachine } from "../../src/browser/learn/link.ts";
+import { isOnThisMachine } from "../../src/browser/parts/own_machine.ts";
 import { sharedText } from "../browser_world/shared_text.ts";
 import { sliceOf } from "../slice.ts";
 import { assertOpenToAll } from "./kit/accessibility.ts";

@@ -7,7 +7,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { Panel } from "../parts/panel.tsx";
 import { type Deed, healing, nodeDeeds, perform, proposing } from "./deeds.ts";
-import { Key } from "./keys.tsx";
+import { Key } from "../parts/keys.tsx";
 import type { OpenSession } from "./use_session.ts";
 
 /** Commands are short enough to be read in the drawing of a log. */

@@ -5,6 +5,7 @@
  */
 import { render } from "preact";
 import "../parts/theme.css";
+import "../parts/controls.css";
 import "./learn.css";
 import { LearnPage } from "./learn_page.tsx";
 

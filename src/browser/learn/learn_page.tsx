@@ -6,6 +6,7 @@
 import type { JSX } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { Announcement } from "../parts/announcement.tsx";
+import { KeyList, useKeys } from "../parts/keys.tsx";
 import { Logs } from "../parts/logs.tsx";
 import { Notice } from "../parts/notice.tsx";
 import { Panel } from "../parts/panel.tsx";
@@ -13,7 +14,7 @@ import { Ring } from "../parts/ring.tsx";
 import { pictureSentence } from "../parts/sentences.ts";
 import { SteadyText } from "../parts/steady_text.tsx";
 import { Controls } from "./controls.tsx";
-import { KeyList, useKeys } from "./keys.tsx";
+import { keyEffectsOf, learnKeys } from "./learn_keys.ts";
 import type { Lesson } from "./lesson.ts";
 import { LessonList } from "./lesson_list.tsx";
 import { LessonText } from "./lesson_text.tsx";
@@ -65,7 +66,7 @@ function Question({ lesson }: { readonly lesson: Lesson }): JSX.Element {
 
 export function LearnPage(): JSX.Element {
   const open = useSession();
-  const [isOn, setOn] = useKeys(open);
+  const [isOn, setOn] = useKeys(keyEffectsOf(open));
   const { session, solved, complaint, change } = open;
   const { violation } = session.facts;
   const state = pictureSentence(session.facts.picture);
@@ -87,7 +88,7 @@ export function LearnPage(): JSX.Element {
         <div class="words">
           <Question lesson={session.lesson} />
           <LessonText key={session.lesson.id} {...open} />
-          <KeyList isOn={isOn} setOn={setOn} />
+          <KeyList keys={learnKeys} isOn={isOn} setOn={setOn} />
         </div>
         <div class="stage">
           <section class="world" aria-label="The cluster">

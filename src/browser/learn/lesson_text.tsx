@@ -7,7 +7,7 @@ import type { JSX } from "preact";
 import type { Lesson, Words } from "./lesson.ts";
 import { lessons } from "./lessons.ts";
 import type { LearnSession } from "./learn_session.ts";
-import { ShareButton } from "./share_button.tsx";
+import { ShareButton } from "../parts/share_button.tsx";
 import type { OpenSession } from "./use_session.ts";
 
 const PAPER = "https://raft.github.io/raft.pdf";
@@ -78,7 +78,7 @@ export function LessonText(open: OpenSession): JSX.Element {
       </p>
       <div class="row">
         <button type="button" onClick={restart}>Start over</button>
-        <ShareButton {...open} />
+        <ShareButton share={open.share} command="raft learn" />
       </div>
     </section>
   );

@@ -5,7 +5,7 @@
  * @module
  */
 import type { JSX } from "preact";
-import { Key } from "./keys.tsx";
+import { TimeBar } from "../parts/time_bar.tsx";
 import type { OpenSession } from "./use_session.ts";
 
 const speeds = [0.1, 0.25, 0.5, 1, 2, 5];
@@ -63,44 +63,15 @@ export function TimeControls(props: OpenSession): JSX.Element {
   const { session, change, speed, setSpeed } = props;
   const { facts, tape, isPlaying } = session;
   return (
-    <section class="time" aria-label="Time">
-      <button
-        type="button"
-        class="play main"
-        aria-keyshortcuts="P"
-        onClick={() => change((session) => session.isPlaying = !session.isPlaying)}
-      >
-        <span aria-hidden="true">{isPlaying ? "❚❚" : "▶"}</span> {isPlaying ? "Pause" : "Play"}
-        <Key name="P" />
-      </button>
-      <span class="group">
-        <button
-          type="button"
-          aria-label="Step back"
-          aria-disabled={facts.nowMs <= tape.scenario.startMs}
-          onClick={() => change((session) => session.step(-1))}
-        >
-          <span aria-hidden="true">◂|</span>
-        </button>
-        <button
-          type="button"
-          aria-label="Step forward"
-          onClick={() => change((session) => session.step(1))}
-        >
-          <span aria-hidden="true">|▸</span>
-        </button>
-      </span>
-      <output>{secondsOf(facts.nowMs - tape.scenario.startMs)}</output>
-      <label>
-        <span class="unseen">Speed</span>
-        <select
-          value={speed}
-          onChange={({ currentTarget }) => setSpeed(Number(currentTarget.value))}
-        >
-          {speeds.map((factor) => <option key={factor} value={factor}>{factor} ×</option>)}
-        </select>
-      </label>
+    <TimeBar
+      {...{ isPlaying, speed, speeds, setSpeed }}
+      toggle={() => change((session) => session.isPlaying = !session.isPlaying)}
+      step={(direction) => change((session) => session.step(direction))}
+      stepNames={["Step back", "Step forward"]}
+      isAtStart={facts.nowMs <= tape.scenario.startMs}
+      time={secondsOf(facts.nowMs - tape.scenario.startMs)}
+    >
       <Line {...props} />
-    </section>
+    </TimeBar>
   );
 }

@@ -5,18 +5,12 @@
  * @module
  */
 import { useEffect, useRef, useState } from "preact/hooks";
-import { useCalm } from "../parts/motion.ts";
+import { usePlaying } from "../parts/use_playing.ts";
 import { lessons } from "./lessons.ts";
 import { parseFragment, toFragment } from "./link.ts";
 import { loadSolved, saveSolved } from "./progress.ts";
 import { LearnSession } from "./learn_session.ts";
 import { openTape, tapeFromText } from "./tape.ts";
-
-/** How often the page changes where nothing may move: as often as somebody can read it. */
-const CALM_MS = 1_000;
-
-/** A longer pause than this was none of the page's: its tab was hidden, or the machine slept. */
-const FRAME_MS_MAX = 100;
 
 /** What the parts of the page are given. */
 export interface OpenSession {
@@ -48,25 +42,6 @@ function sessionFor(fragment: string): { session: LearnSession; complaint: strin
   }
 }
 
-/** Lets the time of a world pass while it plays. */
-function usePlaying(session: LearnSession, speed: number, redraw: () => void): void {
-  const isCalm = useCalm();
-  useEffect(() => {
-    if (!session.isPlaying) return;
-    let lastMs = performance.now();
-    let frame = requestAnimationFrame(function next(nowMs) {
-      const elapsedMs = nowMs - lastMs;
-      if (!isCalm || elapsedMs >= CALM_MS) {
-        lastMs = nowMs;
-        session.pass(speed * Math.min(Math.max(elapsedMs, 0), isCalm ? CALM_MS : FRAME_MS_MAX));
-        redraw();
-      }
-      if (session.isPlaying) frame = requestAnimationFrame(next);
-    });
-    return () => cancelAnimationFrame(frame);
-  }, [session, session.isPlaying, speed, isCalm]);
-}
-
 export function useSession(): OpenSession {
   const [opened, setOpened] = useState(() => sessionFor(location.hash));
   const [speed, setSpeed] = useState(0.5);
@@ -84,7 +59,10 @@ export function useSession(): OpenSession {
     addEventListener("hashchange", open);
     return () => removeEventListener("hashchange", open);
   }, []);
-  usePlaying(session, speed, redraw);
+  usePlaying(session.isPlaying, (elapsedMs) => {
+    if (session.isPlaying) session.pass(speed * elapsedMs);
+    redraw();
+  });
   return {
     session,
     solved: solved.current,

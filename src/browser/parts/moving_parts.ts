@@ -66,5 +66,5 @@ export function placeMessages(marks: Elements, { messages, layout, scale, nowMs 
 
 /** How much of its way a message has behind it: 0 to 1 while it is on its way. */
 function shareOf({ sentMs, arrivesMs }: DrawnMessage, nowMs: number): number {
-  return (nowMs - sentMs) / Math.max(1, arrivesMs - sentMs);
+  return (nowMs - sentMs) / Math.max(0.001, arrivesMs - sentMs);
 }

@@ -5,9 +5,8 @@
  */
 import type { JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { Command, copyText } from "../parts/command.tsx";
-import { isOnThisMachine } from "./link.ts";
-import type { OpenSession } from "./use_session.ts";
+import { Command, copyText } from "./command.tsx";
+import { isOnThisMachine } from "./own_machine.ts";
 
 /** So much of the end of a link is shown; all of it is copied. */
 const SHOWN_CHARACTERS_MAX = 20;
@@ -18,7 +17,14 @@ interface Shared {
   readonly isCopied: boolean;
 }
 
-export function ShareButton({ share }: OpenSession): JSX.Element {
+interface ShareButtonProps {
+  /** Puts this moment into the address of the page, and tells that address. */
+  readonly share: () => string;
+  /** The command line that writes the page as a file. */
+  readonly command: string;
+}
+
+export function ShareButton({ share, command }: ShareButtonProps): JSX.Element {
   const [shared, setShared] = useState<Shared | null>(null);
   const answer = useRef<HTMLDivElement>(null);
   // Below a button at the foot of the window nobody would read it.
@@ -33,13 +39,13 @@ export function ShareButton({ share }: OpenSession): JSX.Element {
     <>
       <button type="button" onClick={copy}>Copy link to this moment</button>
       <div class="shared" role="status" ref={answer}>
-        {shared !== null && <Answer {...shared} />}
+        {shared !== null && <Answer {...shared} command={command} />}
       </div>
     </>
   );
 }
 
-function Answer({ link, isCopied }: Shared): JSX.Element {
+function Answer({ link, isCopied, command }: Shared & { readonly command: string }): JSX.Element {
   const done = isCopied ? "Copied" : "The link is the address of this page now: copy it from above";
   if (!isOnThisMachine(link)) return <p>{done}. It opens this very moment.</p>;
   const { hash, protocol } = link;
@@ -48,7 +54,7 @@ function Answer({ link, isCopied }: Shared): JSX.Element {
     : hash;
   const file = protocol === "file:" ? "this file" : (
     <>
-      the file that <code>raft learn</code> writes
+      the file that <code>{command}</code> writes
     </>
   );
   return (
