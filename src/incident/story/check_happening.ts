@@ -1,0 +1,78 @@
+/**
+ * The check of a happening before a story is made of it. A file is anybody's: what is taken for a
+ * number must be one, and what is taken for a word must be a word.
+ *
+ * @module
+ */
+import { damaged, type IncidentHappening } from "../incident_file.ts";
+
+const ROLES: readonly unknown[] = ["follower", "preCandidate", "candidate", "leader"];
+
+/**
+ * Checks the fields that a story reads.
+ *
+ * @throws {BadDataError} If one is not what it should be.
+ */
+export function checkHappening(happening: IncidentHappening, atMs: number): void {
+  if (!isSound(happening)) throw damaged(`what happened at ${atMs} ms lacks a field`);
+}
+
+function isSound(one: IncidentHappening): boolean {
+  switch (one.type) {
+    case "begin":
+      return are(one.heartbeatMs, one.electionTimeoutMs) && Number.isFinite(one.wallMs);
+    case "role":
+      return ROLES.includes(one.role) && are(one.term, one.votedFor, one.leaderId ?? 0);
+    case "log":
+      return are(one.baseIndex, one.lastIndex, one.commitIndex) &&
+        isListOf(one.termRuns, (run) => are(run?.term, run?.firstIndex));
+    case "members": {
+      const { voters, votersOld, learners, witness = 0 } = one.configuration ?? {};
+      return are(one.index, witness) &&
+        [voters, votersOld, learners].every((list) => isListOf(list, (member) => are(member?.id)));
+    }
+    case "effects":
+      return are(one.commitIndex, one.lastIndex, one.durableIndex) &&
+        isListOf(one.timers, (change) => isWord(change?.timer));
+    case "send":
+      return are(one.send.to) && (one.send.type === "snapshot" || one.send.type === "base" ||
+        isSoundMessage(one.send.message));
+    case "input": {
+      const { input } = one;
+      if (input.type === "message") return are(input.from) && isSoundMessage(input.message);
+      if (input.type === "transferLeadership") return are(input.target ?? 0);
+      const hasPeer = ["sent", "connectionLost", "peerReached", "peerGone"].includes(input.type);
+      return !hasPeer || are((input as { readonly peer: unknown }).peer);
+    }
+    case "truncated":
+      return are(one.lastIndexKept);
+    case "installed":
+      return are(one.index);
+    case "outcome":
+      return isWord(one.result);
+    case "event":
+      return [one.event, one.code ?? "", one.systemCode ?? ""].every(isWord) &&
+        are(...[one.peer, one.node, one.index].filter((field) => field !== undefined));
+    case "clock":
+      return Number.isFinite(one.jumpMs) && Number.isFinite(one.wallMs);
+    default:
+      return true;
+  }
+}
+
+function isSoundMessage(message: unknown): boolean {
+  const { type, term, prevLogIndex = 0, leaderCommit = 0, matchIndex = 0 } = Object(message);
+  return isWord(type) && are(term, prevLogIndex, leaderCommit, matchIndex);
+}
+
+function are(...numbers: readonly unknown[]): boolean {
+  return numbers.every((one) => typeof one === "number" && one >= 0 && one < 2 ** 53);
+}
+
+function isListOf<Item>(list: readonly Item[], isItem: (item: Item) => boolean): boolean {
+  return Array.isArray(list) && list.every(isItem);
+}
+
+function isWord(word: unknown): boolean {
+  return typeof word === "string" && /^\w{0,40}$/.test(word);
+}

@@ -1,0 +1,144 @@
+/**
+ * The watcher of what says by itself that it matters: members, logs that are cut, refusals, alarms
+ * and the other events of a node's journal.
+ *
+ * @module
+ */
+import type { BoxEvent, Standing } from "../../black_box/happening.ts";
+import { counted } from "../../counted.ts";
+import { STORY_MOMENTS_MAX } from "../../limits.ts";
+import type { Index, Member, NodeId } from "../../types.ts";
+import type { IncidentHappening } from "../incident_file.ts";
+import type { Figure, Scene, Watcher } from "./scene.ts";
+import { type Members, type MomentKind, WEIGHTS } from "./story.ts";
+import { named } from "./wording.ts";
+
+const { detail, notable, trouble, fault } = WEIGHTS;
+
+/** What a node did or found, behind its name. */
+type Told = readonly [weight: number, text: string];
+
+const EVENTS: ReadonlyMap<string, Told> = new Map([
+  ["directory_gone", [fault, "found its data directory gone"]],
+  ["directory_back", [notable, "found its data directory back in its place"]],
+  ["snapshot_failed", [trouble, "could not take a snapshot"]],
+  ["quota", [trouble, "warned that the store is near its quota, or at it"]],
+  ["limit", [notable, "ran into one of its limits"]],
+  ["other_code", [trouble, "found that the nodes run different state machines"]],
+  ["witness_called", [notable, "called the witness to stand in for a server"]],
+  ["witness_at_rest", [detail, "let the witness rest again"]],
+  ["witness_filling", [trouble, "warned that the witness runs out of room"]],
+  ["witness_full", [fault, "had no room for more entries as a witness"]],
+  ["one_copy", [trouble, "warned that a single server has the newest state"]],
+  ["voter_replaced", [notable, "began to replace a voter that was down"]],
+  ["spare_promoted", [notable, "began to give a spare node a vote"]],
+  ["backup_failed", [trouble, "could not write a backup"]],
+  ["backup_late", [trouble, "warned that a backup is late"]],
+]);
+
+const OUTCOMES: ReadonlyMap<string, Told> = new Map([
+  ["proposal no_room", [trouble, "refused writes for lack of room on disks"]],
+  ["proposal overloaded", [trouble, "refused writes, as too many waited to be committed"]],
+  ["transfer timed_out", [trouble, "gave up a handover that took too long"]],
+  ["transfer target_down", [notable, "was asked to hand over to a node that was down"]],
+]);
+
+/** Nodes that join within so many milliseconds of the first start are part of it. */
+const FORMING_MS = 60_000;
+
+export class Journal implements Watcher {
+  readonly #scene: Scene;
+  #configurationIndex: Index = -1;
+  /** The members before a change that is under way. */
+  #settled: Members | null = null;
+
+  constructor(scene: Scene) {
+    this.#scene = scene;
+  }
+
+  see(happening: IncidentHappening, node: Figure): void {
+    switch (happening.type) {
+      case "members":
+        return this.#members(happening);
+      case "truncated": {
+        const entries = counted(Math.max(1, node.lastIndex - happening.lastIndexKept), "entry");
+        const text = `gave up ${entries} after index ${happening.lastIndexKept}, never ` +
+          "committed, for those of its leader";
+        return this.#tell("replaced", node, [notable, text]);
+      }
+      case "installed": {
+        const text = `was sent a snapshot up to index ${happening.index} in place of its log`;
+        const isUsual = node.lastIndex <= 1 || this.#scene.members.at(-1)?.witness === node.id;
+        return this.#tell("snapshot", node, [isUsual ? detail : notable, text]);
+      }
+      case "broke":
+        return this.#tell("broke", node, [fault, "broke an invariant: a fault of this program"]);
+      case "outcome": {
+        const sort = `${happening.of === "transfer" ? "transfer" : "proposal"} ${happening.result}`;
+        const told = OUTCOMES.get(sort);
+        if (told !== undefined) this.#tell("refused", node, told, sort);
+        return;
+      }
+      case "event":
+        return this.#event(node, happening);
+    }
+  }
+
+  finish(): void {}
+
+  #tell(kind: MomentKind, { id }: Figure, [weight, what]: Told, sort: string = kind): void {
+    const moment = { kind, atMs: this.#scene.nowMs, nodes: [id], weight };
+    this.#scene.tellOnce(`${sort} ${id}`, { ...moment, text: `Node ${id} ${what}.` });
+  }
+
+  #event(node: Figure, { event, peer, node: about = node.id, index }: BoxEvent): void {
+    const told = EVENTS.get(event);
+    if (told !== undefined) this.#tell("event", node, told, event);
+    else if (event === "alarm") {
+      const text = `raised an alarm${index === undefined ? "" : ` at entry ${index}`}: its state ` +
+        "differs from that of the others, or it cannot apply the entry. Its log says which";
+      this.#tell("alarm", this.#scene.node(about), [fault, text]);
+    } else if (event === "disk_full" && this.#scene.members.at(-1)?.witness === node.id) {
+      this.#tell("disk_full", node, [fault, "found its disk full, and could not stand in"]);
+    } else if (event === "disconnected" && peer !== undefined) {
+      this.#tell("event", node, [detail, `lost its connection to node ${peer}`], `cut ${peer}`);
+    }
+  }
+
+  #members({ index, configuration }: Standing & { readonly type: "members" }): void {
+    const scene = this.#scene;
+    const idsOf = (
+      members: readonly Member[],
+    ): NodeId[] => [...new Set(members.map(({ id }) => scene.node(id).id))];
+    const voters = idsOf([...configuration.voters, ...configuration.votersOld]);
+    if (index <= this.#configurationIndex || voters.length === 0) return;
+    this.#configurationIndex = index;
+    const { nowMs: atMs, bornMs } = scene;
+    const { learners, witness = 0, votersOld } = configuration;
+    const now = { atMs, voters, learners: idsOf(learners), witness };
+    if (scene.members.length === STORY_MOMENTS_MAX) scene.members.shift();
+    scene.members.push(now);
+    if (votersOld.length > 0) return;
+    const before = this.#settled ?? now;
+    this.#settled = now;
+    const [all, allBefore] = [now, before].map((one) => [...one.voters, ...one.learners]);
+    const removed = allBefore!.filter((id) => !all!.includes(id));
+    const changes = ([
+      [removed, "left"],
+      [now.learners.filter((id) => !allBefore!.includes(id)), "joined without a vote"],
+      [voters.filter((id) => !before.voters.includes(id)), "got a vote"],
+      [now.learners.filter((id) => before.voters.includes(id)), "ceased to vote"],
+    ] as const).filter(([ids]) => ids.length > 0);
+    if (changes.length === 0) return;
+    const isForming = bornMs !== null && atMs - bornMs < FORMING_MS &&
+      before.voters.every((id) => voters.includes(id)) && removed.length === 0;
+    const what = changes.map(([ids, did]) => `${named(ids)} ${did}`).join(", ");
+    scene.tell({
+      kind: "members",
+      atMs,
+      nodes: changes.flatMap(([ids]) => ids),
+      weight: isForming ? detail : notable,
+      text: `The members changed: ${what}. The votes lay with ${named(voters)} then.`,
+    });
+  }
+}
