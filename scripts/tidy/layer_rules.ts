@@ -47,7 +47,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   // Finds the runtime at hand, where a program hands none in.
   detection: ["base", "runtime", "adapters"],
   // Pages for browsers: they share words with the nodes that they show, and the core to learn from.
-  browser: ["base", "consensus", "wire", "simulator"],
+  browser: ["base", "consensus", "wire", "simulator", "incident"],
   // `raft simulate` ships the simulator, so the command line alone reaches into it.
   cli: below(running, ["autopilot", "backup", "gateways", "pages", "library"], [
     "simulator",
