@@ -13,7 +13,11 @@ import { fileURLToPath } from "node:url";
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
 /** The pages that ship, by the name of their folder in src/browser, with their titles. */
-export const pages = { live: "Raft: the cluster", learn: "Raft: learn" } as const;
+export const pages = {
+  live: "Raft: the cluster",
+  learn: "Raft: learn",
+  incident: "Raft: an incident",
+} as const;
 
 /** With the one that shows the drawings in every state, for tests and for whoever changes them. */
 const titles = { ...pages, samples: "Raft: drawings" } as const;

@@ -109,7 +109,8 @@ export class BrowserPages {
   }
 }
 
-function html(body: string): Page {
+/** A whole page, as it is answered. */
+export function html(body: string): Page {
   return { status: 200, contentType: "text/html; charset=utf-8", body, headers: HEADERS };
 }
 

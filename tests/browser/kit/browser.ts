@@ -46,6 +46,8 @@ export interface OpenOptions extends Pick<BrowserContextOptions, "viewport"> {
   readonly isMoving?: boolean;
   /** The text behind the # of its address. */
   readonly fragment?: string;
+  /** Puts into its text what it is to show. */
+  readonly fill?: (text: string) => string;
   /** Where it is, and what its server says that it is. */
   readonly address?: string;
   readonly contentType?: string;
@@ -111,7 +113,7 @@ export async function openPage(
   const { fragment = "", answers = () => undefined, viewport, isMoving = false } = options;
   const { address = `${ORIGIN}/`, contentType = "text/html" } = options;
   const own = new URL(address);
-  const text = await textOfPage(name);
+  const text = (options.fill ?? String)(await textOfPage(name));
   const tab = tabs.get(browser) ?? await openTab(browser);
   // Whoever opens a second page meanwhile gets another tab.
   tabs.delete(browser);

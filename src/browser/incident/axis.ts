@@ -1,0 +1,68 @@
+/**
+ * The axis along which an incident is drawn and played: its time, with each long gap in which
+ * nothing was recorded made short. A *place* on it is counted in milliseconds, too.
+ *
+ * @module
+ */
+import type { Span } from "../../incident/story/story.ts";
+
+/** A gap takes at most so much of the axis. */
+const GAP_MS = 2_000;
+
+/** How many of the things, which are in the order of time, are not later than `atMs`. */
+export function countUntil<Thing>(
+  things: readonly Thing[],
+  atMs: number,
+  timeOf: (thing: Thing) => number,
+): number {
+  let [low, high] = [0, things.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (timeOf(things[middle]!) <= atMs) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** A time and its place. */
+type Point = readonly [atMs: number, place: number];
+
+export class Axis {
+  /** The gaps that are made short. */
+  readonly gaps: Span[] = [];
+  readonly length: number;
+  /** Between two of them it is even. */
+  readonly #points: Point[] = [[0, 0]];
+
+  constructor(recorded: readonly Span[]) {
+    let [lastMs, skippedMs] = [0, 0];
+    for (const [fromMs, untilMs] of recorded) {
+      if (fromMs - lastMs > GAP_MS) {
+        this.gaps.push([lastMs, fromMs]);
+        this.#points.push([lastMs, lastMs - skippedMs]);
+        skippedMs += fromMs - lastMs - GAP_MS;
+        this.#points.push([fromMs, fromMs - skippedMs]);
+      }
+      lastMs = untilMs;
+    }
+    this.length = Math.max(1, lastMs - skippedMs);
+  }
+
+  placeOf(atMs: number): number {
+    return this.#convert(atMs, 0);
+  }
+
+  timeAt(place: number): number {
+    return this.#convert(place, 1);
+  }
+
+  #convert(value: number, from: 0 | 1): number {
+    const to = from === 0 ? 1 : 0;
+    const count = Math.max(1, countUntil(this.#points, value, (point) => point[from]));
+    const [before, next] = [this.#points[count - 1]!, this.#points[count]];
+    const slope = next === undefined
+      ? 1
+      : (next[to] - before[to]) / (next[from] - before[from] || 1);
+    return before[to] + (value - before[from]) * slope;
+  }
+}

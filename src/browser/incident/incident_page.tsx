@@ -1,0 +1,123 @@
+/**
+ * The page of an incident: what happened in words, and below that as it looked.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import type { Story } from "../../incident/story/story.ts";
+import { dayAndTime, timeOfDay } from "../../incident/story/wording.ts";
+import { Announcement } from "../parts/announcement.tsx";
+import { type KeyEffects, KeyList, type KeyListProps, useKeys } from "../parts/keys.tsx";
+import { Logs } from "../parts/logs.tsx";
+import { Panel } from "../parts/panel.tsx";
+import type { Picture } from "../parts/picture.ts";
+import { Ring } from "../parts/ring.tsx";
+import { nodeSentence, pictureSentence } from "../parts/sentences.ts";
+import { ShareButton } from "../parts/share_button.tsx";
+import { SteadyText } from "../parts/steady_text.tsx";
+import { TimeBar } from "../parts/time_bar.tsx";
+import { ENTRIES_MAX, pictureOf } from "./incident_picture.ts";
+import { Contents, Moments, Summary } from "./texts.tsx";
+import { Slider, Timeline } from "./timeline.tsx";
+import { type Player, speeds, usePlayer } from "./use_player.ts";
+
+/** A message is on its way for at least so long, for whoever looks. */
+const SEEN_MS = 300;
+
+const keys: KeyListProps["keys"] = [
+  ["P or space", "Play, pause"],
+  ["← →", "Previous and next moment"],
+  ["B", "Backwards, forwards"],
+  ["S F", "Slower, faster"],
+  ["+ -", "Zoom the timeline"],
+];
+
+function keyEffectsOf({ toggle, step, turn, zoom, speed, setSpeed }: Player): KeyEffects {
+  const shift = (by: number) => () => setSpeed(speeds[speeds.indexOf(speed) + by] ?? speed);
+  const effects = new Map([
+    ["P", toggle],
+    [" ", toggle],
+    ["ARROWLEFT", () => step(-1)],
+    ["ARROWRIGHT", () => step(1)],
+    ["B", turn],
+    ["S", shift(-1)],
+    ["F", shift(1)],
+    ["+", () => zoom(1 / 3)],
+    ["-", () => zoom(3)],
+  ]);
+  return (key) => effects.get(key.toUpperCase());
+}
+
+function Cluster({ player, picture }: { player: Player; picture: Picture }): JSX.Element {
+  const { story, axis, nowMs } = player;
+  const [selected, select] = useState<number | null>(null);
+  const isInGap = axis.gaps.some(([fromMs, untilMs]) => fromMs < nowMs && nowMs < untilMs);
+  const notes = picture.nodes.filter(({ note }) => note !== "")
+    .map(({ id, note }) => `Node ${id}: ${note}.`);
+  const state = isInGap
+    ? "Nothing is recorded of this time: the nodes are drawn as they were last seen."
+    : [pictureSentence(picture), ...notes].join(" ");
+  const node = picture.nodes.find(({ id }) => id === selected);
+  const name = story.nodes.find(({ id }) => id === selected)?.name;
+  return (
+    <section class="cluster panel" aria-label="The cluster">
+      <p class="state">
+        <SteadyText text={state} />
+      </p>
+      <Announcement text={state} />
+      <Ring picture={picture} selected={selected} onSelect={select} />
+      {node !== undefined && (
+        <p class="chosen">
+          {nodeSentence(node)}. Its log ends at {node.lastIndex}, committed up to{" "}
+          {node.commitIndex}. {name && <code>{name}</code>}
+        </p>
+      )}
+    </section>
+  );
+}
+
+export function IncidentPage({ story }: { readonly story: Story }): JSX.Element {
+  const player = usePlayer(story);
+  const [isOn, setOn] = useKeys(keyEffectsOf(player));
+  const { nowMs, speed, isBackwards, turn, share } = player;
+  const picture = pictureOf(story, { nowMs, shownMs: speed * SEEN_MS });
+  const [from, until] = [0, story.durationMs].map((atMs) => dayAndTime(story.startsAtMs + atMs));
+  const names = story.nodes.filter(({ name }) => name !== "");
+  return (
+    <main class="incident">
+      <header class="top">
+        <h1>An incident</h1>
+        <p>
+          {from} to {until!.replace(from!.slice(0, 11), "")} UTC
+          {names.map(({ id, name }) => ` · node ${id} is ${name}`)}
+        </p>
+      </header>
+      <Summary {...player} />
+      <Timeline {...player} />
+      <Cluster player={player} picture={picture} />
+      <div class="beside">
+        <Moments {...player} />
+        <div class="row">
+          <ShareButton share={share} command="raft incident show FILE --html PAGE" />
+        </div>
+      </div>
+      <Panel title="The logs">
+        <Logs picture={picture} columnsMax={ENTRIES_MAX} />
+      </Panel>
+      {useMemo(() => <Contents story={story} />, [story])}
+      <KeyList keys={keys} isOn={isOn} setOn={setOn} />
+      <TimeBar
+        {...{ ...player, speeds }}
+        stepNames={["Previous moment", "Next moment"]}
+        isAtStart={nowMs === 0}
+        time={timeOfDay(story.startsAtMs + nowMs)}
+      >
+        <button type="button" aria-pressed={isBackwards} aria-keyshortcuts="B" onClick={turn}>
+          Backwards
+        </button>
+        <Slider {...player} />
+      </TimeBar>
+    </main>
+  );
+}

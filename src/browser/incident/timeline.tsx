@@ -1,0 +1,202 @@
+/**
+ * The timeline: a lane for each node with who led in which term and what ailed it, and above them
+ * the moments and the times in which no write could commit.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useMemo } from "preact/hooks";
+import { type Span, type StoryNode, WEIGHTS } from "../../incident/story/story.ts";
+import { lasting, timeOfDay } from "../../incident/story/wording.ts";
+import { Panel } from "../parts/panel.tsx";
+import { termClass } from "../parts/term_class.ts";
+import { useWidth } from "../parts/use_width.ts";
+import { AILMENTS } from "./incident_picture.ts";
+import type { Player } from "./use_player.ts";
+
+const [LABEL_PX, TOP_PX, LANE_PX, ROLE_PX, AILMENT_PX, FOOT_PX] = [58, 40, 44, 22, 16, 18];
+/** About how wide a letter is, and the room that a time needs. */
+const [LETTER_PX, TICK_PX] = [6.6, 120];
+/** The slider has so many steps. */
+const STEPS = 1_000;
+
+/** Where a time is drawn; beyond the edges where it is out of view. */
+type Scale = (atMs: number) => number;
+
+interface BarProps {
+  readonly span: Span;
+  readonly y: number;
+  readonly height: number;
+  readonly look: string;
+  /** The first that fits is written into it. */
+  readonly words: readonly string[];
+}
+
+function bars(all: readonly BarProps[], { x, width }: { x: Scale; width: number }): JSX.Element[] {
+  return all.flatMap(({ span, y, height, look, words }, key) => {
+    const [left, right] = [Math.max(LABEL_PX, x(span[0])), Math.min(width, x(span[1]))];
+    if (right < left) return [];
+    const word = words.find(({ length }) => length * LETTER_PX + 8 < right - left);
+    return (
+      <g key={key} class={`bar ${look}`}>
+        <rect x={left} y={y} width={Math.max(2, right - left)} height={height} />
+        {word && <text x={left + 4} y={y + height / 2 + 4}>{word}</text>}
+      </g>
+    );
+  });
+}
+
+function barsOfNode({ id, states, runs }: StoryNode, { story }: Player, y: number): BarProps[] {
+  const changes = states.filter(({ role, term }, place) =>
+    role !== states[place - 1]?.role || term !== states[place - 1]?.term
+  );
+  const roles = changes.map(({ atMs, role, term }, place) => ({
+    span: [atMs, changes[place + 1]?.atMs ?? story.durationMs] as const,
+    look: `is-${role} ${termClass(term)}`,
+    words: role === "leader"
+      ? [`leads, term ${term}`, `${term}`]
+      : role === "follower"
+      ? [`term ${term}`, `${term}`]
+      : role === "candidate" || role === "preCandidate"
+      ? ["asks for votes", "asks"]
+      : [],
+  }));
+  const unrecorded = [...runs, [story.durationMs]].map(([fromMs], place) => ({
+    span: [runs[place - 1]?.[1] ?? 0, fromMs!] as const,
+    look: "unrecorded",
+    words: [],
+  })).filter(({ span }) =>
+    span[1] - span[0] > 0 && (span[1] < story.durationMs || span[1] - span[0] > 250)
+  );
+  const ailments = story.moments
+    .filter(({ kind, nodes, weight }) => kind in AILMENTS && nodes.includes(id) && weight > 0)
+    .map(({ kind, atMs, untilMs = atMs, weight }) => ({
+      span: [atMs, untilMs] as const,
+      look: weight >= WEIGHTS.trouble ? "fault" : "notable",
+      words: [`${AILMENTS[kind]}, ${lasting(untilMs - atMs)}`, AILMENTS[kind]!],
+    }));
+  return [
+    ...[...roles, ...unrecorded].map((bar) => ({ ...bar, y, height: ROLE_PX })),
+    ...ailments.map((bar) => ({ ...bar, y: y + ROLE_PX + 1, height: AILMENT_PX })),
+  ];
+}
+
+/** All that stays as it is while time passes. */
+function lanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.Element {
+  const { story, axis, view } = player;
+  const footY = TOP_PX + story.nodes.length * LANE_PX;
+  const outages = story.moments.filter(({ kind }) => kind === "no_commit")
+    .map(({ atMs, untilMs = atMs }) => {
+      const long = lasting(untilMs - atMs);
+      const words = [`no commit for ${long}`, long];
+      return { span: [atMs, untilMs] as const, y: 19, height: AILMENT_PX, look: "fault", words };
+    });
+  const gaps = axis.gaps.map((span) => {
+    const long = lasting(span[1] - span[0]);
+    return { span, y: 0, height: footY, look: "gap", words: [`${long} not recorded`, long] };
+  });
+  const marks = story.moments.filter(({ atMs }) => x(atMs) >= LABEL_PX && x(atMs) <= width)
+    .sort((a, b) => a.weight - b.weight);
+  const ticksCount = Math.max(1, Math.floor((width - LABEL_PX) / TICK_PX));
+  return (
+    <g>
+      <text y="13">Moments</text>
+      <text y="31">Writes</text>
+      <line class="rule" x1={LABEL_PX} x2={width} y1="27" y2="27" />
+      {story.nodes.map(({ id }, lane) => (
+        <text key={id} y={TOP_PX + lane * LANE_PX + 15}>Node {id}</text>
+      ))}
+      {bars([
+        ...story.nodes.flatMap((node, lane) => barsOfNode(node, player, TOP_PX + lane * LANE_PX)),
+        ...outages,
+        ...gaps,
+      ], { x, width })}
+      {marks.map(({ atMs, weight, text }, key) => (
+        <circle
+          key={key}
+          class={`weight-${weight}`}
+          cx={x(atMs)}
+          cy="9"
+          r={3 + weight}
+          data-at={atMs}
+        >
+          <title>{text}</title>
+        </circle>
+      ))}
+      {Array.from({ length: ticksCount }, (_, tick) => {
+        const atMs = axis.timeAt(view[0] + (view[1] - view[0]) * tick / ticksCount);
+        return (
+          <g key={tick} transform={`translate(${x(atMs)} ${footY})`}>
+            <line class="rule" y2={FOOT_PX} />
+            <text x="4" y="13">{timeOfDay(story.startsAtMs + atMs)}</text>
+          </g>
+        );
+      })}
+    </g>
+  );
+}
+
+export function Timeline(player: Player): JSX.Element {
+  const { story, axis, view: [from, until], nowMs, seek, zoom } = player;
+  const [frame, width] = useWidth<HTMLDivElement>();
+  const pixels = Math.max(1, width - LABEL_PX);
+  const x: Scale = (atMs) => LABEL_PX + pixels * (axis.placeOf(atMs) - from) / (until - from);
+  const still = useMemo(() => lanes(player, { x, width }), [story, from, until, width]);
+  const height = TOP_PX + story.nodes.length * LANE_PX + FOOT_PX;
+  const point = ({ target, clientX, buttons, type }: PointerEvent) => {
+    if (buttons !== 1) return;
+    const marked = type === "pointerdown" ? (target as SVGElement).dataset.at : undefined;
+    const share = (clientX - frame.current!.getBoundingClientRect().left - LABEL_PX) / pixels;
+    seek(Number(marked ?? axis.timeAt(from + (until - from) * Math.max(0, Math.min(1, share)))));
+  };
+  const actions = (
+    <span class="row">
+      <button type="button" aria-label="Zoom in" onClick={() => zoom(1 / 3)}>+</button>
+      <button type="button" aria-label="Zoom out" onClick={() => zoom(3)}>−</button>
+      <button type="button" onClick={() => zoom(Infinity)}>Show all</button>
+    </span>
+  );
+  return (
+    <Panel class="timeline" title="Timeline" actions={actions}>
+      <div ref={frame}>
+        <svg height={height} aria-hidden="true" onPointerDown={point} onPointerMove={point}>
+          {width > 0 && still}
+          <line class="now" x1={x(nowMs)} x2={x(nowMs)} y2={height - FOOT_PX} />
+        </svg>
+      </div>
+      <ul class="legend" aria-label="Lanes">
+        <li>
+          <span class="is-leader" />leads
+        </li>
+        <li>
+          <span class="is-follower term-3" />follows, by term
+        </li>
+        <li>
+          <span class="is-candidate" />asks for votes
+        </li>
+        <li>
+          <span class="fault" />trouble
+        </li>
+        <li>
+          <span class="is-follower term-3 faint" />pale: not recorded, as others heard it
+        </li>
+      </ul>
+    </Panel>
+  );
+}
+
+/** The slider over what the timeline shows. */
+export function Slider({ story, axis, view: [from, until], nowMs, seek }: Player): JSX.Element {
+  const stepMs = (until - from) / STEPS;
+  return (
+    <input
+      type="range"
+      aria-label="Time"
+      aria-valuetext={timeOfDay(story.startsAtMs + nowMs)}
+      max={STEPS}
+      value={Math.round((axis.placeOf(nowMs) - from) / stepMs)}
+      onInput={({ currentTarget }) =>
+        seek(axis.timeAt(from + stepMs * Number(currentTarget.value)))}
+    />
+  );
+}

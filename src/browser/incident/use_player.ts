@@ -1,0 +1,144 @@
+/**
+ * The player of a story: where it is, how it moves, and which part of the axis is in view. The
+ * fragment of the page's address, `#t=MILLISECONDS`, leads to a time.
+ *
+ * @module
+ */
+import { useEffect, useMemo, useState } from "preact/hooks";
+import type { Episode, Span, Story } from "../../incident/story/story.ts";
+import { usePlaying } from "../parts/use_playing.ts";
+import { Axis } from "./axis.ts";
+
+/** At the slowest, a message of 0.2 ms takes a second. */
+export const speeds: readonly number[] = [0.0002, 0.001, 0.01, 0.1, 0.25, 1, 10, 60];
+
+/** The least of the axis that is in view, and what is shown around an episode at least. */
+const [VIEW_MS_MIN, MARGIN_MS] = [2, 500];
+
+interface Position {
+  readonly nowMs: number;
+  /** The places of the axis that the timeline shows. */
+  readonly view: Span;
+  readonly isPlaying: boolean;
+  readonly isBackwards: boolean;
+  readonly speed: number;
+}
+
+/** What the parts of the page are given. */
+export interface Player extends Position {
+  readonly story: Story;
+  readonly axis: Axis;
+  readonly seek: (atMs: number) => void;
+  /** Goes to the next moment, or to the one before. */
+  readonly step: (direction: -1 | 1) => void;
+  readonly toggle: () => void;
+  readonly turn: () => void;
+  readonly setSpeed: (speed: number) => void;
+  /** Shows so many times as much of the axis. */
+  readonly zoom: (factor: number) => void;
+  /** Plays an episode from just before it. */
+  readonly play: (episode: Episode) => void;
+  /** Puts this time into the address of the page, and tells that address. */
+  readonly share: () => string;
+}
+
+/** A view of this length that begins there, or as near as the axis lets it. */
+function viewFrom(axis: Axis, [from, until]: Span): Span {
+  const length = Math.min(axis.length, Math.max(VIEW_MS_MIN, until - from));
+  const first = Math.max(0, Math.min(from, axis.length - length));
+  return [first, first + length];
+}
+
+function viewOf(axis: Axis, { span }: Episode): Span {
+  const [from, until] = [axis.placeOf(span[0]), axis.placeOf(span[1])];
+  // What never ends is seen from its beginning.
+  const length = Math.min(until - from, 60_000);
+  const margin = Math.max(MARGIN_MS, length / 8);
+  return viewFrom(axis, [from - margin, from + length + margin]);
+}
+
+/** At another time, which the view follows. */
+function moved(
+  { story, axis }: Pick<Player, "story" | "axis">,
+  at: Position,
+  atMs: number,
+): Position {
+  const nowMs = Math.max(0, Math.min(atMs, story.durationMs));
+  const place = axis.placeOf(nowMs);
+  const [from, until] = at.view;
+  const half = (until - from) / 2;
+  const isInView = from <= place && place <= until;
+  return { ...at, nowMs, view: isInView ? at.view : viewFrom(axis, [place - half, place + half]) };
+}
+
+/** Where the address leads; else to the latest of the heaviest episodes. */
+function opened(story: Story, axis: Axis): Position {
+  const linkedMs = Number(/^#t=([\d.]+)$/.exec(location.hash)?.[1]);
+  const episode = Number.isFinite(linkedMs)
+    ? story.episodes.findLast(({ span }) => span[0] <= linkedMs && linkedMs <= span[1])
+    : story.episodes.toSorted((a, b) => a.weight - b.weight).at(-1);
+  const view = episode === undefined ? [0, axis.length] as const : viewOf(axis, episode);
+  const at = { nowMs: 0, view, isPlaying: false, isBackwards: false, speed: 0.25 };
+  const atMs = Number.isFinite(linkedMs) ? linkedMs : episode?.span[0] ?? story.durationMs / 2;
+  return moved({ story, axis }, at, atMs);
+}
+
+/** Plays the story. */
+export function usePlayer(story: Story): Player {
+  const axis = useMemo(() => new Axis(story.recorded), [story]);
+  const [position, set] = useState(() => opened(story, axis));
+  const move = (at: Position, atMs: number) => moved({ story, axis }, at, atMs);
+  const endOf = ({ isBackwards }: Position) => isBackwards ? 0 : story.durationMs;
+  useEffect(() => {
+    const open = () => set(opened(story, axis));
+    addEventListener("hashchange", open);
+    return () => removeEventListener("hashchange", open);
+  }, [story]);
+  usePlaying(position.isPlaying, (elapsedMs) =>
+    set((at) => {
+      if (!at.isPlaying) return at;
+      const byMs = (at.isBackwards ? -1 : 1) * at.speed * elapsedMs;
+      const gap = axis.gaps.find(([from, until]) =>
+        from < at.nowMs + byMs && at.nowMs + byMs < until
+      );
+      const next = move(at, gap?.[at.isBackwards ? 0 : 1] ?? at.nowMs + byMs);
+      return { ...next, isPlaying: next.nowMs !== endOf(at) };
+    }));
+  return {
+    ...{ ...position, story, axis },
+    seek: (atMs) => set((at) => ({ ...move(at, atMs), isPlaying: false })),
+    step: (direction) =>
+      set((at) => {
+        const atMs = direction > 0
+          ? story.moments.find(({ atMs }) => atMs > at.nowMs)?.atMs ?? story.durationMs
+          : story.moments.findLast(({ atMs }) => atMs < at.nowMs)?.atMs ?? 0;
+        return { ...move(at, atMs), isPlaying: false };
+      }),
+    toggle: () =>
+      set((at) => {
+        const isOver = !at.isPlaying && at.nowMs === endOf(at);
+        return {
+          ...(isOver ? move(at, story.durationMs - at.nowMs) : at),
+          isPlaying: !at.isPlaying,
+        };
+      }),
+    turn: () => set((at) => ({ ...at, isBackwards: !at.isBackwards })),
+    setSpeed: (speed) => set((at) => ({ ...at, speed })),
+    zoom: (factor) =>
+      set((at) => {
+        const place = axis.placeOf(at.nowMs);
+        const half = Math.min(2 * axis.length, factor * (at.view[1] - at.view[0])) / 2;
+        return { ...at, view: viewFrom(axis, [place - half, place + half]) };
+      }),
+    play: (episode) =>
+      set((at) => {
+        const shown = { ...at, view: viewOf(axis, episode), isPlaying: true, isBackwards: false };
+        return move(shown, episode.span[0] - MARGIN_MS * Math.min(1, 2 * at.speed));
+      }),
+    share() {
+      // The file's own times have two decimals, and are kept as they are.
+      history.replaceState(null, "", `#t=${Number(position.nowMs.toFixed(3))}`);
+      return location.href;
+    },
+  };
+}
