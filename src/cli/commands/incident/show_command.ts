@@ -1,0 +1,132 @@
+/**
+ * `raft incident show`: what happened in an incident, in words and as a page that plays it.
+ *
+ * @module
+ */
+import { checkFree } from "../../../backup/saved_file.ts";
+import { integer, optional, settings, text, toggle } from "../../../config/settings.ts";
+import { UsageError } from "../../../config/usage_error.ts";
+import { type Story, WEIGHTS } from "../../../incident/story/story.ts";
+import { dayAndTime } from "../../../incident/story/wording.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
+import { onStopSignals } from "../../terminal.ts";
+import { readIncidentFile } from "./read_incident_file.ts";
+
+const HOST = "127.0.0.1";
+
+function resultOf(story: Story): CommandResult & { readonly text: readonly string[] } {
+  const { startsAtMs, durationMs, verdict, episodes, limits, moments, nodes } = story;
+  const timeOf = (atMs: number): string => new Date(startsAtMs + atMs).toISOString();
+  const wordOf = (weight: number): string => Object.keys(WEIGHTS)[weight]!;
+  const names = nodes.filter(({ name }) => name !== "").map(({ id, name }) =>
+    `Node ${id} is ${name}.`
+  );
+  const lacks = [...limits, ...names];
+  return {
+    document: {
+      ...{ from: timeOf(0), to: timeOf(durationMs), durationMs, verdict, limits: [...limits] },
+      nodes: nodes.map(({ id, name, runs }) => ({
+        id,
+        name: name || null,
+        isRecorded: runs.length > 0,
+      })),
+      episodes: episodes.map(({ span: [atMs, untilMs], weight, sentences }) => (
+        { time: timeOf(atMs), atMs, untilMs, weight: wordOf(weight), sentences: [...sentences] }
+      )),
+      moments: moments.map(({ kind, atMs, untilMs = null, nodes, weight, text }) => (
+        { time: timeOf(atMs), atMs, untilMs, kind, nodes: [...nodes], weight: wordOf(weight), text }
+      )),
+    },
+    text: [
+      verdict,
+      ...episodes.flatMap(({ span, sentences }) => [
+        "",
+        `${dayAndTime(startsAtMs + span[0])} UTC`,
+        ...sentences.map((sentence) => `  ${sentence}`),
+      ]),
+      ...(lacks.length > 0 ? ["", ...lacks] : []),
+    ],
+  };
+}
+
+/** Prints the result, and serves the page until a signal comes. */
+async function serve(
+  context: CommandContext,
+  { page, port, result }: { page: string; port: number; result: CommandResult },
+): Promise<void> {
+  const { servePages } = await import("../../../pages/page_server.ts");
+  const { html } = await import("../../../pages/browser_pages.ts");
+  const { network, clock } = await context.runtime();
+  const missing = { status: 404, contentType: "text/plain", body: "The incident is at /\n" };
+  const answer = (path: string) => Promise.resolve(path === "/" ? html(page) : missing);
+  const server = await servePages({ host: HOST, port }, { network, clock, answer });
+  let release = (): void => {};
+  const stopped = new Promise((stop) => release = onStopSignals(context, stop));
+  try {
+    const url = `http://${HOST}:${server.port}/`;
+    const text = [...result.text as readonly string[], "", `To see it play, open ${url}`];
+    await context.print({ document: { ...result.document, url }, text });
+    context.talk("Ctrl-C ends it; --html PAGE writes the page as a file, for another machine");
+    await stopped;
+  } finally {
+    release();
+    await server.close();
+  }
+}
+
+/** `raft incident show FILE|-` */
+export const incidentShow = declareCommand({
+  name: "incident show",
+  summary: "Tell what happened in a saved incident, and play it in a browser",
+  description: "Prints a summary, cause before effect, and serves a page on 127.0.0.1 until " +
+    "Ctrl-C: who led, where a term began and why, what was lost on the way, with time that goes " +
+    "forwards and back. It needs no cluster, and says only what was recorded.\n\n--html writes " +
+    "that page as one file, which needs no server and no network, and ends. An existing file is " +
+    "not replaced without --overwrite. With --json it prints the summary and all moments, and " +
+    "ends unless --port is given. A FILE of - means standard input.",
+  examples: {
+    "raft incident show night.incident": "then open the address that it prints",
+    "raft incident show night.incident --html night.html": "a page to pass on",
+    "raft incident show night.incident --json": "the moments, for a program",
+  },
+  isForShell: false,
+  arguments: settings({
+    file: text({ placeholder: "FILE", summary: "What raft incident save has written" }),
+  }),
+  options: settings({
+    html: optional(text({
+      placeholder: "PAGE",
+      summary: "Write the page to this file, and end; - is standard output",
+    })),
+    overwrite: toggle({ summary: "Replace that file if it exists" }),
+    port: optional(integer({
+      placeholder: "PORT",
+      summary: "Serve the page on this port; on any free one unless given",
+      max: 65_535,
+    })),
+  }),
+  async run(context, { arguments: { file }, options: { html, overwrite, port } }) {
+    if (html !== undefined && port !== undefined) {
+      throw new UsageError("Cannot use --port with --html: a page that is written is not served");
+    }
+    const { host, isJson, globals } = context;
+    if (html !== undefined && html !== "-") {
+      await checkFree(await context.runtime(), { path: html, overwrite });
+    }
+    const { openIncident } = await import("../../../incident/incident_file.ts");
+    const { tellStory } = await import("../../../incident/story/tell_story.ts");
+    const story = await tellStory(await openIncident(await readIncidentFile(context, file)));
+    const result = resultOf(story);
+    const isForProgram = isJson || globals.field !== undefined;
+    if (isForProgram && html === undefined && port === undefined) return result;
+    const page = (await import("../../../pages/story_page.ts")).storyPage(story);
+    if (html === undefined) await serve(context, { page, port: port ?? 0, result });
+    else if (html === "-") await host.standardOutput.write(page);
+    else {
+      await host.files.replace(html, page);
+      const text = [...result.text, "", `${html} is written: open it in a browser`];
+      return { document: { ...result.document, page: html }, text };
+    }
+    return { document: result.document, isPrinted: true };
+  },
+});
