@@ -144,6 +144,9 @@ export const catalogue: Catalogue = [
   ...entries("TROUBLESHOOTING", () => import("./commands/incident/incident_command.ts"), [
     "incident save",
   ]),
+  ...entries("TROUBLESHOOTING", () => import("./commands/incident/show_command.ts"), [
+    "incident show",
+  ]),
   ...entries("TROUBLESHOOTING", () => import("./commands/simulate_command.ts"), ["simulate"]),
   ...entries("TROUBLESHOOTING", () => import("./commands/help_command.ts"), ["error"]),
   ...entries("SET-UP", () => import("./commands/tls/tls_command.ts"), [
