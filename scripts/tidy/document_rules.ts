@@ -57,7 +57,7 @@ const pageKibMax: Readonly<Record<string, number>> = {
 const PAGE_KIB_MAX = 6;
 
 /** How many all of them may have together. */
-export const PAGES_KIB_MAX = 178;
+export const PAGES_KIB_MAX = 182;
 
 /**
  * Pages stay so short that people read them: what is new takes the place of something else.

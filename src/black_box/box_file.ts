@@ -1,8 +1,8 @@
 /**
  * The file of a black box, which has each page at its place. It is written beside the loop, one
- * write at a time, and synced only after trouble: a process that is killed leaves it, a machine that
- * loses power what the system had written by then. A disk that is full, slow or broken costs the
- * node nothing here: pages stay unsaved, and are tried again with the next ones.
+ * write at a time, and synced only after trouble: a process that is killed leaves it, a machine
+ * that loses power what the system had written by then. A disk that is full, slow or broken costs
+ * the node nothing here: pages stay unsaved, and are tried again with the next ones.
  *
  * @module
  */

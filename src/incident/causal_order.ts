@@ -139,6 +139,7 @@ class Cursor {
       const { cause } = arrivals[at]!;
       if (cause !== null && !this.#isDone(cause)) return arrivals[at];
     }
+    return undefined;
   }
 
   /** How long that message has taken, if the clocks are right. */

@@ -15,7 +15,7 @@ const SAMPLES_MAX = 1_000;
 /** By so many milliseconds the time of day may differ from a monotonic clock without any jump. */
 const WALL_DOUBT_MS = 100;
 
-/** By how much later than it was sent each message from one run arrived at another, by its clock. */
+/** How long each message from one run to another took, if their clocks were the same. */
 type Delays = Map<Run, Map<Run, number[]>>;
 
 /** What is to be added to the times of each run, so that they are those of one clock. */

@@ -34,7 +34,7 @@ const savedIndex = (node: SimulatedNode) =>
   savedBy(node).findLast((one) => one.type === "effects")?.commitIndex;
 
 describe("BlackBox", () => {
-  it("leaves a killed node's last command in the file, and the next start adds to that", async () => {
+  it("leaves a killed node's last command behind, and the next start adds to it", async () => {
     const { world, node } = await loneWorld();
     await world.propose(COMMAND);
     await world.pass(400);

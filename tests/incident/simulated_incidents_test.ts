@@ -63,7 +63,7 @@ function checkOrder(turns: readonly IncidentTurn[]): number {
 
 function saidOf(from: number, to: number, message: object): string {
   const entries = "entries" in message && Boolean(message.entries);
-  const fields = Object.entries({ ...message, entries }).sort();
+  const fields = Object.entries({ ...message, entries }).sort(([a], [b]) => a.localeCompare(b));
   return JSON.stringify([from, to, fields]);
 }
 
