@@ -1,6 +1,6 @@
 /**
  * The timeline: a lane for each node with who led in which term and what ailed it, and above them
- * the moments and the times in which no write could commit.
+ * the moments and the times in which no write could succeed.
  *
  * @module
  */
@@ -88,7 +88,7 @@ function lanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.E
   const outages = story.moments.filter(({ kind }) => kind === "no_commit")
     .map(({ atMs, untilMs = atMs }) => {
       const long = lasting(untilMs - atMs);
-      const words = [`no commit for ${long}`, long];
+      const words = [`no write for ${long}`, long];
       return { span: [atMs, untilMs] as const, y: 19, height: AILMENT_PX, look: "fault", words };
     });
   const gaps = axis.gaps.map((span) => {

@@ -183,7 +183,7 @@ export class Machines implements Watcher {
     const later = `${lasting(nowMs - full.atMs)} later`;
     const end = hasRoom
       ? `The node found room again ${later}`
-      : `The node, which looks now and then, had found no room when its recording ends ${later}`;
+      : `The node had not found room again when its recording ends, ${later}`;
     this.#scene.tell({
       kind: "disk_full",
       atMs: full.atMs,

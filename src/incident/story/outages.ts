@@ -1,7 +1,7 @@
 /**
- * The watcher of the times in which no write could commit. A cluster shows that it can where its
- * commit index grows; and, while nobody writes, where a majority with room answers a leader
- * that has committed all that it has.
+ * The watcher of the times in which no write could succeed. A cluster shows that one can where
+ * more is committed, and durable at the leader, which answers only then; and, while nobody writes,
+ * where a majority with room answers a leader that is done with all that it has.
  *
  * @module
  */
@@ -42,10 +42,13 @@ export class Outages implements Watcher {
       // A new cluster has not been able yet.
       if (!node.isNew || node.starts.at(-1) !== nowMs) this.#able ??= { atMs: nowMs, term: null };
     } else if (happening.type === "effects") {
-      if (happening.commitIndex > this.#commitIndex) {
-        this.#commitIndex = happening.commitIndex;
+      const { leaderId } = node;
+      if (leaderId !== null && leaderId !== node.id && scene.node(leaderId).isRecording) return;
+      const doneIndex = Math.min(happening.commitIndex, happening.durableIndex);
+      if (doneIndex > this.#commitIndex) {
+        this.#commitIndex = doneIndex;
         this.#isAble(nowMs, node);
-      } else if (isIdleLeader(node, happening)) {
+      } else if (node.role === "leader" && !node.isFull && doneIndex === happening.lastIndex) {
         const times = scene.voters.map((id) =>
           id === node.id ? nowMs : this.#answeredMs.get(id) ?? -Infinity
         );
@@ -111,7 +114,7 @@ export class Outages implements Watcher {
       during.some(({ kind, nodes }) => nodes[0] === id && /^(ended|stopped|failed)$/.test(kind));
     // Those of whom nothing is known may have been a majority with a leader of their own.
     const isSure = 2 * voters.filter((id) => !isKnown(id)).length <= voters.length;
-    const what = isSure ? "No write could commit" : "The nodes that recorded saw no write commit";
+    const what = isSure ? "No write could succeed" : "The nodes that recorded saw no write commit";
     const until = end === null
       ? `, up to where the recording ends${hasLeader ? "" : ": nobody led"}`
       : end.isNew && end.leaderId !== null
@@ -127,9 +130,4 @@ export class Outages implements Watcher {
       text: `${what} for ${lasting(untilMs - atMs)}${until}.`,
     });
   }
-}
-
-/** A leader without room takes no writes. */
-function isIdleLeader(node: Figure, log: Pick<Figure, "commitIndex" | "lastIndex">): boolean {
-  return node.role === "leader" && !node.isFull && log.commitIndex === log.lastIndex;
 }

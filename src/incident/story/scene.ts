@@ -226,9 +226,7 @@ export class Scene {
 
   #tellRepeated({ first, untilMs, count }: Repeated): void {
     if (count === 1) return this.tell(first);
-    const text = `${first.text} The like happened ${count} times in ${
-      lasting(untilMs - first.atMs)
-    }.`;
+    const text = `${first.text} That happened ${count} times in ${lasting(untilMs - first.atMs)}.`;
     this.tell({ ...first, untilMs, text });
   }
 

@@ -80,7 +80,7 @@ function episodeOf(group: readonly Moment[], recorded: readonly Span[]): Episode
   const isWhole = recorded.some(([fromMs, untilMs]) => fromMs <= span[0] && span[1] <= untilMs);
   if (outages.length > 0) sentences.push(outages[0]!.text);
   else if (isWhole && weight === WEIGHTS.fault && !group.some(({ kind }) => kind === "refused")) {
-    sentences.push("The recording shows no time in which writes could not commit.");
+    sentences.push("The recording shows no time in which writes could not succeed.");
   }
   if (outages.length > 1) {
     const totalMs = outages.reduce((sum, one) => sum + lengthMs(one), 0);

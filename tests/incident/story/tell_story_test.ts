@@ -39,7 +39,7 @@ const cases: readonly Case[] = [{
   says: [
     /^The process of node 1, the leader, ended without a word.* started again 1\.0 s later/,
     /term 3, as the process of its leader, node 1, was gone\. It led .* the vote of node/,
-    /^No write could commit for .* ms, until node \d had taken over/,
+    /^No write could succeed for .* ms, until node \d had taken over/,
   ],
 }, {
   name: "a killed leader of which there is no recording",
@@ -54,7 +54,7 @@ const cases: readonly Case[] = [{
   says: [
     /^Node 1, the leader, was cut off from nodes 2 and 3 for [45]\.\d s, in both directions/,
     /as it had not heard its leader, node 1, for 1\.\d s/,
-    /^No write could commit for 1\.\d s/,
+    /^No write could succeed for 1\.\d s/,
   ],
 }, {
   name: "a leader that hears nobody",
@@ -84,7 +84,11 @@ const cases: readonly Case[] = [{
     await world.write(2_000);
   },
   faults: ["disk_stalled 1"],
-  says: [/^The disk of node 1, the leader, stalled: a sync took 3\.0 s/, /as it could not sync/],
+  says: [
+    /^The disk of node 1, the leader, stalled: a sync took 3\.0 s/,
+    /as it could not sync/,
+    /^No write could succeed for 2\.\d s/,
+  ],
 }, {
   name: "a full disk",
   async harm(world) {
