@@ -7,7 +7,7 @@
  * runs on one clock; by that clock all others are paired, and the order is made anew.
  *
  * Where a message would arrive too early, the clock of its receiver is set forward from there on.
- * So the order is exact, and times across nodes are right to about the way of one message.
+ * So the order is exact, and times across nodes may be off by as long as a message takes.
  *
  * @module
  */

@@ -31,7 +31,11 @@ export function Summary({ story, play }: Player): JSX.Element {
                 <span aria-hidden="true">▶</span> Play this
               </button>
             </header>
-            <ul>{episode.sentences.map((sentence, key) => <li key={key}>{sentence}</li>)}</ul>
+            <ul>
+              {episode.sentences.map((sentence, key) => (
+                <li key={key} class={sentence === episode.gist ? "gist" : ""}>{sentence}</li>
+              ))}
+            </ul>
           </article>
         );
       })}
@@ -101,7 +105,7 @@ export function Contents({ story }: { readonly story: Story }): JSX.Element {
         {limits.map((limit) => <li key={limit}>{limit}</li>)}
         <li>
           Times are in UTC, as most of the machines had it. The order is exact; times across nodes
-          are right to about the way of one message.
+          may be off by as long as a message takes.
         </li>
         <li>
           {messages.length < messagesCount &&

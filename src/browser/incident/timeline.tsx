@@ -169,7 +169,7 @@ export function Timeline(player: Player): JSX.Element {
           <span class="is-leader" />leads
         </li>
         <li>
-          <span class="is-follower term-3" />follows, by term
+          <span class="is-follower term-3" />follows: a colour for each term
         </li>
         <li>
           <span class="is-candidate" />asks for votes

@@ -90,7 +90,14 @@ export function usePlayer(story: Story): Player {
   const move = (at: Position, atMs: number) => moved({ story, axis }, at, atMs);
   const endOf = ({ isBackwards }: Position) => isBackwards ? 0 : story.durationMs;
   useEffect(() => {
-    const open = () => set(opened(story, axis));
+    const showLinked = () => {
+      if (location.hash !== "") document.querySelector(".timeline")!.scrollIntoView();
+    };
+    const open = () => {
+      set(opened(story, axis));
+      showLinked();
+    };
+    showLinked();
     addEventListener("hashchange", open);
     return () => removeEventListener("hashchange", open);
   }, [story]);

@@ -233,7 +233,7 @@ export class Elections implements Watcher {
     });
   }
 
-  #endAsking({ id }: Figure, view: View, end = "That began no term."): void {
+  #endAsking({ id }: Figure, view: View, end = "No election followed."): void {
     if (view.asking === null) return;
     const { atMs, lastMs, count, reason, votes } = view.asking;
     view.asking = null;

@@ -119,6 +119,8 @@ export interface Episode {
   readonly weight: number;
   /** Cause before effect. */
   readonly sentences: readonly string[];
+  /** The first of them that is of its heaviest moments. */
+  readonly gist: string;
 }
 
 /** All that is told of an incident. Whatever has a time is in the order of time. */

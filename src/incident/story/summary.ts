@@ -29,6 +29,7 @@ export function summarize(
   const episodes = all.toReversed().sort((a, b) => b.weight - a.weight)
     .slice(0, STORY_EPISODES_MAX).sort((a, b) => a.span[0] - b.span[0]);
   const troubledCount = all.filter(({ weight }) => weight >= WEIGHTS.trouble).length;
+  const worst = episodes.toSorted((a, b) => a.weight - b.weight).at(-1)?.gist ?? "";
   const time = `${lasting(lengthOf(recorded))} that are recorded`;
   const verdict = [
     troubledCount > 0
@@ -36,6 +37,9 @@ export function summarize(
         troubledCount === 1 ? "once" : `${troubledCount} times`
       } in the ${time}.`
       : `It was calm in the ${time}${all.length > 0 ? ", but for what follows" : ""}.`,
+    troubledCount === 0
+      ? ""
+      : `${troubledCount > 1 ? "Above all: " : ""}${worst.split(/(?<=\.) /)[0]}`,
     scene.bornMs === null ? "" : "The recording begins with the cluster's first start.",
     leadership(scene),
     all.length > episodes.length ? `The ${episodes.length} heaviest episodes follow.` : "",
@@ -54,12 +58,11 @@ function groupsOf(moments: readonly Moment[], scene: Scene): Moment[][] {
       (kind === "clock_off") === (moment.kind === "clock_off") &&
       (isNear(atMs) || (isNear(untilMs) && untilMs < scene.nowMs - scene.electionTimeoutMs) ||
         (kind === "no_commit" && moment.atMs <= untilMs));
-    // What was done on purpose a while before a fault is not part of it.
+    // What was harmless a while before is no part of it, and least of all of a fault.
+    const whileMs = scene.electionTimeoutMs / (moment.weight === WEIGHTS.fault ? 2 : 1);
     const isBefore = ({ weight, atMs }: Moment): boolean =>
-      weight < WEIGHTS.trouble && atMs < moment.atMs - scene.electionTimeoutMs / 2;
-    const group = groups.findLast((group) =>
-      group.some(reaches) && !(moment.weight === WEIGHTS.fault && group.every(isBefore))
-    );
+      weight < WEIGHTS.trouble && atMs < moment.atMs - whileMs;
+    const group = groups.findLast((group) => group.some(reaches) && !group.every(isBefore));
     if (group === undefined) groups.push([moment]);
     else group.push(moment);
   }
@@ -90,8 +93,9 @@ function episodeOf(group: readonly Moment[], recorded: readonly Span[]): Episode
   }
   if (!isWhole) sentences.push("For a part of that time no node has a recording.");
   const moreCount = others.length - heaviest.length;
-  if (moreCount > 0) sentences.push(`The list of moments has ${moreCount} more.`);
-  return { span, weight, sentences };
+  if (moreCount > 0) sentences.push(`See the list of moments for ${moreCount} more.`);
+  const gist = (heaviest[0]?.weight === weight ? heaviest[0] : outages[0]!).text;
+  return { span, weight, sentences, gist };
 }
 
 function leadership({ nodes }: Scene): string {

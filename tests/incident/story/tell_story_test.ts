@@ -137,12 +137,22 @@ describe("tellStory", () => {
       assert.deepEqual(faultsOf(story), faults, told);
       assert.equal(story.episodes.length, 1, told);
       assert.match(story.verdict, faults.length > 0 ? /^There was trouble once/ : /^It was calm/);
-      const { sentences } = story.episodes[0]!;
+      const { sentences, gist } = story.episodes[0]!;
+      assert.equal(story.verdict.includes(gist.split(". ")[0]!), faults.length > 0);
       const places = says.map((wanted) => sentences.findIndex((one) => wanted.test(one)));
       assert.ok(places.every((place, at) => place > (places[at - 1] ?? -1)), `${places} ${told}`);
       assert.equal(story.limits.some((one) => /no recording of node 1/.test(one)), !!lacksFirst);
     });
   }
+
+  it("keeps a handover apart from what happens some seconds later", async () => {
+    const world = await StoryWorld.open();
+    await world.result(world.first.running!.raft.transferLeadership(world.other.id));
+    await world.write(2_000);
+    await world.result(world.other.running!.raft.transferLeadership(world.first.id));
+    await world.write(1_000);
+    assert.equal((await storyOf(await world.save())).episodes.length, 2);
+  });
 
   it("says that a calm cluster was calm, from its first start to its end", async () => {
     const story = await storyOf(await (await StoryWorld.open()).save());
