@@ -2,7 +2,7 @@
  * The black box of a node: it keeps what the core was told and what it did, so that an incident can
  * be seen and run again afterwards (docs/INCIDENTS.md).
  *
- * It sets no timer, draws no chance and changes nothing, so a node does the same with it and
+ * Until it is closed it sets no timer, and it draws no chance: a node does the same with it and
  * without. A turn costs some rows of numbers in a notebook; those are packed into pages many at a
  * time, while the code for that is warm.
  *
@@ -17,9 +17,9 @@ import type { Input } from "../consensus/input.ts";
 import type { AppendEntriesRequest } from "../consensus/messages.ts";
 import type { ConsensusOptions } from "../consensus/state.ts";
 import { RaftError } from "../errors.ts";
-import type { Clock, File } from "../runtime/runtime.ts";
+import type { Clock } from "../runtime/runtime.ts";
 import type { Index, NodeId } from "../types.ts";
-import { BoxFile } from "./box_file.ts";
+import { BoxFile, type LeftFile } from "./box_file.ts";
 import type { BoxEvent, BoxOwner, Happening } from "./happening.ts";
 import { Notebook } from "./notebook.ts";
 import { Packer } from "./packing.ts";
@@ -30,7 +30,7 @@ export interface BlackBoxOptions {
   readonly clock: Clock;
   readonly bytesMax: number;
   /** Where it outlasts the process, and what that held; in memory alone unless given. */
-  readonly saved?: { readonly file: File; readonly left: Uint8Array };
+  readonly saved?: LeftFile;
 }
 
 /** So many jottings are packed at once. */
@@ -83,7 +83,7 @@ export class BlackBox {
   constructor({ clock, bytesMax, saved }: BlackBoxOptions) {
     this.#clock = clock;
     this.#pages = new Pages(bytesMax, saved?.left ?? new Uint8Array(0));
-    this.#file = saved === undefined ? null : new BoxFile(saved.file, this.#pages);
+    this.#file = saved === undefined ? null : new BoxFile(saved, this.#pages);
     this.#stretchBytes = bytesMax * STRETCH_SHARE;
     this.#offsetMs = this.#pages.endMs + 1 - clock.nowMs();
   }
@@ -93,7 +93,7 @@ export class BlackBox {
     const core = new RecordedCore(options, {
       notebook: this.#notebook,
       turned: () => this.#turned(core),
-      troubled: () => this.#troubled(),
+      storageChanged: (input) => this.#storageChanged(input),
       noteNow: (happening) => this.#noteNow(happening, false),
     });
     this.#owner = owner;
@@ -120,7 +120,7 @@ export class BlackBox {
   async close(error: Error | null): Promise<void> {
     this.#noteNow({ type: "event", event: "stopped", ...(error !== null && codesOf(error)) }, true);
     this.#owner = null;
-    await this.#file?.close();
+    await this.#file?.close(this.#clock);
   }
 
   get #nowMs(): number {
@@ -184,6 +184,12 @@ export class BlackBox {
     this.#file?.save();
   }
 
+  #storageChanged(input: Input): void {
+    // The journal has no event for a stall.
+    if (input.type !== "storageRoom") this.#troubled();
+    else if (this.#file !== null) this.#file.isDiskFull = input.isFull;
+  }
+
   #troubled(): void {
     this.#pages.markTrouble();
     this.#saveAtMs = 0;
@@ -221,7 +227,7 @@ interface Recorder {
   readonly notebook: Notebook;
   /** Its effects were taken. */
   turned(): void;
-  troubled(): void;
+  storageChanged(input: Input): void;
   noteNow(happening: Happening): void;
 }
 
@@ -248,8 +254,9 @@ class RecordedCore extends Consensus {
   override step(input: Input): void {
     const recorder = this.#recorder;
     recorder.notebook.input(input);
-    // The journal has no event for it.
-    if (input.type === "storageStalled") recorder.troubled();
+    if (input.type === "storageStalled" || input.type === "storageRoom") {
+      recorder.storageChanged(input);
+    }
     try {
       super.step(input);
     } catch (error) {

@@ -99,6 +99,16 @@ export function contentOf(bytes: Uint8Array, { places }: FoundStretch): Uint8Arr
   }));
 }
 
+/** The pages of as many of the newest stretches as have no more than `bytesMax` together. */
+export function newestPages(bytes: Uint8Array, bytesMax: number): Uint8Array {
+  const places: number[] = [];
+  for (const stretch of findStretches(bytes).stretches.reverse()) {
+    if ((places.length + stretch.places.length) * PAGE_BYTES > bytesMax) break;
+    places.unshift(...stretch.places);
+  }
+  return joinBytes(places.map((place) => pageAt(bytes, place)));
+}
+
 /** The pages of one node. */
 export class Pages {
   /** The places of the pages that the file lacks, or has in an older state. */

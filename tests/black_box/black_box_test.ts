@@ -92,6 +92,20 @@ describe("BlackBox", () => {
     assert.equal(savedIndex(node), before);
   });
 
+  it("does not hold up a stop where its disk does not answer", async () => {
+    const { world, node } = await loneWorld();
+    const { scheduler } = world.world;
+    node.machine.disk.faults.syncLatency = {
+      minMs: 60_000,
+      typicalMs: 60_000,
+      tailChance: 0,
+      tailMs: 0,
+    };
+    const startMs = scheduler.nowMs;
+    await world.result(node.running!.stop());
+    assert.ok(scheduler.nowMs - startMs < 300, `${scheduler.nowMs - startMs} ms`);
+  });
+
   it("notes a jump of the time of day", async () => {
     const { world, node } = await loneWorld();
     node.machine.clock.stepWall(-3_600_000);

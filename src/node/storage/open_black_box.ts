@@ -5,7 +5,7 @@
  * @module
  */
 import { BlackBox, type BlackBoxOptions } from "../../black_box/black_box.ts";
-import { readLeftPages } from "../../black_box/box_file.ts";
+import { readLeftFile } from "../../black_box/box_file.ts";
 import { BLACK_BOX_BYTES_DEFAULT } from "../../limits.ts";
 import type { File } from "../../runtime/runtime.ts";
 import type { ThisNode } from "../this_node.ts";
@@ -27,7 +27,7 @@ async function openFile(
   let file: File | null = null;
   try {
     file = await directory.openBlackBox();
-    return { saved: { file, left: await readLeftPages(file, bytesMax) } };
+    return { saved: await readLeftFile(file, bytesMax) };
   } catch (error) {
     await file?.close().catch(() => {});
     const reason = error instanceof Error ? error.message : String(error);
