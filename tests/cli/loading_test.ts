@@ -16,14 +16,14 @@ const program = ["src/cli/main.ts", "src/runtime/shared/system_process.ts"];
 const always = ["cli.ts", ...program, "src/runtime/detect.ts"];
 const connected = [...always, "src/cli/cluster/cluster.ts"];
 
-/** The parts that only nodes need, and the commands that run a node or look at its files. */
+/** The parts that only nodes need, and the commands that run a node, or read or save files. */
 const nodeParts = new RegExp(
   "^src/(?:consensus|driver|gateways|library|node|observability|simulator|testing|" +
     "storage(?!/directory/etcd_directory)|transport(?!/(?:backoff|certificate_expiry|credentials|" +
     "dial|node_identity|pem_file|secured_network|tls_refusal)))/",
 );
 const loadsNodeParts =
-  /\b(?:backup|start|simulate|doctor|export|log|recover|rehearse|snapshot)_command\.ts$/;
+  /^incident|\b(?:backup|start|simulate|doctor|export|log|recover|rehearse|snapshot)_command\.ts$/;
 
 /** The files of the commands. */
 const files = readdirSync(join(root, "src/cli/commands"), { recursive: true, encoding: "utf8" })
