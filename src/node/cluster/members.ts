@@ -52,6 +52,8 @@ interface Stranger extends PeerAddress {
 export class Members {
   readonly #node: ThisNode;
   readonly #strangers = new Map<NodeId, Stranger>();
+  /** Strangers under the id of a member, to whom this node's own connection has ended. */
+  readonly #lostStrangers = new Map<NodeId, Stranger>();
   readonly #supersededCluster: SupersededCluster;
   /** Who knows this node with another data directory, by its last word. */
   readonly #refusing = new Set<NodeId>();
@@ -177,6 +179,11 @@ export class Members {
 
   /** Who answers under a known id must be who it was: anybody else is not to be talked to. */
   checkInstance(peer: NodeId, instanceId: InstanceId | ""): void {
+    // The connection that it dialed may still stand: then it says no second hello.
+    const lost = this.#strangers.has(peer) ? undefined : this.#lostStrangers.get(peer);
+    if (lost?.instanceId === instanceId && lost.configurationIndex > this.standing.latestIndex) {
+      this.#strangers.set(peer, lost);
+    }
     const known = this.#strangers.get(peer)?.instanceId ?? this.instanceOf(peer);
     if (known === null || known === instanceId) return;
     throw new DeniedError(
@@ -229,7 +236,12 @@ export class Members {
   /** The connection to a peer ended or failed: a stranger that is still there will dial again. */
   lost(peer: NodeId): void {
     this.addresses.lost(peer);
-    if (this.#strangers.delete(peer)) this.follow();
+    const stranger = this.#strangers.get(peer);
+    if (stranger === undefined) return;
+    this.#strangers.delete(peer);
+    const isReplacing = ![null, stranger.instanceId].includes(this.instanceOf(peer));
+    if (isReplacing) this.#lostStrangers.set(peer, stranger);
+    this.follow();
   }
 
   /** Some refusals mean that this node must not go on: going on could harm the cluster. */

@@ -4,7 +4,7 @@ import type { MembershipView } from "../../../src/consensus/consensus.ts";
 import { Members } from "../../../src/node/cluster/members.ts";
 import type { ThisNode } from "../../../src/node/this_node.ts";
 import { silentLogger } from "../../../src/observability/logger.ts";
-import type { HelloReply } from "../../../src/wire/messages/hello.ts";
+import type { Hello, HelloReply } from "../../../src/wire/messages/hello.ts";
 import type { Identity } from "../../../src/wire/messages/storage_codec.ts";
 import { DriverClock } from "../../driver/driver_world.ts";
 import { configurationOf } from "../../../src/simulator/cores/log.ts";
@@ -68,6 +68,26 @@ describe("members", () => {
     isDurable();
     for (let hop = 0; hop < 50; hop += 1) await undefined;
     assert.deepEqual(saved.map(({ born }) => born), [true]);
+  });
+
+  it("a member that has rejoined is dialed again by a node that lags, without a new hello", () => {
+    const { members, node } = membersOf({ directory: { identity: { ...JOINING, joinIndex: 1 } } });
+    const learn = (index: number): void => {
+      const known = { index, configuration: configurationOf([1, 2, 4]) };
+      run(node, { latest: known, committed: known, hasJoined: false, isRemoved: false });
+    };
+    learn(1);
+    const instanceId = "a".repeat(32);
+    assert.throws(() => members.checkInstance(2, instanceId), /another data directory/);
+    const hello = { nodeId: 2, instanceId, address: "node-2:7238", configurationIndex: 9 };
+    members.accepted(hello as Hello);
+    members.lost(2);
+    assert.throws(() => members.checkInstance(2, "b".repeat(32)), /another data directory/);
+    members.checkInstance(2, instanceId);
+    // Once the log is as far, it alone says who has the id.
+    members.lost(2);
+    learn(9);
+    assert.throws(() => members.checkInstance(2, instanceId), /another data directory/);
   });
 
   it("a peer that knows this node with another directory is named, and stops nobody", () => {
