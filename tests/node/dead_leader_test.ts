@@ -181,10 +181,11 @@ describe("clients that wait for a leader which stands still", () => {
     const written = putAll();
     await world.pass(450);
     assert.equal(connected(), 0);
-    await world.pass(170);
-    assert.ok(connected() > 0 && connected() < stores.length, `${connected()} have dialed`);
-    await world.pass(230);
+    const dialedMs: number[] = [];
+    await world.pass(400, () => void (dialedMs[connected()] ??= world.nowMs));
     assert.equal(connected(), stores.length);
+    const spreadMs = dialedMs[stores.length]! - dialedMs.slice(1).find(Number.isFinite)!;
+    assert.ok(spreadMs > 50, `all have dialed within ${spreadMs} ms`);
     process.resume();
     await world.result(written);
   });
