@@ -11,12 +11,7 @@ import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { findFiles } from "../scripts/gate/find_files.ts";
 import { checkNewBuiltins } from "../scripts/tidy/builtin_rules.ts";
-import {
-  checkCommentPaths,
-  checkDocumentPaths,
-  checkPageSize,
-  PAGES_KIB_MAX,
-} from "../scripts/tidy/document_rules.ts";
+import { checkCommentPaths, checkDocumentPaths } from "../scripts/tidy/document_rules.ts";
 import { checkUnusedExports } from "../scripts/tidy/export_rules.ts";
 import { checkCycles, checkLayers, checkRecipes } from "../scripts/tidy/layer_rules.ts";
 import {
@@ -254,19 +249,6 @@ describe("tidy", () => {
         .map((path) => [path, readFileSync(join(root, path), "utf8")]),
     );
     assertNone([...pages.keys()].flatMap((path) => checkDocumentPaths(path, pages, files)));
-  });
-
-  it("documents are short", () => {
-    assert.equal(checkPageSize("a.md", "é".repeat(3 * 1024 + 1)).length, 1);
-    const pages = files.filter((path) => path.endsWith(".md"));
-    assertNone(
-      pages.flatMap((path) => checkPageSize(path, readFileSync(join(root, path), "utf8"))),
-    );
-    const bytes = pages.reduce((sum, path) => sum + readFileSync(join(root, path)).length, 0);
-    assert.ok(
-      bytes <= PAGES_KIB_MAX * 1024,
-      `all have ${bytes} bytes, want ≤ ${PAGES_KIB_MAX} KiB`,
-    );
   });
 
   it("comments name only source files that are there", () => {

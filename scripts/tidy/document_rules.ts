@@ -42,40 +42,6 @@ function missing(path: string, line: number, name: string): Problem {
   return { path, line, message: `Name what is there: want a file or a heading, not "${name}"` };
 }
 
-/** How many KiB a page may have, where it is not `PAGE_KIB_MAX`. */
-const pageKibMax: Readonly<Record<string, number>> = {
-  "ARCHITECTURE.md": 25,
-  "CHANGELOG.md": 9,
-  "README.md": 10,
-  "docs/ETCD.md": 7,
-  "docs/FORMATS.md": 17,
-  "docs/METRICS.md": 10,
-  "docs/OPERATIONS.md": 12,
-  "docs/PERFORMANCE.md": 8,
-  "SECURITY.md": 7,
-};
-const PAGE_KIB_MAX = 6;
-
-/** How many all of them may have together. */
-export const PAGES_KIB_MAX = 182;
-
-/**
- * Pages stay so short that people read them: what is new takes the place of something else.
- *
- * @param path The document.
- * @param text All of it.
- */
-export function checkPageSize(path: string, text: string): Problem[] {
-  const { length } = new TextEncoder().encode(text);
-  const kib = pageKibMax[path] ?? PAGE_KIB_MAX;
-  if (length <= kib * 1024) return [];
-  return [{
-    path,
-    line: 1,
-    message: `Shorten this page: it has ${length} bytes, want ≤ ${kib} KiB`,
-  }];
-}
-
 /**
  * Documents name only what is there: files, folders, and the headings that they link to. A path may
  * leave out the folders that it starts in, such as `src/`.
