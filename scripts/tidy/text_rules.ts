@@ -54,23 +54,26 @@ export function checkMachinePaths(path: string, text: string): Problem[] {
 const speaksInCommands =
   /^src\/(?:advice|backup|browser|config|cli\/|simulator|testing|runtime|observability)|^(?!src\/)/;
 
+/** A feature keeps its messages in a file of this name, next to its code. */
+const adviceFile = /_advice\.ts$/;
+
 /** A flag, or a command of `raft`. */
 const commandWords = /(?:^|[\s"'`(])--[a-z]|\braft (?:start|member|log|recover|status|wait)\b/;
 
 /**
  * What a program that uses the library may read names no flag: where a flag or a command helps, the
- * sentence belongs into src/advice.ts, which has the words for both.
+ * sentence belongs in an advice file, which has the words for both.
  *
  * @param source The file to check.
  */
 export function checkCommandWords(source: SourceFile): Problem[] {
-  if (speaksInCommands.test(source.path)) return [];
+  if (speaksInCommands.test(source.path) || adviceFile.test(source.path)) return [];
   const problems: Problem[] = [];
   walk(source.tree, (node) => {
     const isText = ts.isStringLiteral(node) || ts.isNoSubstitutionTemplateLiteral(node) ||
       ts.isTemplateHead(node) || ts.isTemplateMiddle(node) || ts.isTemplateTail(node);
     if (!isText || !commandWords.test(node.text)) return;
-    const message = `Say "${node.text}" in src/advice.ts, in the words of the library as well`;
+    const message = `Say "${node.text}" in a *_advice.ts file, in the words of the library as well`;
     problems.push({ path: source.path, line: lineOf(source, node), message });
   });
   return problems;
