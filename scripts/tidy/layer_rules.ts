@@ -32,14 +32,14 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   // A node is a client of its leader where it hands requests on.
   node: below(floor, parts, ["driver", "client", "detection", "black_box"]),
   // Runs one node after the other, and does between them what a person would.
-  autopilot: running,
+  autopilot: below(running, ["backup"]),
   // Writes snapshots to a place and brings them back; a node is handed what it needs of that.
-  backup: below(floor, parts),
+  backup: below(floor, parts, ["node"]),
   gateways: running,
   pages: below(running, ["gateways"]),
   // Hands a node the gateways that a program asks for.
   library: below(running, ["gateways"]),
-  simulator: below(running, ["autopilot", "gateways", "library"]),
+  simulator: below(running, ["autopilot", "backup", "gateways", "library"]),
   // Reads what a cluster has done, as its tools and its clients do.
   rehearsal: below(floor, parts, ["client", "detection"]),
   testing: below(floor, parts, ["simulator", "rehearsal"], recorded),

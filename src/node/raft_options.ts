@@ -135,6 +135,27 @@ export interface BackedUpNode {
 export interface NodeBackups {
   readonly notes: readonly string[];
   readonly readings: BackupReadings;
+  /** The other clusters of this name at the backup destination that are not retired. */
+  readonly otherClusters: readonly ClusterAtDestination[];
+  /** Marks this cluster as retired at the backup destination. Deletes nothing. */
+  retire(): Promise<void>;
+}
+
+/**
+ * Another cluster of the same name that has written to the backup destination.
+ *
+ * @ignore
+ */
+export interface ClusterAtDestination {
+  readonly clusterId: string;
+  /** The addresses of its last recorded members. */
+  readonly addresses: readonly Address[];
+  /**
+   * True while the destination has recent evidence that it runs at the same time as this cluster.
+   * Never true after an ordinary restore.
+   */
+  readonly isWriting: boolean;
+  readonly lastBackup: { readonly timeMs: number; readonly index: number } | null;
 }
 
 /** How a node is started: the options of `Raft.start`. */

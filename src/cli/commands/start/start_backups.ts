@@ -5,13 +5,12 @@
  * @module
  */
 import { Envoy } from "../../../autopilot/envoy.ts";
-import { BackupKeeper, reasonOf } from "../../../backup/backup_keeper.ts";
+import { reasonOf } from "../../../backup/backup_keeper.ts";
 import { BackupOrigin } from "../../../backup/backup_origin.ts";
 import type { BackupPlace } from "../../../backup/backup_place.ts";
-import type { OpenedSnapshot } from "../../../backup/take_backup.ts";
+import { BackupSchedule } from "../../../backup/node_backups.ts";
 import { CLUSTER_DEFAULT } from "../../../config/start_settings.ts";
 import { AbortedError, DeniedError, RefusedError } from "../../../errors.ts";
-import { SNAPSHOT_SEND_BYTES_MAX } from "../../../limits.ts";
 import { deriveClusterId } from "../../../node/cluster/cluster_id.ts";
 import type { BackedUpNode, NodeBackups, NodeOptions } from "../../../node/raft_options.ts";
 import type { Logger } from "../../../observability/logger.ts";
@@ -28,9 +27,6 @@ import { dataPathOf, type Formation, type NodePlan, type StartValues } from "./n
 /** The pause between two looks of a founder at the other nodes of its list, in milliseconds. */
 const LOOK_PAUSE_MS = 1_000;
 
-/** How long a node that has stopped waits until an upload is aborted, in milliseconds. */
-const CLEARING_MS = 1_000;
-
 interface Parts {
   readonly values: StartValues;
   readonly runtime: Runtime;
@@ -41,13 +37,20 @@ export class StartBackups {
   readonly #parts: Parts;
   readonly #place: BackupPlace;
   readonly #tls: NodeOptions["tls"];
-  /** Resolves when the keeper of the last node has ended. */
-  #kept: Promise<void> = Promise.resolve();
+  readonly #schedule: BackupSchedule;
 
   private constructor(parts: Parts, place: BackupPlace, tls: NodeOptions["tls"]) {
     this.#parts = parts;
     this.#place = place;
     this.#tls = tls;
+    const { runtime, values } = parts;
+    this.#schedule = new BackupSchedule({
+      runtime,
+      place,
+      everyMs: values.backupEveryMs,
+      keep: values.backupKeep ?? null,
+      startsNewHistory: values.new && values.restore === undefined,
+    });
   }
 
   /** Asks nothing of the place: a node that has a cluster starts without it. */
@@ -155,22 +158,12 @@ export class StartBackups {
 
   /** Keeps the schedule beside a node, until that stops. */
   keep(node: BackedUpNode): NodeBackups {
-    const { values, runtime } = this.#parts;
-    const keeper = new BackupKeeper({
-      ...{ runtime, place: this.#place, logger: node.logger },
-      ...{ everyMs: values.backupEveryMs, keep: values.backupKeep ?? null },
-      writes: node.leads,
-      source: () => Promise.resolve({ ...node.cluster, openSnapshot: () => snapshotOf(node) }),
-    });
-    this.#kept = keeper.run(node.stopping);
-    return keeper;
+    return this.#schedule.keep(node);
   }
 
-  /** Resolves when what was being written is cleared away, or that takes long. */
-  async cleared(): Promise<void> {
-    const done = new AbortController();
-    void this.#kept.finally(() => done.abort());
-    await pause(CLEARING_MS, { clock: this.#parts.runtime.clock, signal: done.signal });
+  /** Resolves when unfinished writes are cleaned up, or after a short timeout. */
+  cleared(): Promise<void> {
+    return this.#schedule.cleared();
   }
 
   async #identity(): Promise<Identity | null> {
@@ -204,18 +197,4 @@ export class StartBackups {
     const silent = sightings.filter(({ reply }) => reply === null).map(({ address }) => address);
     return { clusterId: null, silent };
   }
-}
-
-async function snapshotOf(node: BackedUpNode): Promise<OpenedSnapshot> {
-  const reader = await node.openSnapshot();
-  const { meta, totalBytes } = reader.snapshot;
-  return {
-    ...{ origin: "this node", index: meta.lastIncludedIndex, totalBytes },
-    async *chunks() {
-      for (let offset = 0; offset < totalBytes; offset += SNAPSHOT_SEND_BYTES_MAX) {
-        yield await reader.read(offset, SNAPSHOT_SEND_BYTES_MAX);
-      }
-    },
-    close: () => reader.close(),
-  };
 }
