@@ -38,7 +38,7 @@ describe("planReplacement", () => {
     assert.equal(planOf({ 2: 1_000 }), "promote 4, remove 2");
   });
 
-  it("replaces nobody while a second voter is silent, however shortly", () => {
+  it("replaces no voter without a quorum", () => {
     assert.match(planOf({ 2: 1_000, 3: 0 }), /^node 2 .* not replaced while node 3 is silent too/);
   });
 
@@ -74,8 +74,10 @@ describe("planReplacement", () => {
     assert.equal(planOf({}, {}, { voters: 1 }), "");
   });
 
-  it("gives nobody up without a time for it, and leaves a cluster with a witness alone", () => {
+  it("replaces no member without a timeout, and replaces only servers beside a witness", () => {
     assert.equal(planOf({ 2: 9_000, 4: 9_000 }, {}, { replaceAfterMs: null }), "");
-    assert.equal(planOf({ 2: 9_000 }, { witness: 3 }), "");
+    assert.equal(planOf({ 2: 9_000 }, { witness: 3 }), "promote 4, remove 2");
+    assert.equal(planOf({ 3: 9_000 }, { witness: 3 }, { voters: 2 }), "");
+    assert.equal(planOf({}, { witness: 3 }), "promote 4");
   });
 });

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { allMembers, isVoter } from "../../consensus/quorum.ts";
+import { allMembers, isVoter, votingServers } from "../../consensus/quorum.ts";
 import { RefusedError } from "../../errors.ts";
 import type { TimerHandle } from "../../runtime/runtime.ts";
 import type { MemberChange, NodeId, Term } from "../../types.ts";
@@ -33,7 +33,14 @@ export class Replacement {
 
   /** What the voters wait for, for people. */
   get notes(): string[] {
-    return this.#waits !== null && this.#node.running?.consensus.isLeader ? [this.#waits] : [];
+    const { options: { found }, running } = this.#node;
+    if (found === undefined || !running?.consensus.isLeader) return [];
+    if (this.#waits !== null) return [this.#waits];
+    // Also report missing voters before the first check, and while a promotion is in progress.
+    const { configuration } = running.consensus;
+    const drained = configuration.drained.filter((id) => !configuration.spares?.includes(id));
+    const count = votingServers(configuration).length + drained.length;
+    return count < found.voters ? [`only ${count} of ${found.voters} servers have a vote`] : [];
   }
 
   /** The node takes part from now on. */

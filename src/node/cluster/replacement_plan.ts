@@ -1,15 +1,16 @@
 /**
  * The plan by which a leader keeps the voters complete: the one change of the members that is due,
- * or what it waits for. It makes no change that one more failure would punish: behind each, all
- * voters are up. So a majority is never counted among members that are gone.
+ * or what it waits for. Each step gives a vote to a spare that is up, so no step reduces the number
+ * of failures that the cluster survives. Dead servers are replaced one at a time, while a quorum is
+ * up. The witness does not count as a server, and a spare never replaces it.
  *
- * It leaves alone whom a person has placed: a learner that is no spare, one that is drained, a
- * place that is reserved, and the whole of a cluster with a witness.
+ * The plan does not change plain learners, drained members or reserved member slots.
  *
  * @module
  */
 import { silentVotersFix } from "../../advice.ts";
 import { formatDuration } from "../../config/units.ts";
+import { hasQuorum, votingServers } from "../../consensus/quorum.ts";
 import { counted, isOrAre, namedNodes } from "../../counted.ts";
 import { FIRST_ANSWER_MS } from "../../limits.ts";
 import type { Configuration, MemberChange, NodeId } from "../../types.ts";
@@ -50,16 +51,16 @@ const NOTHING: ReplacementPlan = { step: null, waits: null };
 
 /** What follows from one look at the members. */
 export function planReplacement(facts: ReplacementFacts): ReplacementPlan {
-  if (facts.configuration.witness !== undefined) return NOTHING;
-  const silent = facts.configuration.voters.map(({ id }) => id)
+  const silent = votingServers(facts.configuration).map(({ id }) => id)
     .filter((id) => facts.silentMs(id) !== null);
   const plan = silent.length === 0 ? fill(facts) : replace(facts, silent);
   return { ...plan, step: plan.step ?? sweep(facts) };
 }
 
-/** All voters are up: a spare gets a vote that is lacking. */
+/** Promotes a spare if all voting servers are up and there are too few of them. */
 function fill(facts: ReplacementFacts): ReplacementPlan {
-  const { voters, drained, spares = [] } = facts.configuration;
+  const { drained, spares = [] } = facts.configuration;
+  const voters = votingServers(facts.configuration);
   // Who is drained, or is catching up, comes back to its vote.
   const away = drained.filter((id) => !spares.includes(id));
   const seats = voters.length + away.length + comingVoters(facts.configuration).length;
@@ -74,13 +75,14 @@ function fill(facts: ReplacementFacts): ReplacementPlan {
   };
 }
 
-/** A voter that has been silent for long gives way to a spare, if no other one is silent. */
+/** Replaces one server that has been unreachable for long enough, if a quorum is up. */
 function replace(facts: ReplacementFacts, silent: readonly NodeId[]): ReplacementPlan {
   const dead = silent.find((id) => isDue(facts, id));
   if (dead === undefined) return NOTHING;
   const why = silence(facts, dead);
-  const others = silent.filter((id) => id !== dead);
-  if (others.length > 0) {
+  if (!hasQuorum(facts.configuration, (id) => facts.silentMs(id) === null)) {
+    const others = facts.configuration.voters.map(({ id }) => id)
+      .filter((id) => id !== dead && facts.silentMs(id) !== null);
     const waits = `${why}, and is not replaced while ${namedNodes(others)} ` +
       `${isOrAre(others.length)} silent too: ${silentVotersFix(dead)}`;
     return { step: null, waits };

@@ -1,6 +1,6 @@
 /**
  * The rules of a cluster that looks after itself: there is one, an id belongs to one data
- * directory, a voter is replaced only while all others answer, and no files are put aside that have
+ * directory, a voter is replaced only while a quorum answers, and no files are put aside that have
  * a vote.
  *
  * Model: it goes by the identities that nodes start with, by the configurations that they commit
@@ -72,8 +72,11 @@ export class FleetRules {
   ): void {
     const leaving = votersOld.find(({ id }) => !voters.some((voter) => voter.id === id));
     if (leaving === undefined || voters.length !== votersOld.length) return;
+    const isUp = (id: NodeId) => id === leaderId || (this.#answeredMs.get(id) ?? 0) >= sinceMs;
+    const hasQuorum = 2 * votersOld.filter(({ id }) => isUp(id)).length > votersOld.length;
+    // The new voter must be up. Other voters may be down only while the old voters have a quorum.
     const silent = voters.find(({ id }) =>
-      id !== leaderId && (this.#answeredMs.get(id) ?? 0) < sinceMs
+      !isUp(id) && !(hasQuorum && votersOld.some((old) => old.id === id))
     );
     if (silent === undefined) return;
     throw new PropertyViolation(
