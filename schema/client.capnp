@@ -316,6 +316,9 @@ struct StatusAnswer {
 
   spares @33 :List(Storage.MemberId);
   # The learners that may be given a vote where one is lacking.
+
+  forkedClusterIds @34 :Data;
+  # The other running clusters with the same name that this node sees, 16 bytes each.
 }
 
 struct WitnessStatus {

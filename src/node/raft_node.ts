@@ -69,6 +69,7 @@ import { AccessControl } from "./clients/access_control.ts";
 import { ClientService, type ServedNode } from "./clients/client_service.ts";
 import { createEmbeddedClient } from "./clients/embedded_client.ts";
 import { Birth } from "./cluster/birth.ts";
+import { ForkWatch } from "./cluster/fork_watch.ts";
 import { checkJoiner } from "./cluster/machine_versions.ts";
 import { Members } from "./cluster/members.ts";
 import { NamedNodes } from "./cluster/named_nodes.ts";
@@ -141,6 +142,7 @@ export class RaftNode implements ServedNode {
   readonly #members: Members;
   readonly #birth: Birth;
   readonly #named: NamedNodes;
+  readonly #forks: ForkWatch;
   /** Null where the state machine is another one than the key-value store. */
   readonly #storeRoom: StoreRoom | null;
   readonly #ownAddress: OwnAddress;
@@ -207,7 +209,14 @@ export class RaftNode implements ServedNode {
     });
     this.#named = new NamedNodes(node, { members: this.#members, isBlank: () => this.#isBlank });
     this.#peers = new PeerService(node, this.#members, this.#birth);
-    this.#peers.answered = (peer, reply) => this.#named.memberAnswered(peer, reply);
+    this.#forks = new ForkWatch(node, {
+      atDestination: () => this.#backups?.otherClusters ?? [],
+      signal: this.#stopping.signal,
+    });
+    this.#peers.answered = (peer, reply) => {
+      this.#named.memberAnswered(peer, reply);
+      this.#forks.met(reply);
+    };
     port.offer(this.#peers);
   }
 
@@ -443,8 +452,9 @@ export class RaftNode implements ServedNode {
   /** How things stand, as this node sees them. */
   status(): RaftStatus {
     if (this.#running === null) return formingStatus(this.#node, this.#birth);
-    return runningStatus(this.#node, this.#running, {
+    const status = runningStatus(this.#node, this.#running, {
       notes: [
+        ...this.#forks.notes,
         ...this.#members.notes,
         ...this.#named.notes,
         ...this.#storeRoom?.notes ?? [],
@@ -454,6 +464,8 @@ export class RaftNode implements ServedNode {
       warnings: this.#peers.code.notes,
       watch: this.#witnessWatch,
     });
+    const forkedClusterIds = this.#forks.clusterIds;
+    return forkedClusterIds.length === 0 ? status : { ...status, forkedClusterIds };
   }
 
   /**
@@ -507,6 +519,7 @@ export class RaftNode implements ServedNode {
 
   /** Judges the hello of a client, for the part that serves clients. */
   helloReply(hello: Hello): HelloReply {
+    this.#forks.met(hello);
     return this.#peers.reply(hello);
   }
 
@@ -732,6 +745,7 @@ export class RaftNode implements ServedNode {
       leads: () => this.leader?.id === this.nodeId,
       openSnapshot: () => this.openSnapshot(),
     });
+    void this.#forks.watch();
   }
 
   /** The configuration has changed. */

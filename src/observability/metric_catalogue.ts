@@ -115,6 +115,11 @@ export const alarms: readonly Alarm[] = [
     isRaised: ({ quota }) => quota?.fullness === 1,
   },
   {
+    name: "fork",
+    help: "another cluster with the same name is running",
+    isRaised: ({ status }) => status.forkedClusterIds !== undefined,
+  },
+  {
     name: "one_copy",
     help: "beside a witness, only one server has what is written",
     isRaised: ({ status }) => hasOneCopy(status),

@@ -126,6 +126,7 @@ describe("loadPrometheusMetrics", () => {
       ["disk_stalled", nodeReadings({ raft: raftReadings({ isStalled: true }) })],
       ["store_full", nodeReadings({ quota: { usedBytes: 9, quotaBytes: 9, fullness: 2 } })],
       ["store_nearly_full", nodeReadings({ quota: { usedBytes: 9, quotaBytes: 10, fullness: 1 } })],
+      ["fork", nodeReadings({ status: { forkedClusterIds: ["ab".repeat(16)] } })],
       [
         "one_copy",
         nodeReadings({

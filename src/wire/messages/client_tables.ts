@@ -307,6 +307,7 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
     warnings: unlessEmpty(texts(14)),
     witness: optional(nullable(15, WITNESS), null) as Field<WitnessStatus | undefined>,
     spares: unlessEmpty(integers(16, layouts.storageMemberIdLayout)),
+    forkedClusterIds: unlessEmpty(ids(17)),
   },
 );
 

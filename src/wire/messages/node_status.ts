@@ -100,6 +100,8 @@ export interface NodeStatus {
   readonly drained: readonly NodeId[];
   /** The learners that may be given a vote where one is lacking; left out where there are none. */
   readonly spares?: readonly NodeId[] | undefined;
+  /** The other running clusters with the same name that this node sees; left out for none. */
+  readonly forkedClusterIds?: readonly ClusterId[] | undefined;
   /** What it is doing, where that was asked and the node is not of an older version; else null. */
   readonly activity: NodeActivity | null;
   /**

@@ -698,7 +698,7 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 17) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 18) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
@@ -826,6 +826,12 @@ export class StatusAnswer extends __S {
     hasSpares(): boolean { return !__S.isNull(__S.getPointer(16, this)); }
     initSpares(length: number): capnp.List<MemberId> { return __S.initList(16, StatusAnswer._Spares, length, this); }
     setSpares(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(16, this)); }
+    adoptForkedClusterIds(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(17, this)); }
+    disownForkedClusterIds(): capnp.Orphan<capnp.Data> { return __S.disown(this.getForkedClusterIds()); }
+    getForkedClusterIds(): capnp.Data { return __S.getData(17, this); }
+    hasForkedClusterIds(): boolean { return !__S.isNull(__S.getPointer(17, this)); }
+    initForkedClusterIds(length: number): capnp.Data { return __S.initData(17, length, this); }
+    setForkedClusterIds(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(17, this)); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
 }
 export class WitnessStatus extends __S {

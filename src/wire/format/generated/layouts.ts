@@ -359,7 +359,7 @@ export const clientWitnessStatusLayout: StructLayout = {
 export const clientStatusAnswerLayout: StructLayout = {
   name: "StatusAnswer",
   dataWords: 15,
-  pointers: 17,
+  pointers: 18,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -396,6 +396,7 @@ export const clientStatusAnswerLayout: StructLayout = {
       { kind: "textList", name: "warnings", tag: -1, slot: 14 },
       { kind: "struct", name: "witness", tag: -1, slot: 15, layout: clientWitnessStatusLayout },
       { kind: "structList", name: "spares", tag: -1, slot: 16, layout: storageMemberIdLayout },
+      { kind: "data", name: "forkedClusterIds", tag: -1, slot: 17 },
     ],
   },
 };
