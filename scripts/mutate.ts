@@ -30,6 +30,7 @@ import {
   CORE_SEEDS,
   DECODER_INPUTS,
   DEPLOYMENT_SEEDS,
+  DISASTER_SEEDS,
   HASTY_SEEDS,
   RELEASE_SEEDS,
 } from "../tests/slice.ts";
@@ -69,6 +70,7 @@ const run: MutantRun = {
     releases: seedsOf(RELEASE_SEEDS.slice),
     deployments: seedsOf(DEPLOYMENT_SEEDS.slice),
     hastyDeployments: seedsOf(HASTY_SEEDS.slice),
+    disasters: seedsOf(DISASTER_SEEDS.slice),
     cores: seedsOf(CORE_SEEDS.slice),
     decoders: seedsOf(1),
   },

@@ -4,7 +4,7 @@
  *
  * Usage: bun scripts/simulate.ts [--seed FIRST] [--seeds COUNT] [--for DURATION] [--nodes N]
  *          [--clients N] [--kinds KIND,…] [--faults LIST] [--jobs N] [--resume FILE]
- *          [--trace FILE] [--witness] [--deployments [--hasty]]
+ *          [--trace FILE] [--witness] [--deployments [--hasty]] [--disasters]
  *
  * With `--resume` each seed appends a line of JSON to FILE, and without `--seed` the first is the
  * one behind the largest in FILE. The summary is that of the whole file. Ctrl-C ends the run; the
@@ -20,6 +20,7 @@ import { fileURLToPath } from "node:url";
 import { silentLogger } from "../src/observability/logger.ts";
 import { TraceWriter } from "../src/observability/trace_writer.ts";
 import { detectMicrotaskDrain, detectRuntime } from "../src/runtime/detect.ts";
+import { runDisasters } from "../src/simulator/disasters/run_disasters.ts";
 import { allFaultKinds } from "../src/simulator/faults/fault_table.ts";
 import { runDeployment } from "../src/simulator/fleet/deployment.ts";
 import {
@@ -61,6 +62,7 @@ const values = readOptions(import.meta.url, {
   nodes: { type: "string" },
   witness: { type: "boolean", default: false },
   deployments: { type: "boolean", default: false },
+  disasters: { type: "boolean", default: false },
   hasty: { type: "boolean", default: false },
   clients: { type: "string" },
   kinds: { type: "string" },
@@ -156,7 +158,9 @@ function sharedWords(): string[] {
   const words = names.flatMap((name) =>
     values[name] === undefined ? [] : [`--${name}`, values[name]]
   );
-  const toggles = (["witness", "deployments", "hasty"] as const).filter((name) => values[name]);
+  const toggles = (["witness", "deployments", "hasty", "disasters"] as const).filter((name) =>
+    values[name]
+  );
   return [...words, ...toggles.map((name) => `--${name}`)];
 }
 
@@ -166,7 +170,9 @@ function sharedOptions(): Omit<SimulationOptions, "seed"> {
   if (values.hasty && !values.deployments) refuse("--hasty: want --deployments with it");
   for (const name of ["nodes", "witness", "clients", "kinds", "faults", "trace"] as const) {
     if (values.deployments && values[name]) refuse(`--${name}: want no --deployments with it`);
+    if (values.disasters && values[name]) refuse(`--${name}: want no --disasters with it`);
   }
+  if (values.disasters && values.deployments) refuse("--deployments: want no --disasters with it");
   const kinds = values.kinds?.split(",").filter((word) => word !== "").map((word) => {
     const kind = allFaultKinds.find((one) => one === word);
     return kind ?? refuse(`--kinds: want some of ${allFaultKinds.join(", ")}, not "${word}"`);
@@ -187,19 +193,21 @@ function sharedOptions(): Omit<SimulationOptions, "seed"> {
 
 async function runOne(seed: number): Promise<{ record: SeedRecord; text: string }> {
   const before = process.cpuUsage();
-  const { result, lines } = await (values.deployments ? runFleet(seed) : runCluster(seed));
+  const isFleet = values.deployments || values.disasters;
+  const { result, lines } = await (isFleet ? runFleet(seed) : runCluster(seed));
   const { user, system } = process.cpuUsage(before);
   const cpuMs = Math.round((user + system) / 1000);
   const failed = result.isOk ? [] : [
     `seed ${seed} failed: ${result.violation}`,
     `replay: bun scripts/simulate.ts ${result.replay?.join(" ")}`,
   ];
-  const durationMs = values.deployments ? result.virtualMs : shared.durationMs;
+  const durationMs = isFleet ? result.virtualMs : shared.durationMs;
   const record = { ...result, ...program, durationMs, cpuMs };
   return { record, text: [...failed, ...lines].join("\n") };
 }
 
 async function runFleet(seed: number): Promise<{ result: SeedResult; lines: readonly string[] }> {
+  if (values.disasters) return (await runDisasters(seed, { drain }))!;
   return (await runDeployment({ seed, isHasty: values.hasty }, { drain }))!;
 }
 

@@ -34,7 +34,7 @@ describe("mutation", () => {
     const results = await runMutant(root, mutation, {
       seeds: {
         ...{ clusters: none, releases: none, deployments: none, hastyDeployments: none },
-        ...{ cores: { first: 1, count: 1_000 }, decoders: none },
+        ...{ cores: { first: 1, count: 1_000 }, decoders: none, disasters: none },
       },
       seconds: 0,
       inputs: 0,

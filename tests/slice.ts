@@ -66,6 +66,9 @@ export const CLUSTER_MS = 20_000;
 /** The rolling deployments, each of a second or two. */
 export const DEPLOYMENT_SEEDS: Runs = { whole: 200, slice: 1 };
 
+/** The seeds of the disaster simulation. */
+export const DISASTER_SEEDS: Runs = { whole: 200, slice: 3 };
+
 /** Those that do not wait, which take half as long. */
 export const HASTY_SEEDS: Runs = { whole: 50, slice: 1 };
 

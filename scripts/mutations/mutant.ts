@@ -65,6 +65,7 @@ function wordsOf(mutation: Mutation | null, run: MutantRun): string[] {
     releases: () => kinds,
     deployments: () => [],
     hastyDeployments: () => [],
+    disasters: () => [],
     cores: () => [JSON.stringify(cores)],
     decoders: () => [run.inputs],
   };

@@ -16,6 +16,7 @@ export type Simulator =
   | "releases"
   | "deployments"
   | "hastyDeployments"
+  | "disasters"
   | "cores"
   | "decoders";
 

@@ -4,7 +4,7 @@
  *
  *     bun run_seeds.ts clusters FIRST COUNT SECONDS HAS_WITNESS [KIND…]
  *     bun run_seeds.ts releases FIRST COUNT [KIND…]
- *     bun run_seeds.ts deployments|hastyDeployments FIRST COUNT
+ *     bun run_seeds.ts deployments|hastyDeployments|disasters FIRST COUNT
  *     bun run_seeds.ts cores FIRST COUNT [JSON]
  *     bun run_seeds.ts decoders FIRST COUNT INPUTS
  *
@@ -14,6 +14,7 @@
  * @module
  */
 import { detectMicrotaskDrain } from "../../src/runtime/detect.ts";
+import { runDisasters } from "../../src/simulator/disasters/run_disasters.ts";
 import type { FaultKind } from "../../src/simulator/faults/fault_table.ts";
 import { runDeployment } from "../../src/simulator/fleet/deployment.ts";
 import { simulateStateMachine } from "../../src/simulator/simulate_state_machine.ts";
@@ -50,6 +51,13 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
   },
   deployments: () => deployments(false),
   hastyDeployments: () => deployments(true),
+  disasters: async () => {
+    const drain = await detectMicrotaskDrain();
+    return async (seed) => {
+      const { violation } = (await runDisasters(seed, { drain }))!.result;
+      if (violation !== null) throw new Error(`Seed ${seed} failed: ${violation}`);
+    };
+  },
   decoders: async () => {
     // Loaded for them alone, as it is much.
     const { targets } = await import("../../tests/fuzz/targets.ts");

@@ -18,6 +18,7 @@ import { counted } from "../../counted.ts";
 import { type LogFields, silentLogger } from "../../observability/logger.ts";
 import { TraceWriter } from "../../observability/trace_writer.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
+import { runDisasters } from "../../simulator/disasters/run_disasters.ts";
 import { allFaultKinds, type FaultKind } from "../../simulator/faults/fault_table.ts";
 import { type DeploymentOutcome, runDeployment } from "../../simulator/fleet/deployment.ts";
 import {
@@ -80,6 +81,9 @@ const options = settings({
   hasty: toggle({
     summary: "With --deployments: without waiting, until a majority of the disks is destroyed",
   }),
+  disasters: toggle({
+    summary: "Each seed loses disks, sites or backups, and checks restores, forks and clones",
+  }),
   clients: optional(integer({
     placeholder: "N",
     summary: "How many clients; by the seed unless given",
@@ -121,8 +125,12 @@ function checkDeployments(values: SimulateOptions): void {
   }
   const flag = (["nodes", "witness", "clients", "kinds", "faults", "trace"] as const)
     .find((name) => values[name]) ?? (values.durationMs !== DURATION_MS_DEFAULT && "for");
-  if (!values.deployments || !flag) return;
-  throw new UsageError(`Cannot use --${flag} with --deployments: the seed decides all of one`, {
+  if (values.deployments && values.disasters) {
+    throw new UsageError("Cannot use --deployments with --disasters", { fix: ["leave one out"] });
+  }
+  if (!(values.deployments || values.disasters) || !flag) return;
+  const mode = values.disasters ? "--disasters" : "--deployments";
+  throw new UsageError(`Cannot use --${flag} with ${mode}: the seed decides all of one`, {
     fix: [`leave --${flag} out`],
   });
 }
@@ -173,6 +181,7 @@ async function runOne(
   values: SimulateOptions,
   { seed, ...hooks }: SimulationHooks & { readonly seed: number },
 ): Promise<SeedOutcome | null> {
+  if (values.disasters) return await runDisasters(seed, hooks);
   if (values.deployments) return await runDeployment({ seed, isHasty: values.hasty }, hooks);
   const shrinkRunsMax = values.faults === undefined ? SHRINK_RUNS_MAX : 0;
   const outcome = await runSeed({ options: runOptions(values, seed), hooks, shrinkRunsMax });
@@ -317,6 +326,7 @@ export const simulate = declareCommand({
     "raft simulate --seed 7 --for 5m --nodes 5": "five nodes for long",
     "raft simulate --witness --seeds 20": "two or four servers and a witness",
     "raft simulate --deployments --seeds 20": "rolling deployments with nobody at the keys",
+    "raft simulate --disasters --seeds 20": "lost disks, restores, forks and clones",
     "raft simulate --seed 7 --trace run.ndjson": "for a model checker",
     "raft simulate --incident night.incident": "what real nodes have recorded",
     "raft simulate --seeds 20 -o json": "for scripts",

@@ -59,6 +59,13 @@ export class TappedObserver implements RaftObserver {
     this.#tell(() => this.#rules.opened(start.hardState, start.instanceId, this.#taps.isWhole()));
   }
 
+  /** Reports, after the fact, that the log was empty when it was opened. */
+  openedEmpty(start: NodeStart): void {
+    const log = { firstIndex: 1, lastIndex: 0 } as NodeStart["log"];
+    this.#tell(() => void this.#watch.opened({ ...start, log }));
+    this.#tell(() => this.#rules.opened(start.hardState, start.instanceId, true));
+  }
+
   /** Records were appended. */
   appended(batch: RecordBatch): void {
     this.#tell(() => this.#watch.appended(batch));

@@ -18,6 +18,8 @@ export interface FleetFaultPlan {
   readonly gapMsMax: number;
   /** The longest that one lasts, in milliseconds. */
   readonly lastsMsMax: number;
+  /** Called when a process exits by itself. Every exit is a violation unless this is given. */
+  readonly onExit?: (machine: FleetMachine) => void;
 }
 
 /** How likely the power fails within a step of the autopilot, and within how many calls. */
@@ -72,6 +74,7 @@ export class FleetFaults {
     machine.onStep = arm;
     machine.onEnd = () => {
       if (machine.outcome !== null) {
+        if (this.#plan.onExit !== undefined) return this.#plan.onExit(machine);
         const why = machine.outcome === "stopped" ? "it has stopped" : machine.outcome.message;
         const message = `${machine.name} waits for a person: ${why}`;
         return this.#fleet.found(new PropertyViolation("Autopilot", message));
@@ -171,8 +174,7 @@ export class FleetFaults {
     if (machine.isUp || !fleet.machines.includes(machine)) return;
     if (this.isCalm) return machine.start();
     this.count("newcomer_wiped");
-    fleet.retire(machine);
-    this.supervise(fleet.add({ host: machine.host }));
+    this.supervise(fleet.wipe(machine));
   }
 
   #begin(kind: string, text: string): void {

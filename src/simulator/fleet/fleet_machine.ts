@@ -5,15 +5,20 @@
  * @module
  */
 import { runAutopilot } from "../../autopilot/autopilot.ts";
-import type { Finding, PilotedNode, Place } from "../../autopilot/autopilot_options.ts";
+import type {
+  AutopilotOptions,
+  Finding,
+  PilotedNode,
+  Place,
+} from "../../autopilot/autopilot_options.ts";
 import type { Message } from "../../consensus/messages.ts";
-import type { RaftObserver } from "../../driver/observer.ts";
 import { Raft } from "../../library/raft.ts";
 import { type NodeOptions, programWordOf, type RaftOptions } from "../../node/raft_options.ts";
 import type { LogFields, Logger, LogLevel } from "../../observability/logger.ts";
-import { readIdentity } from "../../storage/directory/identity_file.ts";
+import { decodeChecked } from "../../storage/checked_message.ts";
+import { identityPath, readIdentity } from "../../storage/directory/identity_file.ts";
 import { type Address, ANY_INSTANCE, type Index, type NodeId } from "../../types.ts";
-import type { Identity } from "../../wire/messages/storage_codec.ts";
+import { decodeIdentity, type Identity } from "../../wire/messages/storage_codec.ts";
 import type { FleetRules } from "../checkers/fleet_rules.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import type { SafetyCheckers } from "../checkers/safety_checkers.ts";
@@ -28,7 +33,9 @@ import type {
   SimulatedRuntime,
   SimulatedWorld,
 } from "../world/simulated_runtime.ts";
-import type { Resolver } from "./simulated_name.ts";
+import { lateObserver } from "./late_observer.ts";
+import type { StoreMount } from "./simulated_backup_store.ts";
+import type { Resolver, SimulatedName } from "./simulated_name.ts";
 
 /** Where each machine keeps its data. */
 export const FLEET_DATA_PATH = "data";
@@ -50,14 +57,26 @@ export interface FleetCommand {
   readonly finding: Omit<Finding, "discovery"> | null;
   readonly repairs: boolean;
   readonly node: Partial<NodeOptions> & { readonly electionTimeoutMs: number };
+  /** `--id` and the formation flag. */
+  readonly named?: Omit<NonNullable<AutopilotOptions["named"]>, "address">;
+  /** The backup flags. The machine's mount is the destination. */
+  readonly backups?: Omit<NonNullable<AutopilotOptions["backups"]>, "place">;
+}
+
+/** The checkers of one cluster. */
+export interface ClusterCheckers {
+  readonly checkers: SafetyCheckers;
+  readonly rules: FleetRules;
 }
 
 /** What the machines of a fleet share. */
 export interface FleetScene {
   readonly world: SimulatedWorld;
   readonly timeline: Timeline;
-  readonly checkers: SafetyCheckers;
-  readonly rules: FleetRules;
+  /** The checkers for the node of an identity; null if that node is not to be watched yet. */
+  checkersOf(identity: Identity, machine: FleetMachine): ClusterCheckers | null;
+  /** The checkers of the newest cluster with this id. */
+  checkersOfId(clusterId: string): ClusterCheckers | undefined;
   readonly machines: readonly FleetMachine[];
   /** Takes what was found wrong. */
   readonly found: (error: unknown) => void;
@@ -78,11 +97,16 @@ interface Watched {
   readonly identity: Identity;
   readonly watch: NodeWatch;
   readonly rules: NodeRules;
+  readonly cluster: ClusterCheckers;
 }
 
 export class FleetMachine {
   readonly machine: SimulatedMachine;
   readonly resolver: Resolver;
+  /** The name that leads to this machine. */
+  readonly dns: SimulatedName;
+  /** Its access to the backup store; null if it has none. */
+  mount: StoreMount | null = null;
   /** The name of the host that it is started on next. */
   host: string;
   command: FleetCommand;
@@ -111,11 +135,12 @@ export class FleetMachine {
   /** Runs nothing yet, and has an empty disk. */
   constructor(
     scene: FleetScene,
-    parts: Pick<FleetMachine, "machine" | "resolver" | "host" | "command">,
+    parts: Pick<FleetMachine, "machine" | "resolver" | "host" | "command" | "dns">,
   ) {
     this.#scene = scene;
     this.machine = parts.machine;
     this.resolver = parts.resolver;
+    this.dns = parts.dns;
     this.host = parts.host;
     this.command = parts.command;
     this.machine.disk.faults.onCall = (call) => this.#onCall(call);
@@ -143,6 +168,13 @@ export class FleetMachine {
     return this.#watched?.identity ?? null;
   }
 
+  /** The identity that is on its disk now; null if there is none, or it is damaged. */
+  get storedIdentity(): Identity | null {
+    const bytes = this.machine.disk.content(identityPath(FLEET_DATA_PATH));
+    const checked = bytes && decodeChecked("identity", bytes);
+    return checked === null || typeof checked === "string" ? null : decodeIdentity(checked.message);
+  }
+
   /** The log of its last node; null before the first. */
   get watch(): NodeWatch | null {
     return this.#watched?.watch ?? null;
@@ -151,7 +183,7 @@ export class FleetMachine {
   /** Starts the autopilot on what the disk holds. */
   start(): void {
     const runtime = this.machine.boot(this.host);
-    const { finding, repairs, node } = this.command;
+    const { finding, repairs, node, named, backups } = this.command;
     const { signal } = this.#stopping = new AbortController();
     this.outcome = null;
     this.said = [];
@@ -171,6 +203,8 @@ export class FleetMachine {
     runAutopilot({
       ...{ ...this.#placeOf(runtime), runtime, repairs, signal, program: programWordOf(node) },
       finding: finding && { ...finding, discovery: this.resolver.discovery(this.address) },
+      ...(named && { named: { ...named, address: this.address } }),
+      ...(backups && { backups: { ...backups, place: this.mount!.placeFor(runtime) } }),
       waits: (reason) => void (runtime.process.alive && (this.waits = reason)),
       run: (place, started) => this.#runNode(runtime, { place, started }),
     }).then(() => end("stopped"), end);
@@ -208,10 +242,15 @@ export class FleetMachine {
   ): Promise<void> {
     // The node says what is wrong with it.
     const identity = await readIdentity(runtime, FLEET_DATA_PATH).catch(() => null);
-    const watched = identity && this.#watch(identity);
+    let watched = identity && this.#watch(identity);
+    const observer = lateObserver(() => {
+      const stored = watched === null && runtime.process.alive ? this.storedIdentity : null;
+      watched ??= stored && this.#watch(stored);
+      return watched && this.#observer(runtime, watched);
+    });
     const options = {
       ...{ ...this.#placeOf(runtime), insecure: true, ...this.command.node, ...place },
-      ...(watched && { observer: this.#observer(runtime, watched) }),
+      observer,
     };
     const node = await Raft.start(runtime, options as RaftOptions);
     this.node = node;
@@ -224,14 +263,17 @@ export class FleetMachine {
     if (error !== null) throw error;
   }
 
-  #watch(identity: Identity): Watched {
-    const { world: { scheduler }, checkers } = this.#scene;
+  #watch(identity: Identity): Watched | null {
+    const { scheduler } = this.#scene.world;
+    const cluster = this.#scene.checkersOf(identity, this);
+    if (cluster === null) return null;
+    const { checkers } = cluster;
     const { nodeId, instanceId } = identity;
     // One that had forgotten its id must have taken its own again.
     const replaces = identity.replaces.map((one) =>
       one === ANY_INSTANCE ? this.identity?.instanceId ?? "" : one
     );
-    this.#check((rules) => rules.onStart({ ...identity, replaces }));
+    this.#check((rules) => rules.onStart({ ...identity, replaces }), cluster);
     this.#givenId = null;
     if (this.#watched?.identity.instanceId === instanceId) {
       return this.#watched = { ...this.#watched, identity };
@@ -245,10 +287,10 @@ export class FleetMachine {
       configurationIndex: () => this.node?.status().configurationIndex ?? null,
       commitIndex: () => this.node?.status().commitIndex ?? null,
     });
-    return this.#watched = { identity, watch, rules };
+    return this.#watched = { identity, watch, rules, cluster };
   }
 
-  #observer(runtime: SimulatedRuntime, watched: Watched): RaftObserver {
+  #observer(runtime: SimulatedRuntime, watched: Watched): TappedObserver {
     const { world: { scheduler }, found } = this.#scene;
     const { identity: { nodeId, deviatesSince }, watch, rules } = watched;
     const silenceMs = SILENCE_ELECTION_TIMEOUTS * this.command.node.electionTimeoutMs;
@@ -271,7 +313,7 @@ export class FleetMachine {
       committed: (index) => this.#tellCommitted(index),
       said: ({ type }: Message) => {
         const isAnswer = type === "appendEntriesResponse" || type === "installSnapshotResponse";
-        if (isAnswer) this.#scene.rules.onAnswer(nodeId, scheduler.nowMs);
+        if (isAnswer) watched.cluster.rules.onAnswer(nodeId, scheduler.nowMs);
       },
     });
   }
@@ -294,7 +336,10 @@ export class FleetMachine {
     if (!isGiven) return;
     const before = this.#givenId;
     const id = this.#givenId = nodeId as NodeId;
-    if (before !== null) this.#check((rules) => rules.onGivenAgain(before, id));
+    if (before !== null) {
+      const cluster = this.#scene.checkersOfId(String(fields["clusterId"]));
+      this.#check((rules) => rules.onGivenAgain(before, id), cluster);
+    }
     this.onStep("given");
   }
 
@@ -313,9 +358,9 @@ export class FleetMachine {
     return number % 2 === 0 ? "crash-before" : "crash-after";
   }
 
-  #check(check: (rules: FleetRules) => void): void {
+  #check(check: (rules: FleetRules) => void, cluster = this.#watched?.cluster): void {
     try {
-      check(this.#scene.rules);
+      if (cluster !== undefined) check(cluster.rules);
     } catch (error) {
       this.#scene.found(error);
     }

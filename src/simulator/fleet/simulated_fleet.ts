@@ -6,6 +6,7 @@
  */
 import { allMembers } from "../../consensus/quorum.ts";
 import type { Configuration, Member } from "../../types.ts";
+import type { Identity } from "../../wire/messages/storage_codec.ts";
 import { FleetRules } from "../checkers/fleet_rules.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { SafetyCheckers } from "../checkers/safety_checkers.ts";
@@ -13,7 +14,12 @@ import { Timeline } from "../cluster/timeline.ts";
 import { type SimulationHooks, SimulationStopped } from "../simulation_report.ts";
 import { SimulatedCrashError } from "../world/simulated_process.ts";
 import { SimulatedWorld } from "../world/simulated_runtime.ts";
-import { FLEET_DATA_PATH, type FleetCommand, FleetMachine } from "./fleet_machine.ts";
+import {
+  type ClusterCheckers,
+  FLEET_DATA_PATH,
+  type FleetCommand,
+  FleetMachine,
+} from "./fleet_machine.ts";
 import { SimulatedName } from "./simulated_name.ts";
 
 /** How much virtual time passes between two looks at what is waited for, in milliseconds. */
@@ -82,13 +88,13 @@ export class SimulatedFleet {
 
   /** Makes a machine with an empty disk, to which the name leads; it is not started. */
   add(
-    { host = this.newHost(), command = this.#options.command }: Partial<
-      Pick<FleetMachine, "host" | "command">
+    { host = this.newHost(), command = this.#options.command, dns = this.name }: Partial<
+      Pick<FleetMachine, "host" | "command" | "dns">
     > = {},
   ): FleetMachine {
     const machine = this.world.addMachine(`machine-${this.#machineCount += 1}`);
-    const resolver = this.name.addResolver();
-    const added = new FleetMachine(this, { machine, resolver, host, command });
+    const resolver = dns.addResolver();
+    const added = new FleetMachine(this, { machine, resolver, host, command, dns });
     this.enlist(added);
     return added;
   }
@@ -96,7 +102,7 @@ export class SimulatedFleet {
   /** A machine belongs to the fleet from now on, at its host. */
   enlist(machine: FleetMachine): void {
     this.machines = [...this.machines, machine];
-    this.name.set(machine.address, true);
+    machine.dns.set(machine.address, true);
   }
 
   /** Switches a machine off, and takes it out of the fleet and the name. */
@@ -104,7 +110,26 @@ export class SimulatedFleet {
     this.timeline.add(`${machine.name} is taken away`);
     this.machines = this.machines.filter((other) => other !== machine);
     machine.crash("power_loss");
-    this.name.set(machine.address, false);
+    machine.dns.set(machine.address, false);
+  }
+
+  /** Replaces a machine with one that has the same address and command, and an empty disk. */
+  wipe(machine: FleetMachine): FleetMachine {
+    this.retire(machine);
+    const empty = this.add({ host: machine.host, command: machine.command, dns: machine.dns });
+    empty.resolver.list = machine.resolver.list;
+    empty.mount = machine.mount;
+    return empty;
+  }
+
+  /** This fleet has one cluster, so all nodes share the checkers. */
+  checkersOf(_identity: Identity, _machine: FleetMachine): ClusterCheckers | null {
+    return this;
+  }
+
+  /** The same, by the cluster id. */
+  checkersOfId(_clusterId: string): ClusterCheckers | undefined {
+    return this;
   }
 
   /** Changes a byte that a machine has stored, while that is down. */

@@ -20,20 +20,29 @@ export class Resolver {
   /** What it has learned; of each address the number of the last change, and what that said. */
   readonly known: Map<Address, { readonly change: number; readonly isListed: boolean }> = new Map();
 
-  /** The discovery of a node that listens at `own`, and knows that only from the name. */
-  discovery(own: Address): Discovery {
-    const listed = (): Address[] =>
+  /** The entries of a `--find` list, which replace the name; null for a name. */
+  list: readonly Address[] | null = null;
+
+  /** The addresses that a lookup returns now. */
+  get addresses(): readonly Address[] {
+    return this.list ??
       [...this.known].flatMap(([address, { isListed }]) =>
         isListed && !this.hidden.has(address) ? [address] : []
       ).sort((a, b) => a < b ? -1 : 1);
+  }
+
+  /** The discovery of a node that listens at `own`, and knows that only from the name. */
+  discovery(own: Address): Discovery {
+    // A node with a list also has `--advertise`.
+    const knowsOwn = (): boolean =>
+      this.list !== null || (!this.fails && this.addresses.includes(own));
     return {
       source: "raft.example",
       addresses: () =>
         this.fails
           ? Promise.reject(new Error("the name server does not answer"))
-          : Promise.resolve(listed()),
-      ownAddress: (stored) =>
-        Promise.resolve(stored !== null || (!this.fails && listed().includes(own)) ? own : null),
+          : Promise.resolve(this.addresses),
+      ownAddress: (stored) => Promise.resolve(stored !== null || knowsOwn() ? own : null),
     };
   }
 }

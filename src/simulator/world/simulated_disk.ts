@@ -55,7 +55,7 @@ export class SimulatedDisk {
   readonly faults: DiskFaults;
   readonly #scheduler: SimulatedScheduler;
   readonly #prng: Prng;
-  readonly #names: SimulatedNamespace;
+  #names: SimulatedNamespace;
   readonly #locks = new Map<string, SimulatedProcess>();
   #callCount = 0;
   #stalledUntilMs = 0;
@@ -111,6 +111,11 @@ export class SimulatedDisk {
   /** The content of a file as a process would read it, or null where there is none. */
   content(path: string): Uint8Array | null {
     return this.#names.content(path);
+  }
+
+  /** Replaces the content with a copy of another disk. No process may use this disk yet. */
+  copyFrom(other: SimulatedDisk): void {
+    this.#names = other.#names.fork();
   }
 
   /** The names in a directory. */

@@ -1,0 +1,77 @@
+/**
+ * One seed of the disaster simulation: an installation with drawn flags suffers one or two
+ * disasters, with ordinary faults on top.
+ *
+ * @module
+ */
+import type { DeploymentOutcome } from "../fleet/deployment.ts";
+import { FleetFaults } from "../fleet/fleet_faults.ts";
+import { describeTimeline, type SimulationHooks, SimulationStopped } from "../simulation_report.ts";
+import type { SeedResult } from "../simulation_series.ts";
+import { DisasterFleet, type History } from "./disaster_fleet.ts";
+import { commandOf, drawDisasterPlan, REPLACE_AFTER_MS } from "./disaster_plan.ts";
+import { DisasterRules } from "./disaster_rules.ts";
+import { disasters } from "./disaster_table.ts";
+import { type DisasterScene, NAME_LATE_MS_MAX, Site } from "./site.ts";
+
+/** Runs one seed; null if it was stopped. */
+export async function runDisasters(
+  seed: number,
+  hooks: Pick<SimulationHooks, "drain" | "breathe"> = {},
+): Promise<DeploymentOutcome | null> {
+  const plan = drawDisasterPlan(seed);
+  const command = commandOf(plan, { at: 0, addresses: [] });
+  const fleet = new DisasterFleet({ ...hooks, seed, command, nameLateMsMax: NAME_LATE_MS_MAX });
+  const rules = new DisasterRules(fleet);
+  const faults = new FleetFaults(fleet, {
+    voters: plan.voters,
+    gapMsMax: 10_000,
+    lastsMsMax: 2 * REPLACE_AFTER_MS,
+    onExit: (machine) => rules.onExit(machine),
+  });
+  faults.isCalm = true;
+  let violation: string | null = null;
+  try {
+    await play({ plan, fleet, rules, faults, prng: fleet.world.prng.fork("steps") });
+  } catch (error) {
+    if (error instanceof SimulationStopped) return null;
+    violation = error instanceof Error ? error.message : String(error);
+  }
+  const { world, nowMs, timeline: { entries: timeline } } = fleet;
+  const result: SeedResult = {
+    seed,
+    isOk: violation === null,
+    violation,
+    replay: violation === null ? null : ["--disasters", "--seed", String(seed)],
+    virtualMs: Math.round(nowMs),
+    events: world.scheduler.eventCount,
+    operations: fleet.histories.reduce((sum, { keys }) => sum + keys.size, 0),
+    faults: faults.counts,
+    traceHash: world.trace.digest(),
+    undecidedKeys: 0,
+    electionTimeoutsToServe: null,
+  };
+  const drawn = `formation: ${plan.formation}; ${plan.voters} voting servers; ` +
+    `machines: ${plan.roles.join(", ")}; backups: ${plan.restore ?? "none"}`;
+  const rest = violation === null
+    ? [`trace ${result.traceHash}`]
+    : ["", ...describeTimeline([...timeline, { atMs: nowMs, text: violation }])];
+  return { result, lines: [drawn, ...rest], timeline };
+}
+
+async function play(scene: DisasterScene): Promise<void> {
+  const { plan, fleet, faults, prng } = scene;
+  const site = new Site(scene);
+  const fitting = Object.entries(disasters).filter(([, { fits }]) => fits(plan));
+  let history: History | null = await site.install();
+  for (let left = prng.range(1, 2); left > 0 && history !== null; left -= 1) {
+    await site.write(history);
+    await fleet.pass(prng.range(0, 8_000));
+    await site.write(history);
+    const [name, { strike }] = prng.pick(fitting);
+    faults.count(name);
+    fleet.timeline.add(`disaster: ${name}`);
+    faults.isCalm = !plan.hasFaults;
+    history = await strike(site, history);
+  }
+}
