@@ -5,12 +5,8 @@
  * @module
  */
 import { runAutopilot } from "../../autopilot/autopilot.ts";
-import type {
-  AutopilotOptions,
-  Finding,
-  PilotedNode,
-  Place,
-} from "../../autopilot/autopilot_options.ts";
+import type { Finding, PilotedNode, Place } from "../../autopilot/autopilot_options.ts";
+import type { KeepRule } from "../../config/keep_rule.ts";
 import type { Message } from "../../consensus/messages.ts";
 import { Raft } from "../../library/raft.ts";
 import { type NodeOptions, programWordOf, type RaftOptions } from "../../node/raft_options.ts";
@@ -58,9 +54,15 @@ export interface FleetCommand {
   readonly repairs: boolean;
   readonly node: Partial<NodeOptions> & { readonly electionTimeoutMs: number };
   /** `--id` and the formation flag. */
-  readonly named?: Omit<NonNullable<AutopilotOptions["named"]>, "address">;
+  readonly named?: { readonly nodeId: NodeId; readonly formation: NodeOptions["formation"] };
   /** The backup flags. The machine's mount is the destination. */
-  readonly backups?: Omit<NonNullable<AutopilotOptions["backups"]>, "place">;
+  readonly backups?: {
+    readonly everyMs: number;
+    readonly keep: KeepRule | null;
+    readonly wantsLatest: boolean;
+    readonly mayBeNew: boolean;
+    readonly restoreAfterMs: number;
+  };
 }
 
 /** The checkers of one cluster. */
