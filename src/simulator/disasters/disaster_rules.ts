@@ -79,6 +79,11 @@ export class DisasterRules {
     );
   }
 
+  /** A machine was started. It may decide before the next sample. */
+  onStart(machine: FleetMachine): void {
+    this.#sampleMachine(machine);
+  }
+
   /** A process exited by itself. A node with data needs a reason that is in the ground truth. */
   onExit(machine: FleetMachine): void {
     const { outcome, name } = machine;
@@ -110,7 +115,8 @@ export class DisasterRules {
         this.#fail("No second cluster", `${what}, and ${address} responds with data`);
       }
       const downMs = this.#heldMs(`unreachable ${creator.name} ${address}`);
-      if (downMs > 0 && downMs >= waitedMs && waitedMs < RESTORE_AFTER_MS - 4 * SAMPLE_MS) {
+      const wasDown = downMs > 0 && downMs >= waitedMs && !fleet.reached(creator, address);
+      if (wasDown && waitedMs < RESTORE_AFTER_MS - 4 * SAMPLE_MS) {
         this.#fail("Restore delay", `${what} after ${waitedMs} ms; ${address} is unreachable`);
       }
     }

@@ -64,9 +64,9 @@ export class Site {
 
   /** Starts machines in a random order, a moment apart. */
   async start(machines: readonly FleetMachine[]): Promise<void> {
-    const { fleet, faults, prng } = this.scene;
+    const { fleet, faults, rules, prng } = this.scene;
     for (const machine of prng.shuffle([...machines])) {
-      if (!machine.isUp) faults.supervise(machine);
+      if (!machine.isUp) rules.onStart(faults.supervise(machine));
       await fleet.pass(prng.range(0, prng.chance(0.1) ? 2_000 : 200));
     }
   }
@@ -106,7 +106,7 @@ export class Site {
   /** Checks that a cluster has every write that it acknowledged or had to restore. */
   async verify(history: History): Promise<void> {
     for (const key of history.keys.keys()) {
-      if (await this.#ask(history, (client) => client.get(key)) !== null) continue;
+      if ((await this.#ask(history, (client) => client.get(key))).found) continue;
       throw new PropertyViolation("No write lost", `${history.name} does not have ${key}`);
     }
   }
