@@ -1,6 +1,6 @@
 /**
  * A fleet that can hold several clusters, and the ground truth about them: which data directory
- * belongs to which cluster, what each cluster acknowledged, and which machines can reach each other.
+ * belongs to which cluster, what each cluster acknowledged, and which machines reach each other.
  *
  * @module
  */
