@@ -6,6 +6,7 @@
 import { autopilotMutations } from "./autopilot_mutations.ts";
 import { consensusMutations } from "./consensus_mutations.ts";
 import { decoderMutations } from "./decoder_mutations.ts";
+import { disasterMutations } from "./disaster_mutations.ts";
 import type { Mutation } from "./mutation.ts";
 import { nodeMutations } from "./node_mutations.ts";
 import { storeMutations } from "./store_mutations.ts";
@@ -20,6 +21,7 @@ export const catalogue: readonly Mutation[] = [
   ...nodeMutations,
   ...witnessNodeMutations,
   ...autopilotMutations,
+  ...disasterMutations,
   ...storeMutations,
   ...versionMutations,
   ...decoderMutations,
