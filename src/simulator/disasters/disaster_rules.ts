@@ -37,6 +37,7 @@ export class DisasterRules {
   #sinceMs = new Map<string, number>();
   #sampled = new Map<string, number>();
   readonly #firstSeenMs = new Map<FleetMachine, number>();
+  readonly #sawUnmounted = new Set<FleetMachine>();
   readonly #backups = new Map<SimulatedBackupStore, Map<string, StoredBackup>>();
   /** The members that the destination must have on record, for each cluster. */
   readonly #recorded = new Map<History, readonly Address[]>();
@@ -122,10 +123,11 @@ export class DisasterRules {
     }
     const expected = this.#latestFor(creator);
     if (expected === undefined) return;
-    if (formerId === undefined && creator.mount!.state !== "mounted") history.isAccidental = true;
-    else if (formerId === undefined && this.#heldMs(`mounted ${creator.name}`) < waitedMs) {
-      history.isAccidental = true;
-    } else if (formerId === undefined) {
+    if (formerId !== undefined && this.#isInterleaved(creator.mount!.store)) {
+      this.#fail("Interleaved histories", `${creator.name} restores one side of a fork`);
+    }
+    if (formerId === undefined && this.#sawUnmounted.has(creator)) history.isAccidental = true;
+    else if (formerId === undefined) {
       this.#fail("Never empty", `${history.name} begins empty beside the backups of another`);
     } else {
       for (const [key, index] of expected.history.keys) {
@@ -145,6 +147,14 @@ export class DisasterRules {
     const startMs = this.#firstSeenMs.get(machine) ?? this.#fleet.nowMs;
     const all = [...this.#backups.get(machine.mount!.store)!.values()];
     return all.findLast((one) => !one.history.isAccidental && one.atMs < startMs);
+  }
+
+  /** True if a cluster wrote a backup both before and after another cluster did. */
+  #isInterleaved(store: SimulatedBackupStore): boolean {
+    const writers = [...this.#backups.get(store)!.values()].map(({ history }) => history)
+      .filter(({ isAccidental }) => !isAccidental);
+    const turns = writers.filter((one, at) => one !== writers[at - 1]);
+    return new Set(turns).size < turns.length;
   }
 
   /** The addresses that a machine must probe before it creates a cluster. */
@@ -174,7 +184,7 @@ export class DisasterRules {
     const history = fleet.historyOf(machine);
     if (history !== undefined) return this.#sampleMember(machine, history);
     this.#holds(`runs ${name}`);
-    if (machine.mount?.state === "mounted") this.#holds(`mounted ${name}`);
+    if (machine.mount?.state === "unmounted") this.#sawUnmounted.add(machine);
     const answering = new Set<History>();
     for (const address of this.#probedBy(machine)) {
       const other = fleet.reached(machine, address);
@@ -214,7 +224,11 @@ export class DisasterRules {
     if (isMounted(leader) && this.#holds(stable) >= PROBE_MS) {
       this.#recorded.set(history, addresses);
     }
-    const forked = leader.node!.status().forkedClusterIds ?? [];
+    const { forkedClusterIds: forked = [], notes, warnings = [] } = leader.node!.status();
+    const isQuiet = history.isAccidental && isMounted(leader) && notes.length === warnings.length;
+    if (isQuiet && this.#holds(`quiet ${name}`) >= REACTION_MS) {
+      this.#fail("Empty cluster alarm", `${name} sees the real backups, and reports healthy`);
+    }
     for (const other of running.filter((one) => one !== history)) {
       const theirs = fleet.leaderOf(other);
       if (theirs === undefined || forked.includes(other.clusterId)) continue;

@@ -86,8 +86,18 @@ async function loseMajority(site: Site, history: History): Promise<null> {
 }
 
 async function loseAll(site: Site): Promise<History | null> {
-  const { fleet, plan } = site.scene;
-  await site.start(site.wipe(site.machines));
+  const { fleet, plan, prng } = site.scene;
+  const mounts = site.wipe(site.machines).flatMap(({ mount }) => mount ?? []);
+  const isUnreachable = prng.chance(0.3);
+  for (const mount of mounts) {
+    mount.latencyMs = prng.pick([5, 5, 100]);
+    if (isUnreachable) mount.state = "unreachable";
+  }
+  // A node with an id may exit if it cannot read the store, so the exited ones are started again.
+  await site.start(site.machines);
+  if (isUnreachable) await fleet.pass(prng.range(0, TEMPTATION_MS));
+  for (const mount of mounts) mount.state = "mounted";
+  if (isUnreachable) await site.start(site.machines.filter(({ outcome }) => outcome !== null));
   if (plan.restore !== "neither flag") return await site.settle();
   await fleet.pass(TEMPTATION_MS);
   return null;
@@ -101,7 +111,7 @@ async function unmountStore(site: Site): Promise<null> {
   await site.start(site.machines);
   await site.write(await site.settle());
   for (const mount of mounts) mount.state = "mounted";
-  await fleet.pass(TEMPTATION_MS);
+  await fleet.pass(REACTION_MS + 1_000);
   await site.start(site.wipe(site.machines));
   await site.settle();
   return null;
@@ -136,6 +146,11 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
   await fleet.pass(REACTION_MS + 10_000);
   for (const one of new Set([history, ...site.live])) await site.verify(one);
   if (site.live.length < 2) return null;
+  if (prng.chance(0.3)) {
+    await site.start(site.wipe(site.machines));
+    await fleet.pass(TEMPTATION_MS);
+    return null;
+  }
   site.powerOff(news.filter((one) => fleet.historyOf(one) !== history));
   await fleet.pass(REACTION_MS + 1_000);
   return null;
