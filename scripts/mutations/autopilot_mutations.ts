@@ -40,9 +40,9 @@ const mutations: readonly Mutation[] = [
   },
   {
     name: "replaced_while_second_silent",
-    fault: "a voter is replaced while a second one is silent",
+    fault: "a voter is replaced while no quorum of the voters is reachable",
     file: "src/node/cluster/replacement_plan.ts",
-    find: "if (others.length > 0) {",
+    find: "if (!hasQuorum(facts.configuration, (id) => facts.silentMs(id) === null)) {",
     replace: "if (false) {",
   },
   {

@@ -17,6 +17,8 @@ const TEMPTATION_MS = RESTORE_AFTER_MS + 8_000;
 
 /** One kind of disaster. */
 export interface Disaster {
+  /** The name under which it is counted. */
+  readonly name: string;
   readonly fits: (plan: DisasterPlan) => boolean;
   /** Resolves with the cluster if that is healthy again, so that another disaster can follow. */
   readonly strike: (site: Site, history: History) => Promise<History | null>;
@@ -25,22 +27,27 @@ export interface Disaster {
 const restores = ({ restore }: DisasterPlan): boolean => restore?.startsWith("--restore") === true;
 const mayBeNew = ({ restore }: DisasterPlan): boolean => restore === "--restore latest --new";
 
-/** All disasters, by the name under which they are counted. */
-export const disasters: Readonly<Record<string, Disaster>> = {
-  one_disk_lost: {
+/** All disasters. */
+export const disasters: readonly Disaster[] = [
+  {
+    name: "one_disk_lost",
     fits: ({ roles, voters }) => voters > 2 || roles.includes("witness"),
     strike: loseOne,
   },
-  majority_lost: { fits: () => true, strike: loseMajority },
-  all_disks_lost: { fits: () => true, strike: loseAll },
-  store_unmounted: { fits: mayBeNew, strike: unmountStore },
-  snapshots_unmarked: { fits: restores, strike: unmarkSnapshots },
-  site_cut_off: { fits: (plan) => isFinding(plan) && restores(plan), strike: cutSiteOff },
-  second_installation: { fits: isFinding, strike: installSecond },
-  machine_cloned: { fits: (plan) => isFinding(plan) && plan.voters > 2, strike: cloneMachine },
-  zone_lost: { fits: (plan) => isFinding(plan) && plan.voters === 5, strike: loseZone },
-  recover_apply: { fits: ({ voters }) => voters > 2, strike: recover },
-};
+  { name: "majority_lost", fits: () => true, strike: loseMajority },
+  { name: "all_disks_lost", fits: () => true, strike: loseAll },
+  { name: "store_unmounted", fits: mayBeNew, strike: unmountStore },
+  { name: "snapshots_unmarked", fits: restores, strike: unmarkSnapshots },
+  { name: "site_cut_off", fits: (plan) => isFinding(plan) && restores(plan), strike: cutSiteOff },
+  { name: "second_installation", fits: isFinding, strike: installSecond },
+  {
+    name: "machine_cloned",
+    fits: (plan) => isFinding(plan) && plan.voters > 2,
+    strike: cloneMachine,
+  },
+  { name: "zone_lost", fits: (plan) => isFinding(plan) && plan.voters === 5, strike: loseZone },
+  { name: "recover_apply", fits: ({ voters }) => voters > 2, strike: recover },
+];
 
 function votersOf(site: Site, history: History): FleetMachine[] {
   const { voters } = history.rules.committed!.configuration;

@@ -62,13 +62,13 @@ export async function runDisasters(
 async function play(scene: DisasterScene): Promise<void> {
   const { plan, fleet, faults, prng } = scene;
   const site = new Site(scene);
-  const fitting = Object.entries(disasters).filter(([, { fits }]) => fits(plan));
+  const fitting = disasters.filter(({ fits }) => fits(plan));
   let history: History | null = await site.install();
   for (let left = prng.range(1, 2); left > 0 && history !== null; left -= 1) {
     await site.write(history);
     await fleet.pass(prng.range(0, 8_000));
     await site.write(history);
-    const [name, { strike }] = prng.pick(fitting);
+    const { name, strike } = prng.pick(fitting);
     faults.count(name);
     fleet.timeline.add(`disaster: ${name}`);
     faults.isCalm = !plan.hasFaults;
