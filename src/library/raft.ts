@@ -488,6 +488,15 @@ export class Raft extends EventTarget implements Proposer {
     return this.#node.stop(options);
   }
 
+  /**
+   * Lets other members see that this node is about to stop.
+   *
+   * @ignore
+   */
+  announceStop(): void {
+    this.#node.announceStop();
+  }
+
   /** Stops, at the end of the block that holds the node by `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();

@@ -88,6 +88,7 @@ import {
   type NodeOptions,
   programWordOf,
 } from "./raft_options.ts";
+import { CatchUp } from "./status/catch_up.ts";
 import type { NodeNews } from "./status/node_events.ts";
 import { formingStatus, readRaft, runningStatus } from "./status/raft_status.ts";
 import { type Readiness, ReadinessWaiters } from "./status/readiness.ts";
@@ -141,6 +142,7 @@ export class RaftNode implements ServedNode {
   #startPosition: AppliedPosition = NOTHING_APPLIED;
   readonly #members: Members;
   readonly #birth: Birth;
+  readonly #catchUp: CatchUp;
   readonly #named: NamedNodes;
   readonly #forks: ForkWatch;
   /** Null where the state machine is another one than the key-value store. */
@@ -151,6 +153,7 @@ export class RaftNode implements ServedNode {
   /** Resolves when leadership is handed over, and what was taken is answered. */
   #leaving: Promise<void> | null = null;
   #ending: Promise<void> | null = null;
+  #isStopAnnounced = false;
   /** Ends what waits for others as soon as the node ends. */
   readonly #stopping = new AbortController();
   /** Why it ends, for those who ask its client. */
@@ -207,6 +210,7 @@ export class RaftNode implements ServedNode {
       this.#run();
       this.#beginBackups();
     });
+    this.#catchUp = new CatchUp(node, this.#birth);
     this.#named = new NamedNodes(node, { members: this.#members, isBlank: () => this.#isBlank });
     this.#peers = new PeerService(node, this.#members, this.#birth);
     this.#forks = new ForkWatch(node, {
@@ -484,6 +488,7 @@ export class RaftNode implements ServedNode {
     return {
       status: this.status(),
       raft: running && readRaft(running),
+      ...(this.#catchUp.lacksData && { lacksData: true }),
       log: log.usage ?? null,
       snapshotBytes: snapshots.latest?.totalBytes ?? 0,
       clientConnections: this.#clients.connectionCount + (this.#etcd?.connectionCount ?? 0),
@@ -538,13 +543,18 @@ export class RaftNode implements ServedNode {
     return await this.#running.driver.transferLeadership(target);
   }
 
+  /** Records the event `stopping`, once. */
+  announceStop(): void {
+    if (this.#isStopAnnounced || this.#ending !== null) return;
+    this.#isStopAnnounced = true;
+    this.#node.logger.note("stopping", "Stops");
+  }
+
   /** Stops; see `Raft`. Who calls it again may hurry it. */
   async stop({ handOver = true, timeoutMs = STOP_PATIENCE_MS }: StopOptions = {}): Promise<void> {
     checkNumber("timeoutMs", timeoutMs, { min: 0 });
     // Now, while there are connections to tell it on.
-    if (this.#leaving === null && this.#ending === null) {
-      this.#node.logger.note("stopping", "Stops");
-    }
+    this.announceStop();
     if (handOver && this.#ending === null) await this.#leaveOfficeWithin(timeoutMs);
     await this.#end(null);
   }
@@ -717,6 +727,7 @@ export class RaftNode implements ServedNode {
     this.#members.follow();
     this.#witnessWatch.follow();
     this.#replacement.begin();
+    this.#catchUp.begin();
     driver.start();
     const { stopped } = this;
     notePromises({ ...timing, clock, identity, members: this.#members, stopped });

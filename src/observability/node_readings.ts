@@ -130,6 +130,8 @@ export interface NodeReadings {
   readonly status: Omit<StatusAnswer, "type" | "requestId">;
   /** Null before its cluster has formed. */
   readonly raft: RaftReadings | null;
+  /** Set while the node joins an existing cluster and has not copied its data yet. */
+  readonly lacksData?: true;
   /** What the log takes on disk; null where it does not say. */
   readonly log: { readonly segments: number; readonly bytes: number } | null;
   /** The size of the newest snapshot, 0 for none. */

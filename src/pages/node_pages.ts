@@ -6,11 +6,11 @@
  * decides whom to send clients to. What is wrong with a node that serves all the same is in its
  * text. A witness serves nobody, however well it is.
  *
- * `/readyz` and `/livez` are for what starts and restarts nodes, and ask for no leader: who starts
- * the second node only when the first is ready would wait for ever, and a restart brings no quorum
- * back. A node is ready while it takes connections and is not stuck, and alive from before it reads
- * its disk, however long that takes, until it has stopped. So one without an id is ready while it
- * waits for the others, and one that repairs its data directory is alive and not ready.
+ * `/readyz` and `/livez` are for orchestrators, and do not require a leader: an ordered start would
+ * deadlock, and a restart does not restore a quorum. A node is ready if it accepts connections, is
+ * not stuck, and has its cluster's data (node/status/catch_up.ts). A node that waits for a first
+ * bootstrap is ready, because there is no data yet. A node is alive from before it reads its disk
+ * until it has stopped, also while it repairs its data directory.
  *
  * @module
  */
@@ -55,7 +55,7 @@ export interface NodePagesOptions {
   readonly readings: () => NodeReadings | null;
   /** What it waits for before that; nothing unless given. */
   readonly waiting?: () => string | null;
-  /** Whether it has no id, and waits for the others; never unless given. */
+  /** True while it waits for a first bootstrap or a restore, and knows no existing cluster. */
   readonly isNewcomer?: () => boolean;
   /** Whether the node has stopped; never unless given. */
   readonly hasStopped?: () => boolean;
@@ -114,6 +114,7 @@ export class NodePages {
   get #unready(): string | null {
     const readings = this.#options.readings();
     if (readings === null) return this.#options.isNewcomer?.() ? null : this.#starting;
+    if (readings.lacksData) return "the node has not caught up with its cluster yet";
     return readings.raft?.isStuck ? "the node is stuck at an entry: see /health" : null;
   }
 

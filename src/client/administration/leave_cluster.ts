@@ -76,7 +76,10 @@ export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Pro
 }
 
 /** The spares that may get the vote of `id`, the furthest first. Nobody gets a witness's. */
-function heirsOf({ members, spares = [], witness }: Membership, id: NodeId): ClusterMember[] {
+export function heirsOf(
+  { members, spares = [], witness }: Membership,
+  id: NodeId,
+): ClusterMember[] {
   if (id === witness?.id || !members.some((one) => one.id === id && one.voter)) return [];
   return members.filter((one) => one.reachable && spares.includes(one.id))
     .sort((a, b) => b.matchIndex - a.matchIndex);

@@ -9,6 +9,7 @@ import { parseAddress } from "../../../config/address.ts";
 import { nodeSettings } from "../../../config/start_settings.ts";
 import type { HttpPages } from "../../../pages/http_pages.ts";
 import { AbortedError } from "../../../errors.ts";
+import { leaveOnStop } from "../../../library/leave_on_stop.ts";
 import { Raft } from "../../../library/raft.ts";
 import { RemovedError } from "../../../node/cluster/removed_error.ts";
 import type { NodeOptions } from "../../../node/raft_options.ts";
@@ -19,7 +20,6 @@ import { readKnownAs } from "../../../storage/directory/identity_file.ts";
 import type { NodeId } from "../../../types.ts";
 import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext, GlobalValues } from "../../command.ts";
-import { leaveOnStop } from "./leave_on_stop.ts";
 import {
   commandLineOf,
   dataPathOf,

@@ -1,0 +1,215 @@
+/**
+ * The leave of a node that is about to stop, and whose disk may never come back. Other members may
+ * be stopping at the same time, so each step is planned from the leader's current member list.
+ *
+ * 1. A voter transfers its vote to a spare that has caught up and is not stopping. The leader
+ *    checks again that the spare has the data.
+ * 2. While a spare is catching up, the voter waits. It keeps its vote, so the copy can continue.
+ * 3. A voter leaves without a replacement only if another voting server keeps running. Otherwise it
+ *    remains a member: a removed node quarantines its data at its next start, so leaving would
+ *    only reduce the number of disks from which the cluster can resume.
+ *
+ * @module
+ */
+import {
+  ChangeInProgressError,
+  NoQuorumError,
+  NotFoundError,
+  RefusedError,
+  UnknownOutcomeError,
+  UnreachableError,
+} from "../../errors.ts";
+import { pause } from "../../runtime/pause.ts";
+import type { Clock } from "../../runtime/runtime.ts";
+import type { Index, MemberChangeRequest, NodeId } from "../../types.ts";
+import type { RaftClient } from "../raft_client.ts";
+import { heirsOf } from "./leave_cluster.ts";
+import type { ClusterMember, Membership } from "./membership.ts";
+
+/** The pause between two rounds, in milliseconds. */
+const ROUND_PAUSE_MS = 50;
+
+/** The timeout for asking a member whether it is stopping, in milliseconds. */
+const PROBE_TIMEOUT_MS = 500;
+
+/** The timeout of one change or leadership transfer, in milliseconds. The next round retries. */
+const STEP_TIMEOUT_MS = 2_000;
+
+/** A spare that has the data and is rejected this often is unfit: it is drained, for example. */
+const REJECTIONS_MAX = 3;
+
+/** For how many rounds a leader lets stopping followers go first. */
+const DEFERRALS_MAX = 10;
+
+/** The end of the time is reserved for leaving without a replacement: this fraction, capped. */
+const RESERVE_FRACTION = 1 / 3;
+const RESERVE_MS_MAX = 3_000;
+
+/** After these errors the next round reads the member list again and plans from that. */
+const RETRIED_ERRORS = [
+  ChangeInProgressError,
+  NoQuorumError,
+  NotFoundError,
+  UnknownOutcomeError,
+  UnreachableError,
+] as const;
+
+type Cluster = Pick<RaftClient, "changeMembership" | "events" | "members" | "transferLeadership">;
+
+/** The member that leaves, and its deadline. */
+export interface LeaveBeforeStopOptions {
+  readonly id: NodeId;
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Removes a member that is about to stop. Resolves after the removal is committed.
+ *
+ * @throws {RefusedError} If the node must remain a member.
+ * @throws {RaftError} If no leader confirmed the removal in time.
+ */
+export function leaveBeforeStop(cluster: Cluster, options: LeaveBeforeStopOptions): Promise<void> {
+  return new Leave(cluster, options).run();
+}
+
+type RoundResult = "left" | "again";
+
+class Leave {
+  readonly #cluster: Cluster;
+  readonly #options: LeaveBeforeStopOptions;
+  readonly #endMs: number;
+  /** The members that are known to be stopping. */
+  readonly #stopping = new Set<NodeId>();
+  /** How often the leader rejected each spare under the configuration `#rejectionsIndex`. */
+  readonly #rejections = new Map<NodeId, number>();
+  #rejectionsIndex: Index = 0;
+  #deferralCount = 0;
+  #hasTriedTransfer = false;
+
+  constructor(cluster: Cluster, options: LeaveBeforeStopOptions) {
+    this.#cluster = cluster;
+    this.#options = options;
+    this.#endMs = options.clock.nowMs() + options.timeoutMs;
+  }
+
+  async run(): Promise<void> {
+    const { id } = this.#options;
+    for (;;) {
+      const membership = await this.#cluster.members(this.#within(Infinity));
+      const { isJoint, configurationIndex, commitIndex, members } = membership;
+      if (!isJoint && configurationIndex <= commitIndex) {
+        const own = members.find((member) => member.id === id);
+        if (own === undefined) return;
+        const result = own.voter
+          ? await this.#voterRound(membership)
+          : await this.#remove(membership);
+        if (result === "left") return;
+      }
+      await pause(ROUND_PAUSE_MS, this.#options);
+      if (this.#remainingMs > ROUND_PAUSE_MS) continue;
+      throw new RefusedError(`Node ${id} could not transfer its vote before the stop timeout`, []);
+    }
+  }
+
+  async #voterRound(membership: Membership): Promise<RoundResult> {
+    const { id, timeoutMs } = this.#options;
+    const { members, commitIndex, leaderId, witness } = membership;
+    const candidates = this.#candidates(membership);
+    // Under load a spare is usually one batch behind the commit index, so the leader decides.
+    const heirs = heirsOf(membership, id).filter((spare) =>
+      candidates.includes(spare) && spare.matchIndex >= membership.configurationIndex
+    );
+    const reserveMs = Math.min(RESERVE_MS_MAX, RESERVE_FRACTION * timeoutMs);
+    const mayWait = candidates.length > 0 && this.#remainingMs > reserveMs;
+    if (mayWait && heirs.length === 0 && id !== witness?.id) return "again";
+    const servers = members.filter((member) =>
+      member.voter && member.reachable && member.id !== id && member.id !== witness?.id
+    );
+    await Promise.all([...servers, ...heirs].map((member) => this.#probe(member)));
+    const staying = servers.filter((server) => !this.#stopping.has(server.id));
+    if (leaderId === id && servers.length > 0) {
+      if (staying.length > 0 && !this.#hasTriedTransfer) return await this.#transfer(staying);
+      // After a follower's spare has a vote, leadership can move there without an election.
+      const defers = staying.length === 0 && heirs.length > 0 && mayWait;
+      if (defers && (this.#deferralCount += 1) <= DEFERRALS_MAX) return "again";
+    }
+    for (const heir of heirs.filter((spare) => !this.#stopping.has(spare.id))) {
+      const result = await this.#remove(membership, heir.id).catch((error) => {
+        if (error instanceof RefusedError) return null;
+        throw error;
+      });
+      if (result !== null) return result;
+      if (heir.matchIndex < commitIndex) continue;
+      this.#rejections.set(heir.id, (this.#rejections.get(heir.id) ?? 0) + 1);
+    }
+    if (staying.length > 0 && (!mayWait || id === witness?.id)) {
+      return await this.#remove(membership);
+    }
+    if (candidates.length > 0) return "again";
+    throw new RefusedError(
+      `Node ${id} remains a member because no other voting server or spare keeps running`,
+      [],
+    );
+  }
+
+  /** The learners that are worth waiting for: they may get a vote after they catch up. */
+  #candidates({ members, spares = [], configurationIndex }: Membership): ClusterMember[] {
+    if (configurationIndex !== this.#rejectionsIndex) this.#rejections.clear();
+    this.#rejectionsIndex = configurationIndex;
+    return members.filter(({ id, reachable, isPromoted }) =>
+      reachable && (isPromoted || spares.includes(id)) && !this.#stopping.has(id) &&
+      (this.#rejections.get(id) ?? 0) < REJECTIONS_MAX
+    );
+  }
+
+  /** Checks whether a member is stopping. Without a response, the leader's view of it counts. */
+  async #probe({ id, address }: ClusterMember): Promise<void> {
+    if (this.#stopping.has(id)) return;
+    const within = this.#within(Math.min(PROBE_TIMEOUT_MS, this.#remainingMs / 2));
+    const answer = await this.#cluster.events({ ...within, endpoint: address }).catch(() => null);
+    if (answer?.nodeId !== id) return;
+    if (answer.events.some(({ name }) => name === "stopping")) this.#stopping.add(id);
+  }
+
+  /** A leader that is removed hands over too, but only if a follower has every entry just then. */
+  async #transfer(staying: readonly ClusterMember[]): Promise<RoundResult> {
+    this.#hasTriedTransfer = true;
+    const { id: target } = staying.reduce((a, b) => b.matchIndex > a.matchIndex ? b : a);
+    const within = this.#within(Math.min(STEP_TIMEOUT_MS, this.#remainingMs / 2));
+    await this.#cluster.transferLeadership({ ...within, target }).catch(() => {});
+    return "again";
+  }
+
+  /** Removes the member, and promotes `heir` in the same change, unless `membership` is stale. */
+  async #remove({ members }: Membership, heir?: NodeId): Promise<RoundResult> {
+    const { id } = this.#options;
+    // Setting a voter's current address changes nothing, but fails if that voter has left. Without
+    // this precondition, voters that stop together would all promote the same spare and shrink the
+    // cluster to that one node. Leaders of older versions enforce it too.
+    const preconditions = members.filter((member) => member.voter && member.id !== id)
+      .map(({ id, address }): MemberChangeRequest => ({ action: "setAddress", id, address }));
+    const changes: MemberChangeRequest[] = [
+      ...preconditions,
+      ...(heir === undefined ? [] : [{ action: "promote", id: heir } as const]),
+      { action: "remove", id },
+    ];
+    try {
+      await this.#cluster.changeMembership(changes, this.#within(STEP_TIMEOUT_MS));
+      return "left";
+    } catch (error) {
+      if (RETRIED_ERRORS.some((kind) => error instanceof kind)) return "again";
+      throw error;
+    }
+  }
+
+  get #remainingMs(): number {
+    return this.#endMs - this.#options.clock.nowMs();
+  }
+
+  #within(timeoutMsMax: number): { readonly timeoutMs: number; readonly signal: AbortSignal } {
+    const timeoutMs = Math.max(1, Math.min(timeoutMsMax, this.#remainingMs));
+    return { timeoutMs, signal: this.#options.signal };
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * The stop of a node that runs with --leave-on-stop: it leaves its cluster first. If it cannot
+ * leave, it logs the reason and stops as a member.
+ *
+ * @module
+ */
+import { leaveBeforeStop } from "../client/administration/leave_before_stop.ts";
+import { STOP_PATIENCE_MS } from "../limits.ts";
+import { RemovedError } from "../node/cluster/removed_error.ts";
+import type { Logger } from "../observability/logger.ts";
+import type { Clock } from "../runtime/runtime.ts";
+import type { Raft } from "./raft.ts";
+
+/** The least time reserved for the stop itself, in milliseconds, unless that is more than half. */
+const STOP_RESERVE_MS_MIN = 1_000;
+
+interface LeaveOnStopOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** The time for the leave and the stop together, in milliseconds. */
+  readonly timeoutMs: number;
+}
+
+/** Leaves the cluster and stops the node. Resolves after the node has stopped. */
+export async function leaveOnStop(
+  node: Raft,
+  { clock, logger, timeoutMs }: LeaveOnStopOptions,
+): Promise<void> {
+  // Members that stop at the same time must not count on this node.
+  node.announceStop();
+  // A node stops as soon as it learns of its removal, and that closes its client.
+  const stopped = new AbortController();
+  void node.stopped.then(() => stopped.abort());
+  const reserveMs = stopReserveMs(timeoutMs);
+  const failure = await leaveBeforeStop(node.client, {
+    id: node.nodeId,
+    clock,
+    timeoutMs: timeoutMs - reserveMs,
+    signal: stopped.signal,
+  }).then(() => null, (error: Error) => error);
+  // The other half of the reserve is for closing the files.
+  await node.stop({ timeoutMs: reserveMs / 2 });
+  const { error } = await node.stopped;
+  if (error instanceof RemovedError || failure === null) return logger.info("Has left its cluster");
+  logger.warn("Stops without leaving its cluster", {
+    reason: failure.message,
+    fix: `if it does not come back, and is still a member: raft leave ${node.nodeId}`,
+  });
+}
+
+function stopReserveMs(timeoutMs: number): number {
+  const wantedMs = Math.max(STOP_RESERVE_MS_MIN, timeoutMs / 4);
+  return Math.min(wantedMs, timeoutMs / 2, 2 * STOP_PATIENCE_MS);
+}
