@@ -58,7 +58,9 @@ class Fleet extends LineWorld {
   async stop(...numbers: number[]): Promise<string> {
     const lines = numbers.map((number) => this.lines.get(number)!);
     for (const { host } of lines) host.signal("SIGTERM");
-    for (const line of lines) textOf(await this.outcome(line), 0);
+    for (const ran of await this.result(Promise.all(lines.map(({ ended }) => ended)))) {
+      textOf(ran, 0);
+    }
     return [...this.lines.values()].map(({ host }) => host.standardError.text).join("");
   }
 
