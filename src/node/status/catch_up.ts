@@ -1,6 +1,6 @@
 /**
- * The catch-up of a node: whether it holds its cluster's data. `/readyz` depends on this, because an
- * orchestrator stops an old node as soon as the new one is ready.
+ * The catch-up of a node: whether it holds its cluster's data. `/readyz` depends on this, because
+ * an orchestrator stops an old node as soon as the new one is ready.
  *
  * A node that joins is stored as a member (`born`) only after its log reaches the entry that added
  * it. A restart in the middle of the copy therefore does not count as having the data.
