@@ -5,7 +5,7 @@
  */
 import { ProtocolError } from "../errors.ts";
 import { FRAME_BYTES_MAX } from "../limits.ts";
-import type { Runtime, TimerHandle } from "../runtime/runtime.ts";
+import type { DialingRuntime, TimerHandle } from "../runtime/runtime.ts";
 import type { Address } from "../types.ts";
 import { ByteBuilder } from "../wire/format/byte_builder.ts";
 import { decodeClientMessage, writeClientMessage } from "../wire/messages/client_codec.ts";
@@ -35,7 +35,7 @@ export interface Question {
  * @throws {ProtocolError} Where the time is over before, or what answers is no node.
  */
 export async function askNode(
-  runtime: Runtime,
+  runtime: DialingRuntime,
   { address, hello, ask, connectTimeoutMs, timeoutMs, signal }: Question,
 ): Promise<{ readonly reply: HelloReply; readonly answer: ClientMessage | null }> {
   let expire = (): void => {};

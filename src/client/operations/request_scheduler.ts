@@ -16,6 +16,7 @@ import type { ClusterSeen } from "../connections/client_connection.ts";
 import { ClusterChoice } from "../connections/cluster_choice.ts";
 import { type Endpoint, type EndpointContext, EndpointDirectory } from "../connections/endpoint.ts";
 import { LeaderFinder, type LeaderFinderOwner } from "../connections/leader_finder.ts";
+import { checkNames, namesAmong } from "../connections/name_check.ts";
 import { AbortWatch } from "../pending/abort_watch.ts";
 import { ByteSlab } from "../pending/byte_slab.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
@@ -58,6 +59,9 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   /** Who is waited for by the process. */
   readonly processHold: ProcessHold;
   readonly #choice: ClusterChoice;
+  /** Endpoint names that may still lead to several clusters. */
+  #uncheckedNames: readonly Address[];
+  #isCheckingNames = false;
   /** Operations that are on no connection. */
   readonly #waiting = new Set<Operation>();
   readonly #timer: EarliestTimer;
@@ -95,6 +99,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       },
     };
     this.#choice = new ClusterChoice(runtime.clock, options.clusterId);
+    this.#uncheckedNames = options.clusterId === "" ? namesAmong(runtime, options.endpoints) : [];
     this.directory = new EndpointDirectory(options, this.context);
     this.processHold = new ProcessHold(runtime.clock, this.directory);
     this.finder = new LeaderFinder(runtime, this);
@@ -108,6 +113,10 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
 
   /** Whether requests may go out; looks whether it is so by now. */
   get isClusterKnown(): boolean {
+    if (this.#uncheckedNames.length > 0) {
+      if (!this.#isCheckingNames) void this.#checkNames();
+      return false;
+    }
     if (this.#choice.isMade) return true;
     const endpoints = [...this.directory.values()];
     this.#choice.judge(endpoints);
@@ -296,6 +305,20 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     }
     this.#choice.reset();
     if (this.finder.leader !== null) this.finder.dismiss(this.finder.leader);
+    this.#refuseWaiting(refusal);
+  }
+
+  async #checkNames(): Promise<void> {
+    const { runtime, clusterName } = this.context;
+    this.#isCheckingNames = true;
+    const refusal = await checkNames(runtime, { names: this.#uncheckedNames, clusterName });
+    this.#isCheckingNames = false;
+    if (refusal !== null) return this.#refuseWaiting(refusal);
+    this.#uncheckedNames = [];
+    this.progressed();
+  }
+
+  #refuseWaiting(refusal: DeniedError): void {
     // Who asks a node for itself is told by each.
     for (const operation of [...this.#waiting]) {
       if (!operation.isForCluster) continue;

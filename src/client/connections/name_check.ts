@@ -1,0 +1,61 @@
+/**
+ * The check that an endpoint name leads to one cluster. A dial reaches only one address of a name,
+ * so without this check a client would use either side of a fork, by the order of the addresses.
+ *
+ * @module
+ */
+import { joinAddress, splitAddress } from "../../address.ts";
+import { DeniedError } from "../../errors.ts";
+import { pause } from "../../runtime/pause.ts";
+import type { DialingRuntime, Network } from "../../runtime/runtime.ts";
+import { askNode } from "../../transport/ask_node.ts";
+import { helloOfClient } from "../../transport/dial.ts";
+import type { Address, ClusterId } from "../../types.ts";
+
+/** How long the first request waits for the check, in milliseconds. */
+const CHECK_MS_MAX = 250;
+
+/** The endpoints that are names and can be resolved here. */
+export function namesAmong(runtime: DialingRuntime, endpoints: readonly Address[]): Address[] {
+  if ((runtime.network as Network).routes === undefined) return [];
+  return endpoints.filter((endpoint) => !/^(\[|[\d.]+:)/.test(endpoint));
+}
+
+/** Returns an error if one of the names leads to more than one cluster, or else null. */
+export async function checkNames(
+  runtime: DialingRuntime,
+  { names, clusterName }: { readonly names: readonly Address[]; readonly clusterName: string },
+): Promise<DeniedError | null> {
+  const ending = new AbortController();
+  const { signal } = ending;
+  let refusal: DeniedError | null = null;
+  const check = async (name: Address): Promise<void> => {
+    const { host, port } = splitAddress(name)!;
+    const hosts = await (runtime.network as Network).routes!.lookUp(host).catch(() => []);
+    if (hosts.length < 2 || signal.aborted) return;
+    const clusters = new Map<ClusterId, Address>();
+    await Promise.allSettled(hosts.map(async (one) => {
+      const address = joinAddress({ host: one, port });
+      const { answer } = await askNode(runtime, {
+        address,
+        signal,
+        hello: helloOfClient({ clusterId: "", clusterName }),
+        ask: (reply) => reply.refusal === "none" ? { type: "status", requestId: 1 } : null,
+        connectTimeoutMs: CHECK_MS_MAX,
+        timeoutMs: CHECK_MS_MAX,
+      });
+      if (answer?.type !== "statusAnswer" || answer.configurationIndex === 0) return;
+      if (answer.witness?.id === answer.nodeId) return;
+      if (clusters.set(answer.clusterId, address).size < 2) return;
+      const sides = [...clusters].map(([id, at]) => `${at} to ${id}`).join("; ");
+      refusal = new DeniedError(
+        `The name ${name} leads to different clusters, and nothing was sent: ${sides}`,
+        { fix: ["stop the nodes of one cluster, or use the addresses of one cluster"] },
+      );
+    }));
+  };
+  void Promise.allSettled(names.map(check)).then(() => ending.abort());
+  await pause(CHECK_MS_MAX, { clock: runtime.clock, signal });
+  ending.abort();
+  return refusal;
+}
