@@ -125,6 +125,40 @@ struct Hello {
   code @20 :Text;
   # Of a node with a state machine of the application's: what tells its code from other code, as
   # "WAY SUM NAME". Sums are compared only where they were made in the same way.
+
+  process @21 :NodeProcess;
+  # The dialer's process. Null from clients and from builds without clone detection.
+
+  cloneNotice @22 :ClonePair;
+  # Two processes that the dialer has seen with the identity of the answering node, or null.
+
+  cloneAck @23 :ClonePair;
+  # Acknowledges the last cloneNotice that the dialer received from the answering node, or null.
+}
+
+struct NodeProcess {
+  # One run of a node. Copies of a data directory share an instance id, but not a process id.
+
+  id @0 :Data;
+  # 16 random bytes, chosen at each start.
+
+  uptimeMs @1 :UInt64;
+  # The time since that start, on the monotonic clock of the process.
+}
+
+struct ClonePair {
+  # Two processes with the same node id and instance id, in the order in which they started.
+
+  earlierId @0 :Data;
+  laterId @1 :Data;
+  # The process ids, 16 bytes each.
+
+  earlierAddress @2 :Text;
+  laterAddress @3 :Text;
+  # The addresses that the processes advertise, for messages.
+
+  isConfirmed @4 :Bool;
+  # True if both processes have acknowledged the pair. The later process must then exit.
 }
 
 enum CallerRole {
@@ -214,6 +248,13 @@ struct HelloReply {
 
   newcomer @18 :Storage.Newcomer;
   # With notReady, of a node that has no id yet; else null. From protocol version 9 on.
+
+  process @19 :NodeProcess;
+  cloneNotice @20 :ClonePair;
+  # As in the hello, with the roles exchanged.
+
+  cloneAck @21 :ClonePair;
+  # Acknowledges the cloneNotice of the hello, or null.
 }
 
 enum Refusal {

@@ -14,6 +14,7 @@
 import { forgottenNameFix } from "../advice.ts";
 import { BadDataError, DeniedError } from "../errors.ts";
 import { LOOK_AROUND_MS, SELF_REPAIR_PAUSE_MS } from "../limits.ts";
+import { ClonedNodeError } from "../node/port/clone_mark.ts";
 import { pause } from "../runtime/pause.ts";
 import { randomHexId } from "../runtime/runtime.ts";
 import { NEW_IDENTITY, REJOINING_MARK } from "../storage/directory/directory_steps.ts";
@@ -185,6 +186,7 @@ async function giveUpVote(
   const attempt = async (): Promise<WithoutVote | string> => {
     const found = await finding?.discovery.addresses().catch((): Address[] => []) ?? [];
     const sightings = await envoy.look([...known, ...found]);
+    refuseClone(options, { identity, sightings });
     const leader = await envoy.findLeader(sightings);
     if (leader === null) {
       return (identity === null ? otherName(options, sightings) : null) ??
@@ -192,6 +194,10 @@ async function giveUpVote(
     }
     if (identity === null) return await suspendForgotten(options, { envoy, leader });
     const { clusterId } = leader.reply;
+    // The member may have moved since this directory was copied.
+    const current = leader.status.members.filter(({ id }) => id === identity.nodeId);
+    const there = await envoy.look(current.map(({ address }) => address));
+    refuseClone(options, { identity, sightings: there });
     // One that has not come back from its last repair has no vote.
     if (!identity.born) return { clusterId };
     const own = { id: identity.nodeId, address: "", instanceId: identity.instanceId };
@@ -207,6 +213,23 @@ async function giveUpVote(
   } finally {
     envoy.close();
   }
+}
+
+/**
+ * A directory that was copied from a running node often looks damaged. Its repair would take the
+ * vote and the id away from the original. No node runs on this directory now, so any node that
+ * responds with its instance id is another process.
+ */
+function refuseClone(
+  { dataPath: path }: AutopilotOptions,
+  { identity, sightings }: {
+    readonly identity: Identity | null;
+    readonly sightings: readonly Sighting[];
+  },
+): void {
+  if (identity === null) return;
+  const original = sightings.find(({ reply }) => reply?.instanceId === identity.instanceId);
+  if (original !== undefined) throw new ClonedNodeError({ identity, path }, original.address);
 }
 
 /** The name of its cluster may have been in the identity alone. */

@@ -253,6 +253,7 @@ export class RaftNode implements ServedNode {
       await options.observer?.opened(nodeStart(storage));
       await port.listen((hello) => node.helloReply(hello));
       await chooseAddress(node.#node);
+      await node.#peers.ownProcess.checkRecordedAddress();
       const neighbours = { own: node.address, all: () => node.#nodeAddresses() };
       await Promise.all([port.follow(neighbours), etcd?.follow(neighbours)]);
       port.certificate?.reachedAt(node.address);
@@ -459,6 +460,7 @@ export class RaftNode implements ServedNode {
     const status = runningStatus(this.#node, this.#running, {
       notes: [
         ...this.#forks.notes,
+        ...this.#peers.cloneAlarm.notes,
         ...this.#members.notes,
         ...this.#named.notes,
         ...this.#storeRoom?.notes ?? [],

@@ -12,7 +12,7 @@ import {
   type Runtime,
   type TimerHandle,
 } from "../runtime/runtime.ts";
-import type { NodeId } from "../types.ts";
+import type { Address, NodeId } from "../types.ts";
 import type { FrameDecoder } from "../wire/format/frame.ts";
 import { type HelloReply, SIGN_OF_LIFE_PROTOCOL } from "../wire/messages/hello.ts";
 import { decodePeerFrame, encodePeerMessage, type PeerWord } from "../wire/messages/peer_codec.ts";
@@ -132,6 +132,17 @@ export class TcpTransport implements Transport {
   /** What `peer` last answered a hello with. */
   peerReply(peer: NodeId): HelloReply | null {
     return this.#links.get(peer)?.reply ?? null;
+  }
+
+  /** The address at which `peer` is dialed, or null if it is not a peer. */
+  dialedAddress(peer: NodeId): Address | null {
+    return this.#links.get(peer)?.address ?? null;
+  }
+
+  /** Ends the connections that `peer` dialed. Messages that still arrive on them are dropped. */
+  endAccepted(peer: NodeId): void {
+    endInbound(this.#inboundBulk, peer);
+    endInbound(this.#inbound, peer);
   }
 
   /** Ends the connection to each peer for whose answer to the hello `check` throws by now. */

@@ -27,6 +27,9 @@ import type { Members } from "../cluster/members.ts";
 import { MistakenFounder } from "../cluster/mistaken_founder.ts";
 import { programWordOf } from "../raft_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
+import { OwnProcess } from "./own_process.ts";
+import { PeerProcesses } from "./peer_processes.ts";
+import { CloneAlarm } from "./clone_alarm.ts";
 import { commonProtocol, judgeHello } from "./hello_policy.ts";
 import type { ForeignConnection, Service } from "./port.ts";
 import { codeOf, CodeWarnings } from "../cluster/code_warnings.ts";
@@ -37,6 +40,11 @@ export class PeerService implements Service, TransportHandler {
   answered: (peer: NodeId, reply: HelloReply) => void = () => {};
   /** Knows whether peers run other code. */
   readonly code: CodeWarnings;
+  /** Raised while a member runs as two processes. */
+  readonly cloneAlarm: CloneAlarm;
+  /** This process, which may have a clone or be one. */
+  readonly ownProcess: OwnProcess;
+  readonly #processes: PeerProcesses;
   readonly #node: ThisNode;
   readonly #members: Members;
   readonly #birth: Birth;
@@ -48,6 +56,9 @@ export class PeerService implements Service, TransportHandler {
   /** Creates the service, and the transport of the node; no peer is known yet. */
   constructor(node: ThisNode, members: Members, birth: Birth) {
     this.code = new CodeWarnings(node);
+    this.cloneAlarm = new CloneAlarm(node);
+    this.ownProcess = new OwnProcess(node, this.cloneAlarm);
+    this.#processes = new PeerProcesses(node, this.cloneAlarm);
     this.#node = node;
     this.#members = members;
     this.#birth = birth;
@@ -86,6 +97,8 @@ export class PeerService implements Service, TransportHandler {
       targetNodeId: peer,
       forwarding: "none",
       configurationIndex: this.#members.standing.latestIndex,
+      cloneNotice: this.#processes.confirmedPair(peer),
+      cloneAck: this.ownProcess.ackFor(peer),
     };
   }
 
@@ -107,6 +120,7 @@ export class PeerService implements Service, TransportHandler {
       logTimeMs,
       version: options.version ?? "",
       ...(etcdUrl === null ? {} : { etcdUrl }),
+      cloneAck: this.ownProcess.acknowledge(hello.cloneNotice),
     };
   }
 
@@ -139,15 +153,30 @@ export class PeerService implements Service, TransportHandler {
     const objection = this.#certificateObjection(connection);
     if (objection === null && hello.role === "client") return false;
     const reply = objection === null ? this.reply(hello) : this.#deny(hello, objection);
+    if (objection === null) this.ownProcess.receive(hello);
     if (reply.refusal !== "none") {
       this.#node.port.refuse(connection, reply);
       if (hello.role === "peer" && reply.refusal === "wrongCluster") this.#founder.dialed(hello);
       return true;
     }
+    const check = this.#processes.check(hello);
+    if (check === null) this.#admit(connection, reply);
+    // The members may change during the check, so the hello is evaluated again.
+    else this.#defer(connection, check, () => this.#admit(connection, this.reply(hello)));
+    return true;
+  }
+
+  /** Accepts the connection of a peer, unless it comes from a clone. */
+  #admit(connection: GreetedConnection, membersReply: HelloReply): void {
+    const { hello } = connection;
+    const reply = membersReply.refusal === "none"
+      ? { ...membersReply, ...this.#processes.admit(hello) }
+      : membersReply;
+    if (reply.refusal !== "none") return this.#node.port.refuse(connection, reply);
+    // An accepted peer may rely on being known from then on, also after a crash.
     const stored = this.#members.accepted(hello);
     if (stored === null) this.#accept(connection, reply);
-    else this.#acceptLater(connection, { reply, stored });
-    return true;
+    else this.#defer(connection, stored, () => this.#accept(connection, reply));
   }
 
   /** Why whoever dials is not who it says, or comes from another cluster, by its certificate. */
@@ -187,7 +216,9 @@ export class PeerService implements Service, TransportHandler {
   connected(peer: NodeId, reply: HelloReply): void {
     const driver = this.#driver;
     const members = this.#members;
+    this.ownProcess.receive(reply);
     members.checkInstance(peer, reply.instanceId);
+    this.#processes.connected(reply);
     members.checkProgram(peer, reply);
     members.connected(peer);
     this.code.heard(peer, reply);
@@ -210,6 +241,7 @@ export class PeerService implements Service, TransportHandler {
     this.#node.logger.warn("Lost the connection to a peer", { event: "disconnected", peer });
     this.#driver?.push({ type: "connectionLost", peer });
     this.#members.lost(peer);
+    this.#processes.lost(peer);
   }
 
   /** A heartbeat more goes out, ahead of entries: the trace of the core shows it, too. */
@@ -225,6 +257,7 @@ export class PeerService implements Service, TransportHandler {
 
   /** A peer refuses this node. */
   refused(peer: NodeId, reply: HelloReply): void {
+    this.ownProcess.receive(reply);
     this.answered(peer, reply);
     this.#members.refused(peer, reply);
     // Its process lives, and has nodes of other clusters alone.
@@ -256,6 +289,7 @@ export class PeerService implements Service, TransportHandler {
     const code = codeOf(options);
     return {
       ...{ clusterId, clusterName, nodeId, instanceId, address },
+      process: this.ownProcess.current,
       ...programWordOf(options),
       ...(code !== undefined && { code }),
     };
@@ -269,11 +303,8 @@ export class PeerService implements Service, TransportHandler {
     this.#node.transport.accept(connection, reply);
   }
 
-  /** A peer that is accepted may count on being known from then on, also after a crash. */
-  #acceptLater(
-    connection: GreetedConnection,
-    options: { readonly reply: HelloReply; readonly stored: Promise<void> },
-  ): void {
+  /** Calls `proceed` after `ready`, unless the connection has closed by then. */
+  #defer(connection: GreetedConnection, ready: Promise<void>, proceed: () => void): void {
     const { stream } = connection;
     let isGone = false;
     connection.handOver({
@@ -281,8 +312,14 @@ export class PeerService implements Service, TransportHandler {
       data: () => stream.destroy(),
       closed: () => void (isGone = true),
     });
-    options.stored.then(() => {
-      if (!isGone) this.#accept(connection, options.reply);
+    ready.then(() => {
+      if (!isGone) proceed();
     }, () => stream.destroy());
+  }
+
+  /** See {@linkcode Service}. */
+  stop(): void {
+    this.ownProcess.close();
+    this.#processes.close();
   }
 }

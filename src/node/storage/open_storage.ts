@@ -30,6 +30,7 @@ import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
 import { deriveClusterId } from "../cluster/cluster_id.ts";
 import { removedError } from "../cluster/removed_error.ts";
 import { checkWitnessOptions, optionsFor } from "../cluster/witness_node.ts";
+import { checkNotClone } from "../port/clone_mark.ts";
 import { formatMaxOf, type NodeOptions, timingOf } from "../raft_options.ts";
 import { allowPromises } from "./remembered_promises.ts";
 
@@ -50,6 +51,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
   const opened: { close(): Promise<void> }[] = [directory];
   try {
     checkFormat(directory, formatMaxOf(options));
+    await checkNotClone(runtime.files, directory);
     const { witness = false } = optionsFor(directory, options);
     await chooseCluster(runtime, directory, options);
     const hardState = await openHardState(directory, options);

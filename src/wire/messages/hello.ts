@@ -81,6 +81,38 @@ export interface MachineWord {
   readonly code?: Code | undefined;
 }
 
+/** One run of a node. Copies of a data directory share an instance id, but not a process id. */
+export interface NodeProcess {
+  /** Random, chosen at each start. */
+  readonly id: string;
+  /** The time since that start, on the monotonic clock of the process. */
+  readonly uptimeMs: number;
+}
+
+/** Two processes with the same node id and instance id, in the order in which they started. */
+export interface ClonePair {
+  /** The id of the process that keeps running. */
+  readonly earlierId: string;
+  /** The id of the process that must exit. */
+  readonly laterId: string;
+  /** The address that the earlier process advertises. */
+  readonly earlierAddress: Address;
+  /** The address that the later process advertises. */
+  readonly laterAddress: Address;
+  /** True if both processes have acknowledged the pair, which proves that both were running. */
+  readonly isConfirmed: boolean;
+}
+
+/** The handshake fields that detect clones. Clients and older nodes send none of them. */
+export interface CloneFields {
+  /** The process of the sender. */
+  readonly process?: NodeProcess | undefined;
+  /** Two processes that the sender has seen with the identity of the receiver. */
+  readonly cloneNotice?: ClonePair | undefined;
+  /** Acknowledges a notice of the receiver, with the order that the sender has recorded. */
+  readonly cloneAck?: ClonePair | undefined;
+}
+
 /**
  * What becomes of a client's commands, changes of members and transfers at a node that does not
  * lead: refused, with the leader's address; handed on, as the client `wanted` because it cannot
@@ -100,7 +132,7 @@ export interface Caller {
 }
 
 /** Who dials, and what it takes the other side for. */
-export interface Hello extends MachineWord {
+export interface Hello extends MachineWord, CloneFields {
   readonly protocolMin: number;
   readonly protocolMax: number;
   /**
@@ -149,7 +181,7 @@ export type HelloRefusal =
   | "wrongCertificate";
 
 /** The answer to a hello: who answers, and whether it accepts. */
-export interface HelloReply extends MachineWord {
+export interface HelloReply extends MachineWord, CloneFields {
   /** `none` where the connection is accepted. */
   readonly refusal: HelloRefusal;
   /** What is wrong and how to mend it, for people; empty where accepted. */

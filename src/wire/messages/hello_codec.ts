@@ -9,12 +9,15 @@ import type { MachineVersions } from "../../types.ts";
 import { rootOffset, sealFrame, verifyFrame } from "../format/frame.ts";
 import {
   clientClientMessageLayout,
+  peerClonePairLayout,
   peerHelloLayout,
   peerHelloReplyLayout,
+  peerNodeProcessLayout,
 } from "../format/generated/layouts.ts";
 import {
   bool,
   choice,
+  type Codec,
   type Field,
   formatMax,
   id,
@@ -30,13 +33,15 @@ import { type StructView, viewFramed } from "../format/struct_view.ts";
 import { buildFramed, type StructWriter } from "../format/struct_writer.ts";
 import {
   type Caller,
+  type ClonePair,
   type Greeting,
   type Hello,
   HELLO_MAGIC_FIRST,
   HELLO_MAGIC_SECOND,
   type HelloReply,
+  type NodeProcess,
 } from "./hello.ts";
-import { NEWCOMER, type Newcomer } from "./newcomer.ts";
+import { NEWCOMER } from "./newcomer.ts";
 
 /** Greetings lie at one place in both root structs; that of clients is what each client has. */
 const ROOT = clientClientMessageLayout;
@@ -89,6 +94,23 @@ const machineVersions = (byte: number): Field<MachineVersions | undefined> => ({
   },
 });
 
+const NODE_PROCESS = structOf<NodeProcess>(peerNodeProcessLayout, {
+  id: id(0),
+  uptimeMs: integer(0),
+});
+
+const CLONE_PAIR = structOf<ClonePair>(peerClonePairLayout, {
+  earlierId: id(0),
+  laterId: id(1),
+  earlierAddress: text(2),
+  laterAddress: text(3),
+  isConfirmed: bool(0),
+});
+
+function optionalStruct<Value>(slot: number, codec: Codec<Value>): Field<Value | undefined> {
+  return optional(nullable(slot, codec), null) as Field<Value | undefined>;
+}
+
 const HELLO = structOf<Hello>(peerHelloLayout, {
   protocolMin: uint16(8),
   protocolMax: uint16(10),
@@ -107,6 +129,9 @@ const HELLO = structOf<Hello>(peerHelloLayout, {
   machineVersions: machineVersions(46),
   holdsVersion: optional(bool(321), false),
   code: optional(text(5), ""),
+  process: optionalStruct(6, NODE_PROCESS),
+  cloneNotice: optionalStruct(7, CLONE_PAIR),
+  cloneAck: optionalStruct(8, CLONE_PAIR),
 });
 
 const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {
@@ -130,7 +155,10 @@ const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {
   machineVersions: machineVersions(32),
   holdsVersion: optional(bool(49), false),
   code: optional(text(7), ""),
-  newcomer: optional(nullable(8, NEWCOMER), null) as Field<Newcomer | undefined>,
+  newcomer: optionalStruct(8, NEWCOMER),
+  process: optionalStruct(9, NODE_PROCESS),
+  cloneNotice: optionalStruct(10, CLONE_PAIR),
+  cloneAck: optionalStruct(11, CLONE_PAIR),
 });
 
 /** Whoever dials says in place of a hello why it does not trust this node. */

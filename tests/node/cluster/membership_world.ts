@@ -104,11 +104,11 @@ export class MembershipWorld extends WaitingWorld {
   ): Promise<MembershipWorld> {
     const world = new MembershipWorld(seed);
     world.start(1, { ...options, formation: { kind: "bootstrap" } });
+    await world.settled([1]);
     for (let id = 2; id <= count; id += 1) {
       world.start(id, options);
       await world.settled(Array.from({ length: id }, (_, i) => i + 1));
     }
-    if (count === 1) await world.settled([1]);
     return world;
   }
 

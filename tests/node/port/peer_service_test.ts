@@ -59,6 +59,7 @@ class PortWorld extends TransportWorld {
       options: { nodeId: 1, version: "1.2.3" },
       address: `node-1:${PORT}`,
       logTimeMs: 1,
+      uptimeMs: 0,
       ...{ port: this.port, runtime: this.port.runtime, logger, running: null },
       timing: { electionTimeoutMs: 1_000 },
     };

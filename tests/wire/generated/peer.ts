@@ -292,7 +292,7 @@ export class PeerMessage extends __S {
     which(): PeerMessage_Which { return __S.getUint16(4, this); }
 }
 export class Hello extends __S {
-    static override readonly _capnp = { displayName: "Hello", id: "f410c673ad597da2", size: new __O(56, 6) };
+    static override readonly _capnp = { displayName: "Hello", id: "f410c673ad597da2", size: new __O(56, 9) };
     getMagicFirst(): number { return __S.getUint32(0, this); }
     setMagicFirst(value: number): void { __S.setUint32(0, value, this); }
     getMagicSecond(): number { return __S.getUint32(4, this); }
@@ -343,7 +343,59 @@ export class Hello extends __S {
     setHoldsVersion(value: boolean): void { __S.setBit(321, value, this); }
     getCode(): string { return __S.getText(5, this); }
     setCode(value: string): void { __S.setText(5, value, this); }
+    adoptProcess(value: capnp.Orphan<NodeProcess>): void { __S.adopt(value, __S.getPointer(6, this)); }
+    disownProcess(): capnp.Orphan<NodeProcess> { return __S.disown(this.getProcess()); }
+    getProcess(): NodeProcess { return __S.getStruct(6, NodeProcess, this); }
+    hasProcess(): boolean { return !__S.isNull(__S.getPointer(6, this)); }
+    initProcess(): NodeProcess { return __S.initStructAt(6, NodeProcess, this); }
+    setProcess(value: NodeProcess): void { __S.copyFrom(value, __S.getPointer(6, this)); }
+    adoptCloneNotice(value: capnp.Orphan<ClonePair>): void { __S.adopt(value, __S.getPointer(7, this)); }
+    disownCloneNotice(): capnp.Orphan<ClonePair> { return __S.disown(this.getCloneNotice()); }
+    getCloneNotice(): ClonePair { return __S.getStruct(7, ClonePair, this); }
+    hasCloneNotice(): boolean { return !__S.isNull(__S.getPointer(7, this)); }
+    initCloneNotice(): ClonePair { return __S.initStructAt(7, ClonePair, this); }
+    setCloneNotice(value: ClonePair): void { __S.copyFrom(value, __S.getPointer(7, this)); }
+    adoptCloneAck(value: capnp.Orphan<ClonePair>): void { __S.adopt(value, __S.getPointer(8, this)); }
+    disownCloneAck(): capnp.Orphan<ClonePair> { return __S.disown(this.getCloneAck()); }
+    getCloneAck(): ClonePair { return __S.getStruct(8, ClonePair, this); }
+    hasCloneAck(): boolean { return !__S.isNull(__S.getPointer(8, this)); }
+    initCloneAck(): ClonePair { return __S.initStructAt(8, ClonePair, this); }
+    setCloneAck(value: ClonePair): void { __S.copyFrom(value, __S.getPointer(8, this)); }
     override toString(): string { return "Hello_" + super.toString(); }
+}
+export class NodeProcess extends __S {
+    static override readonly _capnp = { displayName: "NodeProcess", id: "c6f6e284facfaf74", size: new __O(8, 1) };
+    adoptId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getId()); }
+    getId(): capnp.Data { return __S.getData(0, this); }
+    hasId(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initId(length: number): capnp.Data { return __S.initData(0, length, this); }
+    setId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    getUptimeMs(): bigint { return __S.getUint64(0, this); }
+    setUptimeMs(value: bigint): void { __S.setUint64(0, value, this); }
+    override toString(): string { return "NodeProcess_" + super.toString(); }
+}
+export class ClonePair extends __S {
+    static override readonly _capnp = { displayName: "ClonePair", id: "a338198978847a16", size: new __O(8, 4) };
+    adoptEarlierId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownEarlierId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getEarlierId()); }
+    getEarlierId(): capnp.Data { return __S.getData(0, this); }
+    hasEarlierId(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initEarlierId(length: number): capnp.Data { return __S.initData(0, length, this); }
+    setEarlierId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    adoptLaterId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(1, this)); }
+    disownLaterId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getLaterId()); }
+    getLaterId(): capnp.Data { return __S.getData(1, this); }
+    hasLaterId(): boolean { return !__S.isNull(__S.getPointer(1, this)); }
+    initLaterId(length: number): capnp.Data { return __S.initData(1, length, this); }
+    setLaterId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(1, this)); }
+    getEarlierAddress(): string { return __S.getText(2, this); }
+    setEarlierAddress(value: string): void { __S.setText(2, value, this); }
+    getLaterAddress(): string { return __S.getText(3, this); }
+    setLaterAddress(value: string): void { __S.setText(3, value, this); }
+    getIsConfirmed(): boolean { return __S.getBit(0, this); }
+    setIsConfirmed(value: boolean): void { __S.setBit(0, value, this); }
+    override toString(): string { return "ClonePair_" + super.toString(); }
 }
 export enum CallerRole {
     NOBODY,
@@ -363,7 +415,7 @@ export enum Role {
     BULK
 }
 export class HelloReply extends __S {
-    static override readonly _capnp = { displayName: "HelloReply", id: "dc8aa73ce05efd0c", size: new __O(40, 9) };
+    static override readonly _capnp = { displayName: "HelloReply", id: "dc8aa73ce05efd0c", size: new __O(40, 12) };
     getRefusal(): Refusal { return __S.getUint16(0, this); }
     setRefusal(value: Refusal): void { __S.setUint16(0, value, this); }
     getProtocol(): number { return __S.getUint16(2, this); }
@@ -414,6 +466,24 @@ export class HelloReply extends __S {
     hasNewcomer(): boolean { return !__S.isNull(__S.getPointer(8, this)); }
     initNewcomer(): Newcomer { return __S.initStructAt(8, Newcomer, this); }
     setNewcomer(value: Newcomer): void { __S.copyFrom(value, __S.getPointer(8, this)); }
+    adoptProcess(value: capnp.Orphan<NodeProcess>): void { __S.adopt(value, __S.getPointer(9, this)); }
+    disownProcess(): capnp.Orphan<NodeProcess> { return __S.disown(this.getProcess()); }
+    getProcess(): NodeProcess { return __S.getStruct(9, NodeProcess, this); }
+    hasProcess(): boolean { return !__S.isNull(__S.getPointer(9, this)); }
+    initProcess(): NodeProcess { return __S.initStructAt(9, NodeProcess, this); }
+    setProcess(value: NodeProcess): void { __S.copyFrom(value, __S.getPointer(9, this)); }
+    adoptCloneNotice(value: capnp.Orphan<ClonePair>): void { __S.adopt(value, __S.getPointer(10, this)); }
+    disownCloneNotice(): capnp.Orphan<ClonePair> { return __S.disown(this.getCloneNotice()); }
+    getCloneNotice(): ClonePair { return __S.getStruct(10, ClonePair, this); }
+    hasCloneNotice(): boolean { return !__S.isNull(__S.getPointer(10, this)); }
+    initCloneNotice(): ClonePair { return __S.initStructAt(10, ClonePair, this); }
+    setCloneNotice(value: ClonePair): void { __S.copyFrom(value, __S.getPointer(10, this)); }
+    adoptCloneAck(value: capnp.Orphan<ClonePair>): void { __S.adopt(value, __S.getPointer(11, this)); }
+    disownCloneAck(): capnp.Orphan<ClonePair> { return __S.disown(this.getCloneAck()); }
+    getCloneAck(): ClonePair { return __S.getStruct(11, ClonePair, this); }
+    hasCloneAck(): boolean { return !__S.isNull(__S.getPointer(11, this)); }
+    initCloneAck(): ClonePair { return __S.initStructAt(11, ClonePair, this); }
+    setCloneAck(value: ClonePair): void { __S.copyFrom(value, __S.getPointer(11, this)); }
     override toString(): string { return "HelloReply_" + super.toString(); }
 }
 export enum Refusal {

@@ -125,10 +125,40 @@ export const clientChangeMembershipLayout: StructLayout = {
   },
 };
 
+export const peerNodeProcessLayout: StructLayout = {
+  name: "NodeProcess",
+  dataWords: 1,
+  pointers: 1,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "data", name: "id", tag: -1, slot: 0 },
+      { kind: "integer", name: "uptimeMs", tag: -1, byte: 0, signed: false },
+    ],
+  },
+};
+
+export const peerClonePairLayout: StructLayout = {
+  name: "ClonePair",
+  dataWords: 1,
+  pointers: 4,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "data", name: "earlierId", tag: -1, slot: 0 },
+      { kind: "data", name: "laterId", tag: -1, slot: 1 },
+      { kind: "text", name: "earlierAddress", tag: -1, slot: 2 },
+      { kind: "text", name: "laterAddress", tag: -1, slot: 3 },
+    ],
+  },
+};
+
 export const peerHelloLayout: StructLayout = {
   name: "Hello",
   dataWords: 7,
-  pointers: 6,
+  pointers: 9,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -145,6 +175,9 @@ export const peerHelloLayout: StructLayout = {
       { kind: "enum", name: "caller", tag: -1, byte: 44, count: 5 },
       { kind: "text", name: "callerName", tag: -1, slot: 4 },
       { kind: "text", name: "code", tag: -1, slot: 5 },
+      { kind: "struct", name: "process", tag: -1, slot: 6, layout: peerNodeProcessLayout },
+      { kind: "struct", name: "cloneNotice", tag: -1, slot: 7, layout: peerClonePairLayout },
+      { kind: "struct", name: "cloneAck", tag: -1, slot: 8, layout: peerClonePairLayout },
     ],
   },
 };
@@ -182,7 +215,7 @@ export const storageNewcomerLayout: StructLayout = {
 export const peerHelloReplyLayout: StructLayout = {
   name: "HelloReply",
   dataWords: 5,
-  pointers: 9,
+  pointers: 12,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -200,6 +233,9 @@ export const peerHelloReplyLayout: StructLayout = {
       { kind: "text", name: "etcdUrl", tag: -1, slot: 6 },
       { kind: "text", name: "code", tag: -1, slot: 7 },
       { kind: "struct", name: "newcomer", tag: -1, slot: 8, layout: storageNewcomerLayout },
+      { kind: "struct", name: "process", tag: -1, slot: 9, layout: peerNodeProcessLayout },
+      { kind: "struct", name: "cloneNotice", tag: -1, slot: 10, layout: peerClonePairLayout },
+      { kind: "struct", name: "cloneAck", tag: -1, slot: 11, layout: peerClonePairLayout },
     ],
   },
 };
