@@ -36,8 +36,8 @@ interface Instance {
   readonly clones: Map<string, ClonePair>;
   /** The process whose connection was accepted last. */
   accepted: SeenProcess | null;
-  /** The processes whose connections were accepted, by id. */
-  readonly everAccepted: Map<string, SeenProcess>;
+  /** When that connection was accepted. */
+  acceptedAtMs: number;
   /** A process that has responded at the address of the connected one. */
   successorId: string | null;
   /** Ends the waits of hellos. */
@@ -115,8 +115,12 @@ export class PeerProcesses {
     const rival = [linked, instance.accepted].find(isRival);
     const notice = rival === undefined ? {} : { cloneNotice: proposePair(rival, dialer) };
     if (isRival(linked) && instance.successorId !== dialer.id) return { ...busy, ...notice };
+    // After a restart, the new process has started after the previous one was accepted.
+    const hasOverlapped = instance.accepted?.id !== dialer.id &&
+      dialer.startedAtMs < instance.acceptedAtMs;
+    if (hasOverlapped) void this.#startNewTerm();
     instance.accepted = dialer;
-    remember(instance.everAccepted, dialer.id, dialer);
+    instance.acceptedAtMs = this.#node.clock.nowMs();
     return notice;
   }
 
@@ -190,7 +194,6 @@ export class PeerProcesses {
     transport.recheck((_peer, { process }) => {
       if (process?.id === pair.laterId) throw new DeniedError(cloneAlarmText(nodeId, pair));
     });
-    if (instance.everAccepted.has(pair.laterId)) void this.#startNewTerm();
   }
 
   /**
@@ -220,7 +223,7 @@ export class PeerProcesses {
       acks: new Map(),
       clones: new Map(),
       accepted: null,
-      everAccepted: new Map(),
+      acceptedAtMs: -Infinity,
       successorId: null,
       waits: new Set(),
     };
