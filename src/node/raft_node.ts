@@ -98,6 +98,7 @@ import { watchDirectory } from "./storage/directory_watch.ts";
 import { openKeptRecording } from "./storage/kept_recording.ts";
 import { openBlackBox } from "./storage/open_black_box.ts";
 import { closeStorage, openStorage } from "./storage/open_storage.ts";
+import { cleanQuarantine } from "./storage/quarantine_cleaner.ts";
 import {
   isAloneFromBirth,
   notePromises,
@@ -266,6 +267,7 @@ export class RaftNode implements ServedNode {
       }
       node.#birth.begin();
       node.#named.begin();
+      void cleanQuarantine(node.#node, node.#stopping.signal);
       void checkAdvertised(node.#node, node.#stopping.signal);
     } catch (error) {
       await node.#end(null);

@@ -2,7 +2,8 @@
  * The old files that a node puts aside by itself, in `replaced-…/` of its data directory.
  *
  * An empty file in such a folder says why and when, by its name: `damaged-at-MS`, `removed-at-MS`.
- * A name outlives whatever overwrites contents. Folders without one are an operator's, and stay.
+ * A name outlives whatever overwrites contents. Folders without one are an operator's, and do not
+ * count towards the limit. quarantine_cleaner.ts deletes the data of both kinds if space is short.
  *
  * # What a crash leaves
  *
@@ -74,9 +75,67 @@ export async function findAsides(files: FileSystem, path: string): Promise<Aside
   return found.sort((a, b) => b.atMs - a.atMs);
 }
 
+/** A folder that holds a quarantined log or snapshot. */
+export interface Quarantined {
+  readonly path: string;
+  readonly bytes: number;
+  /** Null if the identity is missing or damaged. */
+  readonly clusterId: ClusterId | "" | null;
+  /** True if the state differed from that of the majority, which may have been wrong. */
+  readonly hasDiverged: boolean;
+}
+
+/** The names that replacement, self-repair and rejoin give to their folders. */
+const QUARANTINE_NAME = /^replaced-(?:[0-9a-f]{32}|unknown\d+)$/;
+
+/** The folders in a data directory that hold quarantined data, the oldest first. */
+export async function listQuarantined(runtime: Runtime, path: string): Promise<Quarantined[]> {
+  const { files } = runtime;
+  const names = (await files.readDirectory(path)).filter((name) => QUARANTINE_NAME.test(name));
+  if (names.length === 0) return [];
+  const times = new Map((await findAsides(files, path)).map(({ name, atMs }) => [name, atMs]));
+  // A folder without a time was made by an operator, and comes last.
+  const timeOf = (name: string): number => times.get(name) ?? Number.MAX_SAFE_INTEGER;
+  const found: Quarantined[] = [];
+  for (const name of names.sort((a, b) => timeOf(a) - timeOf(b))) {
+    const folder = `${path}/${name}`;
+    let bytes = 0;
+    for (const part of SUBDIRECTORIES.map((one) => `${folder}/${one}`)) {
+      const inPart = await files.readDirectory(part).catch(unless("ENOENT", "ENOTDIR")) ?? [];
+      for (const file of inPart) bytes += await files.size(`${part}/${file}`) ?? 0;
+    }
+    if (bytes === 0) continue;
+    const identity = await readIfIntact(runtime, folder);
+    const hasDiverged = (identity?.deviatesSince ?? 0) > 0;
+    found.push({ path: folder, bytes, clusterId: identity?.clusterId ?? null, hasDiverged });
+  }
+  return found;
+}
+
+/**
+ * Deletes the log and the snapshots in a quarantine folder. The identity and the note stay, because
+ * they limit self-repair to once a day.
+ */
+export async function deleteQuarantinedData(files: FileSystem, path: string): Promise<void> {
+  for (const name of await files.readDirectory(path)) {
+    if (!SUBDIRECTORIES.some((folder) => folder === name)) continue;
+    await removeFiles(files, `${path}/${name}`, () => true);
+    await files.removeDirectory?.(`${path}/${name}`).catch(unless(...NOT_REMOVABLE));
+  }
+}
+
+/** The identity in a folder, or null if it is missing or damaged. */
+async function readIfIntact(runtime: Runtime, path: string): Promise<Identity | null> {
+  if (await runtime.files.size(identityPath(path)) === null) return null;
+  return await readIdentity(runtime, path).catch((error) => {
+    if (error instanceof BadDataError) return null;
+    throw error;
+  });
+}
+
 /**
  * Makes the folder `name` for what is to be put aside, and removes those beyond the bound: first
- * those without data, then the oldest.
+ * those without data, then the oldest. Data of another cluster may be the only copy, and stays.
  */
 export async function beginAside(
   runtime: Runtime,
@@ -85,8 +144,12 @@ export async function beginAside(
 ): Promise<void> {
   const { files, clock } = runtime;
   const [filled, blank]: [Aside[], Aside[]] = [[], []];
+  const own = await readIfIntact(runtime, path);
   for (const aside of await findAsides(files, path)) {
-    if (aside.name !== name) (await isBlank(runtime, path, aside) ? blank : filled).push(aside);
+    if (aside.name === name) continue;
+    const old = await readIfIntact(runtime, `${path}/${aside.name}`);
+    if (own !== null && old?.born && old.clusterId !== own.clusterId) continue;
+    (await isBlank(runtime, path, aside) ? blank : filled).push(aside);
   }
   for (const old of [...filled, ...blank].slice(ASIDES_MAX - 1)) {
     await removeAside(files, `${path}/${old.name}`);
@@ -117,11 +180,7 @@ async function isBlank(runtime: Runtime, path: string, aside: Aside): Promise<bo
  * the next time, and mixes with nothing. What somebody else has put there stays, with its folder.
  */
 async function removeAside(files: FileSystem, path: string): Promise<void> {
-  for (const name of await files.readDirectory(path)) {
-    if (!SUBDIRECTORIES.some((folder) => folder === name)) continue;
-    await removeFiles(files, `${path}/${name}`, () => true);
-    await files.removeDirectory?.(`${path}/${name}`).catch(unless(...NOT_REMOVABLE));
-  }
+  await deleteQuarantinedData(files, path);
   await removeFiles(files, path, (name) => OWN_FILES.includes(name));
   await removeFiles(files, path, (name) => name === "identity");
   await removeFiles(files, path, (name) => NOTE.test(name));
