@@ -40,6 +40,11 @@ describe("ActivityRecorder", () => {
     const world = new ActivityWorld();
     const { leader, followers } = await world.watched();
     await world.propose(PUT);
+    // A quorum commits the entry before the slower follower has responded.
+    await world.until(() => {
+      const { members, lastIndex } = leader.running!.status();
+      return members.every(({ matchIndex }) => matchIndex === lastIndex);
+    }, "every follower has the entry");
     const leading = world.activity(leader);
     assert.equal(leading.electionTimer, null);
     assert.equal(leading.votedFor, leader.id);

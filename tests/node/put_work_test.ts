@@ -20,7 +20,7 @@ const PATIENCE_MS = 60_000;
  * What a put costs where clients go on by themselves differs by a quarter from seed to seed: with
  * these it costs what it does in the mean of two dozen.
  */
-const SEEDS = [11, 14, 15, 17, 23, 31];
+const SEEDS = [11, 17, 21, 25, 30, 31];
 
 interface Load {
   readonly puts: number;

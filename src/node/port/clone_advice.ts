@@ -13,8 +13,8 @@ export function cloneAlarmText(nodeId: NodeId, pair: ClonePair): string {
   const where = earlierAddress === laterAddress
     ? `both advertise ${earlierAddress}`
     : `the earlier one at ${earlierAddress}, the later one at ${laterAddress}`;
-  return `node ${nodeId} was cloned: two processes run on copies of its data directory (${where}). ` +
-    "The later one must exit: empty its data directory so that it joins as a new node";
+  return `node ${nodeId} was cloned: two processes run on copies of its data directory ` +
+    `(${where}). The later one must exit: empty its data directory so that it joins as a new node`;
 }
 
 /** What to do with the data directory of a clone. */

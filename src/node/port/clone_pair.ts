@@ -40,11 +40,11 @@ export function proposePair(first: SeenProcess, second: SeenProcess): ClonePair 
   };
 }
 
-/** The final order, from the acknowledgements of both processes by process id. Null without both. */
+/** The final order, from the acknowledgements by process id. Null until both have arrived. */
 export function confirmPair(acks: ReadonlyMap<string, ClonePair>): ClonePair | null {
   if (acks.size < 2) return null;
-  const [deciderId] = [...acks.keys()].sort();
-  return { ...acks.get(deciderId!)!, isConfirmed: true };
+  const deciderId = [...acks.keys()].reduce((a, b) => a < b ? a : b);
+  return { ...acks.get(deciderId)!, isConfirmed: true };
 }
 
 /** The id of the other process in the pair. Null if `id` is not in the pair. */

@@ -98,9 +98,9 @@ export class PeerProcesses {
 
   /** Decides on a hello that was checked. Returns the fields to set in the reply. */
   admit(hello: Hello): Partial<HelloReply> {
-    const { nodeId, process, role } = hello;
+    const { nodeId, process: sender, role } = hello;
     const instance = this.#instances.get(nodeId);
-    const dialer = process && instance?.processes.get(process.id);
+    const dialer = sender && instance?.processes.get(sender.id);
     if (instance === undefined || dialer === undefined) return {};
     const pair = instance.clones.get(dialer.id);
     if (pair !== undefined) {
@@ -159,22 +159,22 @@ export class PeerProcesses {
 
   /** Records the sender of a handshake and its acknowledgement. Null for an older version. */
   #record(
-    { nodeId, instanceId, address, process, cloneAck }: Hello | HelloReply,
+    { nodeId, instanceId, address, process: sender, cloneAck }: Hello | HelloReply,
   ): { readonly instance: Instance; readonly dialer: SeenProcess } | null {
-    if (process === undefined) return null;
+    if (sender === undefined) return null;
     const instance = this.#instanceOf(nodeId, instanceId);
     // A delayed message makes the start appear later, so the earliest estimate is the best.
     const startedAtMs = Math.min(
-      this.#node.clock.nowMs() - process.uptimeMs,
-      instance.processes.get(process.id)?.startedAtMs ?? Infinity,
+      this.#node.clock.nowMs() - sender.uptimeMs,
+      instance.processes.get(sender.id)?.startedAtMs ?? Infinity,
     );
-    const dialer = { id: process.id, address, startedAtMs };
-    remember(instance.processes, process.id, dialer);
-    const otherId = cloneAck === undefined ? null : otherInPair(cloneAck, process.id);
+    const dialer = { id: sender.id, address, startedAtMs };
+    remember(instance.processes, sender.id, dialer);
+    const otherId = cloneAck === undefined ? null : otherInPair(cloneAck, sender.id);
     if (cloneAck !== undefined && otherId !== null) {
-      const key = [process.id, otherId].sort().join();
+      const key = sender.id < otherId ? sender.id + otherId : otherId + sender.id;
       const acks = instance.acks.get(key) ?? new Map<string, ClonePair>();
-      remember(instance.acks, key, acks.set(process.id, cloneAck));
+      remember(instance.acks, key, acks.set(sender.id, cloneAck));
       const pair = confirmPair(acks);
       if (pair !== null) this.#exclude(nodeId, { instance, pair });
     }
@@ -191,8 +191,8 @@ export class PeerProcesses {
     this.#alarm.raise(nodeId, pair);
     const { transport } = this.#node;
     if (instance.accepted?.id === pair.laterId) transport.endAccepted(nodeId);
-    transport.recheck((_peer, { process }) => {
-      if (process?.id === pair.laterId) throw new DeniedError(cloneAlarmText(nodeId, pair));
+    transport.recheck((_peer, { process: sender }) => {
+      if (sender?.id === pair.laterId) throw new DeniedError(cloneAlarmText(nodeId, pair));
     });
   }
 

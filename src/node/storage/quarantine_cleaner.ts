@@ -45,7 +45,7 @@ export async function cleanQuarantine(node: ThisNode, signal: AbortSignal): Prom
   }
 }
 
-/** Deletes the data of one folder if space is short, redundant data first. Returns whether it did. */
+/** Empties one folder if space is short, redundant data first. Returns whether it did. */
 async function deleteOne(
   node: ThisNode,
   { running: { driver }, folders, signal }: {

@@ -89,7 +89,7 @@ describe("PeerProcesses", () => {
     const clone = await world.copy(original);
     for (const host of world.hosts) if (host !== original) separate(world, original, host);
     world.start(clone);
-    await world.until(() => clone.node?.leader != null);
+    await world.until(() => Boolean(clone.node?.leader));
     await world.result(new KeyValueClient(clone.node!.client).put("key", "by the clone"));
     await world.pass(10_000);
     world.world.network.mendAll();
@@ -151,7 +151,7 @@ describe("repairItself", () => {
     const { configurationIndex } = world.leader.node!.status();
     const clone = await world.copy(world.follower);
     const { disk } = clone.machine;
-    const segment = disk.list("data/log").sort()[0];
+    const segment = disk.list("data/log").reduce((a, b) => a < b ? a : b);
     disk.corrupt({ path: `data/log/${segment}`, offset: 40, mask: 1 });
     world.start(clone);
     await expectExit(world, clone);
