@@ -52,7 +52,8 @@ export function findForgotten(facts: ForgottenFacts): Forgotten | string {
     return reply ? [{ id, address, instanceId: reply.instanceId }] : [];
   });
   const silent = members.filter(({ id }) => !others.some((other) => other.id === id));
-  const isNobodyReplaced = witness !== undefined || replaceAfterMs === null;
+  // A spare never replaces the witness.
+  const isNobodyReplaced = replaceAfterMs === null || joinsAs === "addWitness";
   const [only] = silent;
   if (only === undefined) return { silent, own: null, others };
   if (silent.length === 1 && only.address === address) {

@@ -7,6 +7,9 @@
  * A data directory that asks for any id gets the one that it has, or else one above all that there
  * were: the configuration remembers the highest when its member leaves.
  *
+ * A request changes each member once, with one exception: `demote` directly followed by `addSpare`
+ * makes that member a spare. Leaders of older versions reject this pair as invalid.
+ *
  * @module
  */
 import {
@@ -51,7 +54,13 @@ export function planChange(
   if (noWitness !== null) return { target: null, refusal: noWitness };
   const drafts = draftsOf(current);
   const seen = new Set<NodeId>();
-  for (const change of changes) {
+  for (const [at, change] of changes.entries()) {
+    const before = changes[at - 1];
+    if (change.action === "addSpare" && before?.action === "demote" && before.id === change.id) {
+      const draft = drafts.get(change.id)!;
+      drafts.set(change.id, { ...draft, isSpare: true });
+      continue;
+    }
     const refusal = seen.has(change.id)
       ? invalid(`Cannot change member ${change.id} twice at once: make one change after the other`)
       : applyChange(drafts, change, facts);

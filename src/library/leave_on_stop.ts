@@ -1,14 +1,17 @@
 /**
  * The stop of a node that runs with --leave-on-stop: it leaves its cluster first. If it cannot
- * leave, it logs the reason and stops as a member.
+ * leave, it logs the reason and stops as a member. A node that holds back an upgrade gives up only
+ * its vote, because its removal would release the hold.
  *
  * @module
  */
 import { leaveBeforeStop } from "../client/administration/leave_before_stop.ts";
 import { STOP_PATIENCE_MS } from "../limits.ts";
+import { stoppedHolderAdvice } from "../node/cluster/hold_advice.ts";
 import { RemovedError } from "../node/cluster/removed_error.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { Clock } from "../runtime/runtime.ts";
+import { SPARE_FORMAT } from "../types.ts";
 import type { Raft } from "./raft.ts";
 
 /** The least time reserved for the stop itself, in milliseconds, unless that is more than half. */
@@ -32,8 +35,12 @@ export async function leaveOnStop(
   const stopped = new AbortController();
   void node.stopped.then(() => stopped.abort());
   const reserveMs = stopReserveMs(timeoutMs);
-  const failure = await leaveBeforeStop(node.client, {
+  const { holdsUpgrade } = node;
+  // Older formats have no spares, so a holder keeps its vote there.
+  const staysVoter = holdsUpgrade && node.status().format < SPARE_FORMAT;
+  const failure = staysVoter ? null : await leaveBeforeStop(node.client, {
     id: node.nodeId,
+    staysSpare: holdsUpgrade,
     clock,
     timeoutMs: timeoutMs - reserveMs,
     signal: stopped.signal,
@@ -41,6 +48,11 @@ export async function leaveOnStop(
   // The other half of the reserve is for closing the files.
   await node.stop({ timeoutMs: reserveMs / 2 });
   const { error } = await node.stopped;
+  if (holdsUpgrade && !(error instanceof RemovedError)) {
+    return logger.warn("Stops without leaving its cluster", {
+      ...stoppedHolderAdvice(node.nodeId),
+    });
+  }
   if (error instanceof RemovedError || failure === null) return logger.info("Has left its cluster");
   logger.warn("Stops without leaving its cluster", {
     reason: failure.message,

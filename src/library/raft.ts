@@ -497,6 +497,15 @@ export class Raft extends EventTarget implements Proposer {
     this.#node.announceStop();
   }
 
+  /**
+   * Whether this node holds back an upgrade, so that its removal would release the hold.
+   *
+   * @ignore
+   */
+  get holdsUpgrade(): boolean {
+    return this.#node.holdsUpgrade;
+  }
+
   /** Stops, at the end of the block that holds the node by `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();

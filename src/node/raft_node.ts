@@ -76,6 +76,7 @@ import { NamedNodes } from "./cluster/named_nodes.ts";
 import { checkAdvertised, chooseAddress, OwnAddress } from "./cluster/own_address.ts";
 import { RemovedError } from "./cluster/removed_error.ts";
 import { Replacement } from "./cluster/replacement.ts";
+import { isHoldingUpgrade, warnOfIdleHolds } from "./cluster/upgrade_holds.ts";
 import { optionsFor, witnessHasNoState } from "./cluster/witness_node.ts";
 import type { Gateway, OpenGateway } from "./gateway.ts";
 import { Patience, type WaitOptions } from "./patience.ts";
@@ -402,6 +403,7 @@ export class RaftNode implements ServedNode {
     const { consensus, driver } = this.#running;
     if (!request.force && consensus.isLeader) {
       this.#replacement.checkHeir(this.#running, changes);
+      this.#replacement.checkNewWitness(this.#running, changes);
       await this.#ownAddress.checkNew(changes);
     }
     checkJoiner(this.#node, this.#running, { ...request, changes });
@@ -545,6 +547,11 @@ export class RaftNode implements ServedNode {
     checkTarget(target);
     if (this.#running === null) throw this.#birth.notFormed();
     return await this.#running.driver.transferLeadership(target);
+  }
+
+  /** Whether this node holds back an upgrade of the format or of the state machine version. */
+  get holdsUpgrade(): boolean {
+    return isHoldingUpgrade(this.#node);
   }
 
   /** Records the event `stopping`, once. */
@@ -731,6 +738,7 @@ export class RaftNode implements ServedNode {
     this.#members.follow();
     this.#witnessWatch.follow();
     this.#replacement.begin();
+    warnOfIdleHolds(this.#node, this.#node.running);
     this.#catchUp.begin();
     driver.start();
     const { stopped } = this;

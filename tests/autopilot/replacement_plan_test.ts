@@ -17,6 +17,8 @@ function planOf(
   const { step, waits } = planReplacement({
     configuration: { ...first, learners: membersOf(4), spares: [4], ...changed },
     ...{ voters: 3, replaceAfterMs: 1_000, silentMs: (id) => silent[id] ?? null },
+    mayHold: () => false,
+    newWitnessAddress: null,
     ...{ isFit: () => true, isStarting: () => false, ...facts },
   });
   const changes = step?.changes.map(({ action, id }) => `${action} ${id}`) ?? [];
@@ -68,6 +70,28 @@ describe("planReplacement", () => {
     assert.equal(planOf({ 4: 1_000 }), "remove 4");
     assert.equal(planOf({ 3: 1_000 }, { ...TWO, promotions: [3] }), "remove 3");
     assert.equal(planOf({ 4: 9_000 }, { spares: [] }), "");
+  });
+
+  it("keeps a dead member that may hold back an upgrade as a spare", () => {
+    const mayHold = () => true;
+    assert.equal(planOf({ 2: 1_000 }, {}, { mayHold }), "promote 4, demote 2, addSpare 2");
+    assert.equal(planOf({ 4: 9_000 }, {}, { mayHold }), "");
+    const coming = { ...TWO, promotions: [3] };
+    assert.equal(planOf({ 3: 1_000 }, coming, { mayHold }), "demote 3, addSpare 3");
+    assert.equal(planOf({ 3: 1_000 }, { ...coming, format: 4 }, { mayHold }), "");
+    const both = { learners: membersOf(4, 5), spares: [4, 5] };
+    assert.equal(planOf({ 4: 1_000, 5: 1_000 }, both, { mayHold: (id) => id === 4 }), "remove 5");
+  });
+
+  it("removes an unreachable witness only for a new one, and only with a quorum", () => {
+    const elsewhere = { voters: 2, newWitnessAddress: "node-9:7238" };
+    const same = { voters: 2, newWitnessAddress: "node-3:7238" };
+    assert.equal(planOf({ 3: 999 }, { witness: 3 }, elsewhere), "");
+    assert.equal(planOf({ 3: 1_000 }, { witness: 3 }, elsewhere), "remove 3");
+    assert.equal(planOf({ 3: 0 }, { witness: 3 }, same), "remove 3");
+    assert.equal(planOf({}, { witness: 3 }, same), "");
+    assert.equal(planOf({ 2: 0, 3: 1_000 }, { witness: 3 }, same), "");
+    assert.equal(planOf({ 3: 1_000 }, { witness: 3 }, { ...same, mayHold: () => true }), "");
   });
 
   it("takes no vote away where there are more than wanted", () => {

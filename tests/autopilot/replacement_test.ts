@@ -1,6 +1,8 @@
 /** Who is replaced and who is left alone, on virtual time; deployments show the usual case. */
 import assert from "node:assert/strict";
 import { describe } from "node:test";
+import { DeniedError } from "../../src/errors.ts";
+import { NodePages } from "../../src/pages/node_pages.ts";
 import type { FleetMachine } from "../../src/simulator/fleet/fleet_machine.ts";
 import {
   asidesOf,
@@ -24,6 +26,12 @@ async function isLeftAlone(world: FleetWorld, learner: FleetMachine): Promise<vo
   learner.crash("kill");
   await world.pass(LONG_MS);
   assert.deepEqual(world.configuration, before);
+}
+
+async function healthStatusOf(world: FleetWorld): Promise<string> {
+  const { node } = world.leader;
+  const pages = new NodePages({ readings: () => node!.readings(), usage: () => null });
+  return JSON.parse(String((await world.result(pages.answer("/health"))).body)).status;
 }
 
 describe("Replacement", () => {
@@ -96,6 +104,60 @@ describe("Replacement", () => {
       await world.healthy();
       assert.deepEqual(world.voterIds.slice(1), [3, 4]);
       assert.ok(await world.isKept());
+    },
+
+    "replaces two of four servers that fail together beside a witness": async () => {
+      const world = await FleetWorld.found(6, { expect: 4, voters: 4 });
+      const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
+      await world.healthy(5);
+      for (const dead of world.followers.filter((one) => one !== witness).slice(0, 2)) {
+        world.retire(dead);
+      }
+      await world.write();
+      await world.healthy(5);
+      assert.deepEqual(world.voterIds.slice(2), [5, 6, 7]);
+      assert.ok(await world.isKept());
+    },
+
+    "gives the seat of a dead witness to a new one": async () => {
+      for (const isSameAddress of [true, false]) {
+        // At the old address the new witness does not wait for the timeout.
+        const replaceAfterMs = isSameAddress ? 3_600_000 : REPLACE_AFTER_MS;
+        const world = await FleetWorld.found(2, { expect: 2, voters: 2, replaceAfterMs });
+        const command = commandWith({ joinsAs: "addWitness" });
+        const old = await world.join(command);
+        await world.healthy();
+        world.retire(old);
+        await world.pass(isSameAddress ? 0 : LONG_MS);
+        assert.deepEqual(world.voterIds, [1, 2, 3]);
+        world.add({ command, ...(isSameAddress && { host: old.host }) }).start();
+        await world.healthy();
+        assert.deepEqual([world.voterIds, world.configuration!.witness], [[1, 2, 4], 4]);
+        assert.ok(await world.isKept());
+      }
+    },
+
+    "rejects a second witness while the first is reachable": async () => {
+      const world = await FleetWorld.found(2, { expect: 2, voters: 2 });
+      const command = commandWith({ joinsAs: "addWitness" });
+      await world.join(command);
+      await world.healthy();
+      const second = world.add({ command });
+      second.start();
+      await world.end(second);
+      assert.ok(second.outcome instanceof DeniedError);
+      assert.deepEqual(world.voterIds, [1, 2, 3]);
+    },
+
+    "is degraded while it has too few servers, even if a witness makes up the count": async () => {
+      const world = await FleetWorld.found(2, { expect: 2, voters: 3 });
+      await world.join(commandWith({ joinsAs: "addWitness" }));
+      await world.healthy();
+      assert.equal(await healthStatusOf(world), "degraded");
+      await world.join();
+      await world.until(() => world.voterIds.includes(4), "the third server votes");
+      await world.pass(REPLACE_AFTER_MS);
+      assert.equal(await healthStatusOf(world), "healthy");
     },
 
     "replaces and removes nobody without --voters": async () => {

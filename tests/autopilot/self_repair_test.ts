@@ -115,8 +115,22 @@ describe("repairItself", () => {
       assert.match(witness.waits!, /node 3 at its address is the witness: .* with --witness/);
     },
 
-    "gives a witness and a server beside it the ids back that they have forgotten": async () => {
-      const world = await FleetWorld.found(2, { expect: 2 });
+    "gives a witness its forgotten id back, and a server beside it a new id": async () => {
+      const world = await FleetWorld.found(2, { expect: 2, voters: 2 });
+      const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
+      await world.healthy();
+      world.rot(witness, "identity");
+      await world.healthy();
+      assert.deepEqual([world.voterIds, asidesOf(witness)], [[1, 2, 3], ["replaced-unknown1"]]);
+      const server = world.leader;
+      world.rot(server, "identity");
+      await world.healthy();
+      assert.deepEqual([world.voterIds.slice(1), idOf(server)], [[3, 4], 4]);
+      assert.ok(await world.isKept());
+    },
+
+    "gives a witness and a server their forgotten ids back without --voters": async () => {
+      const world = await FleetWorld.found(2, { expect: 2, replaceAfterMs: null });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       for (const machine of [witness, world.leader]) {
         await world.until(() => world.hasVoters(3), "all vote");

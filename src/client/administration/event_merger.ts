@@ -142,6 +142,8 @@ export class EventMerger {
       case "voter_replaced":
       case "spare_promoted":
       case "learner_removed":
+      case "hold_kept":
+      case "witness_removed":
         return [{ ...ofNode(event, ""), message: uncapitalized(event.message) }];
       case "voters_wait":
         if (details.reason === this.#votersWait) return [];

@@ -59,6 +59,8 @@ type Cluster = Pick<RaftClient, "changeMembership" | "events" | "members" | "tra
 /** The member that leaves, and its deadline. */
 export interface LeaveBeforeStopOptions {
   readonly id: NodeId;
+  /** The member gives up its vote in the same way, but becomes a spare and is not removed. */
+  readonly staysSpare?: boolean;
   readonly clock: Clock;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
@@ -101,7 +103,7 @@ class Leave {
       const { isJoint, configurationIndex, commitIndex, members } = membership;
       if (!isJoint && configurationIndex <= commitIndex) {
         const own = members.find((member) => member.id === id);
-        if (own === undefined) return;
+        if (own === undefined || (this.#options.staysSpare && !own.voter)) return;
         const result = own.voter
           ? await this.#voterRound(membership)
           : await this.#remove(membership);
@@ -190,10 +192,13 @@ class Leave {
     // cluster to that one node. Leaders of older versions enforce it too.
     const preconditions = members.filter((member) => member.voter && member.id !== id)
       .map(({ id, address }): MemberChangeRequest => ({ action: "setAddress", id, address }));
+    const leaves: MemberChangeRequest[] = this.#options.staysSpare
+      ? [{ action: "demote", id }, { action: "addSpare", id }]
+      : [{ action: "remove", id }];
     const changes: MemberChangeRequest[] = [
       ...preconditions,
       ...(heir === undefined ? [] : [{ action: "promote", id: heir } as const]),
-      { action: "remove", id },
+      ...leaves,
     ];
     try {
       await this.#cluster.changeMembership(changes, this.#within(STEP_TIMEOUT_MS));

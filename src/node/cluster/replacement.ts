@@ -5,15 +5,33 @@
  *
  * @module
  */
-import { allMembers, isVoter, votingServers } from "../../consensus/quorum.ts";
-import { RefusedError } from "../../errors.ts";
+import { allMembers, isVoter, memberOf, votingServers } from "../../consensus/quorum.ts";
+import { ChangeInProgressError, RefusedError } from "../../errors.ts";
 import type { TimerHandle } from "../../runtime/runtime.ts";
-import type { MemberChange, NodeId, Term } from "../../types.ts";
+import {
+  type Address,
+  ANY_ID,
+  type Member,
+  type MemberChange,
+  type NodeId,
+  type Term,
+} from "../../types.ts";
+import { programWordOf } from "../raft_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
-import { planReplacement, type ReplacementStep } from "./replacement_plan.ts";
+import { waitingWitnessMessage } from "./replacement_advice.ts";
+import {
+  keptHolderNotes,
+  planReplacement,
+  type ReplacementFacts,
+  type ReplacementStep,
+} from "./replacement_plan.ts";
+import { type HoldFacts, mayBeLastHolder } from "./upgrade_holds.ts";
 
 /** A look that comes so many election timeouts after the last was held up. */
 const LOOKS_MISSED_MAX = 2;
+
+/** A new witness repeats its request. It counts as waiting for this many milliseconds after one. */
+const NEW_WITNESS_MEMORY_MS = 10_000;
 
 export class Replacement {
   readonly #node: ThisNode;
@@ -24,6 +42,11 @@ export class Replacement {
   #lastId: NodeId = 0;
   #lookedMs = -Infinity;
   #waits: string | null = null;
+  #holderNotes: string[] = [];
+  /** The last request of a new witness for the seat of an unreachable one. */
+  #newWitness:
+    | { readonly address: Address; readonly replaces: NodeId; readonly atMs: number }
+    | null = null;
   #timer: TimerHandle | null = null;
 
   /** Looks at nothing before {@linkcode Replacement.begin}. */
@@ -35,12 +58,13 @@ export class Replacement {
   get notes(): string[] {
     const { options: { found }, running } = this.#node;
     if (found === undefined || !running?.consensus.isLeader) return [];
-    if (this.#waits !== null) return [this.#waits];
+    if (this.#waits !== null) return [this.#waits, ...this.#holderNotes];
     // Also report missing voters before the first check, and while a promotion is in progress.
     const { configuration } = running.consensus;
     const drained = configuration.drained.filter((id) => !configuration.spares?.includes(id));
     const count = votingServers(configuration).length + drained.length;
-    return count < found.voters ? [`only ${count} of ${found.voters} servers have a vote`] : [];
+    if (count >= found.voters) return this.#holderNotes;
+    return [`only ${count} of ${found.voters} servers have a vote`, ...this.#holderNotes];
   }
 
   /** The node takes part from now on. */
@@ -64,7 +88,8 @@ export class Replacement {
    * @throws {RefusedError} If the changes would.
    */
   checkHeir(running: Running, changes: readonly MemberChange[]): void {
-    if (!changes.some(({ action }) => action === "remove")) return;
+    // `addSpare` beside `promote` is the demotion of a voter that holds back an upgrade.
+    if (!changes.some(({ action }) => action === "remove" || action === "addSpare")) return;
     for (const { action, id } of changes) {
       if (action !== "promote" || !running.consensus.configuration.spares?.includes(id)) continue;
       const fault = faultOf(running, id);
@@ -72,6 +97,27 @@ export class Replacement {
         throw new RefusedError(`Cannot give a vote to spare ${id} as ${fault}`, []);
       }
     }
+  }
+
+  /**
+   * Makes a new witness wait while the current one is unreachable and may be replaced.
+   *
+   * @throws {ChangeInProgressError} If the changes add such a witness.
+   */
+  checkNewWitness({ consensus }: Running, changes: readonly MemberChange[]): void {
+    const { clock, options: { found }, transport } = this.#node;
+    const { configuration } = consensus;
+    const asking = changes.find(({ action, id }) => action === "addWitness" && id === ANY_ID);
+    const old = configuration.witness === undefined
+      ? null
+      : memberOf(configuration, configuration.witness);
+    if (asking === undefined || old === null || (found?.replaceAfterMs ?? null) === null) return;
+    // A repeated request, or a reserved member slot, which only an operator releases.
+    if (old.instanceId === asking.instanceId || old.instanceId === "") return;
+    const isUp = consensus.isUp(old.id) && transport.isConnected(old.id);
+    if (isUp && old.address !== asking.address) return;
+    this.#newWitness = { address: asking.address, replaces: old.id, atMs: clock.nowMs() };
+    throw new ChangeInProgressError(waitingWitnessMessage(old.id));
   }
 
   #look(running: Running): void {
@@ -95,10 +141,21 @@ export class Replacement {
       this.#lastId = Math.max(...allMembers(configuration).map(({ id }) => id));
     }
     this.#term = term;
-    if (before === null) this.#waits = null;
+    if (before === null) {
+      this.#waits = null;
+      this.#holderNotes = [];
+    }
     const { latest, committed } = consensus.membership;
     if (latest.index !== committed?.index || configuration.votersOld.length > 0) return;
-    const { step, waits } = planReplacement({
+    const holdFacts = (member: Member): HoldFacts => ({
+      isWitness: member.id === configuration.witness,
+      declared: this.#declarationOf(member),
+    });
+    const reachable = allMembers(configuration).filter(({ id }) => !this.#silences.has(id));
+    const newWitness = this.#newWitness;
+    const isWitnessWaiting = newWitness !== null && newWitness.replaces === configuration.witness &&
+      nowMs - newWitness.atMs < NEW_WITNESS_MEMORY_MS;
+    const facts: ReplacementFacts = {
       voters: options.found!.voters,
       replaceAfterMs: options.found!.replaceAfterMs,
       configuration,
@@ -106,12 +163,29 @@ export class Replacement {
       isStarting: (id) =>
         id > this.#lastId && followers.some((one) => one.id === id && one.matchIndex === 0),
       isFit: (id) => consensus.isCaughtUp(id) && faultOf(running, id) === null,
-    });
+      mayHold: (id) =>
+        mayBeLastHolder(
+          holdFacts(memberOf(configuration, id)!),
+          reachable.map(holdFacts),
+          configuration,
+        ),
+      newWitnessAddress: isWitnessWaiting ? newWitness.address : null,
+    };
+    const { step, waits } = planReplacement(facts);
+    this.#holderNotes = keptHolderNotes(facts);
     if (waits !== null && waits !== this.#waits) {
       logger.warn("The voters are not complete", { event: "voters_wait", reason: waits });
     }
     this.#waits = waits;
     if (step !== null) this.#take(running, step);
+  }
+
+  /** The transport keeps a peer's last handshake after the connection has ended. */
+  #declarationOf({ id, instanceId }: Member): HoldFacts["declared"] {
+    const { options, transport } = this.#node;
+    if (id === options.nodeId) return programWordOf(options);
+    const reply = transport.peerReply(id);
+    return reply?.refusal === "none" && reply.instanceId === instanceId ? reply : null;
   }
 
   /** What is refused now is planned anew at the next look. */

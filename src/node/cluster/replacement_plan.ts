@@ -4,16 +4,26 @@
  * of failures that the cluster survives. Dead servers are replaced one at a time, while a quorum is
  * up. The witness does not count as a server, and a spare never replaces it.
  *
+ * A dead member that may hold back an upgrade is never removed: it becomes a spare instead. A dead
+ * witness is removed only while another witness is waiting to join.
+ *
  * The plan does not change plain learners, drained members or reserved member slots.
  *
  * @module
  */
 import { silentVotersFix } from "../../advice.ts";
 import { formatDuration } from "../../config/units.ts";
-import { hasQuorum, votingServers } from "../../consensus/quorum.ts";
+import { hasQuorum, memberOf, votingServers } from "../../consensus/quorum.ts";
 import { counted, isOrAre, namedNodes } from "../../counted.ts";
 import { FIRST_ANSWER_MS } from "../../limits.ts";
-import type { Configuration, MemberChange, NodeId } from "../../types.ts";
+import {
+  type Address,
+  type Configuration,
+  type MemberChange,
+  type NodeId,
+  SPARE_FORMAT,
+} from "../../types.ts";
+import { keptHolderNote } from "./hold_advice.ts";
 
 /** What a leader knows. */
 export interface ReplacementFacts {
@@ -29,12 +39,21 @@ export interface ReplacementFacts {
   readonly isStarting: (id: NodeId) => boolean;
   /** Whether a spare has caught up, and nothing is wrong with it. */
   readonly isFit: (id: NodeId) => boolean;
+  /** Whether the removal of an unreachable member could release a hold on an upgrade. */
+  readonly mayHold: (id: NodeId) => boolean;
+  /** The address of a new witness that is waiting to join; null if there is none. */
+  readonly newWitnessAddress: Address | null;
 }
 
 /** One change of the members. */
 export interface ReplacementStep {
   /** Its name for programs. */
-  readonly event: "voter_replaced" | "spare_promoted" | "learner_removed";
+  readonly event:
+    | "voter_replaced"
+    | "spare_promoted"
+    | "learner_removed"
+    | "hold_kept"
+    | "witness_removed";
   readonly changes: readonly MemberChange[];
   /** What it is, and why, for people. */
   readonly message: string;
@@ -54,7 +73,12 @@ export function planReplacement(facts: ReplacementFacts): ReplacementPlan {
   const silent = votingServers(facts.configuration).map(({ id }) => id)
     .filter((id) => facts.silentMs(id) !== null);
   const plan = silent.length === 0 ? fill(facts) : replace(facts, silent);
-  return { ...plan, step: plan.step ?? sweep(facts) };
+  return { ...plan, step: plan.step ?? removeWitness(facts) ?? sweep(facts) };
+}
+
+/** A note for each dead member that is kept only because of a possible hold. */
+export function keptHolderNotes(facts: ReplacementFacts): string[] {
+  return deadLearners(facts).filter((id) => facts.mayHold(id)).map(keptHolderNote);
 }
 
 /** Promotes a spare if all voting servers are up and there are too few of them. */
@@ -89,21 +113,57 @@ function replace(facts: ReplacementFacts, silent: readonly NodeId[]): Replacemen
   }
   const spare = fitSpare(facts);
   if (spare === undefined) return { step: null, waits: `${why}: ${noSpare(facts)}` };
-  const changes = [change("promote", spare), change("remove", dead)];
+  const leaves = facts.mayHold(dead) ? demotionToSpare(dead) : [change("remove", dead)];
+  const changes = [change("promote", spare), ...leaves];
   const message = `Node ${spare} takes the place of node ${dead}, as ${why}`;
   return { step: { event: "voter_replaced", changes, message }, waits: null };
 }
 
-/** Nobody waits for a spare, or for one that was to get a vote, that has been silent for long. */
+/**
+ * Frees the seat of an unreachable witness for a new one. The servers commit this change without
+ * the old witness, so a majority of them has every entry that it may have stored.
+ */
+function removeWitness(facts: ReplacementFacts): ReplacementStep | null {
+  const { configuration, newWitnessAddress, silentMs } = facts;
+  const { witness } = configuration;
+  if (witness === undefined || newWitnessAddress === null || silentMs(witness) === null) {
+    return null;
+  }
+  // A new data directory at the same address shows that the old witness is gone: do not wait.
+  const isGone = memberOf(configuration, witness)?.address === newWitnessAddress ||
+    isDue(facts, witness);
+  if (!isGone || facts.mayHold(witness)) return null;
+  if (!hasQuorum(configuration, (id) => silentMs(id) === null)) return null;
+  const message = `Removed unreachable witness ${witness} for a new one at ${newWitnessAddress}`;
+  return { event: "witness_removed", changes: [change("remove", witness)], message };
+}
+
+/** Removes a dead spare, or a dead learner that was to become a voter. */
 function sweep(facts: ReplacementFacts): ReplacementStep | null {
+  const { format, promotions } = facts.configuration;
+  const learners = deadLearners(facts);
+  const dead = learners.find((id) => !facts.mayHold(id));
+  if (dead !== undefined) {
+    const message = `A learner is removed, as ${silence(facts, dead)}`;
+    return { event: "learner_removed", changes: [change("remove", dead)], message };
+  }
+  // A holder remains a member, but must not keep a vote reserved.
+  const holder = learners.find((id) => promotions.includes(id));
+  if (holder === undefined || format < SPARE_FORMAT) return null;
+  const message = `Node ${holder} is now a spare: it is unreachable, and may hold back an upgrade`;
+  return { event: "hold_kept", changes: demotionToSpare(holder), message };
+}
+
+function deadLearners(facts: ReplacementFacts): NodeId[] {
   const { configuration } = facts;
   const learners = [...freeSpares(configuration), ...comingVoters(configuration)];
   // One that starts slowly would ask for another id, and be too slow again.
   const mayCome = (id: NodeId) => facts.isStarting(id) && facts.silentMs(id)! < FIRST_ANSWER_MS;
-  const dead = learners.find((id) => isDue(facts, id) && !mayCome(id));
-  if (dead === undefined) return null;
-  const message = `A learner is removed, as ${silence(facts, dead)}`;
-  return { event: "learner_removed", changes: [change("remove", dead)], message };
+  return learners.filter((id) => isDue(facts, id) && !mayCome(id));
+}
+
+function demotionToSpare(id: NodeId): MemberChange[] {
+  return [change("demote", id), change("addSpare", id)];
 }
 
 /** The learners that get a vote once they have caught up, and have a data directory. */
