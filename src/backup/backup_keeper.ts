@@ -17,8 +17,10 @@ import type { Logger } from "../observability/logger.ts";
 import type { BackupReadings } from "../observability/node_readings.ts";
 import { pause } from "../runtime/pause.ts";
 import type { Runtime } from "../runtime/runtime.ts";
+import { shortRetentionAdvice } from "./backup_advice.ts";
 import type { Backup } from "./backup_names.ts";
 import type { BackupPlace, PlaceVisit } from "./backup_place.ts";
+import { longestSpanMs } from "./retention.ts";
 import {
   type BackupSource,
   listBackups,
@@ -48,6 +50,8 @@ const GRACE_MS_MIN = 5_000;
 
 /** Where attempts fail it is late after so many, however long the period is. */
 const FAILING_GRACE_MS = 60_000;
+
+const RETENTION_IGNORED = "The retention rule is ignored";
 
 export class BackupKeeper {
   readonly #options: KeeperOptions;
@@ -79,7 +83,11 @@ export class BackupKeeper {
 
   /** Keeps the schedule until the signal ends it, and what was begun is cleared away. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock } = this.#options.runtime;
+    const { runtime: { clock }, keep, everyMs, logger } = this.#options;
+    if (keep !== null && longestSpanMs(keep) < everyMs) {
+      const reason = shortRetentionAdvice(longestSpanMs(keep), everyMs);
+      logger.warn(RETENTION_IGNORED, { event: "backup_not_removed", reason });
+    }
     for (; !signal.aborted; await pause(this.#tickMs, { clock, signal })) this.#tick();
     this.#attempt?.ending.abort();
     await this.#attempt?.ended;
@@ -209,7 +217,12 @@ export class BackupKeeper {
       // Also behind a failure: a place that is full may get room by it.
       const gone = new Map<string, string[]>();
       await pruneBackups(visit, {
-        ...{ clusterName, clusterId, keep, nowMs: runtime.clock.wallMs() },
+        clusterName,
+        clusterId,
+        keep,
+        everyMs,
+        nowMs: runtime.clock.wallMs(),
+        refused: (reason) => logger.warn(RETENTION_IGNORED, { reason }),
         removed: (file, reason) => gone.get(reason)?.push(file) ?? gone.set(reason, [file]),
       }).catch((error) => {
         if (taking.signal.aborted) return;

@@ -47,6 +47,11 @@ export function prefixOf(clusterName: string): string {
   return `${escaped.replaceAll("%", "=")}.`;
 }
 
+/** The cluster name at the start of a file name; the inverse of {@linkcode prefixOf}. */
+export function clusterNameOf(file: string): string {
+  return decodeURIComponent(file.slice(0, file.indexOf(".")).replaceAll("=", "%"));
+}
+
 /** The name of one of the two files of a backup. */
 export function fileOf(name: BackupName, kind: "snapshot" | "verified"): string {
   const { clusterName, number, timeMs, clusterId, index, token } = name;

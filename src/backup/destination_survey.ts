@@ -4,38 +4,44 @@
  *
  * @module
  */
-import type { Runtime } from "../runtime/runtime.ts";
+import { DeniedError, NotFoundError } from "../errors.ts";
+import { FileError, type Runtime } from "../runtime/runtime.ts";
 import { SnapshotScanner } from "../storage/snapshots/snapshot_file.ts";
 import { SnapshotFault } from "../storage/snapshots/snapshot_format.ts";
-import type { Address, ClusterId, NodeId } from "../types.ts";
-import { type Backup, latestOf } from "./backup_names.ts";
-import type { PlaceVisit } from "./backup_place.ts";
-import { listBackups } from "./take_backup.ts";
+import type { ClusterId } from "../types.ts";
+import { type Backup, backupsOf, prefixOf } from "./backup_names.ts";
+import type { PlacedFile, PlaceVisit } from "./backup_place.ts";
+import { type History, type LatestBackup, resolveHistories } from "./histories.ts";
+import {
+  decodeRecord,
+  type MembershipRecord,
+  parseRecordName,
+  parseRetiredName,
+  type RecordedMember,
+} from "./membership_record.ts";
+
+export type { LatestBackup };
 
 /** A member of a cluster, as the destination records it. */
-export interface SurveyedMember {
-  readonly id: NodeId;
-  readonly address: Address;
-  readonly isWitness: boolean;
-}
+export type SurveyedMember = RecordedMember;
+
+/** No record and no snapshot header is longer, in bytes. */
+const HEAD_BYTES_MAX = 1_048_576;
+
+/** How often a survey starts again because a listed file was removed meanwhile. */
+const RELISTINGS_MAX = 3;
 
 /** A cluster that has written to the destination and is not retired. */
 export interface SurveyedCluster {
   readonly clusterId: ClusterId;
-  /** False if a later cluster was restored from it, or replaced it with `--new`. */
+  /**
+   * False if a later cluster was restored from it or replaced it with `--new`, or if it began empty
+   * beside the backups of another cluster. Always true for the writer of the latest backup.
+   */
   readonly isCurrent: boolean;
   /** From the newest membership record, or from the newest snapshot if that is newer. */
   readonly members: readonly SurveyedMember[];
 }
-
-/** What `--restore latest` finds. */
-export type LatestBackup =
-  | { readonly kind: "none" }
-  | { readonly kind: "backup"; readonly backup: Backup }
-  /** There are backup files, but none that can be restored. */
-  | { readonly kind: "unusable"; readonly files: readonly string[] }
-  /** Several histories compete, and an operator has to retire all but one. */
-  | { readonly kind: "ambiguous"; readonly clusterIds: readonly ClusterId[] };
 
 /** The result of {@linkcode surveyDestination}. */
 export interface DestinationSurvey {
@@ -48,6 +54,15 @@ export interface DestinationSurvey {
 /** What earlier surveys of one destination have read from files that never change. */
 export class SurveyCache {
   readonly members: Map<string, readonly SurveyedMember[]> = new Map();
+  readonly records: Map<string, MembershipRecord> = new Map();
+
+  /** Drops the entries of files that are no longer listed. */
+  retain(files: readonly PlacedFile[]): void {
+    const names = new Set(files.map(({ name }) => name));
+    for (const map of [this.members, this.records]) {
+      for (const name of map.keys()) if (!names.has(name)) map.delete(name);
+    }
+  }
 }
 
 /** The options of {@linkcode surveyDestination}. */
@@ -67,30 +82,111 @@ export async function surveyDestination(
   visit: PlaceVisit,
   { clusterName, cache = new SurveyCache() }: SurveyOptions,
 ): Promise<DestinationSurvey> {
-  const backups = await listBackups(visit, clusterName);
-  const backup = latestOf(backups);
+  const histories = await readHistories(visit, clusterName, cache);
+  const { latest, currentIds } = resolveHistories(histories);
   const clusters: SurveyedCluster[] = [];
-  for (const [clusterId, { file }] of new Map(backups.map((one) => [one.clusterId, one]))) {
-    const members = cache.members.get(file) ?? await membersIn(visit, file);
-    cache.members.set(file, members);
-    clusters.push({
-      clusterId,
-      isCurrent: (backup?.clusterId ?? clusterId) === clusterId,
-      members,
-    });
+  for (const history of histories.filter(({ isRetired }) => !isRetired)) {
+    const { clusterId } = history;
+    const members = await membersOf(visit, history, cache);
+    clusters.push({ clusterId, isCurrent: currentIds.includes(clusterId), members });
   }
-  if (backup !== null) return { backups, clusters, latest: { kind: "backup", backup } };
-  const files = backups.map(({ file }) => file);
-  const latest: LatestBackup = files.length === 0 ? { kind: "none" } : { kind: "unusable", files };
+  const backups = histories.flatMap((one) => one.backups).sort((a, b) => a.number - b.number);
   return { backups, clusters, latest };
 }
 
-async function membersIn(visit: PlaceVisit, file: string): Promise<SurveyedMember[]> {
+/** Lists the destination, and reads the newest record of each cluster of one name. */
+export async function readHistories(
+  visit: PlaceVisit,
+  clusterName: string,
+  cache: SurveyCache = new SurveyCache(),
+): Promise<History[]> {
+  for (let relistings = 0;; relistings += 1) {
+    const files = await visit.list(prefixOf(clusterName));
+    cache.retain(files);
+    try {
+      return await historiesIn(visit, files, cache);
+    } catch (error) {
+      // A leader has replaced its record after the listing.
+      if (!isMissing(error) || relistings === RELISTINGS_MAX) throw error;
+    }
+  }
+}
+
+/** The last known members of a cluster. A leader of an older release writes only snapshots. */
+export async function membersOf(
+  visit: PlaceVisit,
+  { record, backups }: History,
+  cache: SurveyCache,
+): Promise<readonly SurveyedMember[]> {
+  const newer = backups.filter(({ index }) => index > (record?.index ?? -1));
+  for (const backup of newer.sort((a, b) => b.index - a.index)) {
+    const members = cache.members.get(backup.file) ?? await membersIn(visit, backup);
+    if (members.length === 0) continue;
+    cache.members.set(backup.file, members);
+    return members;
+  }
+  return record?.members ?? [];
+}
+
+async function historiesIn(
+  visit: PlaceVisit,
+  files: readonly PlacedFile[],
+  cache: SurveyCache,
+): Promise<History[]> {
+  const backups = backupsOf(files);
+  const records = files.flatMap(({ name: file, bytes }) => {
+    const name = parseRecordName(file);
+    return name === null ? [] : [{ ...name, file, bytes }];
+  }).sort((a, b) => a.sequence - b.sequence || (a.file < b.file ? -1 : 1));
+  const retired = files.flatMap(({ name }) => parseRetiredName(name) ?? []);
+  const ids = [...backups, ...records].map(({ clusterId }) => clusterId);
+  const histories: History[] = [];
+  for (const clusterId of new Set([...ids, ...retired])) {
+    const recordFiles = records.filter((one) => one.clusterId === clusterId);
+    const newest = recordFiles.at(-1);
+    let record = null;
+    if (newest !== undefined) {
+      record = cache.records.get(newest.file) ?? decodeRecord(await readHead(visit, newest));
+      if (record !== null) cache.records.set(newest.file, record);
+    }
+    histories.push({
+      clusterId,
+      backups: backups.filter((one) => one.clusterId === clusterId),
+      recordFiles,
+      record,
+      isRetired: retired.includes(clusterId),
+    });
+  }
+  return histories;
+}
+
+/** The start of a file; empty if this file is unreadable. Rejects if the destination fails. */
+async function readHead(
+  visit: PlaceVisit,
+  { file, bytes }: Pick<Backup, "file" | "bytes">,
+): Promise<Uint8Array> {
+  if (bytes === 0) return new Uint8Array();
+  try {
+    return await visit.read(file, { offset: 0, bytes: Math.min(bytes, HEAD_BYTES_MAX) });
+  } catch (error) {
+    const isUnreadable = error instanceof FileError
+      ? ["EIO", "EACCES", "EISDIR"].includes(error.code)
+      : error instanceof DeniedError;
+    if (!isUnreadable) throw error;
+    return new Uint8Array();
+  }
+}
+
+function isMissing(error: unknown): boolean {
+  return error instanceof FileError ? error.code === "ENOENT" : error instanceof NotFoundError;
+}
+
+async function membersIn(visit: PlaceVisit, backup: Backup): Promise<SurveyedMember[]> {
   const scanner = new SnapshotScanner();
   try {
-    scanner.push(await visit.read(file, { offset: 0, bytes: 65_536 }));
+    scanner.push(await readHead(visit, backup));
   } catch (error) {
-    if (!(error instanceof SnapshotFault)) throw error;
+    if (!(error instanceof SnapshotFault) && !isMissing(error)) throw error;
   }
   if (scanner.meta === null) return [];
   const { voters, votersOld, learners, witness } = scanner.meta.configuration;

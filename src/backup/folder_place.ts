@@ -72,7 +72,7 @@ export class FolderPlace implements BackupPlace {
     const found: PlacedFile[] = [];
     for (const name of await this.#names(prefix, signal)) {
       // What is not ours is not looked at.
-      if (!/\.(?:snapshot|verified|restored)$/.test(name)) continue;
+      if (!/\.(?:snapshot|verified|restored|members|retired)$/.test(name)) continue;
       const bytes = await this.#call(signal, () => this.#runtime.files.size(this.#pathOf(name)));
       if (bytes !== null) found.push({ name, bytes });
     }

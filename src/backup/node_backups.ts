@@ -10,6 +10,8 @@ import { pause } from "../runtime/pause.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { BackupKeeper } from "./backup_keeper.ts";
 import type { BackupPlace } from "./backup_place.ts";
+import { DestinationWatch } from "./destination_watch.ts";
+import { retireCluster } from "./membership_record.ts";
 import type { OpenedSnapshot } from "./take_backup.ts";
 
 /** How long a stopped node waits for an upload to be aborted, in milliseconds. */
@@ -26,6 +28,7 @@ export interface ScheduleOptions {
   readonly startsNewHistory: boolean;
 }
 
+/** Runs the backups and the membership records for each node that the process starts. */
 export class BackupSchedule {
   readonly #options: ScheduleOptions;
   /** Resolves when the work for the last node has ended. */
@@ -38,6 +41,11 @@ export class BackupSchedule {
   /** Runs the schedule beside a node until that node stops. */
   keep(node: BackedUpNode): NodeBackups {
     const { runtime, place, everyMs, keep } = this.#options;
+    const watch = new DestinationWatch(node, this.#options);
+    const openSnapshot = async (): Promise<OpenedSnapshot> => {
+      await watch.beforeBackup();
+      return await snapshotOf(node);
+    };
     const keeper = new BackupKeeper({
       runtime,
       place,
@@ -45,18 +53,20 @@ export class BackupSchedule {
       keep,
       logger: node.logger,
       writes: node.leads,
-      source: () => Promise.resolve({ ...node.cluster, openSnapshot: () => snapshotOf(node) }),
+      source: () => Promise.resolve({ ...node.cluster, openSnapshot }),
     });
-    this.#kept = keeper.run(node.stopping);
+    this.#kept = Promise.all([keeper.run(node.stopping), watch.run()]);
     return {
       get notes() {
-        return keeper.notes;
+        return [...watch.notes, ...keeper.notes];
       },
       get readings() {
         return keeper.readings;
       },
-      otherClusters: [],
-      retire: () => Promise.resolve(),
+      get otherClusters() {
+        return watch.otherClusters;
+      },
+      retire: () => retireCluster(place.visit(new AbortController().signal), node.cluster),
     };
   }
 

@@ -40,6 +40,35 @@ export function expiredBackups(
   return own.filter((backup) => !kept.has(backup));
 }
 
+/** The longest span of a rule, in milliseconds. */
+export function longestSpanMs(keep: KeepRule): number {
+  return Math.max(...keep.map(({ count, unitMs }) => count * unitMs));
+}
+
+/** The median time between the verified backups of a cluster, in milliseconds; 0 if unknown. */
+export function usualIntervalMs(backups: readonly Backup[], clusterId: ClusterId): number {
+  const own = backups.filter((backup) => backup.isVerified && backup.clusterId === clusterId);
+  const gaps = own.slice(1).map(({ timeMs }, at) => timeMs - own[at]!.timeMs);
+  return gaps.sort((a, b) => a - b)[Math.floor(gaps.length / 2)] ?? 0;
+}
+
+/**
+ * The snapshots without a `.verified` file that the rule would not keep even if they had one. They
+ * may be intact, so each also needs a later verified backup that holds at least as much.
+ */
+export function expiredUnmarked(
+  backups: readonly Backup[],
+  rule: { readonly clusterId: ClusterId; readonly keep: KeepRule },
+): Backup[] {
+  const latest = latestOf(backups.filter(({ clusterId }) => clusterId === rule.clusterId));
+  if (latest === null) return [];
+  const asVerified = backups.map((backup) => ({ ...backup, isVerified: true }));
+  const expired = new Set(expiredBackups(asVerified, rule).map(({ file }) => file));
+  return backups.filter(({ isVerified, file, number, index }) =>
+    !isVerified && expired.has(file) && number < latest.number && index <= latest.index
+  );
+}
+
 /** Rule 2. */
 function allWithin(newestFirst: readonly Backup[], { count, unitMs }: KeepTerm): Backup[] {
   const spanMs = count * unitMs;

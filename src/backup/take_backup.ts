@@ -13,9 +13,10 @@ import { Sha256 } from "../runtime/sha256.ts";
 import { SnapshotScanner } from "../storage/snapshots/snapshot_file.ts";
 import { SnapshotFault } from "../storage/snapshots/snapshot_format.ts";
 import type { ClusterId, Index } from "../types.ts";
+import { shortRetentionAdvice } from "./backup_advice.ts";
 import { type Backup, backupsOf, fileOf, parseBackupName, prefixOf } from "./backup_names.ts";
 import type { PlaceVisit } from "./backup_place.ts";
-import { expiredBackups } from "./retention.ts";
+import { expiredBackups, expiredUnmarked, longestSpanMs, usualIntervalMs } from "./retention.ts";
 import { verifySnapshot } from "./verified_state.ts";
 
 /** Whose backups are meant. */
@@ -85,16 +86,17 @@ export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<Tak
     await snapshot.close();
   }
   const backup = { ...name, file, bytes: totalBytes, isVerified: true, checksum: sum.digest() };
-  try {
-    await readBack(place, backup, clock);
-  } catch (error) {
-    // Else each attempt would leave one. What stays here goes with the leftovers.
-    await place.remove(file).catch(() => {});
-    throw error;
-  }
   // As sha256sum writes it, and checks it.
   const mark = new TextEncoder().encode(`${backup.checksum}  ${file}\n`);
-  await place.write(fileOf(name, "verified"), { totalBytes: mark.length, chunks: [mark] });
+  const markFile = fileOf(name, "verified");
+  try {
+    await readBack(place, backup, clock);
+    await place.write(markFile, { totalBytes: mark.length, chunks: [mark] });
+  } catch (error) {
+    // A failed attempt takes back its own files. Otherwise every retry would leave a snapshot.
+    await place.remove(markFile).then(() => place.remove(file)).catch(() => {});
+    throw error;
+  }
   return backup;
 }
 
@@ -133,6 +135,10 @@ async function readBack(place: PlaceVisit, backup: TakenBackup, clock: Clock): P
 interface Pruning extends BackedUpCluster {
   /** Null keeps all that are verified. */
   readonly keep: KeepRule | null;
+  /** The backup interval in milliseconds; null if only the listing shows it. */
+  readonly everyMs: number | null;
+  /** Receives the reason why the retention rule is not applied. */
+  readonly refused: (reason: string) => void;
   readonly nowMs: number;
   /** Hears of each file that is gone. */
   readonly removed: (file: string, reason: string) => void;
@@ -146,14 +152,20 @@ export async function pruneBackups(place: PlaceVisit, pruning: Pruning): Promise
   const { clusterName, clusterId, keep, nowMs, removed } = pruning;
   const files = await place.list(prefixOf(clusterName));
   const backups = backupsOf(files);
-  for (const backup of keep === null ? [] : expiredBackups(backups, { clusterId, keep })) {
+  const everyMs = pruning.everyMs ?? usualIntervalMs(backups, clusterId);
+  const isTooShort = keep !== null && longestSpanMs(keep) < everyMs;
+  if (isTooShort) pruning.refused(shortRetentionAdvice(longestSpanMs(keep), everyMs));
+  const rule = keep === null || isTooShort ? null : { clusterId, keep };
+  const expired = rule && [...expiredBackups(backups, rule), ...expiredUnmarked(backups, rule)];
+  for (const backup of expired ?? []) {
     // The mark first: nothing is said to be verified that is not there.
     await place.remove(fileOf(backup, "verified"));
     await place.remove(backup.file);
     removed(backup.file, "it is not among those to keep");
   }
-  const verified = backups.filter((one) => one.isVerified && one.clusterId === clusterId);
-  const whole = new Set(verified.flatMap((one) => [one.file, fileOf(one, "verified")]));
+  // A snapshot without a mark may be intact. Only empty files and stray marks are leftovers.
+  const kept = backups.filter((one) => one.isVerified || one.bytes > 0 || expired?.includes(one));
+  const whole = new Set(kept.flatMap((one) => [one.file, fileOf(one, "verified")]));
   // Also those without a mark count: a place may take every snapshot, and refuse every mark.
   const lastNumber = backups.findLast((one) => one.clusterId === clusterId)?.number ?? 0;
   const isOwn = (file: string): boolean => parseBackupName(file)?.clusterId === clusterId;

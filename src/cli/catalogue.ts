@@ -125,6 +125,7 @@ export const catalogue: Catalogue = [
   ...entries("BACKUP AND REPAIR", () => import("./commands/backup/backup_command.ts"), [
     "backup run",
     "backup ls",
+    "backup retire",
   ]),
   ...entries("BACKUP AND REPAIR", () => import("./commands/recover_command.ts"), [
     "recover plan",

@@ -766,6 +766,13 @@ export class RaftNode implements ServedNode {
       logger,
       stopping: this.#stopping.signal,
       leads: () => this.leader?.id === this.nodeId,
+      formerClusterIds: identity.formerClusterIds,
+      membership: () => {
+        const { index, configuration } = this.#running!.consensus.membership.latest;
+        const members = allMembers(configuration)
+          .map(({ id, address }) => ({ id, address, isWitness: id === configuration.witness }));
+        return { index, members };
+      },
       openSnapshot: () => this.openSnapshot(),
     });
     void this.#forks.watch();

@@ -123,6 +123,13 @@ export interface BackedUpNode {
   /** Aborted when the node stops. */
   readonly stopping: AbortSignal;
   readonly leads: () => boolean;
+  /** The sources of a restore or recovery. Only the node that performed it knows them. */
+  readonly formerClusterIds: readonly string[];
+  /** The latest configuration in the log, and its index. */
+  readonly membership: () => {
+    readonly index: number;
+    readonly members: readonly { id: number; address: Address; isWitness: boolean }[];
+  };
   /** Opens a snapshot with all that was acknowledged before. */
   readonly openSnapshot: () => Promise<SnapshotReader>;
 }

@@ -33,6 +33,7 @@ const EVENTS: ReadonlyMap<string, Told> = new Map([
   ["voter_replaced", [notable, "began to replace a voter that was down"]],
   ["spare_promoted", [notable, "began to give a spare node a vote"]],
   ["backup_failed", [trouble, "could not write a backup"]],
+  ["backup_conflict", [trouble, "warned that the backups of two clusters conflict"]],
   ["backup_late", [trouble, "warned that a backup is late"]],
 ]);
 

@@ -3,9 +3,19 @@
  *
  * @module
  */
+import { ambiguityAdvice } from "../../../backup/backup_advice.ts";
 import { BackupKeeper, reasonOf } from "../../../backup/backup_keeper.ts";
-import { type Backup, backupsOf, latestOf, prefixOf } from "../../../backup/backup_names.ts";
+import {
+  type Backup,
+  backupsOf,
+  clusterNameOf,
+  parseBackupName,
+  prefixOf,
+} from "../../../backup/backup_names.ts";
 import type { BackupPlace } from "../../../backup/backup_place.ts";
+import { readHistories } from "../../../backup/destination_survey.ts";
+import { holdersOf, resolveHistories } from "../../../backup/histories.ts";
+import { parseRecordName, retireCluster } from "../../../backup/membership_record.ts";
 import {
   type BackupSource,
   listBackups,
@@ -17,6 +27,7 @@ import type { KeepRule } from "../../../config/keep_rule.ts";
 import { duration, keepRule, optional, settings, text } from "../../../config/settings.ts";
 import { storeSettings } from "../../../config/store_settings.ts";
 import { formatDuration, formatSize } from "../../../config/units.ts";
+import { NotFoundError } from "../../../errors.ts";
 import { BACKUP_EVERY_MS_MIN } from "../../../limits.ts";
 import type { LogFields } from "../../../observability/logger.ts";
 import { NetworkError } from "../../../runtime/runtime.ts";
@@ -93,7 +104,11 @@ async function runOnce(context: CommandContext, { place, keep }: Target): Promis
   const removed: string[] = [];
   const prune = (): Promise<void> =>
     pruneBackups(visit, {
-      ...{ ...source, keep, nowMs: runtime.clock.wallMs() },
+      ...source,
+      keep,
+      everyMs: null,
+      nowMs: runtime.clock.wallMs(),
+      refused: (reason) => context.warn(`warning: ${reason}`),
       removed: (file) => removed.push(file),
     });
   const work = async (): Promise<CommandResult> => {
@@ -190,6 +205,29 @@ export const backupRun = declareCommand({
   },
 });
 
+/** The latest backup of each cluster name, and why the backups of a cluster id are passed over. */
+async function judge(
+  context: CommandContext,
+  place: BackupPlace,
+  clusterNames: readonly string[],
+): Promise<{ latest: Set<string>; labels: Map<string, "retired" | "held" | "ambiguous"> }> {
+  const files = new Set<string>();
+  const labels = new Map<string, "retired" | "held" | "ambiguous">();
+  for (const clusterName of clusterNames) {
+    const histories = await readHistories(place.visit(context.signal), clusterName);
+    for (const one of histories) {
+      if (one.isRetired) labels.set(one.clusterId, "retired");
+      else if (holdersOf(one, histories).length > 0) labels.set(one.clusterId, "held");
+    }
+    const { latest } = resolveHistories(histories);
+    if (latest.kind === "backup") files.add(latest.backup.file);
+    if (latest.kind !== "ambiguous") continue;
+    for (const clusterId of latest.clusterIds) labels.set(clusterId, "ambiguous");
+    context.warn(`warning: ${ambiguityAdvice(place.name, latest.clusterIds)}`);
+  }
+  return { latest: files, labels };
+}
+
 /** `raft backup ls DIR|URL` */
 export const backupLs = declareCommand({
   name: "backup ls",
@@ -211,8 +249,12 @@ export const backupLs = declareCommand({
     const ofEach = [...new Set(all.map(({ clusterName }) => clusterName))]
       .sort((a, b) => a < b ? -1 : 1)
       .map((name) => all.filter(({ clusterName }) => clusterName === name));
-    const latest = new Set(ofEach.map(latestOf));
+    const { latest, labels } = await judge(context, place, ofEach.map((one) => one[0]!.clusterName))
+      .catch(explainSilence);
     const backups = ofEach.flat();
+    const stateOf = ({ file, clusterId, isVerified }: Backup): string =>
+      [isVerified ? "verified" : "unverified", latest.has(file) ? "latest" : labels.get(clusterId)]
+        .filter((word) => word !== undefined).join(", ");
     const nowMs = (await context.runtime()).clock.wallMs();
     const columns = ["cluster", "time", "age", "index", "size", "state", "file"];
     const rows = backups.map((one) => [
@@ -221,7 +263,7 @@ export const backupLs = declareCommand({
       one.timeMs > nowMs ? "-" : formatDuration(nowMs - one.timeMs),
       String(one.index),
       formatSize(one.bytes),
-      latest.has(one) ? "verified, latest" : one.isVerified ? "verified" : "unverified",
+      stateOf(one),
       one.file,
     ]);
     const lines = [columns.map((column) => column.toUpperCase()), ...rows];
@@ -234,12 +276,56 @@ export const backupLs = declareCommand({
     return {
       document: {
         place: place.name,
-        backups: backups.map((one) => ({ ...backupFields(one), latest: latest.has(one) })),
+        backups: backups.map((one) => ({
+          ...backupFields(one),
+          latest: latest.has(one.file),
+          ...(labels.has(one.clusterId) && { history: labels.get(one.clusterId)! }),
+        })),
       },
       text: rows.length === 0
         ? `no backups${whose} at ${place.name}`
         : lines.map(lineOf).join("\n"),
       table: { columns, rows },
+    };
+  },
+});
+
+/** `raft backup retire DIR|URL CLUSTER_ID` */
+export const backupRetire = declareCommand({
+  name: "backup retire",
+  confirms: true,
+  summary: "Exclude the backups of one cluster id from --restore latest",
+  description: "Use it if two clusters of one name have written to the same destination. The " +
+    "backups of the retired cluster are never the latest, and alarms about them end.\n\nThe " +
+    "command deletes nothing and stops no node. To undo it, delete the .retired file.",
+  examples: {
+    "raft backup retire /mnt/backups 5f0c1d7e9a3b4c6d8e2f1a0b9c8d7e6f":
+      "raft backup ls shows the id in each file name",
+  },
+  arguments: settings({
+    place: text({ placeholder: "DIR|URL", summary: "A folder that exists, or s3://BUCKET/PREFIX" }),
+    clusterId: text({ placeholder: "CLUSTER_ID", summary: "The id of the cluster to retire" }),
+  }),
+  options: settings(storeSettings),
+  async run(context, { arguments: { place: named, clusterId }, options: values }) {
+    const place = await openPlace(context, { named, values });
+    const visit = place.visit(context.signal);
+    const { cluster } = context.globals;
+    const files = await visit.list(cluster === undefined ? "" : prefixOf(cluster))
+      .catch(explainSilence);
+    const found = files.find(({ name }) =>
+      (parseBackupName(name) ?? parseRecordName(name))?.clusterId === clusterId
+    );
+    if (found === undefined) {
+      throw new NotFoundError(`${place.name} has no files of a cluster with id "${clusterId}"`, {
+        fix: [`the file names contain the ids: raft backup ls ${place.name}`],
+      });
+    }
+    const clusterName = clusterNameOf(found.name);
+    await retireCluster(visit, { clusterName, clusterId }).catch(explainSilence);
+    return {
+      document: { place: place.name, cluster: clusterName, clusterId, retired: true },
+      text: `retired cluster ${clusterId} at ${place.name}; its backups were not deleted`,
     };
   },
 });

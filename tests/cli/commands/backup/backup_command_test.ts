@@ -48,7 +48,7 @@ describe("raft backup", () => {
     assert.deepEqual(world.names, before);
   });
 
-  it("leaves two snapshots without a mark at most, where the place refuses marks", async () => {
+  it("leaves no snapshot without a mark, where the place refuses marks", async () => {
     const world = await serving(3);
     const { file } = await world.document(`backup run ${PLACE}`);
     world.store.disk.faults.onCall = ({ kind, path }) =>
@@ -58,7 +58,7 @@ describe("raft backup", () => {
     for (let count = 0; count < 4; count += 1) {
       assert.notEqual((await world.run(`backup run ${PLACE}`)).exit, 0);
     }
-    assert.deepEqual([world.backups.map(({ file }) => file), world.names.length], [[file], 4]);
+    assert.deepEqual([world.backups.map(({ file }) => file), world.names.length], [[file], 2]);
   });
 
   it("removes only its own: old backups, and what dead runners have left", async () => {
@@ -70,7 +70,7 @@ describe("raft backup", () => {
     for (const name of [...others, left, `${left}.00000000.partial`]) {
       await world.result(world.storeFiles.open(`${PLACE}/${name}`, "create"));
     }
-    const runner = world.start(`backup run ${PLACE} --every 2s --keep 1s`);
+    const runner = world.start(`backup run ${PLACE} --every 2s --keep 2s`);
     await world.pass(9_000);
     runner.host.signal("SIGTERM");
     assert.equal((await world.outcome(runner)).exit, 0);
@@ -80,7 +80,7 @@ describe("raft backup", () => {
 
   it("has a verified backup at every moment, with two runners whose clocks jump", async () => {
     const world = await serving(5);
-    const runners = [1, 2].map(() => world.start(`backup run ${PLACE} --every 2s --keep 1s`));
+    const runners = [1, 2].map(() => world.start(`backup run ${PLACE} --every 2s --keep 2s`));
     await world.nextBackup();
     for (const [turn, jumpMs] of [0, 1e11, -1e11, -2e11, 1e11].entries()) {
       runners[turn % 2]!.machine.clock.stepWall(jumpMs);

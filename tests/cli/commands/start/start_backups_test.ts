@@ -73,7 +73,7 @@ describe("raft start --backup", () => {
   for (const [name, reason, begin] of troubles) {
     long(`costs no write where the place ${name}, and says so until that is over`, async () => {
       const world = await BackupWorld.create(2);
-      await world.startAll(`${OFTEN} --backup-keep 1s`);
+      await world.startAll(`${OFTEN} --backup-keep 10s`);
       await world.nextBackup();
       await world.pass(1_000);
       const [before, end] = [world.backups, begin(world)];

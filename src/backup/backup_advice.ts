@@ -1,0 +1,36 @@
+/**
+ * The messages about a backup destination that name flags or commands.
+ *
+ * @module
+ */
+import { formatDuration } from "../config/units.ts";
+import type { ClusterId } from "../types.ts";
+
+/** The retention rule would keep almost nothing. */
+export function shortRetentionAdvice(spanMs: number, everyMs: number): string {
+  return `no backup is deleted, because the longest retention span (${formatDuration(spanMs)}) ` +
+    `is shorter than the backup interval (${formatDuration(everyMs)}). ` +
+    'In --keep and --backup-keep, "m" means minutes and "mo" means months';
+}
+
+/** A cluster began empty, and the destination has the backups of other clusters. */
+export function heldAdvice(place: string, otherIds: readonly ClusterId[]): string {
+  const commands = otherIds.map((id) => `raft backup retire ${place} ${id}`).join(" && ");
+  return `this cluster was not restored from the backups of cluster ${otherIds.join(", ")} at ` +
+    `${place}, and may have started empty by accident. Its own backups are not the latest. ` +
+    "To get the earlier data back, stop all nodes, move their data directories away, and start " +
+    `them with --restore latest. To keep this cluster instead, run: ${commands}`;
+}
+
+/** A running cluster is marked as retired. */
+export function retiredAdvice(place: string, file: string): string {
+  return `this cluster is retired at ${place}, so --restore latest ignores its backups. ` +
+    `Stop its nodes, or delete ${place}/${file} to undo the retirement`;
+}
+
+/** Several histories compete. */
+export function ambiguityAdvice(place: string, clusterIds: readonly ClusterId[]): string {
+  return `clusters ${clusterIds.join(" and ")} have written competing histories to ${place}, so ` +
+    "--restore latest restores none of them. Retire each one that you do not want: " +
+    `raft backup retire ${place} CLUSTER_ID`;
+}
