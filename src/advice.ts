@@ -144,16 +144,9 @@ export const NEWCOMER_FIX = "see what it waits for in the log of raft start --fi
 /** For a node that the name of its cluster does not lead to. */
 export const ADVERTISE_FIX = "say how this machine is reached with --advertise";
 
-/** For a newcomer that waits for an address at which nobody answers. */
-export const SILENT_ADDRESS_FIX = "start it, or take it out of what --find names";
-
 /** What brings a cluster back that has lost its majority. */
 export const NO_QUORUM_FIX: string = "start a majority of the voters with their disks; " +
   "if those are gone for good, stop the nodes that have data and run raft recover plan DIR there";
-
-/** The same where no node of it answers. */
-export const NO_NODE_FIX: string = "start its nodes with their disks; if all are gone, empty " +
-  "the data directories of all that wait, and start them with --restore latest or --new";
 
 /** For a voter that is not replaced while others are silent. */
 export function silentVotersFix(id: NodeId): string {

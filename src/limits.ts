@@ -482,6 +482,9 @@ export const GREETER_MEMORY_MS = 10_000;
 /** How long a voter is silent before a spare takes its place, in milliseconds. */
 export const REPLACE_AFTER_MS_DEFAULT = 5 * 60_000;
 
+/** How long an empty node waits for an unreachable member before it restores, in milliseconds. */
+export const RESTORE_AFTER_MS_DEFAULT = 5 * 60_000;
+
 /** How long a new learner has for its first answer at least, in milliseconds: it has to start. */
 export const FIRST_ANSWER_MS = 30_000;
 

@@ -32,8 +32,8 @@ const mutations: readonly Mutation[] = [
   {
     name: "joiner_asks_as_another",
     fault: "a joiner that crashed before it stored its id asks again as another data directory",
-    file: "src/autopilot/arrival.ts",
-    find: "const stored = await readNewcomer(runtime, dataPath);",
+    file: "src/autopilot/startup_loop.ts",
+    find: "const stored = finding && await readNewcomer(runtime, dataPath);",
     replace: "const read = await readNewcomer(runtime, dataPath);\n" +
       "    const stored = read?.knownClusterId\n" +
       "      ? { ...read, instanceId: randomHexId(runtime.random) }\n      : read;",
@@ -48,25 +48,25 @@ const mutations: readonly Mutation[] = [
   {
     name: "founded_beside_silent_address",
     fault: "newcomers found a cluster though an address of their name does not answer",
-    file: "src/autopilot/founding.ts",
-    find: "  if (reply === null) {\n",
-    replace: "  if (reply === null) {\n    return null;\n",
+    file: "src/startup/decide_startup.ts",
+    find: 'return { code: "unreachable", address, detail: result.detail };',
+    replace: "continue;",
   },
   {
     name: "founded_without_patience",
     fault:
       "newcomers that see a part of their name found a cluster before a member has greeted them",
-    file: "src/autopilot/arrival.ts",
+    file: "src/autopilot/startup_loop.ts",
     find: ">= FOUNDING_PATIENCE_MS",
     replace: ">= 0",
   },
   {
     name: "cluster_forgotten",
     fault: "a newcomer forgets the cluster that it has met, and founds another when that is gone",
-    file: "src/autopilot/arrival.ts",
+    file: "src/autopilot/startup_loop.ts",
     simulator: "hastyDeployments",
-    find: 'if (this.#own.knownClusterId === "") await',
-    replace: "if (false) await",
+    find: 'if (this.#own.knownClusterId === "") {',
+    replace: "if (false) {",
   },
   {
     name: "repaired_with_vote",

@@ -10,7 +10,16 @@ const below = (...parts: readonly string[][]): readonly string[] => parts.flat()
 const floor = ["base", "collections", "runtime", "consensus"];
 const parts = ["wire", "storage", "state_machine", "transport", "observability", "config"];
 const recorded = ["black_box", "incident"];
-const running = [...floor, ...parts, "driver", "client", "node", "detection", "black_box"];
+const running = [
+  ...floor,
+  ...parts,
+  "driver",
+  "client",
+  "node",
+  "detection",
+  "black_box",
+  "startup",
+];
 const layers: Readonly<Record<string, readonly string[]>> = {
   base: [],
   collections: ["base"],
@@ -25,12 +34,14 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   "black_box": floor,
   // Makes one story of the black boxes of all nodes.
   incident: below(floor, ["black_box"]),
+  // Decides how a node starts, as a pure function.
+  startup: below(floor, ["wire", "config"]),
   driver: below(floor, parts),
   client: below(floor, ["wire", "state_machine", "transport", "observability", "config"], [
     "detection",
   ]),
   // A node is a client of its leader where it hands requests on.
-  node: below(floor, parts, ["driver", "client", "detection", "black_box"]),
+  node: below(floor, parts, ["driver", "client", "detection", "black_box", "startup"]),
   // Runs one node after the other, and does between them what a person would.
   autopilot: below(running, ["backup"]),
   // Writes snapshots to a place and brings them back; a node is handed what it needs of that.

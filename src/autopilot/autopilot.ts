@@ -9,6 +9,9 @@
  *
  * @module
  */
+import { reasonOf } from "../backup/backup_keeper.ts";
+import { BackupSchedule } from "../backup/node_backups.ts";
+import { claimRevision } from "../backup/restore_backup.ts";
 import { DeniedError, InvalidRequestError } from "../errors.ts";
 import { NEWCOMER_LOOK_MS } from "../limits.ts";
 import { RemovedError, removedError } from "../node/cluster/removed_error.ts";
@@ -19,8 +22,8 @@ import { identityPath, readIdentity } from "../storage/directory/identity_file.t
 import { makeNewcomer } from "../storage/repair/old_files.ts";
 import type { Address } from "../types.ts";
 import type { Identity } from "../wire/messages/storage_codec.ts";
-import { arrive } from "./arrival.ts";
-import type { AutopilotOptions, Finding, Place } from "./autopilot_options.ts";
+import { arrive, arriveNamed } from "./arrival.ts";
+import type { AutopilotOptions, BackupOptions, Finding, Place } from "./autopilot_options.ts";
 import { Lookout } from "./lookout.ts";
 import { repairItself } from "./self_repair.ts";
 import { Waiting } from "./waiting.ts";
@@ -43,7 +46,7 @@ class Autopilot {
     const { finding, repairs, signal } = this.#options;
     while (!signal.aborted) {
       try {
-        if (finding === null) return await this.#runNode({}, () => {});
+        if (finding === null) return await this.#runNamed();
         if (await this.#step(finding) === "stopped") return;
       } catch (error) {
         const repair = repairs && !signal.aborted ? await repairItself(this.#options, error) : null;
@@ -53,11 +56,18 @@ class Autopilot {
     }
   }
 
+  async #runNamed(): Promise<void> {
+    const { named, backups } = this.#options;
+    if (named === undefined) return await this.#runNode({}, () => {});
+    const formation = backups ? await arriveNamed(this.#options, named) : named.formation;
+    if (formation !== null) await this.#runNode({ nodeId: named.nodeId, formation }, () => {});
+  }
+
   /** Does what the data directory needs next. */
   async #step(finding: Finding): Promise<"stopped" | "again"> {
     const { runtime, dataPath } = this.#options;
     if (await runtime.files.size(identityPath(dataPath)) === null) {
-      await arrive(this.#options, finding);
+      await arrive(this.#options);
       return "again";
     }
     const identity = await readIdentity(runtime, dataPath);
@@ -138,9 +148,48 @@ class Autopilot {
     );
   }
 
-  #runNode(place: Place, started: Parameters<AutopilotOptions["run"]>[1]): Promise<void> {
-    this.#options.waits?.(null);
-    return this.#options.run({ ...place, earlierEvents: this.#events.splice(0) }, started);
+  async #runNode(place: Place, started: Parameters<AutopilotOptions["run"]>[1]): Promise<void> {
+    const { runtime, backups, waits, run, signal } = this.#options;
+    if (backups !== undefined) await this.#claimRevisions(backups);
+    if (signal.aborted) return;
+    const schedule = backups && new BackupSchedule({
+      ...backups,
+      runtime,
+      startsNewHistory: backups.mayBeNew && !backups.wantsLatest,
+    });
+    waits?.(null);
+    try {
+      await run({
+        ...place,
+        earlierEvents: this.#events.splice(0),
+        ...(schedule && { backups: (node) => schedule.keep(node) }),
+      }, started);
+    } finally {
+      await schedule?.cleared();
+    }
+  }
+
+  /** Before the first start of a restored or recovered cluster, records its first revision. */
+  async #claimRevisions({ place, wantsLatest }: BackupOptions): Promise<void> {
+    const { runtime, dataPath, logger, signal } = this.#options;
+    // The node reports a missing or damaged identity.
+    const identity = await readIdentity(runtime, dataPath).catch(() => null);
+    if (identity === null || identity.renumberTo === 0) return;
+    const { renumberTo: revision, clusterName, clusterId, formerClusterIds } = identity;
+    // A read-only destination must not keep a cluster from coming back.
+    await claimRevision(place.visit(signal), { clusterName, revision }).catch((error) =>
+      logger.warn(
+        "Cannot record this cluster's first revision at the backup destination: until it has a " +
+          "backup there, another restore may assign the same revisions",
+        { revision, reason: reasonOf(error) },
+      )
+    );
+    if (!wantsLatest) return;
+    const message = "The cluster is restored";
+    const reason = "this node had no data, and no member of the cluster responded";
+    const fields = { clusterId, revision, formerClusterIds, place: place.name, reason };
+    logger.info(message, fields);
+    this.#events.push({ name: "restored", message, fields });
   }
 
   #tell(name: string, message: string, fields: LogFields): void {

@@ -3,16 +3,23 @@
  *
  * @module
  */
+import type { ScheduleOptions } from "../backup/node_backups.ts";
 import type { RaftStatus } from "../driver/requests/requests.ts";
 import type { NodeOptions } from "../node/raft_options.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { Runtime } from "../runtime/runtime.ts";
+import type { StartupReason } from "../startup/startup_decision.ts";
+import type { BackupFacts } from "../startup/startup_facts.ts";
+import type { Address } from "../types.ts";
 import type { Hello, MachineWord } from "../wire/messages/hello.ts";
 import type { Discovery } from "./discovery.ts";
 
 /** What a node is started with that the autopilot has found out. */
 export type Place = Partial<
-  Pick<NodeOptions, "nodeId" | "formation" | "advertise" | "knownAs" | "found" | "earlierEvents">
+  Pick<
+    NodeOptions,
+    "nodeId" | "formation" | "advertise" | "knownAs" | "found" | "earlierEvents" | "backups"
+  >
 >;
 
 /** A node that runs, as far as the autopilot needs it. */
@@ -21,16 +28,23 @@ export interface PilotedNode {
   stop(options: { readonly handOver: boolean }): Promise<void>;
 }
 
-/** What a new cluster begins with. */
-export interface Origin {
-  /**
-   * Whether that is a backup. Asked of each founder before it agrees.
-   *
-   * @throws {Error} Where none may be founded now: the newcomer says why, and waits.
-   */
-  restores(): Promise<boolean>;
-  /** Makes the data directory that of the first node of a cluster with the backup's state. */
-  restore(nodeId: number): Promise<void>;
+/** A node that is given its id. */
+export interface NamedStart extends Pick<NodeOptions, "nodeId" | "formation"> {
+  /** The advertised address. */
+  readonly address: Address;
+}
+
+/** The backup destination, the schedule, and the restore flags. */
+export interface BackupOptions
+  extends Omit<BackupFacts, "listing">, Pick<ScheduleOptions, "place" | "everyMs" | "keep"> {}
+
+/** Details of why no node is running. */
+export interface WaitDetails {
+  /** True if the node waits for a first bootstrap or a restore, and knows no existing cluster. */
+  readonly isNewcomer?: boolean;
+  readonly code?: StartupReason["code"];
+  /** A command that ends the wait. */
+  readonly command?: string | undefined;
 }
 
 /** How a node comes to its cluster without being told an id. */
@@ -44,8 +58,6 @@ export interface Finding {
   readonly replaceAfterMs: number | null;
   /** What it joins as. Only a spare founds a cluster. */
   readonly joinsAs: "addSpare" | "addLearner" | "addWitness";
-  /** A new cluster begins empty unless given. */
-  readonly origin?: Origin | undefined;
 }
 
 export interface AutopilotOptions
@@ -57,12 +69,17 @@ export interface AutopilotOptions
   readonly program: Pick<Hello, "formatMax" | "holdsFormat"> & MachineWord;
   /** Null for a node that is told its id and how its cluster forms. */
   readonly finding: Finding | null;
+  /** Required if there are `backups` and `finding` is null. */
+  readonly named?: NamedStart | undefined;
+  readonly backups?: BackupOptions | undefined;
+  /** The command that started the process, without `--restore-after`, for advice. */
+  readonly startCommand?: string;
   /** Whether damage that checksums prove is repaired. */
   readonly repairs: boolean;
   /** Ends whatever waits. Whoever aborts it stops the node as well. */
   readonly signal: AbortSignal;
   /** Hears why no node runs; null when one is about to. */
-  readonly waits?: (reason: string | null, who?: { readonly isNewcomer: boolean }) => void;
+  readonly waits?: (reason: string | null, details?: WaitDetails) => void;
   /** Runs one node to its end, and tells when it has started; rejects with what has stopped it. */
   readonly run: (place: Place, started: (node: PilotedNode) => void) => Promise<void>;
 }

@@ -122,18 +122,22 @@ export class Envoy {
   }
 
   /**
-   * Has the leader at `address` make a change.
+   * Has the leader at `address` make a change, if it belongs to `clusterId` when that is given.
    *
    * @throws {DeniedError} If it never will.
    * @throws {NoMemberError} If the member is none.
    */
-  async change(address: Address, change: MemberChange): Promise<ChangeAttempt> {
+  async change(
+    address: Address,
+    change: MemberChange,
+    clusterId?: ClusterId,
+  ): Promise<ChangeAttempt> {
     const request = { type: "changeMembership", requestId: 1, force: false } as const;
+    const isOwn = (reply: HelloReply): boolean =>
+      this.#isOwn(reply) && reply.clusterId === (clusterId ?? reply.clusterId);
     const said = await this.#ask(address, {
       ask: (reply) =>
-        this.#isOwn(reply) && reply.protocol >= SPARE_PROTOCOL
-          ? { ...request, changes: [change] }
-          : null,
+        isOwn(reply) && reply.protocol >= SPARE_PROTOCOL ? { ...request, changes: [change] } : null,
       timeoutMs: HELLO_TIMEOUT_MS,
     }).catch((error: Error) => error);
     if (said instanceof Error) return { answer: null, reason: `${address}: ${said.message}` };
@@ -141,7 +145,7 @@ export class Envoy {
     if (answer?.type === "membershipAnswer") return { answer, clusterId: reply.clusterId };
     if (answer?.type !== "errorAnswer") {
       const older = `node ${reply.nodeId} leads, and runs an older raft: upgrade every node`;
-      return { answer: null, reason: this.#isOwn(reply) ? older : `${address}: ${reply.reason}` };
+      return { answer: null, reason: isOwn(reply) ? older : `${address}: ${reply.reason}` };
     }
     const { code, message, fix } = answer;
     if (code === "notFound") throw new NoMemberError(message);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { AutopilotOptions } from "./autopilot_options.ts";
+import type { AutopilotOptions, WaitDetails } from "./autopilot_options.ts";
 
 /** After so many milliseconds nobody is merely early: a person should look. */
 const PEACE_MS = 15_000;
@@ -18,6 +18,7 @@ export class Waiting {
   readonly #options: AutopilotOptions;
   readonly #what: string;
   #warnAtMs: number;
+  #isNewcomer = false;
 
   /** Begins to wait; `what` is what the log says of it, as "Waits for its cluster". */
   constructor(options: AutopilotOptions, what: string) {
@@ -27,15 +28,20 @@ export class Waiting {
     options.waits?.(this.reason);
   }
 
-  /** This is what it waits for now. */
-  say(reason: string): void {
-    const { logger, runtime, waits } = this.#options;
+  /** Reports the current reason for waiting. */
+  say(reason: string, details: WaitDetails = {}): void {
+    const { logger, runtime, waits, signal } = this.#options;
+    if (signal.aborted) return;
+    const { isNewcomer = false, code, command } = details;
+    const fields = { reason, ...(code && { code }), ...(command && { command }) };
     const nowMs = runtime.clock.nowMs();
-    if (nowMs >= this.#warnAtMs) {
+    const isNew = reason !== this.reason;
+    if (nowMs >= this.#warnAtMs || (isNew && command !== undefined)) {
       this.#warnAtMs = nowMs + REMIND_MS;
-      logger.warn(this.#what, { reason });
-    } else if (reason !== this.reason) logger.info(this.#what, { reason });
-    if (reason !== this.reason) waits?.(reason);
+      logger.warn(this.#what, fields);
+    } else if (isNew) logger.info(this.#what, fields);
+    if (isNew || isNewcomer !== this.#isNewcomer) waits?.(reason, details);
+    this.#isNewcomer = isNewcomer;
     this.reason = reason;
   }
 }

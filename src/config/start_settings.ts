@@ -19,6 +19,7 @@ import {
   FOUNDERS_MAX,
   HEARTBEAT_MS_DEFAULT,
   REPLACE_AFTER_MS_DEFAULT,
+  RESTORE_AFTER_MS_DEFAULT,
   SEGMENT_BYTES_DEFAULT,
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
@@ -282,6 +283,14 @@ export const startSettings = settings({
     summary: "With --backup, first start: a new cluster begins with the latest backup of its name",
     isConfigurable: true,
   })),
+  restoreAfterMs: duration({
+    flag: "restore-after",
+    summary: "With --backup, first start: how long to wait for an unreachable member that may " +
+      "have data, before a cluster is restored or created; 0s skips the wait",
+    min: 0,
+    defaultText: formatDuration(RESTORE_AFTER_MS_DEFAULT),
+    isConfigurable: true,
+  }),
   new: toggle({
     summary: "With --backup, first start: begin empty beside backups of the name; with --restore " +
       "only if there are none",

@@ -2,9 +2,8 @@
 import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { FOUNDING_PATIENCE_MS, LOOK_AROUND_MS } from "../../src/limits.ts";
-import { FLEET_DATA_PATH, type FleetMachine } from "../../src/simulator/fleet/fleet_machine.ts";
+import type { FleetMachine } from "../../src/simulator/fleet/fleet_machine.ts";
 import { KeyValueStore } from "../../src/state_machine/key_value/key_value_store.ts";
-import { restoreDirectory } from "../../src/storage/repair/restore_directory.ts";
 import { SPARE_FORMAT } from "../../src/types.ts";
 import { asidesOf, commandWith, FleetWorld, idOf, stories } from "./fleet_world.ts";
 
@@ -23,23 +22,6 @@ async function move(world: FleetWorld, hosts: readonly string[]): Promise<void> 
   await world.healthy();
   assert.deepEqual([machines.map(idOf), machines.flatMap(asidesOf)], [ids, []]);
   assert.ok(await world.isKept());
-}
-
-async function backUp(): Promise<Uint8Array> {
-  const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
-  await world.result(world.leader.node!.triggerSnapshot());
-  const { disk } = world.leader.machine;
-  const folder = `${FLEET_DATA_PATH}/snapshots`;
-  return disk.content(`${folder}/${disk.list(folder)[0]}`)!;
-}
-
-async function restore({ machine }: FleetMachine, nodeId: number, backup: Uint8Array) {
-  const runtime = machine.runtime!;
-  const file = await runtime.files.open("backup", "create");
-  file.write([backup], 0);
-  await file.close();
-  const options = { file: "backup", path: FLEET_DATA_PATH, nodeId, clusterName: "fleet" };
-  await restoreDirectory(runtime, { ...options, segmentBytes: 64 * 1024 });
 }
 
 describe("runAutopilot", () => {
@@ -119,29 +101,6 @@ describe("runAutopilot", () => {
       await world.result(machine.boot(host).network.listen({ host, port: 7238, onConnection }));
       await world.until(() => greetedMs.length >= 3, `${member!.name} greets`);
       assert.ok(greetedMs[2]! - greetedMs[1]! < LOOK_AROUND_MS + 100, greetedMs.join());
-    },
-
-    "founds from a backup on one machine, which the others join": async () => {
-      const backup = await backUp();
-      const world = new FleetWorld();
-      const restored: number[] = [];
-      let mayFound = false;
-      for (const machine of [world.add(), world.add(), world.add()]) {
-        machine.command = commandWith({
-          origin: {
-            restores: () =>
-              mayFound ? Promise.resolve(true) : Promise.reject(new Error("no store")),
-            restore: (nodeId) => restore(machine, restored[restored.length] = nodeId, backup),
-          },
-        });
-        machine.start();
-      }
-      await world.pass(TEMPTATION_MS);
-      assert.deepEqual(world.machines.map(({ waits }) => waits), Array(3).fill("no store"));
-      mayFound = true;
-      await world.healthy();
-      assert.deepEqual([restored, world.voterIds], [[1], [1, 2, 3]]);
-      assert.ok(await world.isKept());
     },
 
     "goes on with a cluster that was made with --peers, and replaces its machines": async () => {

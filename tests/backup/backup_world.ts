@@ -5,9 +5,9 @@ import type { FileSystem } from "../../src/runtime/runtime.ts";
 import type { SimulatedMachine } from "../../src/simulator/world/simulated_runtime.ts";
 import type { RunningLine } from "../cli/line_world.ts";
 import { nodeAddress, NodeLines } from "../cli/node_lines.ts";
-import { loadAutopilot, loadBackups } from "../../src/cli/commands/start/optional_parts.ts";
+import { loadAutopilot } from "../../src/cli/commands/start/optional_parts.ts";
 
-await Promise.all([loadAutopilot(), loadBackups()]);
+await loadAutopilot();
 
 export const PLACE = "/backups";
 export const IDS: readonly number[] = [1, 2, 3];

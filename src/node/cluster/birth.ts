@@ -15,6 +15,7 @@ import { Formation } from "./formation.ts";
 import { Joiner, type JoinFormation } from "./join.ts";
 import type { Members } from "./members.ts";
 import { namedNodes } from "./named_nodes.ts";
+import { startupAction } from "./startup_action.ts";
 
 /** The way of one node into its cluster. */
 export class Birth {
@@ -36,15 +37,18 @@ export class Birth {
   /** Takes part: at once, if the node is known to its cluster, or when that has come to be. */
   begin(): void {
     const { formation } = this.#node.options;
-    const { born, replaces, members, nodeId } = this.#node.identity;
-    if (born) this.#done();
-    else if (replaces.length > 0) {
+    const { born, members, nodeId } = this.#node.identity;
+    const { action } = startupAction(this.#node.identity, { formation });
+    if (action === "bootstrap") this.#form();
+    else if (action === "join" && formation.kind === "join") this.#join(formation);
+    else if (born) this.#done();
+    else {
+      // This directory replaces a member's earlier one, so it resumes by rejoining.
       const named = namedNodes(this.#node.options).filter(({ id }) => id !== nodeId)
         .map(({ address }) => address);
       const known = members.filter(({ id }) => id !== nodeId).map(({ address }) => address);
       this.#join({ kind: "join", endpoints: [...new Set([...named, ...known])], learner: false });
-    } else if (formation.kind === "join") this.#join(formation);
-    else this.#form();
+    }
   }
 
   /** Does nothing more. */

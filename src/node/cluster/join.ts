@@ -25,6 +25,7 @@ import { DeniedError, ProtocolError } from "../../errors.ts";
 import { HELLO_TIMEOUT_MS, MEMBERS_MAX } from "../../limits.ts";
 import { NetworkError, type TimerHandle } from "../../runtime/runtime.ts";
 import { isAboutDates } from "../../runtime/tls_words.ts";
+import { adviseOnTwoClusters } from "../../startup/startup_advice.ts";
 import { askNode } from "../../transport/ask_node.ts";
 import { Backoff } from "../../transport/backoff.ts";
 import { helloOfClient } from "../../transport/dial.ts";
@@ -36,6 +37,7 @@ import { type ClusterFormation, programWordOf } from "../raft_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import { idInUseError } from "./new_start.ts";
 import { RemovedError } from "./removed_error.ts";
+import { probeEndpoints, startupAction } from "./startup_action.ts";
 
 /** The first and the longest pause between two attempts, in milliseconds. */
 const RETRY_FIRST_MS = 100;
@@ -83,6 +85,8 @@ export class Joiner {
   readonly #reasons = new Map<Address, string>();
   readonly #foreign: ForeignAnswers;
   readonly #backoff: Backoff;
+  /** The cluster that the endpoints have led to in this round. */
+  #chosenClusterId: ClusterId | null = null;
   #pause: TimerHandle | null = null;
   readonly #closing = new AbortController();
 
@@ -111,7 +115,8 @@ export class Joiner {
       const found = this.#node.options.found?.members().values() ?? [];
       const endpoints = [...new Set([...this.#formation.endpoints, ...found])];
       const endpoint: Address = hint === "" ? endpoints[round % endpoints.length]! : hint;
-      const attempt = await this.#attempt(endpoint);
+      const conflict = hint === "" ? await this.#findConflict() : null;
+      const attempt: Attempt = conflict ?? await this.#attempt(endpoint);
       this.#foreign.asked(endpoint);
       if ("outcome" in attempt) return attempt.outcome;
       const { reason } = attempt;
@@ -135,6 +140,21 @@ export class Joiner {
       hint = isNews ? attempt.hint : "";
       if (!isNews) await this.#wait();
     }
+  }
+
+  /** A node that has no cluster yet asks no endpoint while its endpoints lead to two clusters. */
+  async #findConflict(): Promise<Attempt | null> {
+    const formation = this.#formation;
+    const { endpoints } = formation;
+    this.#chosenClusterId = null;
+    if (this.#identity.clusterId !== "" || endpoints.length < 2) return null;
+    const probes = await probeEndpoints(this.#node, { endpoints, signal: this.#closing.signal });
+    if (this.#closing.signal.aborted) return { reason: "the node is stopping", hint: "" };
+    const decision = startupAction(this.#identity, { formation, probes });
+    if (decision.action === "join") this.#chosenClusterId = decision.clusterId;
+    if (decision.action !== "wait" || decision.reason.code !== "two_clusters") return null;
+    const { message, fix } = adviseOnTwoClusters(decision.reason.clusters);
+    return { reason: `${message}: ${fix.join("; ")}`, hint: "" };
   }
 
   #wait(): Promise<void> {
@@ -185,6 +205,10 @@ export class Joiner {
     const foreign = this.#foreign.answered(endpoint, reply, this.#node.clock.nowMs());
     if (foreign !== null) return foreign;
     if (reply.refusal !== "none") return reply.reason;
+    // The leader's address, which an endpoint has named, may have passed to another cluster.
+    if ((this.#chosenClusterId ??= reply.clusterId) !== reply.clusterId) {
+      return `${endpoint} belongs to cluster ${reply.clusterId}, not ${this.#chosenClusterId}`;
+    }
     if (this.#identity.isWitness === true && reply.protocol < WITNESS_PROTOCOL) {
       return `node ${reply.nodeId} runs an older raft, which knows no witness: upgrade it`;
     }

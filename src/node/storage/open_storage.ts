@@ -27,8 +27,9 @@ import {
   ONE_MACHINE_VERSION,
 } from "../../types.ts";
 import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
-import { deriveClusterId } from "../cluster/cluster_id.ts";
+import { deriveClusterId } from "../../startup/cluster_id.ts";
 import { removedError } from "../cluster/removed_error.ts";
+import { startupAction } from "../cluster/startup_action.ts";
 import { checkWitnessOptions, optionsFor } from "../cluster/witness_node.ts";
 import { checkNotClone } from "../port/clone_mark.ts";
 import { formatMaxOf, type NodeOptions, timingOf } from "../raft_options.ts";
@@ -63,8 +64,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     opened.unshift(log);
     // A birth that was cut off may have left the first entry of another list of nodes.
     // What a node that joins has got of the log it has acknowledged, so that stays.
-    const { born, replaces } = directory.identity;
-    const isForming = !born && replaces.length === 0 && options.formation.kind !== "join";
+    const isForming = startupAction(directory.identity, options).action === "bootstrap";
     if (isForming) await log.truncateSuffix(log.firstIndex - 1);
     const { tornTailBytes } = log.recovery;
     if (tornTailBytes > 0) {
@@ -175,8 +175,9 @@ async function chooseCluster(
   const { identity } = directory;
   const { formation, nodeId } = options;
   if (identity.removed) throw removedError(directory);
-  if (identity.born || identity.replaces.length > 0 || formation.kind === "join") return;
-  if (formation.kind === "existing") {
+  const { action } = startupAction(identity, options);
+  if (action === "resume" || action === "join") return;
+  if (action === "refuse") {
     throw new InvalidRequestError(noFormation(nodeId, options.dataPath), { fix: FORMATION_FIX });
   }
   if (formation.kind === "peers" && !formation.peers.some((peer) => peer.id === nodeId)) {

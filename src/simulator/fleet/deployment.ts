@@ -254,8 +254,10 @@ class Deployment {
     // A single member comes to see them, and as late as may be.
     await fleet.pass(NAME_LATE_MS_MAX);
     olds[0]!.resolver.hidden.clear();
-    await this.#settle("the new machines have joined");
+    // A node does not join a cluster that merely dials it, but it must not create another one.
+    if (this.#plan.surge === "name") await fleet.pass(TEMPTATION_MS);
     for (const { resolver } of fleet.machines) resolver.hidden.clear();
+    await this.#settle("the new machines have joined");
     faults.isCalm = false;
   }
 

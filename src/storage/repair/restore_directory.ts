@@ -33,6 +33,7 @@ import {
   withMachineVersion,
 } from "../../types.ts";
 import {
+  CREATING_MARK,
   type KeptState,
   leapFrom,
   makeHardState,
@@ -125,6 +126,9 @@ async function make(
   const { segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
   const { files, random } = runtime;
   await setMark(files, path, RESTORING_MARK);
+  if ((await files.readDirectory(path)).includes(CREATING_MARK)) {
+    await removeMark(files, path, CREATING_MARK);
+  }
   await makeSubdirectories(files, path);
   const clusterId = randomHexId(random);
   const instanceId = randomHexId(random);
@@ -166,10 +170,11 @@ async function make(
   return { from, revision, totalBytes, clusterId };
 }
 
-/** Refuses a directory that holds anything but the remains of a restoring that was cut short. */
+/** Refuses a directory that holds anything but the remains of an unfinished restore or creation. */
 async function checkEmpty(files: FileSystem, path: string): Promise<void> {
   const names = await files.readDirectory(path);
-  if (names.includes(RESTORING_MARK) && !names.includes("identity")) return;
+  const isUnfinished = names.includes(RESTORING_MARK) || names.includes(CREATING_MARK);
+  if (isUnfinished && !names.includes("identity")) return;
   const [other] = strangeNames(names);
   if (other === undefined) return;
   throw new RefusedError(

@@ -1,16 +1,22 @@
 /**
- * The flags of `raft start` about backups: which fit together.
+ * The flags of `raft start` about backups: which fit together, and what they mean.
  *
  * @module
  */
+import type { BackupOptions } from "../../../autopilot/autopilot_options.ts";
 import type { SettingValues } from "../../../config/settings.ts";
 import type { startSettings } from "../../../config/start_settings.ts";
 import { UsageError } from "../../../config/usage_error.ts";
 import { BACKUP_EVERY_MS_DEFAULT } from "../../../limits.ts";
-import { bucketOf } from "../backup/named_place.ts";
+import { shellWord } from "../../bytes_text.ts";
+import type { CommandContext } from "../../command.ts";
+import type { ResolvedField } from "../../line/resolve_settings.ts";
+import { bucketOf, openPlace } from "../backup/named_place.ts";
+
+type Values = SettingValues<(typeof startSettings)["shape"]>;
 
 /** Refuses those that do not. */
-export function checkBackupFlags(values: SettingValues<(typeof startSettings)["shape"]>): void {
+export function checkBackupFlags(values: Values): void {
   const { backup, backupEveryMs, backupKeep, restore } = values;
   if (backup !== undefined) return void bucketOf(backup, values);
   const flag = restore !== undefined
@@ -22,4 +28,30 @@ export function checkBackupFlags(values: SettingValues<(typeof startSettings)["s
   throw new UsageError(`Cannot use ${flag} without --backup`, {
     fix: ["say where the backups are: --backup DIR, or --backup s3://BUCKET/PREFIX"],
   });
+}
+
+/** Does not access the destination, because a member must start without it. */
+export async function backupOptionsOf(
+  context: CommandContext,
+  values: Values,
+): Promise<BackupOptions | undefined> {
+  if (values.backup === undefined) return undefined;
+  return {
+    place: await openPlace(context, { named: values.backup, values }),
+    everyMs: values.backupEveryMs,
+    keep: values.backupKeep ?? null,
+    wantsLatest: values.restore !== undefined,
+    mayBeNew: values.new,
+    restoreAfterMs: values.restoreAfterMs,
+  };
+}
+
+/** The command line of this process without `--restore-after`, quoted for a shell. */
+export function startCommandOf(resolved: readonly ResolvedField[]): string {
+  const words = resolved.flatMap(({ field: { flag }, raw, source }) => {
+    if (source !== "flag" || flag === "restore-after") return [];
+    if (typeof raw === "boolean") return raw ? [`--${flag}`] : [];
+    return [`--${flag}`, shellWord(new TextEncoder().encode(String(raw)))];
+  });
+  return ["raft start", ...words].join(" ");
 }

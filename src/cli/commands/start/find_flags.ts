@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Finding, Origin } from "../../../autopilot/autopilot_options.ts";
+import type { Finding } from "../../../autopilot/autopilot_options.ts";
 import {
   discoverBy,
   type DiscoveryOptions,
@@ -78,9 +78,7 @@ export function checkFindFlags(values: Values): void {
 /** How the node finds its cluster; the flags were checked. */
 export function findingOf(
   values: Values,
-  { origin, ...options }: Omit<DiscoveryOptions, "advertise"> & {
-    readonly origin?: Origin | undefined;
-  },
+  options: Omit<DiscoveryOptions, "advertise">,
 ): Finding {
   const { find, advertise, expect, voters, replaceAfterMs, learner, witness } = values;
   return {
@@ -89,7 +87,6 @@ export function findingOf(
     voters: voters ?? expect ?? 1,
     replaceAfterMs: voters === undefined ? null : replaceAfterMs,
     joinsAs: witness ? "addWitness" : learner ? "addLearner" : "addSpare",
-    origin,
   };
 }
 

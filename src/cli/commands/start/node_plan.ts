@@ -12,7 +12,7 @@ import { checkSettings, settings, type SettingValues } from "../../../config/set
 import { CLUSTER_DEFAULT, startSettings } from "../../../config/start_settings.ts";
 import { UsageError } from "../../../config/usage_error.ts";
 import { WITNESS_STORE_BYTES_DEFAULT } from "../../../limits.ts";
-import { deriveClusterId } from "../../../node/cluster/cluster_id.ts";
+import { deriveClusterId } from "../../../startup/cluster_id.ts";
 import type { NodeOptions } from "../../../node/raft_options.ts";
 import type { Routes } from "../../../runtime/runtime.ts";
 import { type KnownAs, readKnownAs } from "../../../storage/directory/identity_file.ts";

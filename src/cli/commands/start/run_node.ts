@@ -8,7 +8,6 @@ import type { Place } from "../../../autopilot/autopilot_options.ts";
 import { parseAddress } from "../../../config/address.ts";
 import { nodeSettings } from "../../../config/start_settings.ts";
 import type { HttpPages } from "../../../pages/http_pages.ts";
-import { AbortedError } from "../../../errors.ts";
 import { leaveOnStop } from "../../../library/leave_on_stop.ts";
 import { Raft } from "../../../library/raft.ts";
 import { RemovedError } from "../../../node/cluster/removed_error.ts";
@@ -32,7 +31,6 @@ import {
 } from "./node_plan.ts";
 import { onStopSignals } from "../../terminal.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
-import type { StartBackups } from "./start_backups.ts";
 import { BUILT_IN, explainMachineFailure, noteMachine, openMachine } from "./user_machine.ts";
 
 /** So long before the end of --stop-timeout a stop in good order is given up, in milliseconds. */
@@ -171,8 +169,6 @@ export interface NodeRun {
   readonly logger: LogtapeLogger;
   readonly http: HttpPages;
   readonly runtime: Runtime;
-  /** Left out without --backup. */
-  readonly backups?: StartBackups | undefined;
   /** Resolves when it is to stop. */
   readonly released?: Promise<void> | undefined;
   /** What the autopilot has found out, and hears; left out where there is none. */
@@ -192,36 +188,6 @@ export function heedStopSignals(
   });
 }
 
-/**
- * What the place of the backups changes of a plan; the data directory may be restored by then. Null
- * where the node is stopped before that is known.
- */
-async function heedBackups(
-  context: CommandContext,
-  { backups, plan, logger, http, released, place }: NodeRun & { readonly plan: NodePlan },
-): Promise<Pick<NodeOptions, "formation" | "earlierEvents" | "backups"> | null> {
-  if (backups === undefined) return { formation: plan.formation };
-  const stopping = new AbortController();
-  const { signal } = stopping;
-  const stop = (): void => stopping.abort();
-  const releaseSignals = place === undefined ? heedStopSignals(context, { logger, stop }) : null;
-  released?.then(stop);
-  try {
-    http.waits("the node waits: it looks at its backups");
-    // The autopilot has asked already, where it has found the formation.
-    const formation = place?.formation ?? await backups.formation(plan, signal);
-    const earlierEvents = [...place?.earlierEvents ?? [], ...await backups.claimRevisions(signal)];
-    if (signal.aborted) return null;
-    return { formation, earlierEvents, backups: (node) => backups.keep(node) };
-  } catch (error) {
-    if (signal.aborted && error instanceof AbortedError) return null;
-    throw error;
-  } finally {
-    http.waits(null);
-    releaseSignals?.();
-  }
-}
-
 /** Runs the node until a signal or a failure stops it; returns its id. */
 export async function runNode(context: CommandContext, run: NodeRun): Promise<NodeId> {
   const { host, program } = context;
@@ -229,8 +195,6 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
   const plan = await planStart(runtime, run);
   const { nodeId } = plan;
   if (!await awaitValidCertificate(context, { nodeId, logger, http, released })) return nodeId;
-  const withBackups = await heedBackups(context, { ...run, plan });
-  if (withBackups === null) return nodeId;
   const trace = values.trace === undefined
     ? null
     : await TraceWriter.open(runtime, values.trace, logger);
@@ -240,7 +204,6 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
   const node = await Raft.start({
     runtime,
     ...plan,
-    ...withBackups,
     commandLine: commandLineOf(values, context.resolved),
     listen: parseAddress(plan.listen),
     etcd: etcdOptionsOf(values),
@@ -284,7 +247,6 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
     releaseSignals?.();
     releaseReload();
     await trace?.close();
-    await run.backups?.cleared();
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * The nodes of `raft start` under the autopilot, which --find and --self-repair ask for.
+ * The nodes of `raft start` under the autopilot, which --find, --self-repair and --backup need.
  *
  * @module
  */
@@ -11,7 +11,8 @@ import { ANY_ID, type NodeId } from "../../../types.ts";
 import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext } from "../../command.ts";
 import { readTextFile } from "../../line/resolve_settings.ts";
-import { dataPathOf, isNamed, planFound } from "./node_plan.ts";
+import { dataPathOf, isNamed, planFound, planNode } from "./node_plan.ts";
+import { backupOptionsOf, startCommandOf } from "./backup_flags.ts";
 import { loadAutopilot } from "./optional_parts.ts";
 import { withFindAdvice } from "./find_advice.ts";
 import { findingOf } from "./find_flags.ts";
@@ -31,10 +32,13 @@ export async function runPiloted(context: CommandContext, run: NodeRun): Promise
   const { host } = context;
   const { runAutopilot } = await loadAutopilot();
   const known = await readKnownAs(runtime, dataPathOf(values)).catch(() => null);
-  const plan = isNamed(values)
-    ? { dataPath: dataPathOf(values), clusterName: "", listen: values.listen ?? "0.0.0.0:0" }
-    : planFound(values, known);
-  const { dataPath } = plan;
+  const named = isNamed(values) ? planNode(values, known) : null;
+  const plan = named ?? planFound(values, known);
+  // A witness takes no backups, so it needs no credentials.
+  const backups = values.witness || known?.isWitness
+    ? undefined
+    : await backupOptionsOf(context, values);
+  const { dataPath, clusterName } = plan;
   const listen = parseAddress(plan.listen);
   const readText = (path: string): Promise<string> => readTextFile(host.files, path);
   const machine = await openMachine(context, { dataPath, path: values.stateMachine });
@@ -51,16 +55,25 @@ export async function runPiloted(context: CommandContext, run: NodeRun): Promise
   run.released?.then(stop);
   let nodeId: NodeId | null = null;
   await runAutopilot({
-    ...{ ...plan, runtime, logger, listen, signal, repairs: values.selfRepair },
-    ...{ tls: tlsFilesOf(context.globals), tlsOptional: values.tlsOptional },
+    runtime,
+    logger,
+    dataPath,
+    clusterName,
+    listen,
+    signal,
+    backups,
+    named: named === null ? undefined : { ...named, address: named.advertise },
+    startCommand: startCommandOf(context.resolved),
+    repairs: values.selfRepair,
+    tls: tlsFilesOf(context.globals),
+    tlsOptional: values.tlsOptional,
     segmentBytes: values.segmentBytes,
     program: programWordOf({ ...nodeSettingsOf(values), ...machine }),
-    finding: values.find === undefined ? null : findingOf(values, {
-      ...{ listen, routes: runtime.network.routes!, readText },
-      origin: run.backups?.origin(plan.clusterName, signal),
-    }),
-    waits: (reason, who) => {
-      http.waits(reason && `the node waits: ${reason}`, who);
+    finding: named === null
+      ? findingOf(values, { listen, routes: runtime.network.routes!, readText })
+      : null,
+    waits: (reason, details) => {
+      http.waits(reason && `the node waits: ${reason}`, details);
       void host.notifyServiceManager(`STATUS=${reason ?? "the node is starting"}`);
     },
     run: async (place, started) => {

@@ -15,7 +15,6 @@ import {
 } from "../../../observability/logtape_logger.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import { checkUsable } from "../../../storage/directory/foreign_files.ts";
-import { readKnownAs } from "../../../storage/directory/identity_file.ts";
 import { directoryHolder } from "../../../storage/inspection/directory_contents.ts";
 import { Credentials } from "../../../transport/credentials.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
@@ -27,8 +26,7 @@ import {
 import { dataPathOf, isNamed, type StartValues } from "./node_plan.ts";
 import { styleFor } from "../../output/style.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
-import { isTextLog, type NodeRun, runNode } from "./run_node.ts";
-import { loadBackups } from "./optional_parts.ts";
+import { isTextLog, runNode } from "./run_node.ts";
 import { runPiloted } from "./run_piloted.ts";
 
 /**
@@ -107,16 +105,6 @@ async function worldOf(
   return heedParent(host.standardInput, await runtime());
 }
 
-/** What looks after backups; nothing at a witness, which needs no credentials either. */
-async function backupsOf(context: CommandContext, run: NodeRun): Promise<NodeRun["backups"]> {
-  const { values, runtime } = run;
-  if (values.backup === undefined || values.witness) return undefined;
-  const known = await readKnownAs(runtime, dataPathOf(values)).catch(() => null);
-  if (known?.isWitness) return undefined;
-  const { StartBackups } = await loadBackups();
-  return await StartBackups.open(context, run);
-}
-
 /** `raft start` */
 export const start = declareCommand({
   name: "start",
@@ -134,9 +122,10 @@ export const start = declareCommand({
     "dead, and one that comes back puts its old files aside and is a spare.\n\n" +
     "With --backup the leader writes backups as raft backup run does, and every server raises " +
     "an alarm when one is late. A new cluster whose name has backups there wants --restore " +
-    "latest or --new. With --restore latest an empty node joins its cluster if that answers; " +
-    "else the founder restores it (of --peers the lowest id), and the others join. Both flags " +
-    "may stay in a unit file.\n\n" +
+    "latest or --new. With --restore latest an empty node probes its configured addresses and the " +
+    "members recorded with the backups. If one has data, the node joins it. If one is " +
+    "unreachable, the node waits for --restore-after. Then one node restores, and the others " +
+    "join. Both flags may stay in a unit file.\n\n" +
     "With --witness a node joins as a third vote beside two servers, or a " +
     "fifth beside four, so that any one may fail. It has no state machine, serves no client, and " +
     "stores entries only while a server is away: a small machine will do. Later starts need no " +
@@ -181,9 +170,9 @@ export const start = declareCommand({
     // Before the node is there: who has renewed the certificate that it waits for sends one.
     const release = context.host.onSignal("SIGHUP", () => void reloadLogLevel(context, logger));
     try {
-      const around = { values, logger, http, ...await worldOf(context, values) };
-      const run = { ...around, backups: await backupsOf(context, around) };
-      const isPiloted = values.selfRepair || values.find !== undefined;
+      const run = { values, logger, http, ...await worldOf(context, values) };
+      const isPiloted = values.selfRepair || values.find !== undefined ||
+        values.backup !== undefined;
       const nodeId = await (isPiloted ? runPiloted : runNode)(context, run);
       return { document: { nodeId, stopped: true }, isPrinted: true };
     } finally {

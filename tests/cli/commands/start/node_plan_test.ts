@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { resolveSettings } from "../../../../src/cli/line/resolve_settings.ts";
 import { listenOf, type NodePlan, planNode } from "../../../../src/cli/commands/start/node_plan.ts";
 import { startSettings } from "../../../../src/config/start_settings.ts";
-import { deriveClusterId } from "../../../../src/node/cluster/cluster_id.ts";
+import { deriveClusterId } from "../../../../src/startup/cluster_id.ts";
 import type { KnownAs } from "../../../../src/storage/directory/identity_file.ts";
 import { FakeMachine } from "../../../node/port/fake_machine.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { deriveClusterId } from "../../../src/node/cluster/cluster_id.ts";
+import { deriveClusterId } from "../../src/startup/cluster_id.ts";
 
 const members = [
   { id: 1, address: "10.0.0.1:7238" },

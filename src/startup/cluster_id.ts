@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Address, ClusterId, NodeId } from "../../types.ts";
+import type { Address, ClusterId, Member, NodeId } from "../types.ts";
 
 /** The parameters of FNV-1a with 128 bits. */
 const FNV_OFFSET = 0x6c62272e07bb014262b821756295c58dn;
@@ -27,4 +27,16 @@ export function deriveClusterId(
     hash = ((hash ^ BigInt(text.charCodeAt(i))) * FNV_PRIME) & MASK;
   }
   return hash.toString(16).padStart(32, "0");
+}
+
+/**
+ * The id of a cluster whose initial members discovered each other. It includes their instance ids,
+ * so new data directories at the same addresses get a different id.
+ */
+export function clusterIdOf(clusterName: string, members: readonly Member[]): ClusterId {
+  const named = members.map(({ id, address, instanceId }) => ({
+    id,
+    address: `${address}/${instanceId}`,
+  }));
+  return deriveClusterId(clusterName, named);
 }

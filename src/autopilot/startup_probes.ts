@@ -1,0 +1,101 @@
+/**
+ * The probes of a node that is starting: which addresses it asks, and for how long each one has
+ * given no conclusive result.
+ *
+ * @module
+ */
+import { splitAddress } from "../address.ts";
+import { GREETER_MEMORY_MS, MEMBERS_MAX } from "../limits.ts";
+import type { Clock } from "../runtime/runtime.ts";
+import { classifyReply, type Prober } from "../startup/probe_result.ts";
+import type { Probe, ProbeResult, ProbeSource } from "../startup/startup_facts.ts";
+import { type Address, ANY_ID } from "../types.ts";
+import type { AutopilotOptions } from "./autopilot_options.ts";
+import { Envoy, type Sighting } from "./envoy.ts";
+
+/** The result of probing every address once. */
+export interface ProbeRound {
+  readonly probes: readonly Probe[];
+  readonly sightings: readonly Sighting[];
+}
+
+export class StartupProbes {
+  /** Does not announce this node's address. */
+  readonly envoy: Envoy;
+  /**
+   * Announces this node's address, so that the probed node probes back. It is used only for
+   * configured addresses. Otherwise two nodes would keep each other's addresses alive for ever.
+   */
+  readonly #announcer: Envoy;
+  readonly #clock: Clock;
+  readonly #inboundAtMs = new Map<Address, number>();
+  #inconclusiveSinceMs = new Map<Address, number>();
+
+  constructor(options: AutopilotOptions) {
+    this.envoy = new Envoy(options, { nodeId: ANY_ID, clusterId: "" });
+    this.#announcer = new Envoy(options, { nodeId: ANY_ID, clusterId: "" });
+    this.#clock = options.runtime.clock;
+  }
+
+  /** Probes this address for a while, because a node there dialed or was named by a peer. */
+  noteInbound(address: Address): void {
+    const isFull = this.#inboundAtMs.size >= MEMBERS_MAX && !this.#inboundAtMs.has(address);
+    if (isFull || splitAddress(address) === null) return;
+    this.#inboundAtMs.set(address, this.#clock.nowMs());
+  }
+
+  /** Probes all addresses in parallel. */
+  async run(
+    prober: Prober,
+    targets: { readonly configured: readonly Address[]; readonly recorded: readonly Address[] },
+  ): Promise<ProbeRound> {
+    const isOther = (address: Address): boolean => address !== prober.address;
+    const configured = targets.configured.filter(isOther);
+    // The own address is probed if it is recorded: its name may still lead to the old machine.
+    const others = [...targets.recorded, ...this.#inbound().filter(isOther)]
+      .filter((address) => !configured.includes(address));
+    this.#announcer.address = prober.address ?? "";
+    const startMs = this.#clock.nowMs();
+    const sightings =
+      (await Promise.all([this.#announcer.look(configured), this.envoy.look(others)])).flat();
+    const before = this.#inconclusiveSinceMs;
+    this.#inconclusiveSinceMs = new Map();
+    const probes = sightings.map((sighting): Probe => {
+      const { address } = sighting;
+      const source: ProbeSource = configured.includes(address)
+        ? "configured"
+        : targets.recorded.includes(address)
+        ? "recorded"
+        : "inbound";
+      const result = resultOf(sighting, prober);
+      if (result.kind === "empty" && source === "configured") {
+        for (const member of result.state.founders) this.noteInbound(member.address);
+      }
+      const isInconclusive = result.kind === "unreachable" || result.kind === "other_name";
+      const sinceMs = isInconclusive ? before.get(address) ?? startMs : startMs;
+      if (isInconclusive) this.#inconclusiveSinceMs.set(address, sinceMs);
+      return { address, source, result, inconclusiveMs: startMs - sinceMs };
+    });
+    return { probes, sightings };
+  }
+
+  close(): void {
+    this.envoy.close();
+    this.#announcer.close();
+  }
+
+  #inbound(): Address[] {
+    const oldestMs = this.#clock.nowMs() - GREETER_MEMORY_MS;
+    for (const [address, atMs] of this.#inboundAtMs) {
+      if (atMs < oldestMs) this.#inboundAtMs.delete(address);
+    }
+    return [...this.#inboundAtMs.keys()];
+  }
+}
+
+function resultOf(sighting: Sighting, prober: Prober): ProbeResult {
+  if (sighting.reply !== null) return classifyReply(sighting, prober);
+  // A machine does not always reach itself at its advertised address, for example behind NAT.
+  if (sighting.address === prober.address) return { kind: "self" };
+  return { kind: sighting.isUntrusted ? "untrusted" : "unreachable", detail: sighting.reason };
+}
