@@ -146,14 +146,34 @@ describe("raft start --restore", () => {
     await world.startAll(`${flags} --new`);
   });
 
-  it("founds no empty cluster because an earlier start has begun one", async () => {
+  it("restores although an earlier start has begun to form an empty cluster", async () => {
     const world = await bereft(11);
     world.startNode(1, `${PEERS} ${CALM}`);
     await world.pass(1_000);
     world.stopNode(1);
-    const started = world.startNode(1, `${PEERS} ${BACKUP} --restore latest`);
-    const { exit, errors } = await world.outcome(started);
-    assert.deepEqual([exit, /has begun to found/.test(errors)], [10, true], errors);
+    await world.startAll(`${BACKUP} --restore latest --new`);
+    assert.equal(await valueIn(world), "saved");
+  });
+
+  it("prints the command that skips the wait for a recorded member, then restores", async () => {
+    const world = await bereft(14);
+    const flags = `--bootstrap ${BACKUP} --restore latest`;
+    const { host } = world.startNode(2, `${flags} --restore-after 10s`);
+    await world.pass(9_000);
+    assert.equal(world.names.filter((name) => name.endsWith(".restored")).length, 0);
+    const [line] = host.standardError.text.split("\n").filter((one) => /may_be_alive/.test(one));
+    assert.match(JSON.parse(line!).command, /^raft start --id 2 .* latest --restore-after 0s$/);
+    assert.equal(await valueIn(world), "saved");
+  });
+
+  it("gives an empty cluster of --peers a new id if the destination may be unmounted", async () => {
+    const ids = [];
+    for (const seed of [15, 16]) {
+      const world = await BackupWorld.create(seed);
+      await world.startAll(`${BACKUP} --restore latest --new`);
+      ids.push((await world.document("status")).clusterId);
+    }
+    assert.notEqual(ids[0], ids[1]);
   });
 
   it("decides nothing on a directory with a cluster, also without the place", async () => {
@@ -226,7 +246,7 @@ describe("raft start --restore", () => {
     await world.pass(5_000);
     // The nodes of one process have one log.
     const log = waiting.map(({ host }) => host.standardError.text).join("");
-    assert.equal(log.match(/want --restore latest or --new/g)?.length, 3, log);
+    assert.equal(log.match(/"code":"backups_exist"/g)?.length, 3, log);
     for (const machine of machines) machine.crash("kill");
     startAll(`${BACKUP} --restore latest`);
     world.endpoints = addresses;
