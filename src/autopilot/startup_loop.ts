@@ -309,7 +309,7 @@ export class StartupLoop {
 
   #take({ hello, stream }: GreetedConnection | ForeignConnection): boolean {
     if (hello === null) return false;
-    if (hello.clusterName === this.#options.clusterName) this.#probes.noteInbound(hello.address);
+    if (hello.clusterName === this.#options.clusterName) this.#probes.noteDial(hello);
     stream.write(encodeGreeting({ type: "helloReply", reply: this.#reply }));
     stream.close();
     return true;

@@ -10,8 +10,12 @@ import type { Clock } from "../runtime/runtime.ts";
 import { classifyReply, type Prober } from "../startup/probe_result.ts";
 import type { Probe, ProbeResult, ProbeSource } from "../startup/startup_facts.ts";
 import { type Address, ANY_ID } from "../types.ts";
+import type { Hello } from "../wire/messages/hello.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
 import { Envoy, type Sighting } from "./envoy.ts";
+
+/** For how long a cluster that dials a member at this address delays a new cluster. */
+const MEMBER_DIAL_MS = 30_000;
 
 /** The result of probing every address once. */
 export interface ProbeRound {
@@ -29,6 +33,7 @@ export class StartupProbes {
   readonly #announcer: Envoy;
   readonly #clock: Clock;
   readonly #inboundAtMs = new Map<Address, number>();
+  #firstMemberDialMs: number | null = null;
   #inconclusiveSinceMs = new Map<Address, number>();
 
   constructor(options: AutopilotOptions) {
@@ -37,8 +42,19 @@ export class StartupProbes {
     this.#clock = options.runtime.clock;
   }
 
-  /** Probes this address for a while, because a node there dialed or was named by a peer. */
-  noteInbound(address: Address): void {
+  /**
+   * A node of the same cluster name has dialed. A discovery probe counts for as long as it is
+   * repeated, because the dialer's discovery leads here. A connection for a member counts only at
+   * first: a cluster dials a dead member's address until that member is removed, and the address
+   * may have been reused.
+   */
+  noteDial({ role, address }: Hello): void {
+    const nowMs = this.#clock.nowMs();
+    if (role !== "client" && nowMs - (this.#firstMemberDialMs ??= nowMs) >= MEMBER_DIAL_MS) return;
+    this.#noteInbound(address);
+  }
+
+  #noteInbound(address: Address): void {
     const isFull = this.#inboundAtMs.size >= MEMBERS_MAX && !this.#inboundAtMs.has(address);
     if (isFull || splitAddress(address) === null) return;
     this.#inboundAtMs.set(address, this.#clock.nowMs());
@@ -69,7 +85,7 @@ export class StartupProbes {
         : "inbound";
       const result = resultOf(sighting, prober);
       if (result.kind === "empty" && source === "configured") {
-        for (const member of result.state.founders) this.noteInbound(member.address);
+        for (const member of result.state.founders) this.#noteInbound(member.address);
       }
       const isInconclusive = result.kind === "unreachable" || result.kind === "other_name";
       const sinceMs = isInconclusive ? before.get(address) ?? startMs : startMs;

@@ -170,8 +170,10 @@ async function installSecond(site: Site, history: History): Promise<null> {
   const gone = prng.pick(site.machines);
   site.powerOff([gone]);
   const second = new Site(site.scene);
+  // The new nodes create no cluster while the stale record leads the first installation to them.
+  const staleMs = prng.range(0, 2 * TEMPTATION_MS);
+  fleet.world.scheduler.schedule(() => site.dns.set(gone.address, false), staleMs);
   await second.install(second.provision([gone.host]));
-  site.dns.set(gone.address, false);
   await fleet.pass(NAME_LATE_MS_MAX);
   if (site.live.includes(history)) await site.verify(history);
   return null;

@@ -248,7 +248,8 @@ describe("raft start --restore", () => {
     const log = waiting.map(({ host }) => host.standardError.text).join("");
     assert.equal(log.match(/"code":"backups_exist"/g)?.length, 3, log);
     for (const machine of machines) machine.crash("kill");
-    startAll(`${BACKUP} --restore latest`);
+    // The old cluster's only member is recorded, and does not respond.
+    startAll(`${BACKUP} --restore latest --restore-after 2s`);
     world.endpoints = addresses;
     await world.pass(10_000);
     await world.document("wait healthy --voters 3 --timeout 25s");
