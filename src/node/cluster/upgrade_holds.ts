@@ -1,7 +1,7 @@
 /**
- * Holds on an upgrade (`holdFormat`, `holdVersion`). A hold is not stored: each member declares it
- * in its handshake, and it ends when that member is removed. An upgrade cannot be undone, so no
- * automatic step may remove the last member that holds it.
+ * The rules for holds on an upgrade (`holdFormat`, `holdVersion`). A hold is not stored: a member
+ * declares it in its handshake, and it ends when that member is removed. An upgrade cannot be
+ * undone, so no automatic step may remove the last member that holds it.
  *
  * @module
  */
