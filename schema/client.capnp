@@ -89,6 +89,10 @@ struct ClientMessage {
     # From the client, from protocol version 9 on, and the answer:
     readBlackBox @31 :ReadBlackBox;
     blackBoxData @32 :BlackBoxData;
+
+    # From the client, from protocol version 10 on, and the answer:
+    retire @33 :Retire;
+    retireAnswer @34 :RetireAnswer;
   }
 }
 
@@ -319,6 +323,36 @@ struct StatusAnswer {
 
   forkedClusterIds @34 :Data;
   # The other running clusters with the same name that this node sees, 16 bytes each.
+
+  lastWrite @35 :LastWrite;
+  # Null if the node has applied no command and no snapshot.
+}
+
+struct LastWrite {
+  # The last command that a node has applied, or the end of its snapshot if no command followed.
+
+  index @0 :UInt64;
+  # Its index in the log.
+
+  timeMs @1 :UInt64;
+  # When the node applied it, in milliseconds since 1970.
+
+  isReplayed @2 :Bool;
+  # It came from a snapshot or from the log at startup, so it may be much older.
+}
+
+struct Retire {
+  # Retires the node that receives it: the node records that durably, responds, and stops.
+
+  clusterId @0 :Data;
+  # 16 bytes. A node of another cluster refuses.
+}
+
+struct RetireAnswer {
+  # The node is retired.
+
+  backupFailure @0 :Text;
+  # Why the backup destination was not marked; empty if it was, or if the node has none.
 }
 
 struct WitnessStatus {

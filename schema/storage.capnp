@@ -93,6 +93,13 @@ struct Identity {
 
   keepsDrain @22 :Bool;
   # The node has made its last repair by itself: if it was drained, it asks to rejoin as such.
+
+  automaticOriginId @23 :Data;
+  # The one of `formerClusterIds` whose backup was restored without an operator, 16 bytes. That
+  # cluster may be alive, so its nodes are not told to stop. Empty otherwise.
+
+  isRetired @24 :Bool;
+  # With `removed`: an operator has retired the whole cluster, as one side of a fork.
 }
 
 struct Newcomer {

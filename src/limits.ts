@@ -342,6 +342,9 @@ export const ADDRESS_CHECK_TIMEOUT_MS = 1_500;
 /** The pause before a node that a start names is asked again to which cluster it belongs. */
 export const NAMED_NODE_PAUSE_MS = 2_000;
 
+/** How long a retired node tries to mark the backup destination, in milliseconds. */
+export const RETIRE_BACKUPS_MS = 5_000;
+
 /** So long it counts that such a node has answered for another cluster: it may be restarted. */
 export const NAMED_NODE_MEMORY_MS = 30_000;
 

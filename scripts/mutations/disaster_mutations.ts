@@ -20,7 +20,7 @@ const mutations: readonly Mutation[] = [
     name: "fork_alarm_never_clears",
     fault: "the fork alarm stays after the other cluster has stopped",
     file: FORKS,
-    find: "const forks = new Map<ClusterId, string>();",
+    find: "const forks = new Map<ClusterId, ForkSide>();",
     replace: "const forks = new Map(this.#forks);",
   },
   {

@@ -67,6 +67,7 @@ export async function restoreBackup(
     nodeId,
     clusterName,
     segmentBytes,
+    isAutomatic: true,
     // The cluster that wrote these files went on writing after its last backup.
     above: highestRevisionOf(files) + INDEX_LEAP / 2,
     aboveOf: (kept) => givenRevisions(runtime, kept),

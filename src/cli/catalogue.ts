@@ -132,6 +132,9 @@ export const catalogue: Catalogue = [
     "recover apply",
     "recover rejoin",
   ]),
+  ...entries("BACKUP AND REPAIR", () => import("./commands/retire_command.ts"), [
+    "recover retire",
+  ]),
   ...entries("BACKUP AND REPAIR", () => import("./commands/log/log_command.ts"), [
     "log info",
     "log ls",

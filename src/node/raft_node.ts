@@ -77,6 +77,7 @@ import { checkAdvertised, chooseAddress, OwnAddress } from "./cluster/own_addres
 import { RemovedError } from "./cluster/removed_error.ts";
 import { Replacement } from "./cluster/replacement.ts";
 import { isHoldingUpgrade, warnOfIdleHolds } from "./cluster/upgrade_holds.ts";
+import { retireNode } from "./cluster/retire_node.ts";
 import { optionsFor, witnessHasNoState } from "./cluster/witness_node.ts";
 import type { Gateway, OpenGateway } from "./gateway.ts";
 import { Patience, type WaitOptions } from "./patience.ts";
@@ -196,6 +197,8 @@ export class RaftNode implements ServedNode {
       limitReports: port.limitReports,
       memory: port.memory,
       access: this.#access,
+      retire: (request) =>
+        retireNode(node, { request, members: this.#members, backups: this.#backups }),
       warn: (text) => node.logger.warn(text),
     });
     this.patience = new Patience(node.clock);
@@ -216,6 +219,7 @@ export class RaftNode implements ServedNode {
     this.#named = new NamedNodes(node, { members: this.#members, isBlank: () => this.#isBlank });
     this.#peers = new PeerService(node, this.#members, this.#birth);
     this.#forks = new ForkWatch(node, {
+      succeededBy: (clusterId) => this.#members.succeededBy(clusterId),
       atDestination: () => this.#backups?.otherClusters ?? [],
       signal: this.#stopping.signal,
     });

@@ -26,7 +26,7 @@ export interface Runtime {
 /** The part of a runtime that whoever only dials needs, such as a client. */
 export interface DialingRuntime extends Pick<Runtime, "clock" | "random"> {
   /** Connections. */
-  readonly network: Pick<Network, "connect" | "examineTls">;
+  readonly network: Pick<Network, "connect" | "examineTls" | "routes">;
 }
 
 /** What {@linkcode Clock.setTimer} returns; give it back to cancel. */
@@ -197,6 +197,8 @@ export interface ConnectOptions {
   readonly timeoutMs: number;
   /** Encryption; none unless given. */
   readonly tls?: TlsOptions;
+  /** On a network that encrypts by itself: the name that `host` was resolved from, to verify. */
+  readonly resolvedFrom?: string;
   /** See {@linkcode RefusalWriter}. */
   readonly refusal?: RefusalWriter;
   /** Gives the dial up where it is aborted before the connection stands; it rejects then. */

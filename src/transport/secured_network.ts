@@ -47,7 +47,8 @@ export async function connectSecured(
   if (options.signal?.aborted === true) {
     throw new NetworkError("ECANCELED", "The dial was given up");
   }
-  return await network.connect({ ...options, tls });
+  const { resolvedFrom: serverName } = options;
+  return await network.connect({ ...options, tls: serverName ? { ...tls, serverName } : tls });
 }
 
 /** What a dial ends with where nobody is there, or nobody who can be trusted. */

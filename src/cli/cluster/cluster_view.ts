@@ -19,6 +19,7 @@ import {
 import { heardLeader } from "../../client/connections/heard_leader.ts";
 import { namedNodes } from "../../counted.ts";
 import { DeniedError } from "../../errors.ts";
+import { offersRetirement } from "../../node/cluster/fork_advice.ts";
 import { type Address, FORMAT_MIN, type NodeId } from "../../types.ts";
 import {
   type Alarm,
@@ -247,10 +248,10 @@ export function viewCluster(statuses: readonly MemberStatus[]): ClusterView {
     notes: [
       // Somebody is there who is not meant, be it in the place of a member.
       ...statuses.flatMap(({ error }) => error instanceof DeniedError ? [error.message] : []),
-      ...answers.flatMap(({ nodeId, notes, warnings = [] }) =>
-        notes.filter((note) => !warnings.includes(note) && !isWitnessNote(note)).map((note) =>
-          `node ${nodeId}: ${note}`
-        )
+      ...answers.flatMap(({ nodeId, notes, warnings = [] }, at) =>
+        notes.filter((note) => !warnings.includes(note) && !isWitnessNote(note))
+          .filter((note) => !repeatsFork(note, answers.slice(0, at)))
+          .map((note) => `node ${nodeId}: ${note}`)
       ),
       ...silentLeader(chosen, answers),
       ...deadLinks(chosen, answers),
@@ -416,4 +417,11 @@ export function quorumFix({ isLed, voters, members, configurationIndex }: Cluste
 /** Says of a drained node what ends that. */
 export function drainedNote(id: NodeId): string {
   return `node ${id} is drained: it has no vote until raft undrain ${id}`;
+}
+
+/** Every node reports a fork in several lines. One report for each fork is enough. */
+function repeatsFork(note: string, earlier: readonly NodeStatus[]): boolean {
+  return earlier.some(({ forkedClusterIds = [] }) =>
+    forkedClusterIds.some((id) => offersRetirement(note, id))
+  );
 }

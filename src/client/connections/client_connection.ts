@@ -504,6 +504,7 @@ export class ClientConnection {
       case "recordingOpened":
       case "entriesData":
       case "blackBoxData":
+      case "retireAnswer":
       case "errorAnswer":
         this.#onAnswer(message);
         return;

@@ -7,7 +7,7 @@
 import { joinAddress, splitAddress } from "../../address.ts";
 import { DeniedError } from "../../errors.ts";
 import { pause } from "../../runtime/pause.ts";
-import type { DialingRuntime, Network } from "../../runtime/runtime.ts";
+import type { DialingRuntime } from "../../runtime/runtime.ts";
 import { askNode } from "../../transport/ask_node.ts";
 import { helloOfClient } from "../../transport/dial.ts";
 import type { Address, ClusterId } from "../../types.ts";
@@ -17,7 +17,7 @@ const CHECK_MS_MAX = 250;
 
 /** The endpoints that are names and can be resolved here. */
 export function namesAmong(runtime: DialingRuntime, endpoints: readonly Address[]): Address[] {
-  if ((runtime.network as Network).routes === undefined) return [];
+  if (runtime.network.routes === undefined) return [];
   return endpoints.filter((endpoint) => !/^(\[|[\d.]+:)/.test(endpoint));
 }
 
@@ -26,17 +26,22 @@ export async function checkNames(
   runtime: DialingRuntime,
   { names, clusterName }: { readonly names: readonly Address[]; readonly clusterName: string },
 ): Promise<DeniedError | null> {
+  const { clock, random, network } = runtime;
   const ending = new AbortController();
   const { signal } = ending;
   let refusal: DeniedError | null = null;
   const check = async (name: Address): Promise<void> => {
     const { host, port } = splitAddress(name)!;
-    const hosts = await (runtime.network as Network).routes!.lookUp(host).catch(() => []);
+    const hosts = await network.routes!.lookUp(host).catch(() => []);
     if (hosts.length < 2 || signal.aborted) return;
+    // A certificate must be valid for the name, and need not list the address.
+    const connect: typeof network.connect = (options) =>
+      network.connect({ ...options, resolvedFrom: host });
+    const dialing = { clock, random, network: { connect } };
     const clusters = new Map<ClusterId, Address>();
     await Promise.allSettled(hosts.map(async (one) => {
       const address = joinAddress({ host: one, port });
-      const { answer } = await askNode(runtime, {
+      const { answer } = await askNode(dialing, {
         address,
         signal,
         hello: helloOfClient({ clusterId: "", clusterName }),
@@ -50,12 +55,13 @@ export async function checkNames(
       const sides = [...clusters].map(([id, at]) => `${at} to ${id}`).join("; ");
       refusal = new DeniedError(
         `The name ${name} leads to different clusters, and nothing was sent: ${sides}`,
-        { fix: ["stop the nodes of one cluster, or use the addresses of one cluster"] },
+        { fix: ["retire one cluster, or use the addresses of one cluster"] },
       );
+      ending.abort();
     }));
   };
   void Promise.allSettled(names.map(check)).then(() => ending.abort());
-  await pause(CHECK_MS_MAX, { clock: runtime.clock, signal });
+  await pause(CHECK_MS_MAX, { clock, signal });
   ending.abort();
   return refusal;
 }

@@ -18,5 +18,6 @@ export function securedRuntime(
   const credentials = new Credentials(tls, { holder: "client", clock, network, files });
   const connect: DialingRuntime["network"]["connect"] = (options) =>
     connectSecured(network, credentials, options);
-  return { clock, random, network: { connect } };
+  const { routes } = network;
+  return { clock, random, network: { connect, ...(routes && { routes }) } };
 }

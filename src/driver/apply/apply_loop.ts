@@ -39,6 +39,7 @@ import {
 import { EntryKind, type Index, type LogTimeMs, type Term } from "../../types.ts";
 import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
 import type { DriverOptions } from "../driver_options.ts";
+import type { LastWrite } from "../../wire/messages/node_status.ts";
 import type { AppliedPosition, Inbox } from "../inbox.ts";
 import type { Proposal, Proposals } from "../requests/proposals.ts";
 import { offsetOf, type TailCache } from "../tail_cache.ts";
@@ -98,6 +99,12 @@ interface Restore {
 export class ApplyLoop {
   /** Whether the state machine was given anything since the node started. */
   hasFedMachine = false;
+  #lastWriteIndex: Index = 0;
+  /** Monotonic times of the last write, and of the start of the current run. */
+  #lastWriteAtMs = 0;
+  #runAtMs = 0;
+  /** Entries up to this index come from a snapshot, or were in the log when the node started. */
+  #replayedIndex: Index = 0;
   readonly #options: ApplyLoopOptions;
   readonly #follower: ApplyFollower;
   readonly #cache: TailCache;
@@ -138,6 +145,7 @@ export class ApplyLoop {
     this.#proposals = proposals;
     this.#ahead = new CommandsAheadOf(options.gate);
     this.#appliedBytes = options.appliedPosition.appliedBytes;
+    this.#replayedIndex = options.log.lastIndex;
     this.#standAt(options.appliedPosition);
     this.#appliableIndex = this.#appliedIndex;
   }
@@ -150,6 +158,18 @@ export class ApplyLoop {
   /** The term of the last entry applied since the start, 0 where there is none. */
   get appliedTerm(): Term {
     return this.#appliedTerm;
+  }
+
+  /**
+   * The last command applied, or the end of the snapshot if no command followed. The log holds no
+   * time of day, so the time is that at which this node applied it.
+   */
+  get lastWrite(): LastWrite | undefined {
+    const index = this.#lastWriteIndex;
+    if (index === 0) return undefined;
+    const { clock } = this.#options;
+    const timeMs = Math.max(0, Math.round(clock.wallMs() - (clock.nowMs() - this.#lastWriteAtMs)));
+    return { index, timeMs, isReplayed: index <= this.#replayedIndex };
   }
 
   /** Lets entries up to `index` be applied: now, as far as they are in memory. */
@@ -210,6 +230,9 @@ export class ApplyLoop {
     this.#appliedIndex = index;
     this.#appliedTerm = term;
     this.#appliedLogTimeMs = logTimeMs;
+    this.#lastWriteIndex = index;
+    this.#lastWriteAtMs = this.#options.clock.nowMs();
+    this.#replayedIndex = Math.max(this.#replayedIndex, index);
     this.#configuration = configuration;
     this.#agreed.startAfter(index, logTimeMs);
     this.#isWithin = false;
@@ -218,7 +241,8 @@ export class ApplyLoop {
   #run(): void {
     let budget = APPLY_SLICE_ENTRIES;
     const { clock } = this.#options;
-    const endMs = clock.nowMs() + APPLY_SLICE_MS;
+    this.#runAtMs = clock.nowMs();
+    const endMs = this.#runAtMs + APPLY_SLICE_MS;
     this.#running = true;
     while (this.#appliedIndex < this.#appliableIndex && this.#mayApply) {
       if (budget <= 0) {
@@ -362,6 +386,8 @@ export class ApplyLoop {
     const end = offset + getUint32(bytes, offset);
     const outcome = this.#options.gate.applyPart(bytes, context, start, end);
     if (outcome === null) return false;
+    this.#lastWriteIndex = context.index;
+    this.#lastWriteAtMs = this.#runAtMs;
     const proposal = this.#proposals.takeLogged(context.index);
     if (proposal !== null) answer(proposal, outcome, context);
     return true;

@@ -28,7 +28,10 @@ import {
 } from "../../wire/messages/hello.ts";
 import type { AccessControl } from "./access_control.ts";
 import type { MemoryLimit } from "../port/memory_limit.ts";
-import { ClientServiceConnection } from "./client_service_connection.ts";
+import {
+  ClientServiceConnection,
+  type ClientServiceConnectionOptions,
+} from "./client_service_connection.ts";
 import { Forwarders } from "./forwarder.ts";
 
 /** How often a client that reads too slowly is looked at, in milliseconds. */
@@ -63,6 +66,8 @@ export interface ClientServiceOptions {
   readonly warn: (message: string) => void;
   /** Says who may do what; without it everybody may do everything. */
   readonly access?: AccessControl;
+  /** Retires the node; such requests are refused unless given. */
+  readonly retire?: ClientServiceConnectionOptions["retire"];
 }
 
 /** Answers clients. */
@@ -123,6 +128,7 @@ export class ClientService {
       node: served.node,
       callerName: caller?.name ?? null,
       judge: access?.judgeOf(caller, client.stream.certificate) ?? null,
+      retire: this.#options.retire,
       program: client.hello,
       isToldForAll: reply.protocol >= EVERY_WATCH_PROTOCOL,
       isShownLife: reply.protocol >= SIGN_OF_LIFE_PROTOCOL,

@@ -74,6 +74,8 @@ import {
   type QueryOutcome,
   type QueryRequest,
   type ReadBlackBoxRequest,
+  type RetireAnswer,
+  type RetireRequest,
 } from "../../wire/messages/client_messages.ts";
 import type { Holder } from "../port/memory_limit.ts";
 import type { ClientJudge } from "./access_control.ts";
@@ -128,6 +130,8 @@ export interface ClientServiceConnectionOptions {
   readonly callerName: string | null;
   /** Says what the client may not do; null for one who may do everything. */
   readonly judge: ClientJudge | null;
+  /** Retires the node; such requests are refused unless given. */
+  readonly retire?: ((request: RetireRequest) => Promise<RetireAnswer>) | undefined;
   /** What the client can read and apply, by its hello. */
   readonly program: Pick<Hello, "formatMax" | "machineVersions">;
   /** Whether the client knows that an answer to request 0 answers nothing. */
@@ -463,6 +467,8 @@ export class ClientServiceConnection
           () => this.#perform(message),
           this.judge?.operatorError(MANAGED[message.type]),
         );
+      case "retire":
+        return this.#retire(message);
       case "openSnapshot":
         return this.#administer(
           message.requestId,
@@ -532,7 +538,7 @@ export class ClientServiceConnection
    */
   #administer(
     requestId: number,
-    perform: () => Promise<AdminAnswer | BackupAnswer | EventsAnswer>,
+    perform: () => Promise<AdminAnswer | BackupAnswer | EventsAnswer | RetireAnswer>,
     denied: DeniedError | null = null,
   ): void {
     if (denied !== null) return this.#writeError(requestId, denied);
@@ -549,6 +555,15 @@ export class ClientServiceConnection
       this.#writeError(requestId, new InternalError(String(error), "unknown"));
       throw error;
     });
+  }
+
+  #retire(request: RetireRequest): void {
+    const { requestId } = request;
+    const { retire } = this.#options;
+    if (retire === undefined) {
+      return this.#writeError(requestId, new RefusedError("This node cannot be retired", []));
+    }
+    this.#administer(requestId, () => retire(request), this.judge?.operatorError("the members"));
   }
 
   async #tellEvents({ requestId, after, waitMs }: EventsRequest): Promise<EventsAnswer> {

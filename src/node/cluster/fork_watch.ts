@@ -16,11 +16,14 @@ import type { Hello } from "../../wire/messages/hello.ts";
 import { isOfWitness } from "../../wire/messages/node_status.ts";
 import type { ClusterAtDestination } from "../raft_options.ts";
 import type { ThisNode } from "../this_node.ts";
+import { forkAlarmText, type ForkSide } from "./fork_advice.ts";
 import { askStatus } from "./new_start.ts";
 
 /** What the watch needs from its node. */
 interface ForkWatchParts {
   readonly atDestination: () => readonly ClusterAtDestination[];
+  /** Called with a cluster that an operator has recovered or restored from this one. */
+  readonly succeededBy: (clusterId: ClusterId) => void;
   readonly signal: AbortSignal;
 }
 
@@ -30,8 +33,9 @@ export class ForkWatch {
   readonly #parts: ForkWatchParts;
   /** The addresses for the next round of probes. */
   readonly #suspects = new Set<Address>();
-  /** The evidence for each other cluster, as text. */
-  #forks = new Map<ClusterId, string>();
+  #forks = new Map<ClusterId, ForkSide>();
+  /** The clusters in `#forks` that the last round of probes did not reach. */
+  #missed = new Set<ClusterId>();
   #isWatching = false;
 
   /** Starts no timer before `met` or `watch` is called. */
@@ -52,8 +56,8 @@ export class ForkWatch {
 
   /** Takes the other side of a handshake, in either direction. */
   met(other: Pick<Hello, "clusterId" | "clusterName" | "address">): void {
-    if (!this.#isRival(other) || splitAddress(other.address) === null) return;
-    if (this.#suspects.size < MEMBERS_MAX) this.#suspects.add(other.address);
+    if (!this.#isRival(other)) return;
+    this.#suspect(other.address);
     void this.watch();
   }
 
@@ -81,13 +85,23 @@ export class ForkWatch {
     const addresses = new Set([...this.#suspects, ...recorded.flatMap((one) => one.addresses)]);
     addresses.delete(this.#node.address);
     this.#suspects.clear();
-    const forks = new Map<ClusterId, string>();
-    for (const { clusterId, isWriting } of recorded) {
-      if (isWriting) forks.set(clusterId, "writes to the same backup destination");
-    }
+    const forks = new Map<ClusterId, ForkSide>();
     await Promise.all([...addresses].map((address) => this.#probe(address, forks)));
     if (this.#parts.signal.aborted) return;
+    for (const { clusterId, isWriting, addresses, lastBackup } of recorded) {
+      if (!isWriting || forks.has(clusterId)) continue;
+      forks.set(clusterId, { clusterId, addresses, seen: "backup", last: lastBackup ?? undefined });
+    }
     const before = this.#forks;
+    // The alarm survives one round of failed probes.
+    const missed = [...before.values()].filter(({ clusterId, seen }) =>
+      seen === "node" && !forks.has(clusterId) && !this.#missed.has(clusterId)
+    );
+    this.#missed = new Set(missed.map(({ clusterId }) => clusterId));
+    for (const side of missed) {
+      forks.set(side.clusterId, side);
+      for (const address of addresses) this.#suspect(address);
+    }
     this.#forks = forks;
     for (const id of forks.keys()) {
       if (before.has(id)) continue;
@@ -99,16 +113,21 @@ export class ForkWatch {
     }
   }
 
-  async #probe(address: Address, forks: Map<ClusterId, string>): Promise<void> {
+  async #probe(address: Address, forks: Map<ClusterId, ForkSide>): Promise<void> {
     const { signal } = this.#parts;
     const node = this.#node;
     const status = await askStatus(node, { address, signal });
     if (status === null || !this.#isRival(status) || signal.aborted) return;
     if (status.configurationIndex === 0 || isOfWitness(status)) return;
-    forks.set(status.clusterId, `runs at ${address} with commit index ${status.commitIndex}`);
-    this.#suspects.add(address);
+    const { clusterId, lastWrite: last } = status;
+    if (isBetterEvidence(last, forks.get(clusterId)?.last)) {
+      forks.set(clusterId, { clusterId, addresses: [address], seen: "node", last });
+    }
+    // The other members keep the alarm raised if this one fails.
+    this.#suspect(address);
+    for (const member of status.members) this.#suspect(member.address);
     // The other node refuses this handshake, and then probes the address in it.
-    await askNode(node.runtime, {
+    const introduced = await askNode(node.runtime, {
       address,
       signal,
       hello: { ...helloOfClient(node.identity), address: node.address },
@@ -116,12 +135,28 @@ export class ForkWatch {
       connectTimeoutMs: HELLO_TIMEOUT_MS,
       timeoutMs: HELLO_TIMEOUT_MS,
     }).catch(() => null);
+    if (introduced?.reply.refusal === "formerCluster") {
+      this.#parts.succeededBy(introduced.reply.clusterId);
+    }
+  }
+
+  #suspect(address: Address): void {
+    if (splitAddress(address) === null || this.#suspects.size >= MEMBERS_MAX) return;
+    this.#suspects.add(address);
   }
 
   #describe(otherId: ClusterId): string {
-    const { identity: { clusterId, clusterName }, running } = this.#node;
-    return `Cluster "${clusterName}" has forked: this side (${clusterId}) has commit index ` +
-      `${running?.driver.commitIndex}, and ${otherId} ${this.#forks.get(otherId)}. ` +
-      "Choose one side and stop every node of the other";
+    const { identity: { clusterId, clusterName }, running, address } = this.#node;
+    const last = running?.driver.applyLoop.lastWrite;
+    return forkAlarmText(clusterName, {
+      own: { clusterId, addresses: [address], seen: "node", last },
+      other: this.#forks.get(otherId)!,
+    });
   }
+}
+
+/** The highest index counts. Of nodes that have the same, the first to apply it knows the time. */
+function isBetterEvidence(last: ForkSide["last"], known: ForkSide["last"]): boolean {
+  if (last === undefined || known === undefined) return known === undefined;
+  return last.index === known.index ? last.timeMs < known.timeMs : last.index > known.index;
 }

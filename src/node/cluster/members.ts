@@ -19,6 +19,7 @@ import { syncLog } from "../../storage/log/log.ts";
 import type { PeerAddress } from "../../transport/transport.ts";
 import {
   type Address,
+  type ClusterId,
   configurationOf,
   type Format,
   FORMAT_MIN,
@@ -411,6 +412,17 @@ export class Members {
   belongsTo(earlierCluster: EarlierCluster): void {
     // What another build starts in this directory must not serve either.
     if (!this.#isLeaving) this.#end({ removed: true, earlierCluster });
+  }
+
+  /** A node of that cluster has reported that an operator made it from this one. */
+  succeededBy(clusterId: ClusterId): void {
+    this.#supersededCluster.successorId = clusterId;
+  }
+
+  /** Records durably that an operator has retired the cluster. The caller stops the node. */
+  async saveRetired(): Promise<void> {
+    this.#isLeaving = true;
+    await this.#writer.save((before) => ({ ...before, removed: true, isRetired: true }));
   }
 
   #end(why: Partial<Identity>): void {

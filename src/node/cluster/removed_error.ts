@@ -7,6 +7,7 @@ import { keepingKind, mistakenFounderFix, removedFix } from "../../advice.ts";
 import { DeniedError } from "../../errors.ts";
 import type { DataDirectory } from "../../storage/directory/data_directory.ts";
 import type { EarlierCluster, Identity } from "../../wire/messages/storage_codec.ts";
+import { retiredFix, retiredText } from "./fork_advice.ts";
 
 /** The node is a member of its cluster no more. */
 export class RemovedError extends DeniedError {}
@@ -16,6 +17,10 @@ export function removedError(
   { identity, path }: Pick<DataDirectory, "identity" | "path">,
 ): DeniedError {
   const { nodeId, clusterName, members, earlierCluster: earlier } = identity;
+  // Not a RemovedError: with discovery the process must exit too, and not join again at once.
+  if (identity.isRetired === true) {
+    return new DeniedError(retiredText(identity), { fix: retiredFix(path) });
+  }
   if (earlier !== null) return mistakenFounderError(identity, { earlier, path });
   const name = clusterName === "" ? "its cluster" : `cluster "${clusterName}"`;
   const other = members.find(({ id }) => id !== nodeId)?.address ?? "HOST:PORT";

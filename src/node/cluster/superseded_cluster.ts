@@ -3,20 +3,20 @@
  * members belong to another cluster, or the cluster knows another data directory under the id of
  * this node.
  *
- * Who may say so:
+ * These refusals stop the node:
  *
- * - A member of which an operator has made the start of another cluster when this one had lost its
- *   quorum: one is enough, for it knows this cluster by its id.
- * - Several nodes of one other cluster, which has taken the place of this one, when those that
- *   answer so leave no quorum. A single one stops nobody, also in a cluster of two: a member whose
- *   directory is not mounted may have founded a cluster anew, and this one has the data.
- * - Members that know this node with another directory, when they leave no quorum: one that was
- *   started on the wrong directory itself stops nobody. The same where they do not take its
- *   certificate for that of this node.
+ * - One member that an operator has recovered or restored as a new cluster. It knows this cluster
+ *   by its id.
+ * - Several nodes of one other cluster, if they leave no quorum. One node is not enough: a member
+ *   whose directory is not mounted may have bootstrapped a new cluster, and this node has the data.
+ *   A cluster of the same name may come from an automatic restore. It counts only if an operator
+ *   made it from this cluster; otherwise it is a fork (fork_watch.ts).
+ * - For a witness, which has no state: all voters, if they are in another cluster of the same name.
+ * - Members that know this node with another directory, or reject its certificate, if they leave
+ *   no quorum.
  *
- * A node that hears of a leader goes on all the same: then its cluster has a quorum, and the other
- * one was made by mistake. So does a node that was told for less than a few election timeouts. A
- * member that answers as one is believed again.
+ * A node that has contact with a leader keeps running, because its cluster has a quorum. A refusal
+ * counts after it has lasted for a few election timeouts, and until the member accepts this node.
  *
  * @module
  */
@@ -29,9 +29,11 @@ import {
 } from "../../advice.ts";
 import { hasQuorum } from "../../consensus/quorum.ts";
 import { DeniedError } from "../../errors.ts";
-import type { Configuration, NodeId } from "../../types.ts";
+import type { ClusterId, Configuration, NodeId } from "../../types.ts";
 import type { HelloRefusal, HelloReply } from "../../wire/messages/hello.ts";
 import type { ThisNode } from "../this_node.ts";
+import { abandonedWitnessText } from "./fork_advice.ts";
+import { RemovedError } from "./removed_error.ts";
 
 /** How much longer than its patience a node remembers what it was told; peers are dialed often. */
 const MEMORY_MS = 5_000;
@@ -51,6 +53,9 @@ export class SupersededCluster {
   /** Who refuses this node so, since no leader is known. */
   readonly #told = new Map<NodeId, Told>();
 
+  /** The last cluster that reported that an operator made it from this one. */
+  successorId: ClusterId | null = null;
+
   /** Creates it for a node that was told nothing. */
   constructor(node: ThisNode) {
     this.#node = node;
@@ -61,14 +66,15 @@ export class SupersededCluster {
    * here. Returns why to stop, or null for going on.
    */
   told(peer: NodeId, reply: HelloReply, configuration: Configuration): DeniedError | null {
-    const { clock, leader, timing } = this.#node;
+    const { clock, identity, leader, running, timing } = this.#node;
     // So long it must have known no leader.
     const patienceMs = 3 * timing.electionTimeoutMs;
-    if (leader !== null) {
+    // A learner never campaigns, so it remembers its leader however long that is unreachable.
+    if (leader !== null && (running?.driver.contact.ageMs ?? 0) < patienceMs) {
       this.#told.clear();
       return null;
     }
-    const { refusal } = reply;
+    const { refusal, clusterName } = reply;
     const clusterId = refusal === "wrongInstance" ? "" : reply.clusterId;
     const isSame = (told: Told) => told.refusal === refusal && told.clusterId === clusterId;
     const nowMs = clock.nowMs();
@@ -88,6 +94,13 @@ export class SupersededCluster {
     if (isQuorumLeft) return null;
     if (refusal === "wrongInstance") return this.#replaced(reply, sure);
     if (refusal === "wrongCertificate") return this.#uncertified(reply, sure);
+    if (clusterName !== "" && clusterName === identity.clusterName) {
+      const isAlone = configuration.voters.every(({ id }) =>
+        id === identity.nodeId || sure.includes(id)
+      );
+      if (identity.isWitness === true && isAlone) return this.#abandoned(reply);
+      if (clusterId !== this.successorId) return null;
+    }
     return sure.length > 1 ? this.#foreign(reply, sure) : null;
   }
 
@@ -107,6 +120,15 @@ export class SupersededCluster {
           "it may hold writes that the new cluster does not have",
         ),
       ),
+    });
+  }
+
+  /** With discovery, this error makes the node quarantine its files and join again. */
+  #abandoned({ clusterId, address }: HelloReply): RemovedError {
+    const { identity } = this.#node;
+    const why = "it may hold the last writes of the old cluster";
+    return new RemovedError(abandonedWitnessText(identity, clusterId), {
+      fix: keepingKind(identity, joinSuccessorFix(identity.nodeId, address, why)),
     });
   }
 

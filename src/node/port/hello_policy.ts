@@ -51,6 +51,8 @@ export interface HelloPolicy {
   readonly instanceId: InstanceId;
   /** The clusters that this one took the place of: their quorum was lost, or it was restored. */
   readonly formerClusterIds: readonly ClusterId[];
+  /** The one of them that no operator has given up. It is refused like any other cluster. */
+  readonly automaticOriginId?: ClusterId;
   /**
    * The data directory that holds `id`, as far as this node knows: "" for a place that none has
    * taken yet, null for an unknown id.
@@ -89,7 +91,8 @@ export function judgeHello(hello: Hello, policy: HelloPolicy): HelloVerdict {
   if (policy.clusterId === "") {
     return refuse("notReady", `Node ${policy.nodeId} belongs to no cluster yet: it is joining one`);
   }
-  if (policy.formerClusterIds.includes(hello.clusterId)) return refuseFormer(hello, policy);
+  const isFormer = policy.formerClusterIds.includes(hello.clusterId);
+  if (isFormer && hello.clusterId !== policy.automaticOriginId) return refuseFormer(hello, policy);
   const isOther = hello.clusterId !== policy.clusterId;
   // A client need not know which cluster it asks; a peer must.
   if (isOther && (hello.role !== "client" || hello.clusterId !== "")) {

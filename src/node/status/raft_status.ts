@@ -37,6 +37,7 @@ export function runningStatus(
   // The log of a node that rejoins may know the vote of its predecessor.
   const { hasJoined } = consensus.membership;
   const leader = members.find((member) => member.id === core.leaderId);
+  const { lastWrite } = driver.applyLoop;
   const status: RaftStatus = {
     ...common(node),
     notes: [
@@ -65,6 +66,7 @@ export function runningStatus(
     format: core.configuration.format,
     formatWaits: core.formatWaits,
     ...(machine && { machine }),
+    ...(lastWrite && { lastWrite }),
     ...(stuck.length > 0 && { stuck }),
     ...(witness && { witness }),
     ...(warnings.length > 0 && { warnings }),

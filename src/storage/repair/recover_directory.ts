@@ -200,7 +200,8 @@ function checkWanted(identity: Identity, extent: Extent, options: RecoverOptions
   const { lastIndex, lastTerm, configuration: { voters, votersOld } } = extent;
   const ids = [...voters, ...votersOld].map(({ id }) => id);
   // What was written to a cluster that was founded by mistake can be looked at in a new one.
-  const wasMistake = identity.earlierCluster !== null;
+  // The same holds for a retired side of a fork.
+  const wasMistake = identity.earlierCluster !== null || identity.isRetired === true;
   if ((identity.removed && !wasMistake) || !identity.born) {
     const what = identity.removed ? "was removed from its cluster" : "never took part in a cluster";
     throw new RefusedError(`Cannot recover "${path}": node ${nodeId} ${what}`, [], {
@@ -270,8 +271,9 @@ async function apply(
   }
   await appendConfiguration(parts, extent, aloneAt(extent.configuration));
   const former = [...identity.formerClusterIds, identity.clusterId];
+  const { isRetired: _, ...unchanged } = identity;
   const recovered: Identity = {
-    ...identity,
+    ...unchanged,
     ...target,
     members: [self],
     recovery: null,

@@ -63,6 +63,8 @@ interface RestoreOptions {
   readonly path: string;
   readonly nodeId: NodeId;
   readonly clusterName: string;
+  /** True if no operator has declared the old cluster lost: its nodes are then never stopped. */
+  readonly isAutomatic?: boolean;
   /** A revision that must not be given out again: of a cluster that was made of the same file. */
   readonly above?: Index;
   /** Finds another such revision in the state, where revisions may be higher than indexes. */
@@ -165,6 +167,7 @@ async function make(
     members,
     // Members of the old cluster that reach this node in the place of one of theirs are told so.
     formerClusterIds: [from.clusterId],
+    ...(options.isAutomatic === true && { automaticOriginId: from.clusterId }),
   });
   await removeMark(files, path, RESTORING_MARK);
   return { from, revision, totalBytes, clusterId };

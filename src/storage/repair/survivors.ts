@@ -158,11 +158,13 @@ function hasMajorityOutside(half: readonly Member[], given: ReadonlySet<NodeId>)
   return half.filter(({ id }) => !given.has(id)).length >= majority(half.length);
 }
 
-function exclusionOf({ removed, born, recovery, earlierCluster }: Identity): string | null {
+function exclusionOf(identity: Identity): string | null {
+  const { removed, born, recovery, earlierCluster, isRetired } = identity;
   if (recovery !== null) return "recover apply was cut short in it: run it again";
   if (earlierCluster !== null) {
     return `it was founded by mistake: its node is a member of cluster ${earlierCluster.clusterId}`;
   }
+  if (isRetired) return "its cluster was retired";
   if (removed) return "it was removed from the cluster";
   return born ? null : "it never took part in the cluster";
 }

@@ -287,6 +287,22 @@ export interface SnapshotAnswer {
   readonly index: Index;
 }
 
+/** Retires the node that receives it: the node records that durably, responds, and stops. */
+export interface RetireRequest {
+  readonly type: "retire";
+  readonly requestId: number;
+  /** A node of another cluster refuses. */
+  readonly clusterId: string;
+}
+
+/** The node is retired. */
+export interface RetireAnswer {
+  readonly type: "retireAnswer";
+  readonly requestId: number;
+  /** Why the backup destination was not marked; empty if it was, or if the node has none. */
+  readonly backupFailure: string;
+}
+
 /** Opens a snapshot of what the node that is asked has applied, for this connection. */
 export interface OpenSnapshotRequest {
   readonly type: "openSnapshot";
@@ -394,6 +410,7 @@ export type ClientRequest =
   | ReadBlackBoxRequest
   | StatusRequest
   | ActivityRequest
+  | RetireRequest
   | AdminRequest
   | BackupRequest;
 
@@ -405,6 +422,7 @@ export type ClientAnswer =
   | EventsAnswer
   | BlackBoxDataAnswer
   | StatusAnswer
+  | RetireAnswer
   | AdminAnswer
   | BackupAnswer
   | ErrorAnswer;

@@ -254,6 +254,12 @@ const WITNESS = structOf<WitnessStatus>(layouts.clientWitnessStatusLayout, {
   electionTimeoutMs: duration(56),
 });
 
+const LAST_WRITE = structOf<NonNullable<StatusAnswer["lastWrite"]>>(layouts.clientLastWriteLayout, {
+  index: integer(0),
+  timeMs: integer(8),
+  isReplayed: bool(128),
+});
+
 const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
   layouts.clientStatusAnswerLayout,
   {
@@ -308,6 +314,7 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
     witness: optional(nullable(15, WITNESS), null) as Field<WitnessStatus | undefined>,
     spares: unlessEmpty(integers(16, layouts.storageMemberIdLayout)),
     forkedClusterIds: unlessEmpty(ids(17)),
+    lastWrite: optional(nullable(18, LAST_WRITE), null) as Field<StatusAnswer["lastWrite"]>,
   },
 );
 
@@ -380,6 +387,10 @@ export const MESSAGES: Codec<Exclude<ClientMessage, Greeting>> = unionOf<
           target: integer(0),
         },
       ),
+      retire: member(Which.RETIRE, layouts.clientRetireLayout, { clusterId: id(0) }),
+      retireAnswer: member(Which.RETIRE_ANSWER, layouts.clientRetireAnswerLayout, {
+        backupFailure: text(0),
+      }),
       triggerSnapshot: group(Which.TRIGGER_SNAPSHOT, {}),
       membershipAnswer: member<Omit<MembershipAnswer, "type" | "requestId">>(
         Which.MEMBERSHIP_ANSWER,

@@ -27,7 +27,7 @@ export const PROTOCOL_VERSION_MIN = 1;
  * The newest protocol version that this build speaks. A union member or an enum value that a node
  * does not know ends its connection: so nothing new is sent before both sides speak its version.
  */
-export const PROTOCOL_VERSION_MAX = 9;
+export const PROTOCOL_VERSION_MAX = 10;
 
 /** The protocol version from which on a leader lets a member rejoin on another data directory. */
 export const REJOIN_PROTOCOL = 2;
@@ -70,6 +70,9 @@ export const SPARE_PROTOCOL = 9;
 
 /** The protocol version from which on a node hands out its black box. */
 export const BLACK_BOX_PROTOCOL = 9;
+
+/** The first protocol version in which a node can be retired. */
+export const RETIRE_PROTOCOL = 10;
 
 /** What a node says of its state machine when it greets. */
 export interface MachineWord {

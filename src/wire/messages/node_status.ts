@@ -102,6 +102,12 @@ export interface NodeStatus {
   readonly spares?: readonly NodeId[] | undefined;
   /** The other running clusters with the same name that this node sees; left out for none. */
   readonly forkedClusterIds?: readonly ClusterId[] | undefined;
+  /**
+   * Left out if the node has applied no command and no snapshot.
+   *
+   * @ignore
+   */
+  readonly lastWrite?: LastWrite | undefined;
   /** What it is doing, where that was asked and the node is not of an older version; else null. */
   readonly activity: NodeActivity | null;
   /**
@@ -336,4 +342,17 @@ export function knownLeader(
 /** An alarm, in the form in which programs read it. */
 export function alarmOf(alarm: ToldAlarm): Alarm {
   return { ...alarm, node: alarm.nodeId || null };
+}
+
+/**
+ * The last command that a node has applied, or the end of its snapshot if no command followed.
+ *
+ * @ignore
+ */
+export interface LastWrite {
+  readonly index: Index;
+  /** When the node applied it, in milliseconds since 1970. */
+  readonly timeMs: number;
+  /** True if it came from a snapshot or from the log at startup: it may be much older. */
+  readonly isReplayed: boolean;
 }

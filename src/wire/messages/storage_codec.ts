@@ -105,6 +105,13 @@ export interface Identity {
   readonly isAgreed?: true;
   /** Its last repair was no person's, and ends no drain; left out otherwise. */
   readonly keepsDrain?: true;
+  /**
+   * The one of `formerClusterIds` whose backup was restored without an operator. That cluster may be
+   * alive, so its nodes are not told to stop.
+   */
+  readonly automaticOriginId?: ClusterId;
+  /** An operator has retired the whole cluster. Set with `removed`, which older builds know. */
+  readonly isRetired?: true;
 }
 
 /** A stretch of the log that one code has written: it ends where the next one begins. */
@@ -153,7 +160,7 @@ interface HardState {
 
 /** Encodes an identity. */
 export function encodeIdentity(identity: Identity): Uint8Array {
-  const { recovery, promiseMs, earlierCluster, codes } = identity;
+  const { recovery, promiseMs, earlierCluster, codes, automaticOriginId } = identity;
   assert(promiseMs === null || promiseMs <= PROMISE_MS_MAX, () => `${promiseMs} ms: 16 bits`);
   return buildFramed(storageIdentityLayout, (root) => {
     root.uint32(0, identity.formatVersion);
@@ -176,6 +183,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
     root.bool(35, identity.isWitness === true);
     root.bool(36, identity.isAgreed === true);
     root.bool(37, identity.keepsDrain === true);
+    root.bool(38, identity.isRetired === true);
     root.uint16(6, promiseMs ?? 0);
     root.integer(32, identity.renumberTo);
     if (codes !== undefined) {
@@ -184,6 +192,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
         element.text(0, run.code);
       });
     }
+    if (automaticOriginId !== undefined) root.data(11, idToBytes(automaticOriginId));
     if (earlierCluster === null) return;
     root.data(8, idToBytes(earlierCluster.clusterId));
     root.text(9, earlierCluster.member);
@@ -198,6 +207,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
 export function decodeIdentity(bytes: Uint8Array): Identity {
   const root = viewFramed(wholeFrame(bytes), storageIdentityLayout);
   const codes = root.structs(10).map((run) => ({ firstIndex: run.integer(0), code: run.text(0) }));
+  const automaticOriginId = bytesToId(root.data(11));
   return {
     formatVersion: root.uint32(0),
     clusterId: bytesToId(root.data(0)),
@@ -219,6 +229,8 @@ export function decodeIdentity(bytes: Uint8Array): Identity {
     ...(root.bool(35) && { isWitness: true }),
     ...(root.bool(36) && { isAgreed: true }),
     ...(root.bool(37) && { keepsDrain: true }),
+    ...(root.bool(38) && { isRetired: true }),
+    ...(automaticOriginId !== "" && { automaticOriginId }),
   };
 }
 

@@ -56,7 +56,7 @@ const client = plainHello;
 const accepted: readonly (readonly [string, Hello])[] = [
   ["a member under the data directory that it had", peer],
   ["a peer that was not met yet", { ...peer, nodeId: 3, instanceId: OTHER_INSTANCE }],
-  ["a peer that speaks newer versions too", { ...peer, protocolMax: 10 }],
+  ["a peer that speaks newer versions too", { ...peer, protocolMax: 11 }],
   ["a peer that does not care whom it reaches", { ...peer, targetNodeId: 0 }],
   ["a client that knows nothing", client],
   ["a client that wants this cluster", { ...client, clusterId: CLUSTER }],
@@ -71,9 +71,9 @@ const refused: readonly {
 }[] = [
   {
     name: "a dialer that is too new",
-    hello: { ...peer, protocolMin: 10, protocolMax: 11 },
+    hello: { ...peer, protocolMin: 11, protocolMax: 12 },
     refusal: "noCommonVersion",
-    reason: /Node 1 speaks protocol versions 1 to 9, the dialer 10 to 11: upgrade the older one/,
+    reason: /Node 1 speaks protocol versions 1 to 10, the dialer 11 to 12: upgrade the older one/,
   },
   {
     name: "a peer that is no member",
@@ -212,7 +212,7 @@ describe("judgeHello", () => {
   });
 
   it("says first that versions do not fit, as nothing else of the hello can be trusted", () => {
-    const hello = { ...peer, protocolMin: 10, protocolMax: 10, clusterId: OTHER_CLUSTER };
+    const hello = { ...peer, protocolMin: 11, protocolMax: 11, clusterId: OTHER_CLUSTER };
     assert.equal(judgeHello(hello, policy).refusal, "noCommonVersion");
   });
 });
@@ -220,6 +220,6 @@ describe("judgeHello", () => {
 describe("commonProtocol", () => {
   it("is the newest version that both speak", () => {
     assert.equal(commonProtocol(peer), 1);
-    assert.equal(commonProtocol({ ...peer, protocolMax: 10 }), 9);
+    assert.equal(commonProtocol({ ...peer, protocolMax: 11 }), 10);
   });
 });

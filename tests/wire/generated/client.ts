@@ -35,7 +35,9 @@ export enum ClientMessage_Which {
     READ_ENTRIES = 27,
     ENTRIES_DATA = 28,
     READ_BLACK_BOX = 29,
-    BLACK_BOX_DATA = 30
+    BLACK_BOX_DATA = 30,
+    RETIRE = 31,
+    RETIRE_ANSWER = 32
 }
 export class ClientMessage extends __S {
     static readonly HELLO = ClientMessage_Which.HELLO;
@@ -69,6 +71,8 @@ export class ClientMessage extends __S {
     static readonly ENTRIES_DATA = ClientMessage_Which.ENTRIES_DATA;
     static readonly READ_BLACK_BOX = ClientMessage_Which.READ_BLACK_BOX;
     static readonly BLACK_BOX_DATA = ClientMessage_Which.BLACK_BOX_DATA;
+    static readonly RETIRE = ClientMessage_Which.RETIRE;
+    static readonly RETIRE_ANSWER = ClientMessage_Which.RETIRE_ANSWER;
     static override readonly _capnp = { displayName: "ClientMessage", id: "d7b8dbd934361d16", size: new __O(16, 1) };
     getChecksum(): number { return __S.getUint32(0, this); }
     setChecksum(value: number): void { __S.setUint32(0, value, this); }
@@ -595,6 +599,44 @@ export class ClientMessage extends __S {
         __S.setUint16(4, 30, this);
         __S.copyFrom(value, __S.getPointer(0, this));
     }
+    adoptRetire(value: capnp.Orphan<Retire>): void {
+        __S.setUint16(4, 31, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownRetire(): capnp.Orphan<Retire> { return __S.disown(this.getRetire()); }
+    getRetire(): Retire {
+        __S.testWhich("retire", __S.getUint16(4, this), 31, this);
+        return __S.getStruct(0, Retire, this);
+    }
+    hasRetire(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initRetire(): Retire {
+        __S.setUint16(4, 31, this);
+        return __S.initStructAt(0, Retire, this);
+    }
+    isRetire(): boolean { return __S.getUint16(4, this) === 31; }
+    setRetire(value: Retire): void {
+        __S.setUint16(4, 31, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
+    adoptRetireAnswer(value: capnp.Orphan<RetireAnswer>): void {
+        __S.setUint16(4, 32, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownRetireAnswer(): capnp.Orphan<RetireAnswer> { return __S.disown(this.getRetireAnswer()); }
+    getRetireAnswer(): RetireAnswer {
+        __S.testWhich("retireAnswer", __S.getUint16(4, this), 32, this);
+        return __S.getStruct(0, RetireAnswer, this);
+    }
+    hasRetireAnswer(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initRetireAnswer(): RetireAnswer {
+        __S.setUint16(4, 32, this);
+        return __S.initStructAt(0, RetireAnswer, this);
+    }
+    isRetireAnswer(): boolean { return __S.getUint16(4, this) === 32; }
+    setRetireAnswer(value: RetireAnswer): void {
+        __S.setUint16(4, 32, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
     override toString(): string { return "ClientMessage_" + super.toString(); }
     which(): ClientMessage_Which { return __S.getUint16(4, this); }
 }
@@ -698,7 +740,7 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 18) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 19) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
@@ -832,7 +874,39 @@ export class StatusAnswer extends __S {
     hasForkedClusterIds(): boolean { return !__S.isNull(__S.getPointer(17, this)); }
     initForkedClusterIds(length: number): capnp.Data { return __S.initData(17, length, this); }
     setForkedClusterIds(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(17, this)); }
+    adoptLastWrite(value: capnp.Orphan<LastWrite>): void { __S.adopt(value, __S.getPointer(18, this)); }
+    disownLastWrite(): capnp.Orphan<LastWrite> { return __S.disown(this.getLastWrite()); }
+    getLastWrite(): LastWrite { return __S.getStruct(18, LastWrite, this); }
+    hasLastWrite(): boolean { return !__S.isNull(__S.getPointer(18, this)); }
+    initLastWrite(): LastWrite { return __S.initStructAt(18, LastWrite, this); }
+    setLastWrite(value: LastWrite): void { __S.copyFrom(value, __S.getPointer(18, this)); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
+}
+export class LastWrite extends __S {
+    static override readonly _capnp = { displayName: "LastWrite", id: "9a02da56e82fc43f", size: new __O(24, 0) };
+    getIndex(): bigint { return __S.getUint64(0, this); }
+    setIndex(value: bigint): void { __S.setUint64(0, value, this); }
+    getTimeMs(): bigint { return __S.getUint64(8, this); }
+    setTimeMs(value: bigint): void { __S.setUint64(8, value, this); }
+    getIsReplayed(): boolean { return __S.getBit(128, this); }
+    setIsReplayed(value: boolean): void { __S.setBit(128, value, this); }
+    override toString(): string { return "LastWrite_" + super.toString(); }
+}
+export class Retire extends __S {
+    static override readonly _capnp = { displayName: "Retire", id: "93f09b6620858d68", size: new __O(0, 1) };
+    adoptClusterId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownClusterId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getClusterId()); }
+    getClusterId(): capnp.Data { return __S.getData(0, this); }
+    hasClusterId(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initClusterId(length: number): capnp.Data { return __S.initData(0, length, this); }
+    setClusterId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    override toString(): string { return "Retire_" + super.toString(); }
+}
+export class RetireAnswer extends __S {
+    static override readonly _capnp = { displayName: "RetireAnswer", id: "e07a910b5ad43365", size: new __O(0, 1) };
+    getBackupFailure(): string { return __S.getText(0, this); }
+    setBackupFailure(value: string): void { __S.setText(0, value, this); }
+    override toString(): string { return "RetireAnswer_" + super.toString(); }
 }
 export class WitnessStatus extends __S {
     static override readonly _capnp = { displayName: "WitnessStatus", id: "c28d83116a3b144b", size: new __O(64, 1) };

@@ -3,7 +3,7 @@ import * as capnp from "capnp-ts";
 import { ObjectSize as __O, Struct as __S } from 'capnp-ts';
 export const _capnpFileId = "dc109562fa23b5d3";
 export class Identity extends __S {
-    static override readonly _capnp = { displayName: "Identity", id: "9af924219db33003", size: new __O(40, 11) };
+    static override readonly _capnp = { displayName: "Identity", id: "9af924219db33003", size: new __O(40, 12) };
     static _Members: capnp.ListCtor<Member>;
     static _Codes: capnp.ListCtor<CodeRun>;
     getFormatVersion(): number { return __S.getUint32(0, this); }
@@ -88,6 +88,14 @@ export class Identity extends __S {
     setIsAgreed(value: boolean): void { __S.setBit(36, value, this); }
     getKeepsDrain(): boolean { return __S.getBit(37, this); }
     setKeepsDrain(value: boolean): void { __S.setBit(37, value, this); }
+    adoptAutomaticOriginId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(11, this)); }
+    disownAutomaticOriginId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getAutomaticOriginId()); }
+    getAutomaticOriginId(): capnp.Data { return __S.getData(11, this); }
+    hasAutomaticOriginId(): boolean { return !__S.isNull(__S.getPointer(11, this)); }
+    initAutomaticOriginId(length: number): capnp.Data { return __S.initData(11, length, this); }
+    setAutomaticOriginId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(11, this)); }
+    getIsRetired(): boolean { return __S.getBit(38, this); }
+    setIsRetired(value: boolean): void { __S.setBit(38, value, this); }
     override toString(): string { return "Identity_" + super.toString(); }
 }
 export class Newcomer extends __S {

@@ -392,10 +392,24 @@ export const clientWitnessStatusLayout: StructLayout = {
   },
 };
 
+export const clientLastWriteLayout: StructLayout = {
+  name: "LastWrite",
+  dataWords: 3,
+  pointers: 0,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "index", tag: -1, byte: 0, signed: false },
+      { kind: "integer", name: "timeMs", tag: -1, byte: 8, signed: false },
+    ],
+  },
+};
+
 export const clientStatusAnswerLayout: StructLayout = {
   name: "StatusAnswer",
   dataWords: 15,
-  pointers: 18,
+  pointers: 19,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -433,6 +447,7 @@ export const clientStatusAnswerLayout: StructLayout = {
       { kind: "struct", name: "witness", tag: -1, slot: 15, layout: clientWitnessStatusLayout },
       { kind: "structList", name: "spares", tag: -1, slot: 16, layout: storageMemberIdLayout },
       { kind: "data", name: "forkedClusterIds", tag: -1, slot: 17 },
+      { kind: "struct", name: "lastWrite", tag: -1, slot: 18, layout: clientLastWriteLayout },
     ],
   },
 };
@@ -715,13 +730,39 @@ export const clientReadBlackBoxLayout: StructLayout = {
   },
 };
 
+export const clientRetireLayout: StructLayout = {
+  name: "Retire",
+  dataWords: 0,
+  pointers: 1,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "data", name: "clusterId", tag: -1, slot: 0 },
+    ],
+  },
+};
+
+export const clientRetireAnswerLayout: StructLayout = {
+  name: "RetireAnswer",
+  dataWords: 0,
+  pointers: 1,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "text", name: "backupFailure", tag: -1, slot: 0 },
+    ],
+  },
+};
+
 export const clientClientMessageLayout: StructLayout = {
   name: "ClientMessage",
   dataWords: 2,
   pointers: 1,
   body: {
     tagByte: 4,
-    tagCount: 31,
+    tagCount: 33,
     fields: [
       { kind: "integer", name: "requestId", tag: -1, byte: 8, signed: false },
       { kind: "struct", name: "hello", tag: 0, slot: 0, layout: peerHelloLayout },
@@ -751,6 +792,8 @@ export const clientClientMessageLayout: StructLayout = {
       { kind: "struct", name: "entriesData", tag: 28, slot: 0, layout: clientEntriesDataLayout },
       { kind: "struct", name: "readBlackBox", tag: 29, slot: 0, layout: clientReadBlackBoxLayout },
       { kind: "struct", name: "blackBoxData", tag: 30, slot: 0, layout: clientBlackBoxDataLayout },
+      { kind: "struct", name: "retire", tag: 31, slot: 0, layout: clientRetireLayout },
+      { kind: "struct", name: "retireAnswer", tag: 32, slot: 0, layout: clientRetireAnswerLayout },
     ],
   },
 };
@@ -1620,7 +1663,7 @@ export const storageHardStateLayout: StructLayout = {
 export const storageIdentityLayout: StructLayout = {
   name: "Identity",
   dataWords: 5,
-  pointers: 11,
+  pointers: 12,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -1640,6 +1683,7 @@ export const storageIdentityLayout: StructLayout = {
       { kind: "text", name: "earlierMember", tag: -1, slot: 9 },
       { kind: "integer", name: "renumberTo", tag: -1, byte: 32, signed: false },
       { kind: "structList", name: "codes", tag: -1, slot: 10, layout: storageCodeRunLayout },
+      { kind: "data", name: "automaticOriginId", tag: -1, slot: 11 },
     ],
   },
 };

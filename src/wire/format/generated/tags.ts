@@ -54,7 +54,9 @@ export enum ClientMessage_Which {
     READ_ENTRIES = 27,
     ENTRIES_DATA = 28,
     READ_BLACK_BOX = 29,
-    BLACK_BOX_DATA = 30
+    BLACK_BOX_DATA = 30,
+    RETIRE = 31,
+    RETIRE_ANSWER = 32
 }
 export enum Command_Which {
     PUT = 0,

@@ -1,0 +1,100 @@
+/**
+ * The end of a fork: `raft recover retire`.
+ *
+ * @module
+ */
+import {
+  findSide,
+  type RetiredMember,
+  retireSide,
+  type SideMember,
+} from "../../client/administration/retire_cluster.ts";
+import { securedRuntime } from "../../client/connections/secured_runtime.ts";
+import { optional, settings, text } from "../../config/settings.ts";
+import { UsageError } from "../../config/usage_error.ts";
+import { DeniedError, RaftError, RefusedError } from "../../errors.ts";
+import { describeLast, retireCommand } from "../../node/cluster/fork_advice.ts";
+import { declareCommand } from "../command.ts";
+import { ExitCode } from "../errors/exit_codes.ts";
+
+function describeMember({ id, address, status }: SideMember): string {
+  if (status instanceof RaftError) return `node ${id} at ${address}: ${status.message}`;
+  return `node ${id} at ${address} would stop; ${describeLast("write", status.lastWrite)}`;
+}
+
+function describeResult({ id, address, error, backupFailure }: RetiredMember): string {
+  if (error !== null) return `node ${id} at ${address} is NOT retired: ${error.message}`;
+  const backups = backupFailure && `, but did not mark the backup destination: ${backupFailure}`;
+  return `node ${id} at ${address} is retired${backups}`;
+}
+
+/** `raft recover retire CLUSTER_ID` */
+export const recoverRetire = declareCommand({
+  name: "recover retire",
+  summary: "Stop one side of a fork for good",
+  description: "Retires every node of the cluster with this id, found through --endpoints. Each " +
+    "node records that, marks the backups of its cluster as retired, and exits with code 8. No " +
+    "file is deleted. Writes that only this side has do not reach the other side.\n\nIt needs " +
+    "the operator role, but no quorum. Without --confirm it only lists the nodes (exit 10). If " +
+    "a member could not be retired, it is listed and the exit code is 5.\n\nA retired node that " +
+    "is started again with --find quarantines its files and joins the remaining cluster.",
+  examples: {
+    "raft recover retire 54e1aad9614fe6f99083e4275128ec3b -e 10.0.0.4:7238": "list the nodes",
+    "raft recover retire 54e1aad9614fe6f99083e4275128ec3b -e 10.0.0.4:7238 --confirm shop":
+      "retire them",
+  },
+  isForShell: false,
+  arguments: settings({
+    clusterId: text({ placeholder: "CLUSTER_ID", summary: "The id of the side to retire" }),
+  }),
+  options: settings({
+    confirm: optional(text({
+      placeholder: "CLUSTER",
+      summary: "The cluster that is given up: its id or its name",
+    })),
+  }),
+  async run(context, { arguments: { clusterId }, options: { confirm } }) {
+    if (!/^[0-9a-f]{32}$/.test(clusterId)) {
+      throw new UsageError(`Cannot retire "${clusterId}": expected an id of 32 hex digits`, {
+        fix: ["both sides have the same name; see their ids with: raft status"],
+      });
+    }
+    const { endpoints, clusterName = "", tls } = context.reach;
+    const runtime = securedRuntime(await context.runtime(), tls);
+    const target = { clusterId, clusterName, timeoutMs: context.globals.timeoutMs };
+    const members = await findSide(runtime, { ...target, endpoints });
+    const isConfirmed = confirm === clusterId ||
+      members.some(({ status }) =>
+        !(status instanceof RaftError) && confirm !== "" && confirm === status.clusterName
+      );
+    if (!isConfirmed) {
+      throw new RefusedError(
+        `Cannot retire cluster ${clusterId} without --confirm with its id or its name`,
+        [...members.map(describeMember), "writes that only this cluster has would be lost"],
+        { fix: [retireCommand({ clusterId, addresses: endpoints })] },
+      );
+    }
+    const results = await retireSide(runtime, { ...target, members });
+    const left = results.filter(({ error }) => error !== null);
+    const denied = left.find(({ error }) => error instanceof DeniedError);
+    if (denied !== undefined && left.length === results.length) throw denied.error;
+    const again = retireCommand({ clusterId, addresses: left.map(({ address }) => address) });
+    return {
+      document: {
+        clusterId,
+        members: results.map(({ id, address, error, backupFailure }) => ({
+          id,
+          address,
+          retired: error === null,
+          error: error?.message ?? null,
+          backupError: backupFailure || null,
+        })),
+      },
+      text: results.map(describeResult),
+      notes: left.length === 0
+        ? []
+        : [`stop the other nodes, or when they are reachable: ${again}`],
+      exit: left.length === 0 ? ExitCode.ok : ExitCode.unreachable,
+    };
+  },
+});

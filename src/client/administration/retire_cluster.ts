@@ -1,0 +1,126 @@
+/**
+ * The retirement of one side of a fork. Each node is contacted directly, so no quorum is needed.
+ *
+ * @module
+ */
+import { ProtocolError, RaftError, RefusedError } from "../../errors.ts";
+import { RETIRE_BACKUPS_MS } from "../../limits.ts";
+import type { DialingRuntime } from "../../runtime/runtime.ts";
+import type { Address, ClusterId, NodeId } from "../../types.ts";
+import type { StatusAnswer } from "../../wire/messages/client_messages.ts";
+import { RETIRE_PROTOCOL } from "../../wire/messages/hello.ts";
+import { Link } from "./snapshot_download.ts";
+
+/** The cluster to retire. */
+export interface RetireTarget {
+  readonly clusterId: ClusterId;
+  /** Selects the cluster on a port that several share; may be empty. */
+  readonly clusterName: string;
+  /** For each request, in milliseconds. */
+  readonly timeoutMs: number;
+}
+
+/** A member of that cluster. */
+export interface SideMember {
+  readonly id: NodeId;
+  readonly address: Address;
+  /** Its status, or why there is none. */
+  readonly status: StatusAnswer | RaftError;
+}
+
+/** The result for one member. */
+export interface RetiredMember extends Pick<SideMember, "id" | "address"> {
+  /** Why it may still run; null if it is retired. */
+  readonly error: RaftError | null;
+  /** Why it could not mark the backup destination; empty otherwise. */
+  readonly backupFailure: string;
+}
+
+/**
+ * Finds the members: the nodes of the cluster at `endpoints`, and every member that they list.
+ *
+ * @throws {RaftError} The error of the first endpoint, if none responds as a node of the cluster.
+ */
+export async function findSide(
+  runtime: DialingRuntime,
+  target: RetireTarget & { readonly endpoints: readonly Address[] },
+): Promise<SideMember[]> {
+  const members = new Map<NodeId, SideMember>();
+  const visited = new Set<Address>();
+  const failures = new Map<Address, RaftError>();
+  const listed = new Map<NodeId, Address>();
+  const visit = async (address: Address): Promise<void> => {
+    if (address === "" || visited.has(address)) return;
+    visited.add(address);
+    const status = await withLink(
+      runtime,
+      { ...target, address },
+      (link) => statusOf(link, target),
+    );
+    if (status instanceof RaftError) {
+      failures.set(address, status);
+      return;
+    }
+    members.set(status.nodeId, { id: status.nodeId, address, status });
+    for (const { id, address } of status.members) listed.set(id, address);
+    await Promise.all(status.members.map(({ address }) => visit(address)));
+  };
+  await Promise.all(target.endpoints.map(visit));
+  if (members.size === 0) throw failures.get(target.endpoints[0]!);
+  for (const [id, address] of listed) {
+    const status = failures.get(address) ?? new RefusedError("Another node has its address", []);
+    if (!members.has(id)) members.set(id, { id, address, status });
+  }
+  return [...members.values()].sort((a, b) => a.id - b.id);
+}
+
+/** Retires the members that responded. One failure does not stop the others. */
+export function retireSide(
+  runtime: DialingRuntime,
+  target: RetireTarget & { readonly members: readonly SideMember[] },
+): Promise<RetiredMember[]> {
+  return Promise.all(target.members.map(async ({ id, address, status }) => {
+    const result = status instanceof RaftError
+      ? status
+      : await withLink(runtime, { ...target, address }, (link) => retire(link, target));
+    return result instanceof RaftError
+      ? { id, address, error: result, backupFailure: "" }
+      : { id, address, error: null, backupFailure: result };
+  }));
+}
+
+async function statusOf(link: Link, { timeoutMs }: RetireTarget): Promise<StatusAnswer> {
+  const answer = await link.ask({ type: "status", requestId: 0 }, { timeoutMs });
+  if (answer.type !== "statusAnswer") throw new ProtocolError(`Answered "${answer.type}"`);
+  return answer;
+}
+
+/** Returns the `backupFailure` of the response. */
+async function retire(link: Link, target: RetireTarget): Promise<string> {
+  // The first request reveals the protocol. An older node would end the connection on the second.
+  await statusOf(link, target);
+  if (link.protocol < RETIRE_PROTOCOL) {
+    throw new RefusedError("Its version is too old to be retired: stop its process", []);
+  }
+  const request = { type: "retire", requestId: 0, clusterId: target.clusterId } as const;
+  const answer = await link.ask(request, { timeoutMs: target.timeoutMs + RETIRE_BACKUPS_MS });
+  if (answer.type !== "retireAnswer") throw new ProtocolError(`Answered "${answer.type}"`);
+  return answer.backupFailure;
+}
+
+/** The handshake names the cluster id, so a node of any other cluster refuses the connection. */
+async function withLink<Result>(
+  runtime: DialingRuntime,
+  { address, clusterId, clusterName }: RetireTarget & { readonly address: Address },
+  use: (link: Link) => Promise<Result>,
+): Promise<Result | RaftError> {
+  const link = new Link(runtime, { address, clusterId, clusterName });
+  try {
+    return await use(link);
+  } catch (error) {
+    if (error instanceof RaftError) return error;
+    throw error;
+  } finally {
+    link.close();
+  }
+}

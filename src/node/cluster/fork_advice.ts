@@ -1,0 +1,90 @@
+/**
+ * The messages about a fork, and about the retirement of one side.
+ *
+ * @module
+ */
+import type { Words } from "../../advice.ts";
+import type { Address, ClusterId } from "../../types.ts";
+import type { LastWrite } from "../../wire/messages/node_status.ts";
+import type { Identity } from "../../wire/messages/storage_codec.ts";
+
+/** What is known of one side of a fork. */
+export interface ForkSide {
+  readonly clusterId: ClusterId;
+  /** Addresses of its members; empty if none is known. */
+  readonly addresses: readonly Address[];
+  /** Whether a node responded, or only the backup destination shows that it runs. */
+  readonly seen: "node" | "backup";
+  /** Its last write, or its last backup if no node responded. */
+  readonly last: (Omit<LastWrite, "isReplayed"> & Partial<LastWrite>) | undefined;
+}
+
+/** The text of the alarm. Each command ends its line, so that it can be pasted. */
+export function forkAlarmText(
+  clusterName: string,
+  { own, other }: { readonly own: ForkSide; readonly other: ForkSide },
+): string {
+  return [
+    `Cluster "${clusterName}" has forked. Retire one side; the writes that only it has are lost.`,
+    `    This side, ${describeSide(own)}. To retire it:`,
+    `      ${retireCommand(own)}`,
+    `    The other side, ${describeSide(other)}. To retire it:`,
+    `      ${retireCommand(other)}`,
+  ].join("\n");
+}
+
+function describeSide({ clusterId, seen, last }: ForkSide): string {
+  if (seen === "node") return `${clusterId}: ${describeLast("write", last)}`;
+  return `${clusterId}, seen only at the backup destination: ${describeLast("backup", last)}`;
+}
+
+/** The time and index of a last write or backup. */
+export function describeLast(what: "write" | "backup", last: ForkSide["last"]): string {
+  if (last === undefined) return `no ${what} is known`;
+  const time = new Date(last.timeMs).toISOString().replace(/\.\d+Z$/, "Z");
+  return `last ${what} ${last.isReplayed === true ? "before" : "at"} ${time}, index ${last.index}`;
+}
+
+/** True if a status note offers the command that retires this cluster. */
+export function offersRetirement(note: string, clusterId: ClusterId): boolean {
+  return note.includes(confirmation(clusterId));
+}
+
+function confirmation(clusterId: ClusterId): string {
+  return `--confirm ${clusterId}`;
+}
+
+/** The command that retires one side. */
+export function retireCommand(
+  { clusterId, addresses }: Pick<ForkSide, "clusterId" | "addresses">,
+): string {
+  const endpoints = addresses.join(",") || "HOST:PORT";
+  // A shell would expand the brackets of an IPv6 address.
+  const quoted = endpoints.includes("[") ? `'${endpoints}'` : endpoints;
+  return `raft recover retire ${clusterId} -e ${quoted} ${confirmation(clusterId)}`;
+}
+
+/** Why a retired node stops, and does not start again. */
+export function retiredText({ nodeId, clusterName, clusterId }: Identity): string {
+  return `Node ${nodeId} belongs to cluster "${clusterName}" (${clusterId}), which an operator ` +
+    "has retired";
+}
+
+/** What to do with the data directory of a retired node. */
+export function retiredFix(path: string): Words[] {
+  const join = "to join the remaining cluster, start it";
+  return [
+    `"${path}" is unchanged, and may hold writes that the remaining cluster does not have`,
+    {
+      program: `${join} with an empty directory, a new nodeId and a formation of kind "join"`,
+      command: `${join} with --find as before, which quarantines its files; or with an empty ` +
+        "directory, a new --id and --join",
+    },
+  ];
+}
+
+/** Why a witness stops whose servers have all moved to the cluster `otherId`. */
+export function abandonedWitnessText({ nodeId, clusterId }: Identity, otherId: ClusterId): string {
+  return `Node ${nodeId} is the witness of cluster ${clusterId}, whose servers all belong to ` +
+    `cluster ${otherId} now`;
+}
