@@ -19,6 +19,7 @@ import {
   parseRetiredName,
   type RecordedMember,
 } from "./membership_record.ts";
+import { isIntact } from "./take_backup.ts";
 
 export type { LatestBackup };
 
@@ -55,11 +56,13 @@ export interface DestinationSurvey {
 export class SurveyCache {
   readonly members: Map<string, readonly SurveyedMember[]> = new Map();
   readonly records: Map<string, MembershipRecord> = new Map();
+  /** The snapshots without a mark that were read. A file that is still being copied grows. */
+  readonly verdicts: Map<string, { bytes: number; isIntact: boolean }> = new Map();
 
   /** Drops the entries of files that are no longer listed. */
   retain(files: readonly PlacedFile[]): void {
     const names = new Set(files.map(({ name }) => name));
-    for (const map of [this.members, this.records]) {
+    for (const map of [this.members, this.records, this.verdicts]) {
       for (const name of map.keys()) if (!names.has(name)) map.delete(name);
     }
   }
@@ -80,9 +83,10 @@ export interface SurveyOptions {
  */
 export async function surveyDestination(
   visit: PlaceVisit,
-  { clusterName, cache = new SurveyCache() }: SurveyOptions,
+  { clusterName, runtime, cache = new SurveyCache() }: SurveyOptions,
 ): Promise<DestinationSurvey> {
-  const histories = await readHistories(visit, clusterName, cache);
+  const listed = await readHistories(visit, clusterName, cache);
+  const histories = await verifyUnmarked(visit, listed, { runtime, cache });
   const { latest, currentIds } = resolveHistories(histories);
   const clusters: SurveyedCluster[] = [];
   for (const history of histories.filter(({ isRetired }) => !isRetired)) {
@@ -126,6 +130,38 @@ export async function membersOf(
     return members;
   }
   return record?.members ?? [];
+}
+
+/**
+ * Snapshots may have been copied without their `.verified` files. If a cluster that could be the
+ * latest has no marked backup, its newest intact snapshot counts as verified.
+ */
+async function verifyUnmarked(
+  visit: PlaceVisit,
+  histories: readonly History[],
+  { runtime, cache }: Pick<Required<SurveyOptions>, "runtime" | "cache">,
+): Promise<History[]> {
+  const { latest, currentIds } = resolveHistories(histories);
+  const latestNumber = latest.kind === "backup" ? latest.backup.number : 0;
+  const withVerified = async (history: History): Promise<History> => {
+    const { clusterId, backups, isRetired } = history;
+    if (isRetired || backups.some(({ isVerified }) => isVerified)) return history;
+    const isNewer = backups.some(({ number }) => number > latestNumber);
+    if (!isNewer && !currentIds.includes(clusterId)) return history;
+    for (const backup of backups.toReversed().sort((a, b) => b.index - a.index)) {
+      const { file, bytes } = backup;
+      if (cache.verdicts.get(file)?.bytes !== bytes) {
+        cache.verdicts.set(file, { bytes, isIntact: await isIntact(visit, backup, runtime.clock) });
+      }
+      if (!cache.verdicts.get(file)?.isIntact) continue;
+      const verified = { ...backup, isVerified: true };
+      return { ...history, backups: backups.map((one) => one === backup ? verified : one) };
+    }
+    return history;
+  };
+  const result = [];
+  for (const history of histories) result.push(await withVerified(history));
+  return result;
 }
 
 async function historiesIn(

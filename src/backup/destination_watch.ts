@@ -266,7 +266,7 @@ export class DestinationWatch {
     this.#alarm = alarm;
     const { latest } = resolveHistories(this.#histories);
     const ambiguity = latest.kind === "ambiguous"
-      ? ambiguityAdvice(place, latest.clusterIds.toSorted())
+      ? ambiguityAdvice(place, latest.clusterIds.toSorted((a, b) => a < b ? -1 : 1))
       : null;
     if (ambiguity !== null && ambiguity !== this.#ambiguity) {
       const fields = { event: "backup_conflict", reason: ambiguity };

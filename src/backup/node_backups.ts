@@ -61,7 +61,7 @@ export class BackupSchedule {
         return [...watch.notes, ...keeper.notes];
       },
       get readings() {
-        return keeper.readings;
+        return { ...keeper.readings, hasConflict: watch.notes.length > 0 };
       },
       get otherClusters() {
         return watch.otherClusters;

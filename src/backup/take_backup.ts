@@ -11,7 +11,7 @@ import { nextTurn } from "../runtime/next_turn.ts";
 import type { Clock, Runtime } from "../runtime/runtime.ts";
 import { Sha256 } from "../runtime/sha256.ts";
 import { SnapshotScanner } from "../storage/snapshots/snapshot_file.ts";
-import { SnapshotFault } from "../storage/snapshots/snapshot_format.ts";
+import { SnapshotFault, type SnapshotMeta } from "../storage/snapshots/snapshot_format.ts";
 import type { ClusterId, Index } from "../types.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import { type Backup, backupsOf, fileOf, parseBackupName, prefixOf } from "./backup_names.ts";
@@ -100,8 +100,23 @@ export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<Tak
   return backup;
 }
 
-/** Verifies every byte as `raft snapshot verify` does, and that they are those that were sent. */
-async function readBack(place: PlaceVisit, backup: TakenBackup, clock: Clock): Promise<void> {
+/** Reads a whole snapshot. False if it is damaged, or is not the backup that its name says. */
+export async function isIntact(place: PlaceVisit, backup: Backup, clock: Clock): Promise<boolean> {
+  try {
+    const meta = await readBack(place, backup, clock);
+    return meta.clusterId === backup.clusterId && meta.lastIncludedIndex === backup.index;
+  } catch (error) {
+    if (error instanceof BadDataError) return false;
+    throw error;
+  }
+}
+
+/** Verifies every byte as `raft snapshot verify` does, and the checksum if it is known. */
+async function readBack(
+  place: PlaceVisit,
+  backup: Backup & { readonly checksum?: string },
+  clock: Clock,
+): Promise<SnapshotMeta> {
   const { file, bytes: totalBytes } = backup;
   const scanner = new SnapshotScanner();
   const sum = new Sha256();
@@ -119,7 +134,10 @@ async function readBack(place: PlaceVisit, backup: TakenBackup, clock: Clock): P
       }
     }
     if (!scanner.isComplete) throw new SnapshotFault(scanner.verifiedBytes, "no trailer follows");
-    if (sum.digest() !== backup.checksum) throw new SnapshotFault(0, "it is another snapshot");
+    if (backup.checksum !== undefined && sum.digest() !== backup.checksum) {
+      throw new SnapshotFault(0, "it is another snapshot");
+    }
+    return scanner.meta!;
   } catch (cause) {
     if (!(cause instanceof SnapshotFault)) throw cause;
     throw new BadDataError(

@@ -154,6 +154,11 @@ export const alarms: readonly Alarm[] = [
     help: "a backup is due, and its place has got no verified one",
     isRaised: ({ backups }) => backups?.isLate ?? false,
   },
+  {
+    name: "backup_conflict",
+    help: "the cluster began empty beside other backups or is retired, so no restore takes its own",
+    isRaised: ({ backups }) => backups?.hasConflict ?? false,
+  },
 ];
 
 function samples(value: Value): Sample[] {

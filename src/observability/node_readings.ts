@@ -123,6 +123,8 @@ export interface BackupReadings {
   readonly isLate: boolean;
   /** How often this node could not write one, or read the place. */
   readonly failedCount: number;
+  /** True if the backups of this cluster are held or retired, so that no restore takes them. */
+  readonly hasConflict?: boolean;
 }
 
 /** What can be read off a node. */

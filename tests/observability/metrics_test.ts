@@ -153,6 +153,10 @@ describe("loadPrometheusMetrics", () => {
         }),
       ],
       ["backup_late", nodeReadings({ backups: { ageMs: null, isLate: true, failedCount: 1 } })],
+      [
+        "backup_conflict",
+        nodeReadings({ backups: { ageMs: 0, isLate: false, failedCount: 0, hasConflict: true } }),
+      ],
     ];
     assert.deepEqual(raised.map(([name]) => name), alarmNames);
     for (const [about, readings] of raised) {
