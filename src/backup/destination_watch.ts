@@ -66,6 +66,8 @@ export class DestinationWatch {
   #others: readonly Omit<ClusterAtDestination, "isWriting">[] = [];
   /** True at the start and after a new file of another cluster, until a record is written. */
   #owesRecord = true;
+  /** True once a listing had no backups of another cluster. */
+  #sawNoBackups = false;
   #alarm: string | null = null;
   #ambiguity: string | null = null;
   #isFailing = false;
@@ -138,6 +140,7 @@ export class DestinationWatch {
     const histories = await readHistories(this.#visit, this.#node.cluster.clusterName, this.#cache);
     this.#noteEvidence(histories);
     this.#histories = histories;
+    this.#sawNoBackups ||= histories.every((one) => one === this.#own || one.backups.length === 0);
     try {
       await this.#updateRecord();
     } finally {
@@ -251,12 +254,19 @@ export class DestinationWatch {
     }
   }
 
+  #holderIds(): readonly ClusterId[] {
+    const own = this.#own;
+    if (own?.record) return holdersOf(own, this.#histories).map(({ clusterId }) => clusterId);
+    // The share may be read-only, or not yet mounted on the leader.
+    return this.#sawNoBackups ? this.#firstLineage().yieldsTo : [];
+  }
+
   /** Raises or clears the alarm, and logs each change. */
   #report(): void {
     const { logger, cluster: { clusterName, clusterId } } = this.#node;
     const place = this.#options.place.name;
     const own = this.#own;
-    const holderIds = own ? holdersOf(own, this.#histories).map((one) => one.clusterId) : [];
+    const holderIds = this.#holderIds();
     let alarm = holderIds.length > 0 ? heldAdvice(place, holderIds) : null;
     if (own?.isRetired) alarm = retiredAdvice(place, retiredFileOf(clusterName, clusterId));
     if (alarm !== null && alarm !== this.#alarm) {

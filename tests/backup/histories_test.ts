@@ -4,6 +4,7 @@ import { describe, it } from "node:test";
 import { fileOf } from "../../src/backup/backup_names.ts";
 import { type DestinationSurvey, surveyDestination } from "../../src/backup/destination_survey.ts";
 import { FolderPlace } from "../../src/backup/folder_place.ts";
+import { FileError } from "../../src/runtime/runtime.ts";
 import { nodeAddress } from "../cli/node_lines.ts";
 import { BackupWorld, PLACE } from "./backup_world.ts";
 
@@ -121,6 +122,16 @@ describe("histories at a backup destination", () => {
     await world.pass(11_000);
     assert.ok(await isHealthy(world, 2));
     assert.deepEqual([await latestId(world), world.backups.length], [empty, 2]);
+  });
+
+  it("raise the alarm also if the share is mounted read-only", async () => {
+    const [world] = await accident(12);
+    world.store.disk.faults.onCall = ({ kind, path }) =>
+      kind === "open" && path.endsWith(".partial")
+        ? new FileError("EACCES", path, "It is refused")
+        : "ok";
+    await world.pass(11_000);
+    assert.equal(await isHealthy(world, 2), false);
   });
 
   it("keep the hold across a restart and a damaged record, and restore the real data", async () => {
