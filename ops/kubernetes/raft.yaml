@@ -6,7 +6,8 @@ metadata:
 spec:
   # Headless: each pod has a name, raft-1.raft and so on.
   clusterIP: None
-  # A pod has its name while it looks for the others, and while it stops: it hands over then.
+  # Discovery must see pods that are not ready, because they may hold data. A pod also needs its
+  # name while it copies the data, and while it transfers leadership at a stop.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: raft
@@ -87,9 +88,16 @@ spec:
             # Its name stays when a pod gets another IP address, and a certificate can be for it.
             - name: RAFT_ADVERTISE
               value: $(POD).$(DOMAIN):7238
-            # These found the cluster. Further replicas find it there, and are spares.
+            # Give each new installation its own cluster name, so that installations reject each
+            # other's pods if an IP address is reused. Do not add or change the name later: a node
+            # refuses a volume that was created under another name. The default is "raft".
+            # - name: RAFT_CLUSTER
+            #   value: shop-production
+            # The service's name resolves to every pod that has an IP address, also after scaling.
+            # With TLS, list all replicas instead: raft-1.$(DOMAIN):7238,raft-2.$(DOMAIN):7238,...
             - name: RAFT_FIND
-              value: raft-1.$(DOMAIN):7238,raft-2.$(DOMAIN):7238,raft-3.$(DOMAIN):7238
+              value: $(DOMAIN):7238
+            # Further replicas are spares.
             - name: RAFT_VOTERS
               value: "3"
             # Less than the wait of preStop: a pod that has lost its volume votes again by then.
@@ -120,8 +128,9 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           lifecycle:
-            # A pod is ready before the others have found its new address, and before it has a
-            # vote, so the next one stays until all are back.
+            # Readiness means that a pod has data, not that it counts toward the quorum. A restarted
+            # voter is ready before its peers reach it, and a pod with a new volume is ready before
+            # it gets a vote. The next pod therefore waits for a healthy cluster before it stops.
             preStop:
               exec:
                 command: [raft, wait, healthy, --timeout, 2m]

@@ -37,10 +37,15 @@ async function addSpares(world: FleetWorld, count: number): Promise<FleetMachine
   return spares;
 }
 
-/** Writes 1 MB, and starts spares that need about ten seconds to copy it. */
-async function addSlowSpares(world: FleetWorld, count: number): Promise<FleetMachine[]> {
+/** Writes 1 MB. */
+async function fill(world: FleetWorld): Promise<void> {
   const store = new KeyValueClient(world.leader.node!.client);
   for (let at = 0; at < 50; at += 1) await world.result(store.put(`${at}`, new Uint8Array(20_000)));
+}
+
+/** Writes 1 MB, and starts spares that need about ten seconds to copy it. */
+async function addSlowSpares(world: FleetWorld, count: number): Promise<FleetMachine[]> {
+  await fill(world);
   const old = world.machines;
   const spares = Array.from({ length: count }, () => world.add());
   for (const spare of spares) {
@@ -75,6 +80,51 @@ describe("/readyz", () => {
     await world.healthy();
     await world.pass(2_000);
     assert.equal(await isReady(world, spare), true);
+  });
+
+  it("fails on a node with --join until it has the data", async () => {
+    const world = await FleetWorld.listed();
+    await fill(world);
+    const endpoints = world.machines.map(({ address }) => address);
+    const named = { nodeId: 4, formation: { kind: "join", endpoints, learner: false } } as const;
+    const node = { ...commandWith().node, ...named };
+    const joiner = world.add({ command: { finding: null, repairs: false, node } });
+    for (const { host } of world.machines) {
+      world.world.network.link(host, joiner.host).bytesPerMs = 100;
+    }
+    joiner.start();
+    await world.until(() => joiner.node !== null, "the node starts");
+    assert.equal(await isReady(world, joiner), false);
+    await world.until(() => joiner.isLed, "the node follows the leader");
+    await world.pass(4_000);
+    assert.equal(await isReady(world, joiner), false);
+    await world.until(() => world.voterIds.includes(4), "the node is promoted");
+    await world.pass(2_000);
+    assert.equal(await isReady(world, joiner), true);
+  });
+
+  it("fails on a node with --join that cannot reach its cluster", async () => {
+    const world = await FleetWorld.listed();
+    const endpoints = world.machines.map(({ address }) => address);
+    for (const machine of world.machines) machine.crash("kill");
+    const named = { nodeId: 4, formation: { kind: "join", endpoints, learner: false } } as const;
+    const node = { ...commandWith().node, ...named };
+    const joiner = world.add({ command: { finding: null, repairs: false, node } });
+    joiner.start();
+    await world.until(() => joiner.node !== null, "the node starts");
+    await world.pass(5_000);
+    assert.equal(await isReady(world, joiner), false);
+  });
+
+  it("succeeds on a witness, also after a restart without a leader", async () => {
+    const pair = { ...PATIENT, expect: 2, voters: 2 };
+    const world = await FleetWorld.found(2, pair);
+    const witness = await world.join(commandWith({ ...pair, joinsAs: "addWitness" }));
+    assert.equal(await isReady(world, witness), true);
+    for (const machine of world.machines) machine.crash("kill");
+    witness.start();
+    await world.until(() => witness.node !== null, "the witness restarts");
+    assert.equal(await isReady(world, witness), true);
   });
 
   it("succeeds on restarted members that have data and no leader", async () => {

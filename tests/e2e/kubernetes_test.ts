@@ -1,9 +1,12 @@
 /**
  * The manifests of ops/kubernetes, played on one machine: each pod is a process with the words and
  * variables that it would get. Only its names, ports and volume are others.
+ *
+ * A pod's name becomes `localhost:PORT`. The headless service's name becomes a file with the
+ * IP address and port of each scheduled pod, which discovery reads again like a DNS name.
  */
 import assert from "node:assert/strict";
-import { readFileSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { KeyValueClient, RaftClient } from "../../mod.ts";
 import { parseDuration } from "../../src/config/units.ts";
@@ -29,6 +32,10 @@ function readManifests(): Record<string, Json> {
 const { Service: service, StatefulSet: set, PodDisruptionBudget: budget } = readManifests();
 const [container] = set.spec.template.spec.containers;
 const ordinals = Array.from({ length: set.spec.replicas }, (_, at) => at + set.spec.ordinals.start);
+/** The pods after `kubectl scale --replicas 5`. */
+const scaledOrdinals = Array.from({ length: 5 }, (_, at) => at + set.spec.ordinals.start);
+
+const DOMAIN = `${service.metadata.name}.${NAMESPACE}.svc`;
 
 function portNamed(name: string): number {
   return container.ports.find((port: Json) => port.name === name).containerPort;
@@ -46,6 +53,13 @@ const NUMBERED_ENV: readonly Json[] = [
   { name: "RAFT_PEERS", value: ordinals.map((n) => `${n}=raft-${n}.$(DOMAIN):7238`).join(",") },
   { name: "RAFT_ENDPOINTS", value: ordinals.map((n) => `raft-${n}.$(DOMAIN):7238`).join(",") },
 ];
+
+/** The variables in the previous manifest, whose --find lists the first three pods. */
+const LISTED_ENV: readonly Json[] = container.env.map((variable: Json) =>
+  variable.name === "RAFT_FIND"
+    ? { name: "RAFT_FIND", value: ordinals.map((n) => `raft-${n}.$(DOMAIN):7238`).join(",") }
+    : variable
+);
 
 /** The variables of a pod, as the kubelet makes them. */
 function variablesOf(ordinal: number, env: readonly Json[]): Record<string, string> {
@@ -70,21 +84,39 @@ class Pods {
   env: readonly Json[] = container.env;
   readonly #ports: readonly number[];
   readonly #running = new Map<number, OwnProcess>();
+  /** The pods that have an IP address. */
+  readonly #scheduled = new Set<number>();
 
-  constructor(ports: readonly number[]) {
+  private constructor(ports: readonly number[]) {
     this.#ports = ports;
+  }
+
+  static async create(): Promise<Pods> {
+    return new Pods(await findFreePorts(scaledOrdinals.length * container.ports.length));
   }
 
   /** Where a port of a pod is here. */
   address(ordinal: number, port: number): string {
     const at = container.ports.findIndex((one: Json) => one.containerPort === port);
     assert.notEqual(at, -1, `the container has no port ${port}`);
-    return `127.0.0.1:${this.#ports[at * ordinals.length + ordinals.indexOf(ordinal)]}`;
+    return `127.0.0.1:${this.#ports[at * scaledOrdinals.length + scaledOrdinals.indexOf(ordinal)]}`;
+  }
+
+  /** The stable name of a pod, with its port. */
+  name(ordinal: number, port: number = portNamed("raft")): string {
+    return this.address(ordinal, port).replace("127.0.0.1", "localhost");
+  }
+
+  /** Gives a pod its IP address. The service publishes it before the container starts. */
+  schedule(ordinal: number): void {
+    this.#scheduled.add(ordinal);
+    this.#publish();
   }
 
   /** Starts a pod, and waits until it is ready. */
   async start(ordinal: number): Promise<void> {
     assert.deepEqual(container.args, ["start"]);
+    this.schedule(ordinal);
     const pod = this.bench.start(`${ordinal}`, [], this.#variables(ordinal));
     this.#running.set(ordinal, pod);
     await eventually({
@@ -109,6 +141,28 @@ class Pods {
     const pod = this.#running.get(ordinal)!;
     pod.signal("SIGTERM");
     assertStopped(await pod.ended, this.bench.log(`${ordinal}`));
+    this.#scheduled.delete(ordinal);
+    this.#publish();
+  }
+
+  /** Kills a pod's container. The pod keeps its IP address. */
+  async kill(ordinal: number): Promise<void> {
+    await this.#running.get(ordinal)!.kill();
+  }
+
+  deleteVolume(ordinal: number): void {
+    rmSync(this.bench.path(`volume-${ordinal}`), { recursive: true });
+  }
+
+  /** The addresses that the service's name resolves to. */
+  get #records(): string {
+    assert.equal(service.spec.publishNotReadyAddresses, true);
+    return [...this.#scheduled].map((pod) => this.address(pod, portNamed("raft"))).join(",");
+  }
+
+  #publish(): void {
+    writeFileSync(this.bench.path("service.new"), this.#records);
+    renameSync(this.bench.path("service.new"), this.bench.path("service"));
   }
 
   #probe(ordinal: number, { httpGet: { path, port } }: Json): Promise<number | null> {
@@ -117,15 +171,20 @@ class Pods {
   }
 
   #variables(ordinal: number): Record<string, string> {
-    const domain = `${service.metadata.name}\\.${NAMESPACE}\\.svc`;
+    const domain = DOMAIN.replaceAll(".", "\\.");
     const podName = new RegExp(`${set.metadata.name}-(\\d+)\\.${domain}:(\\d+)`, "g");
     const variables = Object.entries(variablesOf(ordinal, this.env)).map(([name, value]) => {
+      if (value === `${DOMAIN}:${portNamed("raft")}`) {
+        return [name, name === "RAFT_FIND" ? this.bench.path("service") : this.#records];
+      }
       const here = value
-        .replace(podName, (_, pod, port) => this.address(Number(pod), Number(port)))
+        .replace(podName, (_, pod, port) => this.name(Number(pod), Number(port)))
         .replace(/^0\.0\.0\.0:(\d+)$/, (_, port) => this.address(ordinal, Number(port)))
         .replace(container.volumeMounts[0].mountPath, this.bench.path(`volume-${ordinal}`));
       // Nothing is to be dialed, listened on or written outside of this test.
-      if (name.startsWith("RAFT_")) assert.doesNotMatch(here, /(?<!127\.0\.0\.1):\d/, name);
+      if (name.startsWith("RAFT_")) {
+        assert.doesNotMatch(here, /(?<!127\.0\.0\.1|localhost):\d/, name);
+      }
       if (name === "RAFT_DATA") assert.ok(here.startsWith(this.bench.folder), "not in the volume");
       return [name, here];
     });
@@ -145,6 +204,10 @@ const ROLLS = [{
 }, {
   name: "take the place of those that gave each pod its id, without a failed write",
   first: NUMBERED_ENV,
+  roll: { env: container.env, loses: null, ids: [1, 2, 3] },
+}, {
+  name: "start on the volumes of pods that listed each other in --find, without a failed write",
+  first: LISTED_ENV,
   roll: { env: container.env, loses: null, ids: [1, 2, 3] },
 }];
 
@@ -174,7 +237,7 @@ describe("the manifests for Kubernetes", () => {
 
   for (const { name, first, roll } of sliceOf(ROLLS, { oneIn: 2 })) {
     it(name, { timeout: TEST_TIMEOUT_MS }, async () => {
-      const pods = new Pods(await findFreePorts(ordinals.length * container.ports.length));
+      const pods = await Pods.create();
       const endpoints = ordinals.map((ordinal) => pods.address(ordinal, portNamed("raft")));
       const client = new RaftClient({ endpoints, timeoutMs: PATIENCE_MS });
       try {
@@ -188,9 +251,7 @@ describe("the manifests for Kubernetes", () => {
           const look = () => writer.acknowledged.size > before || null;
           await eventually({ what: "writes", look });
           await pods.stop(ordinal);
-          if (ordinal === roll.loses) {
-            rmSync(pods.bench.path(`volume-${ordinal}`), { recursive: true });
-          }
+          if (ordinal === roll.loses) pods.deleteVolume(ordinal);
           await pods.start(ordinal);
         }
         await writer.stop();
@@ -199,10 +260,53 @@ describe("the manifests for Kubernetes", () => {
         const { members } = await client.members();
         // On a slow machine a newcomer is given up before it has started, and asks for another id.
         assert.deepEqual(members.map(({ id, voter }) => voter && Math.min(id, 4)), roll.ids);
+        assert.deepEqual(
+          new Set(members.map(({ address }) => address)),
+          new Set(ordinals.map((ordinal) => pods.name(ordinal))),
+        );
       } finally {
         client.close();
         await pods.bench.dispose();
       }
     });
   }
+
+  it("create no second cluster while a pod that was added by scaling may hold data", {
+    timeout: TEST_TIMEOUT_MS,
+  }, async () => {
+    const pods = await Pods.create();
+    const addressOf = (ordinal: number): string => pods.address(ordinal, portNamed("raft"));
+    const client = new RaftClient({ endpoints: ordinals.map(addressOf), timeoutMs: PATIENCE_MS });
+    try {
+      for (const ordinal of ordinals) await pods.start(ordinal);
+      await new KeyValueClient(client).put("order", "paid");
+      const added = scaledOrdinals.slice(ordinals.length);
+      for (const ordinal of added) await pods.start(ordinal);
+      await eventually({
+        what: "the added pods to join under their names",
+        look: async () => {
+          const addresses = (await client.members()).members.map(({ address }) => address);
+          return added.every((ordinal) => addresses.includes(pods.name(ordinal))) || null;
+        },
+      });
+      for (const ordinal of scaledOrdinals) await pods.kill(ordinal);
+      for (const ordinal of ordinals) {
+        pods.deleteVolume(ordinal);
+        rmSync(pods.bench.path(`${ordinal}.log`));
+      }
+      await Promise.all(ordinals.map((ordinal) => pods.start(ordinal)));
+      await eventually({
+        what: "the empty pods to wait for the added pods",
+        look: () =>
+          ordinals.every((ordinal) => {
+            const identity = pods.bench.path(`volume-${ordinal}/data/identity`);
+            assert.ok(!existsSync(identity), `pod ${ordinal} has created a second cluster`);
+            return added.some((other) => pods.bench.log(`${ordinal}`).includes(addressOf(other)));
+          }) || null,
+      });
+    } finally {
+      client.close();
+      await pods.bench.dispose();
+    }
+  });
 });
