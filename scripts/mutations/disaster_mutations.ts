@@ -8,7 +8,45 @@ import type { Mutation } from "./mutation.ts";
 const FORKS = "src/node/cluster/fork_watch.ts";
 const REPLACEMENT = "src/node/cluster/replacement_plan.ts";
 
+const STARTUP = "src/startup/decide_startup.ts";
+
 const mutations: readonly Mutation[] = [
+  {
+    name: "recorded_members_not_probed",
+    fault: "an empty node probes only its configured addresses before it restores",
+    file: "src/autopilot/startup_loop.ts",
+    find: "recordedClusters(backups).flatMap(({ addresses }) => addresses)",
+    replace: "[]",
+  },
+  {
+    name: "restored_without_waiting",
+    fault: "an empty node restores at once although a member is unreachable",
+    file: STARTUP,
+    find: "if (inconclusiveMs < backups!.restoreAfterMs) addresses.push(address);",
+    replace: "",
+  },
+  {
+    name: "empty_beside_unmarked_snapshots",
+    fault: "snapshots without their marks count as no backup, and the cluster starts empty",
+    file: "src/startup/choose_origin.ts",
+    find: "const { latest } = listing;",
+    replace: 'const latest = listing.latest === "unusable" ? "none" : listing.latest;',
+  },
+  {
+    name: "joins_any_dialer",
+    fault: "an empty node joins any cluster of its name that dials it",
+    file: STARTUP,
+    find: 'return probe.source === "configured" ||',
+    replace: "return true ||",
+  },
+  {
+    name: "clone_not_detected",
+    fault: "two processes run as one member, and neither stops",
+    file: "src/node/port/peer_service.ts",
+    find: "      process: this.ownProcess.current,\n",
+    replace: "",
+    also: [{ file: "src/node/raft_node.ts", find: "CHECK", replace: "" }],
+  },
   {
     name: "fork_not_reported",
     fault: "a node that reaches another cluster of its name raises no alarm",

@@ -158,11 +158,11 @@ describe("raft start --restore", () => {
   it("prints the command that skips the wait for a recorded member, then restores", async () => {
     const world = await bereft(14);
     const flags = `--bootstrap ${BACKUP} --restore latest`;
-    const { host } = world.startNode(2, `${flags} --restore-after 10s`);
+    const { host } = world.startNode(2, `${flags} --restore-after 10s --log-level warn`);
     await world.pass(9_000);
     assert.equal(world.names.filter((name) => name.endsWith(".restored")).length, 0);
     const [line] = host.standardError.text.split("\n").filter((one) => /may_be_alive/.test(one));
-    assert.match(JSON.parse(line!).command, /^raft start --id 2 .* latest --restore-after 0s$/);
+    assert.match(JSON.parse(line!).command, /^raft start --id 2 .* --restore-after 0s$/);
     assert.equal(await valueIn(world), "saved");
   });
 

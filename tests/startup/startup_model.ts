@@ -1,0 +1,182 @@
+/**
+ * A model of bootstrap and restore, for an exhaustive search over the real startup decision.
+ *
+ * A step is one round of one machine: it probes all machines atomically, decides, and changes its
+ * state. Creating a cluster is a separate step, so other machines run while a restore is in
+ * progress. The environment may restart a machine, wipe its disk, heal the partition, or let
+ * `--restore-after` expire. The delay before a commitment is not modelled, so any order is possible.
+ */
+import { clusterIdOf } from "../../src/startup/cluster_id.ts";
+import { decideStartup } from "../../src/startup/decide_startup.ts";
+import type { StartupDecision } from "../../src/startup/startup_decision.ts";
+import type { Probe, ProbeResult } from "../../src/startup/startup_facts.ts";
+import type { Newcomer } from "../../src/wire/messages/newcomer.ts";
+import { addressOf, probe, RESTORE_AFTER_MS, stateOf, UNREACHABLE } from "./startup_kit.ts";
+
+/** The cluster that existed before the disaster. */
+const OLD = "old";
+
+export interface Scenario {
+  readonly formation: "find" | "peers";
+  readonly machines: number;
+  /** The machines that still have the old cluster's data. */
+  readonly survivors: readonly number[];
+  /** Whether the destination has a backup and a record of all machines. */
+  readonly hasBackup: boolean;
+  /** The machines that are cut off from the others until the partition heals. */
+  readonly cutOff: readonly number[];
+  /** Whether the partition can outlast `--restore-after`. */
+  readonly mayExpire: boolean;
+  /** Whether DNS leaves out the machines behind the partition. */
+  readonly hasPartialDns: boolean;
+  /** How often an empty machine may restart or lose its disk. */
+  readonly faults: number;
+}
+
+interface Machine {
+  readonly own: Newcomer;
+  /** The cluster whose data it has. */
+  readonly clusterId: string | null;
+  /** The cluster that it has decided to create, and has not started yet. */
+  readonly creates: string | null;
+}
+
+interface World {
+  readonly machines: readonly Machine[];
+  readonly isCut: boolean;
+  readonly isExpired: boolean;
+  readonly faultsLeft: number;
+}
+
+/** Visits every reachable state. */
+export function explore(scenario: Scenario) {
+  const machines = Array.from({ length: scenario.machines }, (_, at) => ({
+    own: stateOf(at + 1),
+    clusterId: scenario.survivors.includes(at + 1) ? OLD : null,
+    creates: null,
+  }));
+  const isCut = scenario.cutOff.length > 0;
+  const pending: World[] = [{ machines, isCut, isExpired: false, faultsLeft: scenario.faults }];
+  const seen = new Set([JSON.stringify(pending[0])]);
+  const found = { forks: false, startsEmpty: false, converges: false };
+  for (let world = pending.pop(); world !== undefined; world = pending.pop()) {
+    const ids = world.machines.map(({ clusterId }) => clusterId);
+    const clusters = new Set(ids.filter((id) => id !== null));
+    found.forks ||= clusters.size > 1;
+    found.startsEmpty ||= [...clusters].some((id) => id !== OLD && !id.startsWith("restored"));
+    found.converges ||= clusters.size === 1 && !ids.includes(null);
+    if (clusters.size > 1) continue;
+    for (const next of successors(world, scenario)) {
+      const key = JSON.stringify(next);
+      if (!seen.has(key)) pending.push(next);
+      seen.add(key);
+    }
+  }
+  return { ...found, states: seen.size };
+}
+
+function* successors(world: World, scenario: Scenario): Generator<World> {
+  if (world.isCut) yield { ...world, isCut: false, isExpired: false };
+  if (world.isCut && scenario.mayExpire) yield { ...world, isExpired: true };
+  for (const [at, machine] of world.machines.entries()) {
+    if (machine.clusterId !== null) continue;
+    const become = (next: Machine, faults = 0): World => ({
+      ...world,
+      machines: world.machines.with(at, next),
+      faultsLeft: world.faultsLeft - faults,
+    });
+    const { own, creates } = machine;
+    if (creates !== null) yield become({ own: stateOf(at + 1), clusterId: creates, creates: null });
+    else yield become(follow(decide(world, { scenario, at }), machine, scenario));
+    if (world.faultsLeft === 0) continue;
+    const wiped = { own: stateOf(10 * world.faultsLeft + at + 1), clusterId: null, creates: null };
+    yield become(wiped, 1);
+    // Only a node with discovery keeps its commitment across a restart.
+    if (scenario.formation === "find") yield become({ ...wiped, own: withoutProposal(own) }, 1);
+  }
+}
+
+function decide(world: World, { scenario, at }: { scenario: Scenario; at: number }) {
+  const { formation: kind, hasBackup, hasPartialDns, cutOff } = scenario;
+  const peers = world.machines.map((_, other) => ({
+    id: other + 1,
+    address: addressOf(other + 1),
+  }));
+  const { own } = world.machines[at]!;
+  const probes = world.machines.flatMap((machine, other): Probe[] => {
+    const id = other + 1;
+    if (other === at) return [];
+    const isCut = world.isCut && cutOff.includes(id) !== cutOff.includes(at + 1);
+    const isCommitted = own.isWritten && own.founders.some((one) => one.address === addressOf(id));
+    const isHidden = isCut && hasPartialDns && !isCommitted;
+    if (isHidden && !hasBackup) return [];
+    return [probe(id, isCut ? UNREACHABLE : resultOf(machine, { id, scenario }), {
+      source: isHidden ? "recorded" : "configured",
+      inconclusiveMs: world.isExpired ? RESTORE_AFTER_MS : 0,
+    })];
+  });
+  const addresses = peers.map(({ address }) => address);
+  return decideStartup({
+    options: {
+      clusterName: "c",
+      nodeId: kind === "find" ? 0 : at + 1,
+      address: addressOf(at + 1),
+      formation: { kind, peers, expect: 3 },
+    },
+    directory: { kind: "empty", own, formingClusterId: null },
+    probes,
+    discoveryFailure: null,
+    backups: {
+      wantsLatest: true,
+      mayBeNew: true,
+      restoreAfterMs: RESTORE_AFTER_MS,
+      listing: {
+        kind: "listed",
+        latest: hasBackup ? "backup" : "none",
+        backupClusterIds: hasBackup ? [OLD] : [],
+        clusters: hasBackup ? [{ clusterId: OLD, isCurrent: true, addresses }] : [],
+      },
+    },
+  });
+}
+
+function resultOf(
+  { own, clusterId }: Machine,
+  { id, scenario }: { id: number; scenario: Scenario },
+): ProbeResult {
+  if (clusterId !== null) return { kind: "member", clusterId };
+  const nodeId = scenario.formation === "find" ? 0 : id;
+  const state = { ...own, restores: scenario.hasBackup };
+  return { kind: "empty", nodeId, address: addressOf(id), state };
+}
+
+/** Changes the machine's state as the startup loop does. */
+function follow(decision: StartupDecision, machine: Machine, scenario: Scenario): Machine {
+  const { own } = machine;
+  const isNamed = scenario.formation === "peers";
+  switch (decision.action) {
+    case "join":
+      return { own: stateOf(0), clusterId: decision.clusterId, creates: null };
+    case "restore":
+      return { ...machine, creates: `restored by ${own.instanceId}` };
+    case "bootstrap":
+      return { ...machine, creates: clusterIdOf("c", own.founders) };
+    case "propose": {
+      const { members: founders, lacking, restores } = decision;
+      const isRepeated = JSON.stringify(founders) === JSON.stringify(own.founders);
+      const isWritten = isNamed || (isRepeated && lacking.length === 0);
+      return { ...machine, own: { ...own, founders, restores, isWritten } };
+    }
+    default: {
+      const isDropped = isNamed || decision.action === "withdraw";
+      return {
+        ...machine,
+        own: withoutProposal({ ...own, isWritten: own.isWritten && !isDropped }),
+      };
+    }
+  }
+}
+
+function withoutProposal(own: Newcomer): Newcomer {
+  return own.isWritten ? own : { ...own, founders: [], restores: false };
+}
