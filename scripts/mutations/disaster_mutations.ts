@@ -45,7 +45,11 @@ const mutations: readonly Mutation[] = [
     file: "src/node/port/peer_service.ts",
     find: "      process: this.ownProcess.current,\n",
     replace: "",
-    also: [{ file: "src/node/raft_node.ts", find: "CHECK", replace: "" }],
+    also: [{
+      file: "src/node/raft_node.ts",
+      find: "await node.#peers.ownProcess.checkRecordedAddress();",
+      replace: "",
+    }],
   },
   {
     name: "fork_not_reported",

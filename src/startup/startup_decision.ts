@@ -80,6 +80,7 @@ export type StartupDecision =
   | { readonly action: "wait"; readonly reason: StartupReason }
   | { readonly action: "refuse"; readonly reason: StartupReason };
 
+/** Shorthand for the decision to wait. */
 export function wait(reason: StartupReason): StartupDecision {
   return { action: "wait", reason };
 }
