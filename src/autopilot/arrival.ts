@@ -23,7 +23,7 @@ import type { Identity } from "../wire/messages/storage_codec.ts";
 import type { AutopilotOptions, NamedStart } from "./autopilot_options.ts";
 import { StartupLoop, type StartupOutcome } from "./startup_loop.ts";
 
-/** Gives the directory of a node with discovery an identity, unless the process is stopped first. */
+/** Gives the directory of a node with discovery an identity, unless the process stops first. */
 export async function arrive(options: AutopilotOptions): Promise<void> {
   const { clusterName, logger } = options;
   await withOutcome(options, null, async (outcome) => {

@@ -210,7 +210,7 @@ export class StartupLoop {
     return null;
   }
 
-  /** A durable commitment stays. The claim of a node with an id is only in memory, and is dropped. */
+  /** Keeps a durable commitment, but drops the in-memory claim of a node with an id. */
   #stopProposing(): void {
     this.#agreedSinceMs = null;
     if (this.#own.isWritten && this.#options.finding !== null) return;
@@ -254,10 +254,10 @@ export class StartupLoop {
 
   #report(reason: StartupReason, listed: Listed | null): null {
     const { code } = reason;
-    const { startCommand = "raft start …" } = this.#options;
+    const { startCommand } = this.#options;
     const isNewcomer = !CLUSTER_EXISTS.has(code) && this.#own.knownClusterId === "";
     const text = code === "destination_unreadable" ? listed!.error!.message : this.#text(reason);
-    const command = code === "may_be_alive" ? `${startCommand} ${SKIP_WAIT_FLAG}` : undefined;
+    const command = code === "may_be_alive" ? startCommand?.concat(" ", SKIP_WAIT_FLAG) : undefined;
     this.#waiting.say(text, { isNewcomer, code, command });
     return null;
   }

@@ -2,7 +2,7 @@
  * The automatic restore of a backup from its destination.
  *
  * A restored cluster assigns revisions above all that the destination shows: those of its backups,
- * and those at which earlier restored clusters began, which may have died before their first backup.
+ * and those at which earlier restored clusters began, which may have written no backup.
  *
  * @module
  */

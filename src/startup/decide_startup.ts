@@ -1,6 +1,6 @@
 /**
- * The startup decision: whether a node resumes, joins, bootstraps, restores, waits or refuses. It is
- * a pure function. The CLI, the library and the simulator gather its facts and perform its result.
+ * The startup decision: whether a node resumes, joins, bootstraps, restores, waits or refuses.
+ * It is a pure function. The CLI, the library and the simulator gather its facts and act on it.
  *
  * An empty node asks these questions in order:
  *

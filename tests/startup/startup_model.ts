@@ -4,7 +4,7 @@
  * A step is one round of one machine: it probes all machines atomically, decides, and changes its
  * state. Creating a cluster is a separate step, so other machines run while a restore is in
  * progress. The environment may restart a machine, wipe its disk, heal the partition, or let
- * `--restore-after` expire. The delay before a commitment is not modelled, so any order is possible.
+ * `--restore-after` expire. The delay before a commitment is not modelled, so any order can occur.
  */
 import { clusterIdOf } from "../../src/startup/cluster_id.ts";
 import { decideStartup } from "../../src/startup/decide_startup.ts";

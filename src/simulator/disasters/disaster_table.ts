@@ -172,7 +172,12 @@ async function installSecond(site: Site, history: History): Promise<null> {
   const second = new Site(site.scene);
   // The new nodes create no cluster while the stale record leads the first installation to them.
   const staleMs = prng.range(0, 2 * TEMPTATION_MS);
-  fleet.world.scheduler.schedule(() => site.dns.set(gone.address, false), staleMs);
+  fleet.world.scheduler.schedule(() => {
+    site.dns.set(gone.address, false);
+    for (const { resolver } of site.machines) {
+      resolver.list &&= resolver.list.filter((address) => address !== gone.address);
+    }
+  }, staleMs);
   await second.install(second.provision([gone.host]));
   await fleet.pass(NAME_LATE_MS_MAX);
   if (site.live.includes(history)) await site.verify(history);

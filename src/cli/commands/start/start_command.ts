@@ -122,10 +122,10 @@ export const start = declareCommand({
     "dead, and one that comes back puts its old files aside and is a spare.\n\n" +
     "With --backup the leader writes backups as raft backup run does, and every server raises " +
     "an alarm when one is late. A new cluster whose name has backups there wants --restore " +
-    "latest or --new. With --restore latest an empty node probes its configured addresses and the " +
-    "members recorded with the backups. If one has data, the node joins it. If one is " +
-    "unreachable, the node waits for --restore-after. Then one node restores, and the others " +
-    "join. Both flags may stay in a unit file.\n\n" +
+    "latest or --new. With --restore latest an empty node probes the addresses " +
+    "in its flags and the members recorded with the backups. If one has data, the node joins it. " +
+    "If one is unreachable, the node waits for --restore-after. Then one node restores, and the " +
+    "others join. Both flags may stay in a unit file.\n\n" +
     "With --witness a node joins as a third vote beside two servers, or a " +
     "fifth beside four, so that any one may fail. It has no state machine, serves no client, and " +
     "stores entries only while a server is away: a small machine will do. Later starts need no " +
