@@ -106,9 +106,9 @@ function adviseOnBackups(reason: StartupReason, context: AdviceContext): Startup
       );
     case "backups_unusable":
       return advice(
-        `${destination} has snapshots of cluster "${clusterName}", but no verified backup`,
-        "if the snapshots were copied, copy their .verified files too",
-        "or restore one by hand: raft snapshot restore FILE --data DIR --id N --cluster NAME",
+        `${destination} has snapshots of cluster "${clusterName}", but none can be restored`,
+        `see their state: ${list}`,
+        "check one: raft snapshot verify FILE",
         "to start empty, use --new without --restore",
       );
     case "backups_ambiguous":

@@ -44,7 +44,7 @@ export async function retireNode(
   return { type: "retireAnswer", requestId, backupFailure };
 }
 
-/** Returns why it failed, or an empty string. A destination that hangs must not keep the node up. */
+/** Returns why it failed, or an empty string. A hanging destination must not keep the node up. */
 async function markDestination({ clock }: ThisNode, backups: NodeBackups): Promise<string> {
   const ending = new AbortController();
   const failure = await Promise.race([
