@@ -19,7 +19,7 @@ import {
 import { heardLeader } from "../../client/connections/heard_leader.ts";
 import { namedNodes } from "../../counted.ts";
 import { DeniedError } from "../../errors.ts";
-import { offersRetirement } from "../../node/cluster/fork_advice.ts";
+import { offersRetirement } from "../../client/administration/fork_advice.ts";
 import { type Address, FORMAT_MIN, type NodeId } from "../../types.ts";
 import {
   type Alarm,

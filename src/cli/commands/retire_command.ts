@@ -13,7 +13,7 @@ import { securedRuntime } from "../../client/connections/secured_runtime.ts";
 import { optional, settings, text } from "../../config/settings.ts";
 import { UsageError } from "../../config/usage_error.ts";
 import { DeniedError, RaftError, RefusedError } from "../../errors.ts";
-import { describeLast, retireCommand } from "../../node/cluster/fork_advice.ts";
+import { describeLast, retireCommand } from "../../client/administration/fork_advice.ts";
 import { declareCommand } from "../command.ts";
 import { ExitCode } from "../errors/exit_codes.ts";
 

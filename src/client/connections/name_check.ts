@@ -8,9 +8,8 @@ import { joinAddress, splitAddress } from "../../address.ts";
 import { DeniedError } from "../../errors.ts";
 import { pause } from "../../runtime/pause.ts";
 import type { DialingRuntime } from "../../runtime/runtime.ts";
-import { askNode } from "../../transport/ask_node.ts";
-import { helloOfClient } from "../../transport/dial.ts";
 import type { Address, ClusterId } from "../../types.ts";
+import { Link } from "../administration/snapshot_download.ts";
 
 /** How long the first request waits for the check, in milliseconds. */
 const CHECK_MS_MAX = 250;
@@ -41,15 +40,10 @@ export async function checkNames(
     const clusters = new Map<ClusterId, Address>();
     await Promise.allSettled(hosts.map(async (one) => {
       const address = joinAddress({ host: one, port });
-      const { answer } = await askNode(dialing, {
-        address,
-        signal,
-        hello: helloOfClient({ clusterId: "", clusterName }),
-        ask: (reply) => reply.refusal === "none" ? { type: "status", requestId: 1 } : null,
-        connectTimeoutMs: CHECK_MS_MAX,
-        timeoutMs: CHECK_MS_MAX,
-      });
-      if (answer?.type !== "statusAnswer" || answer.configurationIndex === 0) return;
+      const link = new Link(dialing, { address, clusterId: "", clusterName, signal });
+      const answer = await link.ask({ type: "status", requestId: 0 }, { timeoutMs: CHECK_MS_MAX })
+        .finally(() => link.close());
+      if (answer.type !== "statusAnswer" || answer.configurationIndex === 0) return;
       if (answer.witness?.id === answer.nodeId) return;
       if (clusters.set(answer.clusterId, address).size < 2) return;
       const sides = [...clusters].map(([id, at]) => `${at} to ${id}`).join("; ");

@@ -16,7 +16,7 @@ import type { Hello } from "../../wire/messages/hello.ts";
 import { isOfWitness } from "../../wire/messages/node_status.ts";
 import type { ClusterAtDestination } from "../raft_options.ts";
 import type { ThisNode } from "../this_node.ts";
-import { forkAlarmText, type ForkSide } from "./fork_advice.ts";
+import { forkAlarmText, type ForkSide } from "../../client/administration/fork_advice.ts";
 import { askStatus } from "./new_start.ts";
 
 /** What the watch needs from its node. */

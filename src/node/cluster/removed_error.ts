@@ -7,7 +7,7 @@ import { keepingKind, mistakenFounderFix, removedFix } from "../../advice.ts";
 import { DeniedError } from "../../errors.ts";
 import type { DataDirectory } from "../../storage/directory/data_directory.ts";
 import type { EarlierCluster, Identity } from "../../wire/messages/storage_codec.ts";
-import { retiredFix, retiredText } from "./fork_advice.ts";
+import { retiredFix, retiredText } from "../../client/administration/fork_advice.ts";
 
 /** The node is a member of its cluster no more. */
 export class RemovedError extends DeniedError {}

@@ -32,7 +32,7 @@ import { DeniedError } from "../../errors.ts";
 import type { ClusterId, Configuration, NodeId } from "../../types.ts";
 import type { HelloRefusal, HelloReply } from "../../wire/messages/hello.ts";
 import type { ThisNode } from "../this_node.ts";
-import { abandonedWitnessText } from "./fork_advice.ts";
+import { abandonedWitnessText } from "../../client/administration/fork_advice.ts";
 import { RemovedError } from "./removed_error.ts";
 
 /** How much longer than its patience a node remembers what it was told; peers are dialed often. */

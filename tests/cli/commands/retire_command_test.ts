@@ -1,7 +1,7 @@
 /** `raft recover retire` against whole nodes on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { retireCommand } from "../../../src/node/cluster/fork_advice.ts";
+import { retireCommand } from "../../../src/client/administration/fork_advice.ts";
 import { LineWorld } from "../line_world.ts";
 
 describe("raft recover retire", () => {
