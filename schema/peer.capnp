@@ -134,6 +134,9 @@ struct Hello {
 
   cloneAck @23 :ClonePair;
   # Acknowledges the last cloneNotice that the dialer received from the answering node, or null.
+
+  dialedAddress @24 :Text;
+  # Of a discovery probe: HOST:PORT as the dialer's configuration has it. Otherwise empty.
 }
 
 struct NodeProcess {

@@ -139,6 +139,7 @@ async function isOwn(address: Address, { listen, routes }: DiscoveryOptions): Pr
   return false;
 }
 
-function isNumeric(host: string): boolean {
+/** True for an IP address, false for a host name. */
+export function isNumeric(host: string): boolean {
   return host.includes(":") || /^[\d.]+$/.test(host);
 }

@@ -169,7 +169,7 @@ export class Envoy {
       ...question,
       address,
       // By its address a newcomer learns of those to whom its name does not lead yet.
-      hello: { ...hello, ...program, address: this.address },
+      hello: { ...hello, ...program, address: this.address, dialedAddress: address },
       connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
       signal: this.signal,
     });

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { splitAddress } from "../address.ts";
+import { hostOf, splitAddress } from "../address.ts";
 import { GREETER_MEMORY_MS, MEMBERS_MAX } from "../limits.ts";
 import type { Clock } from "../runtime/runtime.ts";
 import { classifyReply, type Prober } from "../startup/probe_result.ts";
@@ -12,10 +12,11 @@ import type { Probe, ProbeResult, ProbeSource } from "../startup/startup_facts.t
 import { type Address, ANY_ID } from "../types.ts";
 import type { Hello } from "../wire/messages/hello.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
+import { isNumeric } from "./discovery.ts";
 import { Envoy, type Sighting } from "./envoy.ts";
 
 /** For how long a cluster that dials a member at this address delays a new cluster. */
-const MEMBER_DIAL_MS = 30_000;
+const MEMBER_DIAL_MS = 15_000;
 
 /** The result of probing every address once. */
 export interface ProbeRound {
@@ -33,6 +34,7 @@ export class StartupProbes {
   readonly #announcer: Envoy;
   readonly #clock: Clock;
   readonly #inboundAtMs = new Map<Address, number>();
+  #configured: readonly Address[] = [];
   #firstMemberDialMs: number | null = null;
   #inconclusiveSinceMs = new Map<Address, number>();
 
@@ -48,10 +50,19 @@ export class StartupProbes {
    * first: a cluster dials a dead member's address until that member is removed, and the address
    * may have been reused.
    */
-  noteDial({ role, address }: Hello): void {
+  noteDial({ role, address, dialedAddress }: Hello): void {
+    if (dialedAddress !== undefined && this.#isForAnotherHost(dialedAddress)) return;
     const nowMs = this.#clock.nowMs();
     if (role !== "client" && nowMs - (this.#firstMemberDialMs ??= nowMs) >= MEMBER_DIAL_MS) return;
     this.#noteInbound(address);
+  }
+
+  /** True if this node is known by name, and a stale record of another name has led here. */
+  #isForAnotherHost(dialed: Address): boolean {
+    const own = this.#announcer.address;
+    if (own === "" || splitAddress(dialed) === null) return false;
+    if (isNumeric(hostOf(own)) || isNumeric(hostOf(dialed))) return false;
+    return dialed !== own && !this.#configured.includes(dialed);
   }
 
   #noteInbound(address: Address): void {
@@ -70,6 +81,7 @@ export class StartupProbes {
     // The own address is probed if it is recorded: its name may still lead to the old machine.
     const others = [...targets.recorded, ...this.#inbound().filter(isOther)]
       .filter((address) => !configured.includes(address));
+    this.#configured = configured;
     this.#announcer.address = prober.address ?? "";
     const startMs = this.#clock.nowMs();
     const sightings =

@@ -63,11 +63,11 @@ function decideOnRunningCluster(facts: EmptyNodeFacts): StartupDecision | null {
     // The other peers may have counted this directory before it crashed. If they have not, they
     // reject it and report how to rejoin.
     const wasCounted = facts.directory.formingClusterId === cluster.clusterId;
-    if (wasCounted || !backups?.wantsLatest) return bootstrap("listed");
+    const isListed = cluster.clusterId === deriveClusterId(clusterName, formation.peers);
+    if (wasCounted || (isListed && !backups?.wantsLatest)) return bootstrap("listed");
   }
-  const wantsEmpty = backups !== null && backups.mayBeNew && !backups.wantsLatest;
   const isRemembered = own.knownClusterId === cluster.clusterId;
-  if (wantsEmpty && mayCreate(facts) && !isConfigured && !isRemembered) {
+  if (insistsOnEmpty(backups) && mayCreate(facts) && !isConfigured && !isRemembered) {
     return stop(facts, { code: "cluster_alive", ...cluster });
   }
   return { action: "join", clusterId: cluster.clusterId };
@@ -99,6 +99,11 @@ function decideOnNewCluster(facts: EmptyNodeFacts): StartupDecision {
   return chooseCreator(facts, { origin, address });
 }
 
+/** True for `--new` without `--restore`. */
+function insistsOnEmpty(backups: StartupFacts["backups"]): boolean {
+  return backups !== null && backups.mayBeNew && !backups.wantsLatest;
+}
+
 function mayCreate({ options: { formation } }: EmptyNodeFacts): boolean {
   return formation.kind === "find" ? formation.expect !== null : formation.kind !== "join";
 }
@@ -127,7 +132,7 @@ function findForeignCluster(facts: EmptyNodeFacts): StartupReason | null {
  */
 function isWaived({ source }: Probe, { backups }: EmptyNodeFacts): boolean {
   if (source !== "recorded" || backups === null) return false;
-  return backups.restoreAfterMs === 0 || (backups.mayBeNew && !backups.wantsLatest);
+  return backups.restoreAfterMs === 0 || insistsOnEmpty(backups);
 }
 
 function findUntrusted(facts: EmptyNodeFacts, origin: Origin): StartupReason | null {
@@ -188,15 +193,15 @@ function isCurrentMember({ address }: Probe, { backups }: EmptyNodeFacts): boole
 /**
  * True if the listed peers form an empty cluster together, under the id that the list gives.
  *
- * With `--restore latest --new` they do so only if a peer has already begun. Otherwise one node
- * bootstraps alone with a random id: an empty destination may be an unmounted share, and an empty
- * cluster with the old id would take the real backups for its own.
+ * They do so only with `--new` alone, or if a peer has already begun. Otherwise one node bootstraps
+ * alone with a random id: an empty destination may be an unmounted share, and an empty cluster with
+ * the old id would take the real backups for its own.
  */
 function formsFromList({ options, probes, backups }: EmptyNodeFacts, origin: Origin): boolean {
   const { formation, clusterName } = options;
   if (formation.kind !== "peers" || origin !== "empty") return false;
   const listedId = deriveClusterId(clusterName, formation.peers);
-  return !backups?.wantsLatest ||
+  return insistsOnEmpty(backups) ||
     probes.some(({ result }) => result.kind === "forming" && result.clusterId === listedId);
 }
 

@@ -55,7 +55,6 @@ function expectedFor(row: Row): string {
   const knowsMembers = formation !== "bootstrap" || hasOwnFiles(row);
   const survives = serversOf(row).some((id) => id !== 1 && keepsDisk(row, id));
   if (reach === "all" && knowsMembers && survives) {
-    if (formation === "peers" && !wantsLatest(row)) return "form from list";
     return formation === "bootstrap" && flags === "new" ? stop : "join";
   }
   // No member with data responds. The flags and the backups say what may take its place.
@@ -68,7 +67,6 @@ function expectedFor(row: Row): string {
     if (hasOwnFiles(row) && reach === "none") return "wait";
     // Discovery needs a majority of the expected nodes, and node 1 reaches no other.
     if (hasOwnFiles(row)) return formation === "find" && reach !== "all" ? "wait" : "restore";
-    if (formation === "peers" && flags === "neither") return "form from list";
   }
   if (formation === "bootstrap") return "empty";
   // An empty cluster needs every configured address to respond, and no trace of the old cluster.

@@ -10,7 +10,7 @@ import type { Newcomer } from "../../src/wire/messages/newcomer.ts";
 
 export const RESTORE_AFTER_MS = 300_000;
 
-export const addressOf = (number: number) => `10.0.0.${number}:7238`;
+export const addressOf = (number: number): string => `10.0.0.${number}:7238`;
 const instanceOf = (number: number) => String(number).padStart(32, "0");
 
 export function stateOf(number: number, more: Partial<Newcomer> = {}): Newcomer {

@@ -49,7 +49,9 @@ interface World {
 }
 
 /** Visits every reachable state. */
-export function explore(scenario: Scenario) {
+export function explore(
+  scenario: Scenario,
+): Record<"forks" | "startsEmpty" | "converges", boolean> {
   const machines = Array.from({ length: scenario.machines }, (_, at) => ({
     own: stateOf(at + 1),
     clusterId: scenario.survivors.includes(at + 1) ? OLD : null,
@@ -72,7 +74,7 @@ export function explore(scenario: Scenario) {
       seen.add(key);
     }
   }
-  return { ...found, states: seen.size };
+  return found;
 }
 
 function* successors(world: World, scenario: Scenario): Generator<World> {

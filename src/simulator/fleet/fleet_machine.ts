@@ -352,12 +352,27 @@ export class FleetMachine {
       for (const one of this.#scene.machines) {
         one.#tellCommitted(one.node?.status().commitIndex ?? 0);
       }
-      this.#check((rules) => rules.onAside(this.identity?.instanceId ?? ""));
+      const instanceId = this.identity?.instanceId ?? "";
+      if (!this.#isOrphanedWitness) this.#check((rules) => rules.onAside(instanceId));
       this.onStep("aside");
     }
     if (number !== this.crashAtCall) return "ok";
     this.#note(`loses its power at ${kind} of ${path}`);
     return number % 2 === 0 ? "crash-before" : "crash-after";
+  }
+
+  /** True for a witness whose voting servers' addresses have all passed to another cluster. */
+  get #isOrphanedWitness(): boolean {
+    const { identity } = this;
+    const configuration = this.#watched?.cluster.rules.committed?.configuration;
+    if (identity?.isWitness !== true || configuration === undefined) return false;
+    return configuration.voters.every(({ id, address }) =>
+      id === identity.nodeId ||
+      this.#scene.machines.some((other) =>
+        other.address === address && other.identity !== null &&
+        other.identity.clusterId !== identity.clusterId
+      )
+    );
   }
 
   #check(check: (rules: FleetRules) => void, cluster = this.#watched?.cluster): void {

@@ -165,6 +165,8 @@ export interface Hello extends MachineWord, CloneFields {
   readonly forwarding: Forwarding;
   /** With `done`: whose requests they are; left out for one who has shown no certificate. */
   readonly caller?: Caller;
+  /** The address that a discovery probe has dialed, as the dialer's configuration has it. */
+  readonly dialedAddress?: Address | undefined;
 }
 
 /** Why a connection is refused. */

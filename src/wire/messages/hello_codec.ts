@@ -132,6 +132,7 @@ const HELLO = structOf<Hello>(peerHelloLayout, {
   process: optionalStruct(6, NODE_PROCESS),
   cloneNotice: optionalStruct(7, CLONE_PAIR),
   cloneAck: optionalStruct(8, CLONE_PAIR),
+  dialedAddress: optional(text(9), ""),
 });
 
 const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {

@@ -106,7 +106,7 @@ export interface Identity {
   /** Its last repair was no person's, and ends no drain; left out otherwise. */
   readonly keepsDrain?: true;
   /**
-   * The one of `formerClusterIds` whose backup was restored without an operator. That cluster may be
+   * The one of `formerClusterIds` whose backup was restored automatically. That cluster may be
    * alive, so its nodes are not told to stop.
    */
   readonly automaticOriginId?: ClusterId;

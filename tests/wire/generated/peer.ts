@@ -292,7 +292,7 @@ export class PeerMessage extends __S {
     which(): PeerMessage_Which { return __S.getUint16(4, this); }
 }
 export class Hello extends __S {
-    static override readonly _capnp = { displayName: "Hello", id: "f410c673ad597da2", size: new __O(56, 9) };
+    static override readonly _capnp = { displayName: "Hello", id: "f410c673ad597da2", size: new __O(56, 10) };
     getMagicFirst(): number { return __S.getUint32(0, this); }
     setMagicFirst(value: number): void { __S.setUint32(0, value, this); }
     getMagicSecond(): number { return __S.getUint32(4, this); }
@@ -361,6 +361,8 @@ export class Hello extends __S {
     hasCloneAck(): boolean { return !__S.isNull(__S.getPointer(8, this)); }
     initCloneAck(): ClonePair { return __S.initStructAt(8, ClonePair, this); }
     setCloneAck(value: ClonePair): void { __S.copyFrom(value, __S.getPointer(8, this)); }
+    getDialedAddress(): string { return __S.getText(9, this); }
+    setDialedAddress(value: string): void { __S.setText(9, value, this); }
     override toString(): string { return "Hello_" + super.toString(); }
 }
 export class NodeProcess extends __S {

@@ -158,7 +158,7 @@ export const peerClonePairLayout: StructLayout = {
 export const peerHelloLayout: StructLayout = {
   name: "Hello",
   dataWords: 7,
-  pointers: 9,
+  pointers: 10,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -178,6 +178,7 @@ export const peerHelloLayout: StructLayout = {
       { kind: "struct", name: "process", tag: -1, slot: 6, layout: peerNodeProcessLayout },
       { kind: "struct", name: "cloneNotice", tag: -1, slot: 7, layout: peerClonePairLayout },
       { kind: "struct", name: "cloneAck", tag: -1, slot: 8, layout: peerClonePairLayout },
+      { kind: "text", name: "dialedAddress", tag: -1, slot: 9 },
     ],
   },
 };

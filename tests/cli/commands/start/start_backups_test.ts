@@ -129,7 +129,7 @@ describe("raft start --restore", () => {
 
   it("founds nothing anew by --peers that would take the backups there for its own", async () => {
     const world = await BackupWorld.create(13);
-    await world.startAll(OFTEN);
+    await world.startAll(`${OFTEN} --new`);
     await world.nextBackup();
     world.stopAll();
     const started = world.startNode(1, `${PEERS} ${BACKUP} --new --data second`);
@@ -167,13 +167,13 @@ describe("raft start --restore", () => {
   });
 
   it("gives an empty cluster of --peers a new id if the destination may be unmounted", async () => {
-    const ids = [];
-    for (const seed of [15, 16]) {
-      const world = await BackupWorld.create(seed);
-      await world.startAll(`${BACKUP} --restore latest --new`);
-      ids.push((await world.document("status")).clusterId);
+    const ids = new Set();
+    for (const [at, flags] of ["", "", " --restore latest --new"].entries()) {
+      const world = await BackupWorld.create(15 + at);
+      await world.startAll(`${BACKUP}${flags}`);
+      ids.add((await world.document("status")).clusterId);
     }
-    assert.notEqual(ids[0], ids[1]);
+    assert.equal(ids.size, 3);
   });
 
   it("decides nothing on a directory with a cluster, also without the place", async () => {
