@@ -12,6 +12,7 @@ import { RemovedError } from "../node/cluster/removed_error.ts";
 import type { Logger } from "../observability/logger.ts";
 import type { Clock } from "../runtime/runtime.ts";
 import { SPARE_FORMAT } from "../types.ts";
+import { stayedMemberFix } from "./leave_advice.ts";
 import type { Raft } from "./raft.ts";
 
 /** The least time reserved for the stop itself, in milliseconds, unless that is more than half. */
@@ -56,7 +57,7 @@ export async function leaveOnStop(
   if (error instanceof RemovedError || failure === null) return logger.info("Has left its cluster");
   logger.warn("Stops without leaving its cluster", {
     reason: failure.message,
-    fix: `if it does not come back, and is still a member: raft leave ${node.nodeId}`,
+    fix: stayedMemberFix(node.nodeId),
   });
 }
 

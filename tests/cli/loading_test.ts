@@ -20,7 +20,7 @@ const connected = [...always, "src/cli/cluster/cluster.ts"];
 const nodeParts = new RegExp(
   "^src/(?:consensus|driver|gateways|library|node|observability|simulator|testing|" +
     "storage(?!/directory/etcd_directory)|transport(?!/(?:backoff|certificate_expiry|credentials|" +
-    "ask_node|dial|node_identity|pem_file|secured_network|tls_refusal)))/",
+    "dial|node_identity|pem_file|secured_network|tls_refusal)))/",
 );
 const loadsNodeParts =
   /^incident|\b(?:backup|start|simulate|doctor|export|log|recover|rehearse|snapshot)_command\.ts$/;

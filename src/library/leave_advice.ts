@@ -1,0 +1,11 @@
+/**
+ * The messages about --leave-on-stop.
+ *
+ * @module
+ */
+import type { NodeId } from "../types.ts";
+
+/** For a node that stopped without leaving its cluster. */
+export function stayedMemberFix(id: NodeId): string {
+  return `if it does not come back, and is still a member: raft leave ${id}`;
+}
