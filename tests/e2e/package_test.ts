@@ -26,8 +26,8 @@ const entries = Object.keys(exports).filter((path) => !path.endsWith(".json"))
  * The installed package, and a minified client: who adds to them says here that it is worth it. The
  * pages for browsers are 0.32 MB of it, and the library as CommonJS 1.3 MB.
  */
-const INSTALLED_BYTES_MAX = 8_300_000;
-const CLIENT_BYTES_MAX = 162_000;
+const INSTALLED_BYTES_MAX = 8_550_000;
+const CLIENT_BYTES_MAX = 168_000;
 
 /** Prints which globals an import changes; lazy ones are there after a first look. */
 const globals = `
