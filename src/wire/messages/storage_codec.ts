@@ -107,7 +107,7 @@ export interface Identity {
   readonly keepsDrain?: true;
   /**
    * The one of `formerClusterIds` whose backup was restored automatically. That cluster may be
-   * alive, so its nodes are not told to stop.
+   * be alive, so its nodes are not told to stop.
    */
   readonly automaticOriginId?: ClusterId;
   /** An operator has retired the whole cluster. Set with `removed`, which older builds know. */
