@@ -103,6 +103,25 @@ describe("runAutopilot", () => {
       assert.ok(greetedMs[2]! - greetedMs[1]! < LOOK_AROUND_MS + 100, greetedMs.join());
     },
 
+    "clears the fork alarm after the address that linked two clusters is gone": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const first = world.leader;
+      const second = world.add();
+      first.resolver.list = [first.address];
+      second.resolver.list = [second.address];
+      // The world's checkers know one cluster only.
+      world.checkersOf = () => null;
+      second.start();
+      await world.until(() => second.isLed, "the second cluster runs");
+      const alarms = () => [first, second].map(({ node }) => node!.status().forkedClusterIds);
+      first.resolver.list = [first.address, second.address];
+      await world.until(() => alarms().every((ids) => ids?.length === 1), "both raise the alarm");
+      await world.pass(30_000);
+      assert.deepEqual(alarms().map((ids) => ids?.length), [1, 1]);
+      first.resolver.list = [first.address];
+      await world.until(() => alarms().every((ids) => !ids?.length), "both clear the alarm");
+    },
+
     "goes on with a cluster that was made with --peers, and replaces its machines": async () => {
       const world = await FleetWorld.listed();
       for (const machine of world.machines) {

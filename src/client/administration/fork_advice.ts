@@ -30,6 +30,7 @@ export function forkAlarmText(
     `      ${retireCommand(own)}`,
     `    The other side, ${describeSide(other)}. To retire it:`,
     `      ${retireCommand(other)}`,
+    "    If these are separate installations, retire neither: correct the address that links them.",
   ].join("\n");
 }
 

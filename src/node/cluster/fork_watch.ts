@@ -4,6 +4,10 @@
  * A handshake or the backup destination only suggests an address. The status of the node at that
  * address decides. Each probe also introduces this cluster, so that both sides raise the alarm.
  *
+ * The alarm lasts while something links the clusters: discovery, a member's address or the backup
+ * destination. An introduction is not answered with another one. Otherwise two installations that
+ * met once through a stale address would keep each other's alarm raised for ever.
+ *
  * @module
  */
 import { splitAddress } from "../../address.ts";
@@ -12,12 +16,15 @@ import { pause } from "../../runtime/pause.ts";
 import { askNode } from "../../transport/ask_node.ts";
 import { helloOfClient } from "../../transport/dial.ts";
 import type { Address, ClusterId } from "../../types.ts";
-import type { Hello } from "../../wire/messages/hello.ts";
+import type { Hello, HelloReply } from "../../wire/messages/hello.ts";
 import { isOfWitness } from "../../wire/messages/node_status.ts";
 import type { ClusterAtDestination } from "../raft_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import { forkAlarmText, type ForkSide } from "../../client/administration/fork_advice.ts";
 import { askStatus } from "./new_start.ts";
+
+/** A link is renewed every few seconds, and has ended if it is older than this. */
+const LINK_MEMORY_MS = 10_000;
 
 /** What the watch needs from its node. */
 interface ForkWatchParts {
@@ -36,6 +43,8 @@ export class ForkWatch {
   #forks = new Map<ClusterId, ForkSide>();
   /** The clusters in `#forks` that the last round of probes did not reach. */
   #missed = new Set<ClusterId>();
+  /** When each cluster was last met, and when that was not through its introduction. */
+  readonly #links = new Map<ClusterId, { readonly metMs: number; readonly directMs: number }>();
   #isWatching = false;
 
   /** Starts no timer before `met` or `watch` is called. */
@@ -55,8 +64,10 @@ export class ForkWatch {
   }
 
   /** Takes the other side of a handshake, in either direction. */
-  met(other: Pick<Hello, "clusterId" | "clusterName" | "address">): void {
+  met(other: Hello | HelloReply): void {
     if (!this.#isRival(other)) return;
+    const isIntroduction = "role" in other && other.dialedAddress === undefined;
+    this.#link(other.clusterId, { isDirect: !isIntroduction });
     this.#suspect(other.address);
     void this.watch();
   }
@@ -72,6 +83,14 @@ export class ForkWatch {
     }
   }
 
+  #link(clusterId: ClusterId, { isDirect }: { readonly isDirect: boolean }): void {
+    const metMs = this.#node.clock.nowMs();
+    const before = this.#links.get(clusterId);
+    if (before === undefined && this.#links.size >= MEMBERS_MAX) return;
+    const directMs = isDirect ? metMs : before?.directMs ?? -Infinity;
+    this.#links.set(clusterId, { metMs, directMs });
+  }
+
   #isRival({ clusterId, clusterName }: Pick<Hello, "clusterId" | "clusterName">): boolean {
     const own = this.#node.identity;
     return clusterName !== "" && clusterName === own.clusterName && clusterId !== "" &&
@@ -82,6 +101,10 @@ export class ForkWatch {
     const { identity, logger, running } = this.#node;
     if (running === null || !identity.born || identity.isWitness === true) return;
     const recorded = this.#parts.atDestination();
+    for (const [clusterId, { metMs }] of this.#links) {
+      if (this.#node.clock.nowMs() - metMs > LINK_MEMORY_MS) this.#links.delete(clusterId);
+    }
+    for (const { clusterId } of recorded) this.#link(clusterId, { isDirect: true });
     const addresses = new Set([...this.#suspects, ...recorded.flatMap((one) => one.addresses)]);
     addresses.delete(this.#node.address);
     this.#suspects.clear();
@@ -120,12 +143,15 @@ export class ForkWatch {
     if (status === null || !this.#isRival(status) || signal.aborted) return;
     if (status.configurationIndex === 0 || isOfWitness(status)) return;
     const { clusterId, lastWrite: last } = status;
+    const link = this.#links.get(clusterId);
+    if (link === undefined) return;
     if (isBetterEvidence(last, forks.get(clusterId)?.last)) {
       forks.set(clusterId, { clusterId, addresses: [address], seen: "node", last });
     }
     // The other members keep the alarm raised if this one fails.
     this.#suspect(address);
     for (const member of status.members) this.#suspect(member.address);
+    if (node.clock.nowMs() - link.directMs > LINK_MEMORY_MS) return;
     // The other node refuses this handshake, and then probes the address in it.
     const introduced = await askNode(node.runtime, {
       address,

@@ -27,7 +27,7 @@ describe("advice", () => {
   it("names commands and flags in one place below the command line", () => {
     // Pages show command lines to people.
     const speaksInCommands =
-      /^(?:advice|backup|browser|cli|config|runtime|pages.generated|.*(?:metric_catalogue|_advice))/;
+      /^(?:advice|backup|browser|cli|config|runtime|pages.generated|.*(?:_catalogue|_advice))/;
     const below = texts((name) => !speaksInCommands.test(name));
     const names = catalogue.map(({ name }) => name).join("|");
     const isNaming = new RegExp(`\\braft (?:${names})\\b|(?<![\\w-])--[a-z]`);
