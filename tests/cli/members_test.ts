@@ -30,6 +30,8 @@ class Counter {
 
   /** Ends it, and compares what was acknowledged with what is there. */
   async assertKept(world: NodeLines): Promise<void> {
+    // The writes continue after the last change.
+    await world.pass(100);
     this.#isOver = true;
     assert.equal(await world.settle(this.#ended), undefined);
     assert.ok(this.#acknowledged > 100, `${this.#acknowledged} times`);

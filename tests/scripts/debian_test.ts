@@ -39,7 +39,7 @@ describe("The Debian packages", () => {
     const place = mkdtempSync(join(tmpdir(), "debian_test-"));
     try {
       const [first, second] = ["one", "other"].map((name) => makePackages(join(place, name)));
-      const names = readdirSync(first!.folder);
+      const names = readdirSync(first!.folder).sort((a, b) => a < b ? -1 : 1);
       assert.deepEqual(
         names,
         ["amd64", "arm64"].map((kind) => `raft_${first!.version}_${kind}.deb`),

@@ -81,7 +81,8 @@ describe("simulateStateMachine with earlier releases", () => {
   for (const [mistake, [releases, found]] of Object.entries(mistakes)) {
     it(`finds ${mistake}`, async () => {
       // Without faults nothing is made smaller, which would take many runs.
-      const calm = { faults: [], nodeCount: 3, durationMs: 0, seeds: 30 };
+      // The seed decides which check reports a mistake first, and so the message.
+      const calm = { faults: [], nodeCount: 3, durationMs: 0, seed: 2, seeds: 30 };
       await assert.rejects(simulateStateMachine({ ...through(...releases), ...calm }), (error) => {
         assert.ok(error instanceof StateMachineSimulationError);
         assert.match(error.message, found);
