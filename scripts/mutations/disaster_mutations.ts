@@ -33,6 +33,27 @@ const mutations: readonly Mutation[] = [
     replace: 'const latest = listing.latest === "unusable" ? "none" : listing.latest;',
   },
   {
+    name: "empty_cluster_displaces_backups",
+    fault: "a cluster that began on an unmounted share replaces the real backups",
+    file: "src/backup/histories.ts",
+    find: '  if (origin === "empty") {\n',
+    replace: '  if (origin === "empty") {\n    return lineage(others, []);\n',
+  },
+  {
+    name: "interleaved_history_restored",
+    fault: "a restore chooses between two clusters that wrote at the same time",
+    file: "src/backup/histories.ts",
+    find: "rivals.length > 1",
+    replace: "false",
+  },
+  {
+    name: "learner_outlives_recovery",
+    fault: "a learner keeps its dead leader, and so keeps running after a recovery",
+    file: "src/node/cluster/superseded_cluster.ts",
+    find: " && (running?.driver.contact.ageMs ?? 0) < patienceMs",
+    replace: "",
+  },
+  {
     name: "joins_any_dialer",
     fault: "an empty node joins any cluster of its name that dials it",
     file: STARTUP,

@@ -39,8 +39,10 @@ export class StartupProbes {
   #inconclusiveSinceMs = new Map<Address, number>();
 
   constructor(options: AutopilotOptions) {
-    this.envoy = new Envoy(options, { nodeId: ANY_ID, clusterId: "" });
-    this.#announcer = new Envoy(options, { nodeId: ANY_ID, clusterId: "" });
+    // A certificate may be valid for one node id only.
+    const principal = { nodeId: options.named?.nodeId ?? ANY_ID, clusterId: "" };
+    this.envoy = new Envoy(options, principal);
+    this.#announcer = new Envoy(options, principal);
     this.#clock = options.runtime.clock;
   }
 
@@ -76,6 +78,8 @@ export class StartupProbes {
     prober: Prober,
     targets: { readonly configured: readonly Address[]; readonly recorded: readonly Address[] },
   ): Promise<ProbeRound> {
+    // An unusable certificate of this node must not make every address look unreachable.
+    await Promise.all([this.envoy.open(), this.#announcer.open()]);
     const isOther = (address: Address): boolean => address !== prober.address;
     const configured = targets.configured.filter(isOther);
     // The own address is probed if it is recorded: its name may still lead to the old machine.
@@ -86,11 +90,13 @@ export class StartupProbes {
     const startMs = this.#clock.nowMs();
     const sightings =
       (await Promise.all([this.#announcer.look(configured), this.envoy.look(others)])).flat();
+    const leaders = leadersBehind(sightings, { prober, via: [...configured, ...targets.recorded] });
+    sightings.push(...await this.envoy.look(leaders));
     const before = this.#inconclusiveSinceMs;
     this.#inconclusiveSinceMs = new Map();
     const probes = sightings.map((sighting): Probe => {
       const { address } = sighting;
-      const source: ProbeSource = configured.includes(address)
+      const source: ProbeSource = configured.includes(address) || leaders.includes(address)
         ? "configured"
         : targets.recorded.includes(address)
         ? "recorded"
@@ -119,6 +125,23 @@ export class StartupProbes {
     }
     return [...this.#inboundAtMs.keys()];
   }
+}
+
+/**
+ * The unprobed leaders that members without data name. Such a member may still name a leader that
+ * is dead, so only the leader's own response shows that the cluster is alive.
+ */
+function leadersBehind(
+  sightings: readonly Sighting[],
+  { prober, via }: { readonly prober: Prober; readonly via: readonly Address[] },
+): Address[] {
+  const probed = ["", prober.address, ...sightings.map(({ address }) => address)];
+  return sightings.flatMap((sighting) => {
+    if (sighting.reply === null || !via.includes(sighting.address)) return [];
+    const isStateless = classifyReply(sighting, prober).kind === "stateless";
+    const leader = isStateless ? sighting.status!.leaderAddress : "";
+    return probed.includes(leader) ? [] : [leader];
+  });
 }
 
 function resultOf(sighting: Sighting, prober: Prober): ProbeResult {

@@ -117,8 +117,13 @@ export function firstLineage(beginning: Beginning, all: readonly History[]): Lin
     return lineage(others.filter((one) => !isCurrent(one)), yieldsTo);
   }
   const ownNumber = origin === "existing" && own !== undefined ? lastVerifiedNumber(own) : 0;
+  // A rollback to an older backup also replaces the clusters in between, unless they write again.
+  const isRolledBack = ({ backups }: History): boolean =>
+    origin === "restored" && backups.every(({ timeMs }) => timeMs < sinceMs);
+  const isRelated = (one: History): boolean => sourcesOf(one).some((id) => sources.includes(id));
   const superseded = others.filter((one) =>
-    sources.includes(one.clusterId) || !isCurrent(one) || lastVerifiedNumber(one) <= ownNumber
+    sources.includes(one.clusterId) || !isCurrent(one) || lastVerifiedNumber(one) <= ownNumber ||
+    (isRelated(one) && isRolledBack(one))
   );
   // Recovering an accidental cluster does not make its data the real data.
   const inherited = others.filter((one) => sources.includes(one.clusterId))
@@ -160,9 +165,11 @@ function isSuperseded(history: History, candidates: readonly History[]): boolean
         one.clusterId === clusterId && backupNumber <= one.backupNumber && sequence <= one.sequence
       );
     }
-    // A damaged record may have named any earlier cluster. An older release wrote no record, and
-    // its cluster replaces only others of that kind.
-    const comparesNumbers = history.record === null || positionOf(other).sequence > sequence;
+    // A damaged record may have named any earlier cluster. An older release writes no record, and
+    // its cluster replaces a recorded one only if it began after that one's last backup.
+    const beganLater = backupNumber > 0 && (other.backups[0]?.number ?? 0) > backupNumber;
+    const comparesNumbers = history.record === null || beganLater ||
+      positionOf(other).sequence > sequence;
     return comparesNumbers && latestIn([history, other])?.clusterId === other.clusterId;
   });
 }

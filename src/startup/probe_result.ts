@@ -37,7 +37,7 @@ export function classifyReply(
     return { kind: "empty", nodeId, address, state: newcomer };
   }
   // Without a status the node must be assumed to have data.
-  if (status === null || status.leaderId !== 0) return { kind: "member", clusterId };
+  if (status === null) return { kind: "member", clusterId };
   if (status.configurationIndex === 0) {
     return { kind: status.role === "learner" ? "stateless" : "forming", clusterId };
   }

@@ -57,9 +57,9 @@ export type ProbeResult =
   /** The TLS handshake failed, so the process at the address is unknown. */
   | { readonly kind: "untrusted"; readonly detail: string }
   | { readonly kind: "other_name"; readonly clusterName: string }
-  /** A node that has data, or that follows a leader. */
+  /** A node that has data. */
   | { readonly kind: "member"; readonly clusterId: ClusterId }
-  /** A member with no data and no leader: a witness, or a node that has only been accepted. */
+  /** A member with no data: a witness, or a node that has only been accepted. */
   | { readonly kind: "stateless"; readonly clusterId: ClusterId }
   /** A node that waits for the other initial members of a cluster. */
   | { readonly kind: "forming"; readonly clusterId: ClusterId }

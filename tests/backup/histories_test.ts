@@ -171,6 +171,30 @@ describe("histories at a backup destination", () => {
     assert.deepEqual(world.names, []);
   });
 
+  it("follow a restore by a release without records", async () => {
+    const world = await BackupWorld.create(21);
+    await begin(world, 1);
+    world.stopAll();
+    const second = await begin(world, 2);
+    world.stopAll();
+    for (const name of world.names.filter((one) => one.includes(second) && /members$/.test(one))) {
+      await world.result(world.storeFiles.remove(`${PLACE}/${name}`));
+    }
+    assert.equal(await latestId(world), second);
+  });
+
+  it("follow an operator's rollback to the backup of an earlier cluster", async () => {
+    const world = await BackupWorld.create(22);
+    await begin(world, 1);
+    const file = `${PLACE}/${world.backups[0]!.file}`;
+    world.stopAll();
+    await begin(world, 2);
+    world.stopAll();
+    await world.document(`snapshot restore ${file} --data ${PLACE}-data --id 3`);
+    const third = await begin(world, 3, `${BACKUP} --data ${PLACE}-data`);
+    assert.equal(await latestId(world), third);
+  });
+
   it("continue after an upgrade from a release without records", async () => {
     const world = await BackupWorld.create(8);
     await begin(world, 1);

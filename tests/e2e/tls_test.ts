@@ -9,6 +9,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { KeyValueClient, type Logger, Raft, RaftClient, type StartOptions } from "../../mod.ts";
+import type { AutopilotOptions } from "../../src/autopilot/autopilot_options.ts";
+import { StartupProbes } from "../../src/autopilot/startup_probes.ts";
+import { detectRuntime } from "../../src/runtime/detect.ts";
 import { foreignCertificates } from "../cli/commands/tls/foreign_certificates.ts";
 import { needsTool } from "../tools.ts";
 import { type CertificateOrder, TestAuthority } from "./kit/certificates.ts";
@@ -164,6 +167,22 @@ describe("a cluster with TLS", () => {
       forming: { listen: address, dataPath, formation: { kind: "peers", peers } } as const,
     };
   }
+
+  it("is found by an empty node whose certificate names its id", { timeout }, async () => {
+    const options = {
+      ...await cluster.certificate(1),
+      runtime: await detectRuntime(),
+      signal: new AbortController().signal,
+      clusterName: cluster.node(2).status().clusterName,
+      named: { nodeId: 1 },
+    };
+    const startup = new StartupProbes(options as AutopilotOptions);
+    const { probes } = await startup.run(
+      { clusterName: options.clusterName, address: null, instanceId: "ab" },
+      { configured: [cluster.addresses[1]!], recorded: [] },
+    ).finally(() => startup.close());
+    assert.deepEqual(probes.map(({ result }) => result.kind), ["member"]);
+  });
 
   it("refuses to run a node with a certificate that is not its own", { timeout }, async () => {
     const cases: readonly [Partial<CertificateOrder>, RegExp][] = [

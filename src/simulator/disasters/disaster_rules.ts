@@ -93,6 +93,7 @@ export class DisasterRules {
     const mayExit = hasData
       ? outcome instanceof DeniedError &&
         (this.#fleet.clones.has(machine) || history.successor !== null ||
+          machine.isOrphanedWitness ||
           (history.addresses.length <= 1 && history.keys.size === 0))
       : outcome instanceof RaftError;
     if (!mayExit) this.#fail("No needless exit", `${name} exits: ${String(outcome)}`);
@@ -191,7 +192,7 @@ export class DisasterRules {
       const theirs = other?.node && fleet.historyOf(other);
       if (other === undefined) this.#holds(`unreachable ${name} ${address}`);
       if (!theirs) continue;
-      this.#holds(`data ${name} ${address}`);
+      if (other.identity?.isWitness !== true) this.#holds(`data ${name} ${address}`);
       answering.add(theirs);
     }
     if (answering.size !== 1) return;

@@ -353,7 +353,7 @@ export class FleetMachine {
         one.#tellCommitted(one.node?.status().commitIndex ?? 0);
       }
       const instanceId = this.identity?.instanceId ?? "";
-      if (!this.#isOrphanedWitness) this.#check((rules) => rules.onAside(instanceId));
+      if (!this.isOrphanedWitness) this.#check((rules) => rules.onAside(instanceId));
       this.onStep("aside");
     }
     if (number !== this.crashAtCall) return "ok";
@@ -362,7 +362,7 @@ export class FleetMachine {
   }
 
   /** True for a witness whose voting servers' addresses have all passed to another cluster. */
-  get #isOrphanedWitness(): boolean {
+  get isOrphanedWitness(): boolean {
     const { identity } = this;
     const configuration = this.#watched?.cluster.rules.committed?.configuration;
     if (identity?.isWitness !== true || configuration === undefined) return false;
