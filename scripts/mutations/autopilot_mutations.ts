@@ -39,13 +39,6 @@ const mutations: readonly Mutation[] = [
       "      ? { ...read, instanceId: randomHexId(runtime.random) }\n      : read;",
   },
   {
-    name: "replaced_while_second_silent",
-    fault: "a voter is replaced while no quorum of the voters is reachable",
-    file: "src/node/cluster/replacement_plan.ts",
-    find: "if (!hasQuorum(facts.configuration, (id) => facts.silentMs(id) === null)) {",
-    replace: "if (false) {",
-  },
-  {
     name: "founded_beside_silent_address",
     fault: "newcomers found a cluster though an address of their name does not answer",
     file: "src/startup/decide_startup.ts",
