@@ -31,6 +31,11 @@ const mutations: readonly Mutation[] = [
     file: "src/startup/choose_origin.ts",
     find: "const { latest } = listing;",
     replace: 'const latest = listing.latest === "unusable" ? "none" : listing.latest;',
+    also: [{
+      file: "src/backup/destination_survey.ts",
+      find: "await verifyUnmarked(visit, listed, { runtime, cache })",
+      replace: "listed",
+    }],
   },
   {
     name: "empty_cluster_displaces_backups",
