@@ -102,7 +102,7 @@ export class DisasterRules {
   #onCreated(history: History, creator: FleetMachine): void {
     const fleet = this.#fleet;
     const formerId = creator.storedIdentity?.formerClusterIds.at(-1);
-    const recovered = fleet.histories.find((one) => one.clusterId === creator.identity?.clusterId);
+    const recovered = fleet.checkersOfId(creator.identity?.clusterId ?? "");
     if (recovered !== undefined && recovered.clusterId === formerId) {
       recovered.successor = history;
       return;
