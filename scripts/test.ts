@@ -1,65 +1,80 @@
 /**
- * The gate: everything that must hold before a change is accepted.
+ * Runs one tier of the test suite.
  *
- * Usage: npm test [-- --list | --only STAGE[,STAGE…] | --slice NUMBER]
- *        npm run test:all
+ *     npm test                       the quick tier
+ *     npm test -- --tier extended    the other stages that CI runs
+ *     npm run test:all               both tiers, with every exhaustive test in full
  *
- * Exhaustive tests run as a slice, another one with each commit. The gate prints its number and
- * seeds, and `--slice` repeats them; `npm run test:all`, which is `--slice all`, runs them whole.
+ * --list          List the stages of the tier.
+ * --only A,B      Run only these stages, from any tier, and the stages that they need.
+ * --slice N       Repeat the seeds of an earlier run. By default each commit has its own slice.
+ * --round N       With test:all: use other seeds. The default is round 0.
+ * --verbose       List every skipped test, and what the exhaustive tests counted.
  *
- * The last line is always "N passed, N failed"; the exit code is 0 only if nothing failed.
+ * The last line is always "N passed, N failed". The exit code is 0 only if nothing failed.
  */
 import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { availableParallelism, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { CLUSTER_SEEDS, CORE_SEEDS, type Runs } from "../tests/slice.ts";
-import { readOptions, readWholeNumber, refuse } from "./command_line.ts";
+import { readOptionalNumber, readOptions, refuse } from "./command_line.ts";
 import { killRunningCommands } from "./gate/run_command.ts";
 import { runStages } from "./gate/scheduler.ts";
-import { type Slice, sliceOfCommit } from "./gate/slice.ts";
-import type { Stage } from "./gate/stage.ts";
+import { type Coverage, sliceOfCommit } from "./gate/slice.ts";
+import { type Stage, type Tier, tiers } from "./gate/stage.ts";
 import { stages } from "./gate/stages.ts";
 import { describeStage, describeTotals } from "./gate/summary.ts";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
-/** The named stages and those they need, in the order of the gate. */
+/** The end-to-end tests start many processes, so two jobs are the minimum even on one core. */
+const JOBS = Math.min(Math.max(availableParallelism(), 2), 8);
+
+const values = readOptions(import.meta.url, {
+  tier: { type: "string", default: "quick" },
+  list: { type: "boolean", default: false },
+  only: { type: "string", multiple: true, default: [] },
+  slice: { type: "string" },
+  round: { type: "string" },
+  verbose: { type: "boolean", default: false },
+});
+
+function readTier(): Tier {
+  return tiers.find((tier) => tier === values.tier) ??
+    refuse(`--tier: expected one of ${tiers.join(", ")}, not "${values.tier}"`);
+}
+
+function readCoverage(tier: Tier): Coverage {
+  const slice = readOptionalNumber(values, "slice", 0);
+  const round = readOptionalNumber(values, "round", 0);
+  if (tier === "all") {
+    if (slice !== undefined) refuse("test:all has no slices: use --round for other seeds");
+    return { kind: "round", number: round ?? 0 };
+  }
+  if (round !== undefined) refuse("--round is only for test:all: use --slice for other seeds");
+  return { kind: "slice", number: slice ?? sliceOfCommit(root) };
+}
+
+/** The named stages and the stages that they need, in starting order. */
 function selectStages(names: readonly string[]): Stage[] {
-  const wanted = new Set<string>();
-  const pending = [...names];
-  for (let name = pending.pop(); name !== undefined; name = pending.pop()) {
+  const wanted = new Set(names);
+  // A set also iterates over the elements that are added during the iteration.
+  for (const name of wanted) {
     const stage = stages.find((candidate) => candidate.name === name);
-    if (!stage) refuse(`Unknown stage "${name}": see --list`);
-    wanted.add(name);
-    pending.push(...(stage.after ?? []));
+    if (!stage) refuse(`Unknown stage "${name}": npm run test:all -- --list shows all stages`);
+    for (const needed of stage.after ?? []) wanted.add(needed);
   }
   return stages.filter(({ name }) => wanted.has(name));
 }
 
-function listStages(): void {
-  for (const { name, summary } of stages) console.log(`${name.padEnd(16)} ${summary}`);
-}
-
-/** The slice that is asked for, or else that of the commit. */
-function readSlice(wanted: string | undefined): Slice {
-  if (wanted === undefined) return sliceOfCommit(root);
-  return wanted === "all" ? "all" : readWholeNumber({ slice: wanted }, "slice", 0);
-}
-
-/** How to have the same tests again. */
-function describeSlice(slice: Slice): string {
-  if (slice === "all") return "exhaustive tests: all of them";
-  const from = ({ slice: count }: Runs): string => `${slice * count + 1} to ${(slice + 1) * count}`;
-  return `exhaustive tests: slice ${slice}, seed ${slice + 1}, clusters ${from(CLUSTER_SEEDS)}, ` +
-    `cores ${from(CORE_SEEDS)}; again: npm test -- --slice ${slice}`;
-}
-
-/** Runs the stages and prints as they end. */
-async function runGate(selected: readonly Stage[], slice: Slice): Promise<void> {
-  console.log(describeSlice(slice));
-  const scratch = mkdtempSync(join(tmpdir(), "raft-gate-"));
+async function run(selected: readonly Stage[], tier: Tier, coverage: Coverage): Promise<void> {
+  const command = tier === "all"
+    ? "npm run test:all --"
+    : `npm test --${tier === "quick" ? "" : ` --tier ${tier}`}`;
+  const repeat = `To repeat this run: ${command} --${coverage.kind} ${coverage.number}`;
+  console.log(repeat);
+  const scratch = mkdtempSync(join(tmpdir(), "raft-test-"));
   const cleanUp = (): void => rmSync(scratch, { recursive: true, force: true });
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     process.on(signal, () => {
@@ -68,25 +83,25 @@ async function runGate(selected: readonly Stage[], slice: Slice): Promise<void> 
       process.exit(1);
     });
   }
-  const results = await runStages(selected, { root, scratch, slice }, (stage, result, seconds) => {
-    console.log(describeStage(stage, result, seconds));
+  const results = await runStages(selected, {
+    context: { root, scratch, coverage },
+    jobs: JOBS,
+    onEnd: (stage, result, seconds) => console.log(describeStage(stage, result, seconds)),
   });
   cleanUp();
-  console.log(`${describeSlice(slice)}\n${describeTotals(results)}`);
-  const failed = [...results.values()].some((result) => result.failed > 0);
-  process.exitCode = failed ? 1 : 0;
+  const hasFailed = [...results.values()].some(({ failed }) => failed > 0);
+  if (hasFailed) console.log(repeat);
+  console.log(describeTotals(results, { isVerbose: values.verbose }));
+  process.exitCode = hasFailed ? 1 : 0;
 }
 
-const values = readOptions(import.meta.url, {
-  list: { type: "boolean", default: false },
-  only: { type: "string", multiple: true, default: [] },
-  slice: { type: "string" },
-});
+const tier = readTier();
+const coverage = readCoverage(tier);
+const named = values.only.flatMap((list) => list.split(","));
+const ofTier = stages.filter((stage) => tier === "all" || stage.tier === tier);
+const selected = selectStages(named.length > 0 ? named : ofTier.map(({ name }) => name));
 if (values.list) {
-  listStages();
+  for (const { name, summary } of selected) console.log(`${name.padEnd(16)} ${summary}`);
 } else {
-  const names = values.only.flatMap((list) => list.split(","));
-  const slice = readSlice(values.slice);
-  const usual = stages.filter(({ isExhaustive = false }) => slice === "all" || !isExhaustive);
-  await runGate(names.length === 0 ? usual : selectStages(names), slice);
+  await run(selected, tier, coverage);
 }

@@ -35,24 +35,22 @@ const traceFile = process.env["SIMULATOR_TRACE_FILE"];
 
 /** Bun and Node drain where Deno hops: that the gate finds their traces equal checks both. */
 describe("simulate", () => {
-  it("replays a seed exactly", async () => {
-    const first = await simulate({ seed: 1, durationMs: REPLAY_MS }, { drain });
-    const second = await simulate({ seed: 1, durationMs: REPLAY_MS }, { drain });
-    assert.equal(second.traceHash, first.traceHash);
-    assert.deepEqual(second, first);
-    const other = await simulate({ seed: 2, durationMs: REPLAY_MS }, { drain });
-    assert.notEqual(other.traceHash, first.traceHash);
-  });
+  for (const seed of seedsOf({ whole: 1, slice: 1 })) {
+    const options = { seed, durationMs: REPLAY_MS };
 
-  it(
-    "replays a seed exactly whether or not the real world gets its turn",
-    async () => {
-      const options = { seed: 3, durationMs: REPLAY_MS };
+    it("replays a seed exactly", async () => {
+      const first = await simulate(options, { drain });
+      assert.deepEqual(await simulate(options, { drain }), first);
+      const other = await simulate({ ...options, seed: seed + 1 }, { drain });
+      assert.notEqual(other.traceHash, first.traceHash);
+    });
+
+    it("replays a seed exactly whether or not the real event loop runs in between", async () => {
       const plain = await simulate(options, { drain });
       const breathe = () => new Promise<boolean>((resolve) => setTimeout(() => resolve(false), 0));
       assert.deepEqual(await simulate(options, { breathe, drain }), plain);
-    },
-  );
+    });
+  }
 
   for (let at = 0; at < seeds.length; at += SEEDS_PER_TEST) {
     const own = seeds.slice(at, at + SEEDS_PER_TEST);

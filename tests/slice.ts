@@ -1,7 +1,10 @@
 /**
- * The part of exhaustive tests that the gate tries. What takes minutes as a whole runs there as a
- * slice, another one with each commit; `npm run test:all` runs the whole, as does whoever runs a
- * test by hand. TEST_SLICE has the number of the slice: the gate prints it, `--slice` repeats it.
+ * Selects the seeds and cases of exhaustive tests, from variables that scripts/test.ts sets.
+ *
+ * - With TEST_SLICE=N a test runs a sample of its cases. Each commit has another slice.
+ * - Without it a test runs every case, as in `npm run test:all`. TEST_ROUND=N then selects the
+ *   seeds. No two rounds share a seed.
+ * - TEST_SHARD=I/N keeps every Nth seed, from position I, so that N processes can share a test.
  *
  * @module
  */
@@ -9,11 +12,15 @@ import process from "node:process";
 
 const given = process.env["TEST_SLICE"];
 
-/** The number of the slice, from 0; null where everything is tried. */
+/** The number of the slice, from 0; null if every case runs. */
 const SLICE: number | null = given === undefined ? null : Number(given);
 
-/** What all chance in tests comes from. */
-export const SEED: number = (SLICE ?? 0) + 1;
+const ROUND = Number(process.env["TEST_ROUND"] ?? 0);
+
+const [SHARD = 0, SHARDS = 1] = process.env["TEST_SHARD"]?.split("/").map(Number) ?? [];
+
+/** The seed of all randomness in a test that does not iterate over seeds. */
+export const SEED: number = (SLICE ?? ROUND) + 1;
 
 /**
  * Those of the cases that are tried here: in a slice one in `oneIn`, and at least one. With a prime
@@ -81,10 +88,12 @@ export const INCIDENT_SEEDS: Runs = { whole: 100, slice: 1 };
 /** The inputs that each decoder gets. */
 export const DECODER_INPUTS: Runs = { whole: 4_000, slice: 100 };
 
-/** Seeds: 1 to `whole`, or as many as a slice has, which are no other slice's. */
+/** The seeds of this slice or round. Slice 0 and round 0 begin with seed 1. */
 export function seedsOf({ whole, slice }: Runs): number[] {
-  const first = SLICE === null ? 1 : SLICE * slice + 1;
-  return Array.from({ length: SLICE === null ? whole : slice }, (_, i) => first + i);
+  const count = SLICE === null ? whole : slice;
+  const first = (SLICE ?? ROUND) * count + 1;
+  return Array.from({ length: count }, (_, at) => first + at)
+    .filter((_, at) => at % SHARDS === SHARD);
 }
 
 /** The settings of a property: how many values are tried, and the seed that they come from. */

@@ -43,8 +43,11 @@ export function findChromium(): string | null {
   return path ?? null;
 }
 
-/** Bun reports no reasons of skipped tests: the gate finds this below the name of the file. */
-function sayNeed(what: string): string {
+/**
+ * The reason for skipping a test that needs `what`. It is also printed, because the reports of Bun
+ * and Deno have no reasons.
+ */
+export function sayNeed(what: string): string {
   const reason = `needs ${what}`;
   console.error(reason);
   return reason;

@@ -11,7 +11,7 @@ import { findEndToEnd, runEndToEnd } from "./end_to_end_stage.ts";
 import { findFiles } from "./find_files.ts";
 import { runTests } from "./run_tests.ts";
 import { checkSchema } from "./schema_stage.ts";
-import { mergeResults, type Stage } from "./stage.ts";
+import { mergeResults, type Stage, type StageContext, type StageResult } from "./stage.ts";
 import { importsOfTests, readBelow } from "./test_imports.ts";
 
 const TOOLS = "busybox|capnp|chromium|google-chrome|openssl|strace";
@@ -48,25 +48,27 @@ function findConcerned(root: string): string[] {
     .filter((file) => file.endsWith("_test.ts") && [file, ...importsOf(file)].some(isConcerned));
 }
 
-/** Runs where it is asked for, and with everything. */
+async function runWithoutTools(context: StageContext): Promise<StageResult> {
+  const env = { PATH: join(context.scratch, "programs"), TEST_CHROMIUM: "" };
+  linkOtherPrograms(process.env["PATH"] ?? "", env.PATH);
+  const files = findConcerned(context.root);
+  const endToEnd = new Set(findEndToEnd(context.root));
+  const units = files.filter((file) => !endToEnd.has(file));
+  // A slice is enough to show that a test does not need a hidden program.
+  const sliced = { ...context, coverage: { ...context.coverage, kind: "slice" } } as const;
+  const result = mergeResults([
+    await checkSchema(context.root, env),
+    await runTests(sliced, { runtime: "bun", name: "bare", files: units, env }),
+    await runEndToEnd(sliced, "bare", { files: files.filter((file) => endToEnd.has(file)), env }),
+  ]);
+  // These skips are the purpose of the stage. They do not mean that this machine lacks a tool.
+  return { ...result, skips: [] };
+}
+
 export const bareStage: Stage = {
   name: "bare",
-  summary: "Tests that need other programs are skipped where these are missing",
+  summary: "Tests that need other programs are skipped if these are missing",
+  tier: "extended",
   after: ["build", "package"],
-  isExhaustive: true,
-  async run(context) {
-    const env = { PATH: join(context.scratch, "programs"), TEST_CHROMIUM: "" };
-    linkOtherPrograms(process.env["PATH"] ?? "", env.PATH);
-    const files = findConcerned(context.root);
-    const endToEnd = new Set(findEndToEnd(context.root));
-    const units = files.filter((file) => !endToEnd.has(file));
-    return mergeResults([
-      await checkSchema(context.root, env),
-      await runTests(context, { runtime: "bun", name: "bare", files: units, env }),
-      await runEndToEnd(context, "bare", {
-        files: files.filter((file) => endToEnd.has(file)),
-        env,
-      }),
-    ]);
-  },
+  parts: (context) => [() => runWithoutTools(context)],
 };

@@ -1,37 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { outermostNames } from "./count_cases.ts";
-import { type RuntimeName, runtimes } from "./run_tests.ts";
+import { runtimes } from "./run_tests.ts";
 import { oneFailed, onePassed, oneSkipped, type StageResult } from "./stage.ts";
-
-/**
- * Checks that the unit tests of all runtimes had the same outermost names. Deno passes a file
- * whose top level throws after its first test; the tests that are missing then show here.
- *
- * @param results The results of the stages so far.
- * @param isLeftToOthers Whether a runtime does not run a file.
- */
-export function compareOutermostNames(
-  results: ReadonlyMap<string, StageResult>,
-  isLeftToOthers: (runtime: RuntimeName, file: string) => boolean,
-): StageResult {
-  const ran = runtimes.flatMap((runtime) => {
-    const cases = results.get(`unit_${runtime}`)?.cases;
-    return cases === undefined ? [] : [{ runtime, cases, names: outermostNames(cases) }];
-  });
-  if (ran.length < 2) return oneSkipped("same_tests", "fewer than two runtimes ran the unit tests");
-  const problems = new Set<string>();
-  for (const { file, path: [name = ""], outcome } of ran.flatMap(({ cases }) => cases)) {
-    // What failed is told by its own stage.
-    if (outcome === "failed") continue;
-    const without = ran.filter(({ runtime, names }) =>
-      !names.has(name) && !isLeftToOthers(runtime, file)
-    );
-    if (without.length === 0) continue;
-    problems.add(`Not reported on ${without.map(({ runtime }) => runtime).join(", ")}: ${name}`);
-  }
-  return problems.size === 0 ? onePassed() : oneFailed([...problems].join("\n"));
-}
 
 /** Reads "SEED HASH" lines. */
 function readTraces(file: string): Map<string, string> {

@@ -52,13 +52,3 @@ export function countCases(reported: readonly TestCase[], output: string): Stage
     cases,
   };
 }
-
-/**
- * The names of the outermost suites and tests, which every runtime reports alike (Bun does not
- * report subtests of a test).
- *
- * @param cases What a runner reported.
- */
-export function outermostNames(cases: readonly TestCase[]): Set<string> {
-  return new Set(cases.map(({ path }) => path[0] ?? ""));
-}

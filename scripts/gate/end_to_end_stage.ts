@@ -20,6 +20,7 @@ import {
 } from "./stage.ts";
 
 const folder = "tests/e2e";
+const SMOKE_TEST = `${folder}/smoke_test.ts`;
 
 /** How many processes run at a time. */
 const AT_ONCE = 4;
@@ -37,10 +38,11 @@ const packageFolder = ({ scratch }: StageContext): string => join(scratch, "pack
 export const packageStage: Stage = {
   name: "package",
   summary: "The npm package can be packed and installed",
-  async run(context) {
-    const ended = await installPackage(context.root, packageFolder(context));
-    return ended.code === 0 ? onePassed() : oneFailed(`${ended.output}\nnpm: ${ended.ending}`);
-  },
+  tier: "extended",
+  parts: (context) => [async () => {
+    const { code, output, ending } = await installPackage(context.root, packageFolder(context));
+    return code === 0 ? onePassed(output) : oneFailed(`${output}\nnpm: ${ending}`);
+  }],
 };
 
 /** What one process runs, by the name of the file or the folder; the slowest come first. */
@@ -54,15 +56,14 @@ function groupFiles(files: readonly string[]): [name: string, files: string[]][]
   return [...groups].sort(([one], [other]) => placeOf(one) - placeOf(other));
 }
 
-/** Every file of end-to-end tests. */
+/** The end-to-end tests, without the smoke test. */
 export function findEndToEnd(root: string): string[] {
-  return findFiles(root, folder).filter((file) => file.endsWith("_test.ts"));
+  return findFiles(root, folder).filter((file) => file.endsWith("_test.ts") && file !== SMOKE_TEST);
 }
 
 /**
- * Runs some of the end-to-end tests; whoever is free takes the next group.
+ * Runs end-to-end test files, several groups at a time.
  *
- * @param context The gate.
  * @param stage The name of the stage.
  * @param run The files, and variables for them.
  */
@@ -72,7 +73,7 @@ export async function runEndToEnd(
   { files, env }: { files: readonly string[]; env?: Readonly<Record<string, string>> },
 ): Promise<StageResult> {
   for (const needed of ["build", "package"]) {
-    if (context.results.get(needed)?.failed === 0) continue;
+    if ((context.results.get(needed)?.failed ?? 0) === 0) continue;
     return oneFailed(`There is nothing to test: the stage "${needed}" failed`);
   }
   const waiting = [...groupFiles(files).entries()];
@@ -99,10 +100,18 @@ export async function runEndToEnd(
   return mergeResults(results);
 }
 
-/** All of them. */
+export const smokeStage: Stage = {
+  name: "smoke",
+  summary: "The binary serves, fails over and restores a backup, with TLS",
+  tier: "quick",
+  after: ["build"],
+  parts: (context) => [() => runEndToEnd(context, "smoke", { files: [SMOKE_TEST] })],
+};
+
 export const endToEndStage: Stage = {
   name: "e2e",
   summary: "End-to-end tests against dist/raft and the npm package",
+  tier: "extended",
   after: ["build", "package"],
-  run: (context) => runEndToEnd(context, "e2e", { files: findEndToEnd(context.root) }),
+  parts: (context) => [() => runEndToEnd(context, "e2e", { files: findEndToEnd(context.root) })],
 };

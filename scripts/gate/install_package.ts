@@ -16,5 +16,6 @@ export async function installPackage(root: string, folder: string): Promise<Comm
   const packed = await runCommand(pack, { cwd: root });
   if (packed.code !== 0) return packed;
   const install = ["npm", "install", "--prefer-offline", `./raft-${version}.tgz`];
-  return await runCommand(install, { cwd: folder });
+  const installed = await runCommand(install, { cwd: folder });
+  return { ...installed, output: packed.output + installed.output };
 }

@@ -27,12 +27,12 @@ const running = new Set<number>();
 
 /**
  * The environment of the children: ours, without variables that the `raft` binary would obey, so
- * that a developer's own cluster settings do not change what the tests see. The slice is the gate's
- * to say.
+ * that a developer's own cluster settings do not change what the tests see. The variables that select
+ * seeds are removed too, because the caller sets them.
  */
 function childEnvironment(extra: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(([name]) =>
-    !/^(?:RAFT_|TEST_SLICE$)/.test(name)
+    !/^(?:RAFT_|TEST_(?:SLICE|ROUND|SHARD)$)/.test(name)
   );
   return { ...Object.fromEntries(inherited), ...extra };
 }

@@ -14,11 +14,8 @@ export const runtimes = ["bun", "deno", "node"] as const;
 /** One of the runtimes. */
 export type RuntimeName = (typeof runtimes)[number];
 
-/** Bun ends a test after 5 s unless told otherwise, the others never do: here all are patient. */
+/** Bun's default is 5 s, and Node and Deno have no timeout. */
 const testTimeoutMs = 600_000;
-
-/** A stage with all that is exhaustive takes a quarter of an hour, and longer on a busy machine. */
-const wholeTimeoutMs = 2 * 60 * 60 * 1000;
 
 /** What to run, and on what. */
 export interface TestRun {
@@ -96,16 +93,19 @@ function unreportedFiles(
   });
 }
 
-/** Tells of each file why it skips tests, where it prints so: Bun reports no reasons. */
+/**
+ * The missing tools of each file, from the lines that tests/tools.ts prints. The reports of Bun and
+ * Deno do not say why a test was skipped.
+ */
 function findSkipReasons(output: string): Map<string, string> {
-  const reasons = new Map<string, Set<string>>();
+  const missing = new Map<string, Set<string>>();
   let file = "";
   for (const line of output.split("\n")) {
-    if (/^\S+_test\.ts:$/.test(line)) file = line.slice(0, -1);
-    if (!/^needs \S/.test(line)) continue;
-    reasons.set(file, (reasons.get(file) ?? new Set()).add(line));
+    if (/^\S+_test\.\w+:$/.test(line)) file = line.slice(0, -1);
+    const tools = /^needs (\S.*)/.exec(line)?.[1]?.split(" and ") ?? [];
+    for (const tool of tools) missing.set(file, (missing.get(file) ?? new Set()).add(tool));
   }
-  return new Map([...reasons].map(([name, lines]) => [name, [...lines].join(", ")]));
+  return new Map([...missing].map(([name, tools]) => [name, `needs ${[...tools].join(" and ")}`]));
 }
 
 /** The last words of a runner: they may say why it ended. */
@@ -117,7 +117,10 @@ function findCrashes(run: TestRun, ended: CommandResult, cases: readonly TestCas
   const lastWords = output.trimEnd().split("\n").slice(-LAST_LINES).join("\n");
   const reason = `the ${run.runtime} test runner ended with ${ended.ending}: ${lastWords}`;
   const lost = unreportedFiles(run, cases, output).map((file): TestCase => ({
-    ...{ file, path: ["none of its tests was reported"], outcome: "failed", reason },
+    file,
+    path: ["none of its tests was reported"],
+    outcome: "failed",
+    reason,
   }));
   const anyFailed = lost.length > 0 || cases.some(({ outcome }) => outcome === "failed");
   if (ended.code === 0 || anyFailed) return lost;
@@ -128,16 +131,12 @@ function findCrashes(run: TestRun, ended: CommandResult, cases: readonly TestCas
 /**
  * Runs test files on one runtime. A file without a reported test, and a runner that fails without
  * a failed test, count as failures.
- *
- * @param context The gate.
- * @param run What to run.
  */
 export async function runTests(context: StageContext, run: TestRun): Promise<StageResult> {
   const report = join(context.scratch, `${run.name}.report`);
   const ended = await runCommand(testCommand(run, report), {
     cwd: context.root,
-    env: { NO_COLOR: "1", ...variablesOf(context.slice), ...run.env },
-    ...(context.slice === "all" ? { timeoutMs: wholeTimeoutMs } : {}),
+    env: { NO_COLOR: "1", ...variablesOf(context.coverage), ...run.env },
   });
   const text = existsSync(report) ? readFileSync(report, "utf8") : "";
   const all = run.runtime === "node" ? parseNodeReport(text) : parseJunit(text);
@@ -146,7 +145,9 @@ export async function runTests(context: StageContext, run: TestRun): Promise<Sta
   const reasons = findSkipReasons(output);
   for (const one of cases.filter(({ outcome }) => outcome !== "passed")) {
     if (run.runtime === "deno") one.file = denoFileOf(one, output);
-    if (one.outcome === "skipped") one.reason ??= reasons.get(one.file) ?? "";
+    // Deno gives "ignored" as the reason of every skip.
+    if (one.outcome === "skipped" && run.runtime === "deno") one.reason = "";
+    if (one.outcome === "skipped") one.reason ||= reasons.get(one.file) ?? "";
   }
   return countCases([...cases, ...findCrashes(run, ended, cases)], output);
 }

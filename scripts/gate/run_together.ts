@@ -16,6 +16,8 @@ import { pathToFileURL } from "node:url";
 import { FILE_MARK } from "./node_report.ts";
 
 for (const file of process.argv.slice(2)) {
+  // Bun prints the same heading. The lines that follow it name the file's missing tools.
+  console.error(`${file}:`);
   test(`${FILE_MARK}${file}`, () => {});
   try {
     await import(pathToFileURL(resolve(file)).href);

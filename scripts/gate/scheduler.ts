@@ -1,59 +1,79 @@
-import { oneFailed, type Stage, type StageContext, type StageResult } from "./stage.ts";
+/**
+ * Runs the parts of stages in order, a fixed number at a time.
+ *
+ * @module
+ */
+import {
+  mergeResults,
+  oneFailed,
+  type Part,
+  type Stage,
+  type StageContext,
+  type StageResult,
+} from "./stage.ts";
 
-/** Enough for the two cores that the gate is planned for. */
-const stagesAtOnceMax = 2;
-
-/** Is told of every stage that ended. */
-export type StageListener = (stage: Stage, result: StageResult, seconds: number) => void;
-
-/** Whether a stage may start beside the ones that run now. */
-function mayStart(stage: Stage, waiting: ReadonlySet<Stage>, running: ReadonlySet<Stage>): boolean {
-  if (running.size >= stagesAtOnceMax) return false;
-  const unfinished = [...waiting, ...running].map(({ name }) => name);
-  return !(stage.after ?? []).some((name) => unfinished.includes(name));
+export interface Schedule {
+  readonly context: Omit<StageContext, "results">;
+  /** How many parts run at a time. */
+  readonly jobs: number;
+  /** Called after the last part of a stage. `seconds` is the sum of the times of its parts. */
+  readonly onEnd: (stage: Stage, result: StageResult, seconds: number) => void;
 }
 
-/** A stage that throws has failed; the gate goes on with the others. */
-async function runOne(stage: Stage, context: StageContext): Promise<StageResult> {
+interface Progress {
+  readonly stage: Stage;
+  readonly waiting: Part[];
+  readonly partCount: number;
+  readonly ended: StageResult[];
+  seconds: number;
+}
+
+/** A part that throws has failed, and the other parts still run. */
+async function runPart(part: Part): Promise<StageResult> {
   try {
-    return await stage.run(context);
+    return await part();
   } catch (error) {
     return oneFailed(error instanceof Error ? error.stack ?? error.message : String(error));
   }
 }
 
 /**
- * Runs stages in order, two at a time, and each one after those it names.
+ * Runs the stages. A stage starts only after the stages in its `after` list have ended.
  *
- * @param stages What to run.
- * @param scene The root and the scratch folder.
- * @param listener Is told of every stage that ended.
  * @returns The results by stage name.
  */
 export async function runStages(
   stages: readonly Stage[],
-  scene: Omit<StageContext, "results">,
-  listener: StageListener,
+  { context, jobs, onEnd }: Schedule,
 ): Promise<Map<string, StageResult>> {
   const results = new Map<string, StageResult>();
-  const waiting = new Set(stages);
-  const running = new Map<Stage, Promise<void>>();
-  while (waiting.size > 0 || running.size > 0) {
-    for (const stage of [...waiting]) {
-      if (!mayStart(stage, waiting, new Set(running.keys()))) continue;
-      waiting.delete(stage);
-      const startedMs = performance.now();
-      running.set(
-        stage,
-        runOne(stage, { ...scene, results }).then((result) => {
-          running.delete(stage);
-          results.set(stage.name, result);
-          listener(stage, result, (performance.now() - startedMs) / 1000);
-        }),
-      );
+  const all = stages.map((stage): Progress => {
+    const waiting = [...stage.parts({ ...context, results })];
+    return { stage, waiting, partCount: waiting.length, ended: [], seconds: 0 };
+  });
+  const runNextPart = async (progress: Progress): Promise<void> => {
+    const startedMs = performance.now();
+    progress.ended.push(await runPart(progress.waiting.shift()!));
+    progress.seconds += (performance.now() - startedMs) / 1000;
+    if (progress.ended.length < progress.partCount) return;
+    const result = mergeResults(progress.ended);
+    results.set(progress.stage.name, result);
+    onEnd(progress.stage, result, progress.seconds);
+  };
+  const canStart = ({ stage, waiting }: Progress): boolean =>
+    waiting.length > 0 && (stage.after ?? []).every((name) => results.has(name));
+
+  const running = new Set<Promise<void>>();
+  while (results.size < stages.length) {
+    const next = running.size < jobs ? all.find(canStart) : undefined;
+    if (next !== undefined) {
+      const job: Promise<void> = runNextPart(next).finally(() => running.delete(job));
+      running.add(job);
+    } else if (running.size > 0) {
+      await Promise.race(running);
+    } else {
+      throw new Error("Cannot start any stage: one has no parts, or they wait for each other");
     }
-    if (running.size === 0) throw new Error("Cannot start any stage: they wait for each other");
-    await Promise.race(running.values());
   }
   return results;
 }

@@ -21,5 +21,6 @@ export async function checkSchema(
 export const schemaStage: Stage = {
   name: "schema",
   summary: "The generated code matches schema/*.capnp",
-  run: ({ root }) => checkSchema(root),
+  tier: "extended",
+  parts: ({ root }) => [() => checkSchema(root)],
 };

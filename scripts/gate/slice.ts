@@ -1,13 +1,15 @@
 /**
- * The slice of the exhaustive tests that this gate tries; tests/slice.ts says what that means to
- * them.
+ * Selects the seeds and cases of the exhaustive tests. tests/slice.ts reads the selection.
  *
  * @module
  */
 import { spawnSync } from "node:child_process";
 
-/** The number of a slice, or the whole. */
-export type Slice = number | "all";
+/** A slice is a sample of the cases. A round is every case. The number selects the seeds. */
+export interface Coverage {
+  readonly kind: "slice" | "round";
+  readonly number: number;
+}
 
 /** What git answers in a folder; null where it is none of git's, or there is no git. */
 function askGit(root: string, ...words: string[]): string | null {
@@ -27,7 +29,7 @@ export function sliceOfCommit(root: string): number {
   return Number(askGit(root, ...words) ?? 0);
 }
 
-/** The variables by which tests are told. */
-export function variablesOf(slice: Slice): Readonly<Record<string, string>> {
-  return slice === "all" ? {} : { TEST_SLICE: String(slice) };
+/** The environment variables that pass the coverage to the tests. */
+export function variablesOf({ kind, number }: Coverage): Readonly<Record<string, string>> {
+  return { [kind === "slice" ? "TEST_SLICE" : "TEST_ROUND"]: String(number) };
 }

@@ -1,6 +1,14 @@
-/** The types of the gate: stages, what they did, and what they ran. */
+/** The stages of the test suite, and their results. */
 
-import type { Slice } from "./slice.ts";
+import type { Coverage } from "./slice.ts";
+
+/**
+ * `npm test` runs the quick stages. CI runs the quick and then the extended stages.
+ * `npm run test:all` runs every stage.
+ */
+export const tiers = ["quick", "extended", "all"] as const;
+
+export type Tier = (typeof tiers)[number];
 
 /** How one test ended. */
 export type Outcome = "passed" | "failed" | "skipped";
@@ -16,7 +24,7 @@ export interface TestCase {
   reason?: string;
 }
 
-/** A test or a whole stage that did not run, which the gate names at the end. */
+/** A test or a whole stage that did not run. */
 export interface Skip {
   name: string;
   reason: string;
@@ -33,28 +41,31 @@ export interface StageResult {
   cases?: readonly TestCase[];
 }
 
-/** What the gate hands to every stage. */
+/** The input of every stage. */
 export interface StageContext {
   /** The root of the repository. */
   root: string;
   /** A folder for reports that is removed at the end. */
   scratch: string;
-  /** What is tried of exhaustive tests. */
-  slice: Slice;
+  coverage: Coverage;
   /** The results of the stages that have ended so far, by name. */
   results: ReadonlyMap<string, StageResult>;
 }
 
-/** One step of the gate. */
+/** A unit of work that keeps about one core busy. */
+export type Part = () => Promise<StageResult>;
+
+/** One step of the test suite, with one line in the output. */
 export interface Stage {
   name: string;
   /** One line for `--list`. */
   summary: string;
+  /** The first tier that runs the stage. */
+  tier: Tier;
   /** The stages that must have ended before, whether they passed or not. */
   after?: readonly string[];
-  /** Whether it runs only where nothing is left out. */
-  isExhaustive?: boolean;
-  run(context: StageContext): Promise<StageResult>;
+  /** At least one part. The parts can run at the same time. */
+  parts(context: StageContext): readonly Part[];
 }
 
 /**

@@ -1,30 +1,10 @@
-import type { Skip, Stage, StageResult } from "./stage.ts";
-
-/** Skips of the same test, one for each stage that skipped it. */
-interface MergedSkip {
-  name: string;
-  reason: string;
-  stages: string[];
-}
-
-/** A skip that every runtime shares is one line; Bun and Deno do not tell the reason, Node does. */
-function mergeSkips(results: ReadonlyMap<string, StageResult>): MergedSkip[] {
-  const merged = new Map<string, MergedSkip>();
-  for (const [stage, { skips }] of results) {
-    for (const skip of skips) {
-      const before = merged.get(skip.name) ?? { name: skip.name, reason: "", stages: [] };
-      before.reason ||= skip.reason;
-      before.stages.push(stage);
-      merged.set(skip.name, before);
-    }
-  }
-  return [...merged.values()];
-}
-
-function describeSkip({ name, reason, stages }: MergedSkip): string {
-  const where = stages.length === 1 && stages[0] === name ? "" : ` [${stages.join(", ")}]`;
-  return `skipped ${name}${where}: ${reason === "" ? "see the test for why" : reason}`;
-}
+/**
+ * The output of the test suite: one line for each stage, and a summary.
+ *
+ * @module
+ */
+import { describeSkips, listSkips } from "./skip_summary.ts";
+import type { Stage, StageResult } from "./stage.ts";
 
 /** The most characters of a failure's message that go beside its name. */
 const failureLengthMax = 600;
@@ -56,7 +36,7 @@ function describeFailedStage(stage: string, result: StageResult): string[] {
  * @param seconds How long it took.
  */
 export function describeStage(stage: Stage, result: StageResult, seconds: number): string {
-  const skips: readonly Skip[] = result.skips;
+  const { skips } = result;
   const counts = [
     ...(result.passed > 0 ? [`${result.passed} passed`] : []),
     ...(result.failed > 0 ? [`${result.failed} failed`] : []),
@@ -75,30 +55,31 @@ export function describeStage(stage: Stage, result: StageResult, seconds: number
   ].join("\n");
 }
 
-/** What exhaustive tests have counted, each once where the runtimes agree. */
-function describeCounts(results: ReadonlyMap<string, StageResult>): string[] {
-  const lines = new Set<string>();
-  for (const { output } of results.values()) {
-    for (const [, line] of output.matchAll(/^(?:# )?(counted: .*)$/gm)) lines.add(line!);
-  }
-  return [...lines];
+/** The distinct lines with this label that the stages printed, such as `size: …`. */
+function labelledLines(results: ReadonlyMap<string, StageResult>, label: string): string[] {
+  const pattern = new RegExp(`^(?:# )?(${label}: .*)$`, "gm");
+  const lines = [...results.values()]
+    .flatMap(({ output }) => Array.from(output.matchAll(pattern), ([, line]) => line!));
+  return [...new Set(lines)];
 }
 
 /**
- * The last lines of the gate: what exhaustive tests counted, what was skipped and why, what failed,
- * and the totals.
+ * The last lines of a run: the sizes of what was built, the skips, the failures and the totals.
  *
  * @param results All results by stage name.
  */
-export function describeTotals(results: ReadonlyMap<string, StageResult>): string {
-  let passed = 0;
-  let failed = 0;
-  for (const result of results.values()) {
-    passed += result.passed;
-    failed += result.failed;
-  }
-  const skips = mergeSkips(results).map(describeSkip);
-  const failures = [...results].flatMap(([stage, result]) => describeFailedStage(stage, result));
-  const totals = `${passed} passed, ${failed} failed`;
-  return [...describeCounts(results), ...skips, ...failures, totals].join("\n");
+export function describeTotals(
+  results: ReadonlyMap<string, StageResult>,
+  { isVerbose = false }: { readonly isVerbose?: boolean } = {},
+): string {
+  const all = [...results.values()];
+  const passed = all.reduce((sum, result) => sum + result.passed, 0);
+  const failed = all.reduce((sum, result) => sum + result.failed, 0);
+  return [
+    ...(isVerbose ? [...labelledLines(results, "counted"), ...listSkips(results)] : []),
+    ...labelledLines(results, "size"),
+    ...describeSkips(all.flatMap(({ skips }) => skips)),
+    ...[...results].flatMap(([stage, result]) => describeFailedStage(stage, result)),
+    `${passed} passed, ${failed} failed`,
+  ].join("\n");
 }

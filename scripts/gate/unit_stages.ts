@@ -1,77 +1,90 @@
 /**
- * The unit and contract tests on the three runtimes. Bun, the engine of the binary, runs all; in a
- * gate of a slice the others run what touches the runtime, for the rest computes the same there.
+ * The stages that run unit tests. Bun runs every file. Node and Deno run the files that use the
+ * runtime, because the other files compute the same result everywhere.
  *
  * @module
  */
-import { compareOutermostNames } from "./compare_runtimes.ts";
 import { findFiles } from "./find_files.ts";
-import { runTests, type RuntimeName, runtimes } from "./run_tests.ts";
+import { runTests, type RuntimeName } from "./run_tests.ts";
 import { findRuntimeTests } from "./runtime_tests.ts";
-import type { Stage, StageContext } from "./stage.ts";
+import { SLOW_TESTS } from "./slow_tests.ts";
+import type { Part, Stage, StageContext } from "./stage.ts";
 import { readBelow } from "./test_imports.ts";
 
 /** Test files that have stages of their own. */
-const testsOfOtherStages = /^tests\/(?:e2e\/|browser\/|simulator_test|tidy_test)/;
+const testsOfOtherStages = /^tests\/(?:e2e\/|browser\/|simulator_(?:sample_)?test|tidy_test)/;
 
-/** Tests of the sources as text, and of scripts, which are run with Bun. */
-const testsOfRepository = /^tests\/(?:scripts\/|(?:purity|mutations)_test|cli\/loading_test)/;
-
-/** Tests of the command line, which is the binary or runs on Node: Deno's users get none. */
+/** Tests of the command line. It runs as the binary or on Node, but not on Deno. */
 const testsOfCommandLine = /^tests\/cli\//;
 
-/** The test files without a stage of their own, and which of them touch the runtime. */
-interface UnitTests {
-  readonly files: readonly string[];
-  readonly ofRuntimes: ReadonlySet<string>;
-}
+const CONTRACT_TESTS = ["tests/toolchain_test.ts", "tests/runtime/real_runtime_test.ts"];
 
-let known: UnitTests | null = null;
-
-function findUnitTests(root: string): UnitTests {
-  if (known !== null) return known;
-  const files = findFiles(root, "tests")
+function findUnitTests(root: string): string[] {
+  return findFiles(root, "tests")
     .filter((file) => file.endsWith("_test.ts") && !testsOfOtherStages.test(file));
-  return known = { files, ofRuntimes: findRuntimeTests(files, readBelow(root)) };
 }
 
-/** Whether a runtime does not run a test. */
-function isLeftToOthers(
-  { root, slice }: StageContext,
-  runtime: RuntimeName,
-  file: string,
-): boolean {
-  if (runtime === "bun") return false;
-  if (slice !== "all" && !findUnitTests(root).ofRuntimes.has(file)) return true;
-  return testsOfRepository.test(file) || runtime === "deno" && testsOfCommandLine.test(file);
+/** Deals the files out to `count` processes. Each process pays for loading and compiling again. */
+function partsOnBun(
+  context: StageContext,
+  { name, files, count }: { name: string; files: readonly string[]; count: number },
+): Part[] {
+  return Array.from(
+    { length: Math.min(count, files.length) },
+    (_, part) => () =>
+      runTests(context, {
+        runtime: "bun",
+        name: `${name}_${part}`,
+        files: files.filter((_, at) => at % count === part),
+      }),
+  );
 }
 
-function unitStage(runtime: RuntimeName): Stage {
-  const name = `unit_${runtime}`;
+export const unitStage: Stage = {
+  name: "unit",
+  summary: "Unit tests on Bun",
+  tier: "quick",
+  parts: (context) =>
+    partsOnBun(context, {
+      name: "unit",
+      files: findUnitTests(context.root).filter((file) => !SLOW_TESTS.includes(file)),
+      count: 2,
+    }),
+};
+
+export const slowUnitStage: Stage = {
+  name: "unit_slow",
+  summary: "The slow unit tests on Bun",
+  tier: "extended",
+  parts: (context) =>
+    partsOnBun(context, {
+      name: "unit_slow",
+      files: SLOW_TESTS,
+      count: context.coverage.kind === "round" ? 8 : 1,
+    }),
+};
+
+export function contractStage(runtime: RuntimeName): Stage {
+  const name = `contract_${runtime}`;
   return {
     name,
-    summary: `Unit and contract tests on ${runtime}`,
-    run(context) {
-      const { files } = findUnitTests(context.root);
-      const own = files.filter((file) => !isLeftToOthers(context, runtime, file));
-      return runTests(context, { runtime, name, files: own });
-    },
+    summary: `The runtime contract on ${runtime}`,
+    tier: "quick",
+    parts: (context) => [() => runTests(context, { runtime, name, files: CONTRACT_TESTS })],
   };
 }
 
-/** One for each runtime. */
-export const unitStages: readonly Stage[] = (["bun", "node", "deno"] as const).map(unitStage);
-
-/** Has to come after them. */
-export const sameTestsStage: Stage = {
-  name: "same_tests",
-  summary: "Each runtime ran the unit tests that it shares with others",
-  after: runtimes.map((runtime) => `unit_${runtime}`),
-  run: (context) =>
-    Promise.resolve(
-      compareOutermostNames(
-        context.results,
-        (runtime, file) => isLeftToOthers(context, runtime, file),
-      ),
-    ),
-};
+export function runtimeUnitStage(runtime: "node" | "deno"): Stage {
+  const name = `unit_${runtime}`;
+  return {
+    name,
+    summary: `Unit tests that use the runtime, on ${runtime}`,
+    tier: "extended",
+    parts: (context) => [() => {
+      const files = [...findRuntimeTests(findUnitTests(context.root), readBelow(context.root))]
+        .filter((file) => !CONTRACT_TESTS.includes(file))
+        .filter((file) => runtime === "node" || !testsOfCommandLine.test(file));
+      return runTests(context, { runtime, name, files });
+    }],
+  };
+}

@@ -23,7 +23,8 @@ async function runFiles(runtime: RuntimeName, texts: Record<string, string>): Pr
     for (const [file, text] of Object.entries(texts)) {
       writeFileSync(join(scratch, file), `import { describe, it } from "node:test";\n${text}\n`);
     }
-    const context = { root: scratch, scratch, slice: "all", results: new Map() } as const;
+    const coverage = { kind: "slice", number: 0 } as const;
+    const context = { root: scratch, scratch, coverage, results: new Map() };
     return await runTests(context, { runtime, files: Object.keys(texts), name: "a" });
   } finally {
     rmSync(scratch, { recursive: true });
@@ -37,13 +38,22 @@ describe("gate reports", () => {
         "good_test.mjs": 'describe("good", () => { it("does", () => {}); });',
         "empty_test.mjs": "",
         "bad_test.mjs": 'describe("bad", () => { it("does", () => { throw Error("why"); }); });',
-        "skip_test.mjs": 'describe("skip", () => { it("does", { skip: true }, () => {}); });',
+        "skip_test.mjs": 'console.error("needs capnp");' +
+          'describe("skip", () => { it("does", { skip: true }, () => {}); });',
       });
       assert.deepEqual([result.passed, result.failed, result.skips.length], [1, 2, 1]);
       const totals = describeTotals(new Map([["unit", result]]));
       assert.match(totals, /^failed unit: bad_test\.mjs: bad > does: .*why/m);
       assert.match(totals, /^failed unit: empty_test\.mjs: none of its tests was reported/m);
+      assert.match(totals, /^skipped 1 test: missing capnp$/m);
       assert.match(totals, /^1 passed, 2 failed/m);
+    });
+
+    it(`fail a file that throws after it has registered a test: ${runtime}`, async () => {
+      const { failed } = await runFiles(runtime, {
+        "late_test.mjs": 'describe("a", () => { it("does", () => {}); }); throw Error("why");',
+      });
+      assert.ok(failed > 0);
     });
   }
 

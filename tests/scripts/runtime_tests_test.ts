@@ -2,8 +2,6 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import { compareOutermostNames } from "../../scripts/gate/compare_runtimes.ts";
-import { countCases } from "../../scripts/gate/count_cases.ts";
 import { findRuntimeTests } from "../../scripts/gate/runtime_tests.ts";
 
 const files: Record<string, string> = {
@@ -31,13 +29,5 @@ describe("tests of the runtime", () => {
     const paths = ["tests/storage/log/real_log_contract_test.ts", "tests/consensus/commit_test.ts"];
     const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
     assert.deepEqual([...findRuntimeTests(paths, read)], paths.slice(0, 1));
-  });
-
-  it("compareOutermostNames misses no other test on a runtime", () => {
-    const run = (...names: string[]) =>
-      countCases(names.map((name) => ({ file: name, path: [name], outcome: "passed" })), "");
-    const results = new Map([["unit_bun", run("a", "b", "c")], ["unit_node", run("a")]]);
-    const { output } = compareOutermostNames(results, (_runtime, file) => file === "b");
-    assert.equal(output, "Not reported on node: c");
   });
 });

@@ -1,47 +1,63 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { runStages } from "../../scripts/gate/scheduler.ts";
 import { onePassed, type Stage } from "../../scripts/gate/stage.ts";
 
-const scene = { root: ".", scratch: ".", slice: 0 };
+const context = { root: ".", scratch: ".", coverage: { kind: "slice", number: 0 } } as const;
+const schedule = { context, jobs: 2, onEnd: () => {} };
 
-/** A stage that notes when it starts and ends, and takes a few turns of the event loop. */
-function noting(events: string[], name: string, rest: Partial<Stage> = {}): Stage {
+/** A stage whose parts record when they start and end. */
+function recording(events: string[], parts: readonly string[], rest: Partial<Stage> = {}): Stage {
   return {
-    name,
+    name: parts[0]!,
     summary: "",
-    async run() {
-      events.push(`+${name}`);
-      await new Promise((resolve) => setTimeout(resolve, 5));
-      events.push(`-${name}`);
-      return onePassed();
-    },
+    tier: "quick",
+    parts: () =>
+      parts.map((part) => async () => {
+        events.push(`+${part}`);
+        await nextTurn();
+        events.push(`-${part}`);
+        return onePassed();
+      }),
     ...rest,
   };
 }
 
 describe("runStages", () => {
-  it("runs two stages at once, and the next one when one has ended", async () => {
+  it("runs two parts at a time, in order", async () => {
     const events: string[] = [];
-    await runStages(["a", "b", "c"].map((name) => noting(events, name)), scene, () => {});
+    await runStages([recording(events, ["a", "b"]), recording(events, ["c"])], schedule);
     assert.deepEqual(events.slice(0, 3), ["+a", "+b", "-a"]);
-    assert.equal(events.indexOf("+c"), events.indexOf("-a") + 1);
+    assert.deepEqual(events.filter((event) => event.startsWith("+")), ["+a", "+b", "+c"]);
   });
 
-  it("starts a stage after those it names, although they failed", async () => {
+  it("reports a stage once, with the results of all its parts", async () => {
+    const ended: [string, number][] = [];
+    await runStages([recording([], ["a", "b", "c"])], {
+      ...schedule,
+      onEnd: ({ name }, { passed }) => ended.push([name, passed]),
+    });
+    assert.deepEqual(ended, [["a", 3]]);
+  });
+
+  it("starts a stage after the stages that it names, even if they failed", async () => {
     const events: string[] = [];
-    const stages = [
-      noting(events, "last", { after: ["first"] }),
-      noting(events, "first", {
-        run() {
-          events.push("-first");
-          return Promise.reject(new Error("Broken"));
-        },
-      }),
-    ];
-    const results = await runStages(stages, scene, () => {});
+    const throwing = async () => {
+      await nextTurn();
+      events.push("-first");
+      throw new Error("Broken");
+    };
+    const results = await runStages([
+      recording(events, ["last"], { after: ["first"] }),
+      recording(events, ["first"], { parts: () => [throwing] }),
+    ], schedule);
     assert.deepEqual(events, ["-first", "+last", "-last"]);
     assert.equal(results.get("first")?.failed, 1);
     assert.match(results.get("first")?.output ?? "", /Broken/);
+  });
+
+  it("fails instead of waiting for a stage that has no parts", async () => {
+    await assert.rejects(runStages([recording([], ["a"], { parts: () => [] })], schedule));
   });
 });

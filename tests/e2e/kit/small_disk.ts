@@ -21,7 +21,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { needsTool } from "../../tools.ts";
+import { needsTool, sayNeed } from "../../tools.ts";
 
 /** Room that nobody counts on is taken in ever smaller pieces. */
 const PIECES_BYTES = [1024 * 1024, 64 * 1024, 4096, 512];
@@ -141,9 +141,7 @@ export const mountSkip: string | false = (() => {
   const folder = mkdtempSync(join(tmpdir(), "raft-mount-"));
   try {
     const disk = SmallDisk.tryMount(join(folder, "disk"), { mebibytes: 4 });
-    if (typeof disk === "string") {
-      return `needs to mount a disk, which cannot be done here: ${disk}`;
-    }
+    if (typeof disk === "string") return sayNeed("permission to mount a disk");
     disk.unmount();
     return false;
   } finally {

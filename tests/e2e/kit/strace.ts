@@ -10,7 +10,7 @@ import { Buffer } from "node:buffer";
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { needsTool } from "../../tools.ts";
+import { needsTool, sayNeed } from "../../tools.ts";
 import { eventually } from "./eventually.ts";
 import { OwnProcess } from "./own_process.ts";
 import type { TestNode } from "./test_node.ts";
@@ -20,7 +20,7 @@ export const straceSkip: string | false = (() => {
   const missing = needsTool("strace");
   if (missing !== false) return missing;
   const probe = spawnSync("strace", ["-o", "/dev/null", "true"]);
-  return probe.status === 0 ? false : "needs strace, which may not trace here";
+  return probe.status === 0 ? false : sayNeed("permission to trace processes");
 })();
 
 /** A system call that returned. */

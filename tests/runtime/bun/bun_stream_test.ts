@@ -63,7 +63,8 @@ async function acceptReset(own: TlsOptions | null): Promise<void> {
 }
 
 describe("BunStream", () => {
-  const skip = (runningRuntime !== "bun" || process.platform !== "linux") && "needs Bun on Linux";
+  const skip = (runningRuntime !== "bun" || process.platform !== "linux") &&
+    "only for Bun on Linux";
 
   it("takes what was dialed from node:net, and no other socket of it", { skip }, async () => {
     const server = net.createServer((socket) => socket.end("early"));

@@ -1,0 +1,13 @@
+/**
+ * The unit test files that `npm test` leaves to the extended tier.
+ *
+ * Add a file only if it needs more than about 3 CPU-seconds and cannot be made faster.
+ */
+export const SLOW_TESTS: readonly string[] = [
+  "tests/consensus/random_test.ts",
+  "tests/startup/startup_model_test.ts",
+  "tests/storage/crash_points_test.ts",
+  "tests/incident/simulated_incidents_test.ts",
+  "tests/browser_world/tape_test.ts",
+  "tests/mutations_test.ts",
+];

@@ -1,0 +1,26 @@
+/** Rounds and shards must neither lose a seed nor repeat one. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import process from "node:process";
+import { describe, it } from "node:test";
+
+/** tests/slice.ts reads its variables when it is loaded, so each selection needs a process. */
+function seedsWith(env: Record<string, string>): number[] {
+  const module = JSON.stringify(new URL("../slice.ts", import.meta.url).href);
+  const program = `import { seedsOf } from ${module};
+    console.log(JSON.stringify(seedsOf({ whole: 5, slice: 2 })));`;
+  return JSON.parse(execFileSync(process.execPath, ["-e", program], { env, encoding: "utf8" }));
+}
+
+describe("seedsOf", () => {
+  it("gives each slice and each round its own seeds", () => {
+    assert.deepEqual(seedsWith({ TEST_SLICE: "3" }), [7, 8]);
+    assert.deepEqual(seedsWith({}), [1, 2, 3, 4, 5]);
+    assert.deepEqual(seedsWith({ TEST_ROUND: "1" }), [6, 7, 8, 9, 10]);
+  });
+
+  it("gives each seed to exactly one shard", () => {
+    const shards = ["0/2", "1/2"].map((TEST_SHARD) => seedsWith({ TEST_ROUND: "1", TEST_SHARD }));
+    assert.deepEqual(shards, [[6, 8, 10], [7, 9]]);
+  });
+});
