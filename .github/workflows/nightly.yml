@@ -1,0 +1,40 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  nightly:
+    name: ${{ matrix.name }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: test:all
+            run: .ci/install_tools && npm run test:all
+          - name: fresh seeds
+            run: .ci/install_tools && npm run test:all -- --round "$GITHUB_RUN_NUMBER"
+          - name: mutations
+            run: npx bun scripts/mutate.ts --stop-at-first
+          - name: fuzzing
+            run: npm run fuzz -- --for 30m --seed "$GITHUB_RUN_NUMBER"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+          cache: npm
+      - run: npm ci
+      - run: ${{ matrix.run }}
+        env:
+          # The runner has Chrome. Ubuntu's chromium package is a snap.
+          TEST_CHROMIUM: /usr/bin/google-chrome
