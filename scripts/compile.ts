@@ -50,9 +50,12 @@ function build(commit: string): boolean {
 }
 
 const values = readOptions(import.meta.url, { force: { type: "boolean", default: false } });
-if (
-  spawnSync("bun", ["scripts/bundle_pages.ts"], { cwd: root, stdio: ["ignore", 2, 2] }).status !== 0
-) {
+// Its stdout has only the page sizes, which `npm run pages` reports.
+const bundled = spawnSync("bun", ["scripts/bundle_pages.ts"], {
+  cwd: root,
+  stdio: ["ignore", "ignore", 2],
+});
+if (bundled.status !== 0) {
   console.error("compile: Cannot bundle the pages");
   process.exit(1);
 }
@@ -60,9 +63,9 @@ const commit = currentCommit(root);
 if (!values.force && isUpToDate(commit)) {
   console.log("compile: dist/raft is up to date");
 } else if (build(commit)) {
-  const mebibytes = statSync(binary).size / 2 ** 20;
-  console.log(`compile: dist/raft, ${mebibytes.toFixed(1)} MiB, commit ${commit}`);
+  console.log(`compile: dist/raft, commit ${commit}`);
 } else {
   console.error("compile: Cannot build dist/raft");
-  process.exitCode = 1;
+  process.exit(1);
 }
+console.log(`size: dist/raft ${(statSync(binary).size / 2 ** 20).toFixed(1)} MiB`);

@@ -1,28 +1,29 @@
 /**
- * Lints the repository itself: every rule of docs/FIRST_CHANGE.md that a program can check.
+ * Checks the repository rules that `deno lint` does not cover: layers, purity, unused exports,
+ * links, and patterns that cause faults.
  *
  * Each rule is also shown a file that breaks it, so that a rule which checks nothing is noticed.
  */
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { findFiles } from "../scripts/gate/find_files.ts";
 import { checkNewBuiltins } from "../scripts/tidy/builtin_rules.ts";
-import { checkCommentPaths, checkDocumentPaths } from "../scripts/tidy/document_rules.ts";
-import { checkUnusedExports } from "../scripts/tidy/export_rules.ts";
-import { checkCycles, checkLayers, checkRecipes } from "../scripts/tidy/layer_rules.ts";
 import {
-  checkExportDocs,
-  checkExportStar,
-  checkFileName,
-  checkOpeningComment,
+  checkCommentPaths,
+  checkDocumentPaths,
+  indexPaths,
+} from "../scripts/tidy/document_rules.ts";
+import { checkExportStar, checkUnusedExports } from "../scripts/tidy/export_rules.ts";
+import {
+  checkCycles,
+  checkLayers,
+  checkRecipes,
   checkRuntimeGlobals,
-} from "../scripts/tidy/naming_rules.ts";
+} from "../scripts/tidy/layer_rules.ts";
 import { checkImpureNames } from "../scripts/tidy/purity_rules.ts";
-import { checkFunctionLength, checkLineLength } from "../scripts/tidy/size_rules.ts";
 import {
   formatProblem,
   loadSources,
@@ -34,13 +35,13 @@ import {
   checkBareSort,
   checkCommandWords,
   checkMachinePaths,
-  checkNoteOwners,
   checkSeededProperties,
 } from "../scripts/tidy/text_rules.ts";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-const sources = loadSources(root);
 const files = findFiles(root, "");
+const paths = indexPaths(files);
+const sources = loadSources(root, files);
 
 /** A rule for single files, and a file that breaks it once. */
 interface Rule {
@@ -50,7 +51,6 @@ interface Rule {
 }
 
 /** Text that no rule may find in this file itself. */
-const note = ["TO", "DO"].join("");
 const machineFolder = ["", "home", "somebody"].join("/");
 
 const rules: Rule[] = [
@@ -58,21 +58,6 @@ const rules: Rule[] = [
     name: "properties have a seed",
     check: checkSeededProperties,
     brokenBy: { path: "tests/a_test.ts", text: 'import fc from "fast-check";' },
-  },
-  {
-    name: "functions have at most 70 lines of code",
-    check: checkFunctionLength,
-    brokenBy: { path: "src/a.ts", text: `function f() {\n${"  // Why.\n  g();\n".repeat(69)}}\n` },
-  },
-  {
-    name: "lines have at most 100 columns",
-    check: checkLineLength,
-    brokenBy: { path: "src/a.ts", text: `// ${"x".repeat(98)}\n` },
-  },
-  {
-    name: "notes for later have an owner",
-    check: checkNoteOwners,
-    brokenBy: { path: "src/a.ts", text: `// ${note}(ada): this one has.\n// ${note}: make it.\n` },
   },
   {
     name: "sorts have a comparator",
@@ -88,47 +73,9 @@ const rules: Rule[] = [
     },
   },
   {
-    name: "files are named in snake_case after what they hold",
-    check: checkFileName,
-    brokenBy: { path: "src/storage/log/frameReader.ts", text: "" },
-  },
-  {
-    name: "files are not called index.ts or utils.ts",
-    check: checkFileName,
-    brokenBy: { path: "src/storage/log/index.ts", text: "" },
-  },
-  {
     name: "exports are listed one by one",
     check: checkExportStar,
     brokenBy: { path: "mod.ts", text: 'export * from "./a.ts";\nexport { b } from "./b.ts";\n' },
-  },
-  {
-    name: "files begin by saying what they are for",
-    check: checkOpeningComment,
-    brokenBy: { path: "src/a.ts", text: "const a = 1;\n" },
-  },
-  {
-    name: "files begin with no question word",
-    check: checkOpeningComment,
-    brokenBy: { path: "src/a.ts", text: "/**\n * Whom a leader sends to.\n */\n" },
-  },
-  {
-    name: "files begin with no verb and its object",
-    check: checkOpeningComment,
-    brokenBy: { path: "src/a.ts", text: "/** Checks a frame. */\n" },
-  },
-  {
-    name: "files begin with no word that is always a verb",
-    check: checkOpeningComment,
-    brokenBy: { path: "src/a.ts", text: "/** Applies committed entries. */\n" },
-  },
-  {
-    name: "exported symbols have JSDoc",
-    check: checkExportDocs,
-    brokenBy: {
-      path: "src/a.ts",
-      text: "/** What. */\n\nlet c;\nexport const a = 1;\nexport const b = 1;\n",
-    },
   },
   {
     name: "only the runtime adapters name globals of a runtime",
@@ -172,42 +119,21 @@ const rules: Rule[] = [
   },
 ];
 
-/** What `deno doc --json` says of an entry point, as far as it is read here. */
-interface Documentation {
-  readonly symbols: readonly {
-    readonly name: string;
-    readonly declarations: readonly { readonly def: { readonly methods: readonly Method[] } }[];
-  }[];
-}
-
-interface Method {
-  readonly name: string;
-  readonly kind: string;
-  readonly jsDoc?: { readonly tags?: readonly { readonly kind: string }[] };
-}
-
-function readDocumentation(words: readonly string[]): { nodes: Record<string, Documentation> } {
-  const options = { cwd: root, encoding: "utf8", maxBuffer: 2 ** 28 } as const;
-  const command = ["doc", "--quiet", "--json", ...words];
-  const ended = spawnSync(join(root, "node_modules", ".bin", "deno"), command, {
-    ...options,
-    env: { NO_COLOR: "1" },
-  });
-  assert.equal(ended.status, 0, `deno ${command.join(" ")}: ${ended.stderr}${ended.error ?? ""}`);
-  return JSON.parse(ended.stdout);
-}
-
 /** Fails with every problem on a line of its own. */
 function assertNone(problems: readonly Problem[]): void {
   assert.equal(problems.length, 0, `\n${problems.map(formatProblem).join("\n")}\n`);
 }
 
 describe("tidy", () => {
+  // Several examples share one check, which needs to read the repository only once.
+  const results = new Map<Rule["check"], Problem[]>();
   for (const { name, check, brokenBy } of rules) {
     it(name, () => {
       const found = check(parseSource(brokenBy.path, brokenBy.text));
       assert.equal(found.length, 1, "The rule did not find exactly its example");
-      assertNone(sources.flatMap(check));
+      const problems = results.get(check) ?? sources.flatMap(check);
+      results.set(check, problems);
+      assertNone(problems);
     });
   }
 
@@ -241,20 +167,21 @@ describe("tidy", () => {
   it("documents name only what is there", () => {
     const example =
       "# All of it\n`b/c.ts` `src/b/` `c.mjs`\n[b](#all-of-it) [c](a.md#b) [d](d.md)\n";
-    const found = checkDocumentPaths("a.md", new Map([["a.md", example]]), ["a.md", "src/b/c.ts"]);
+    const known = indexPaths(["a.md", "src/b/c.ts"]);
+    const found = checkDocumentPaths("a.md", new Map([["a.md", example]]), known);
     const names = found.map(({ message }) => /"(.*)"/.exec(message)?.[1]);
     assert.deepEqual(names, ["c.mjs", "a.md#b", "d.md"]);
     const pages = new Map(
       files.filter((path) => path.endsWith(".md"))
         .map((path) => [path, readFileSync(join(root, path), "utf8")]),
     );
-    assertNone([...pages.keys()].flatMap((path) => checkDocumentPaths(path, pages, files)));
+    assertNone([...pages.keys()].flatMap((path) => checkDocumentPaths(path, pages, paths)));
   });
 
   it("comments name only source files that are there", () => {
     const example = parseSource("src/a.ts", "/** See b/c.ts, and d.ts. */\nconst x = 'e.ts';\n");
-    assert.equal(checkCommentPaths(example, ["src/b/c.ts"]).length, 1);
-    assertNone(sources.flatMap((source) => checkCommentPaths(source, files)));
+    assert.equal(checkCommentPaths(example, indexPaths(["src/b/c.ts"])).length, 1);
+    assertNone(sources.flatMap((source) => checkCommentPaths(source, paths)));
   });
 
   it("package.json and deno.json describe one package", () => {
@@ -268,31 +195,12 @@ describe("tidy", () => {
     assert.deepEqual(Object.keys(jsr.imports), imported);
   });
 
-  it("what is public is documented, and names only what is public", () => {
-    const { exports } = JSON.parse(readFileSync(join(root, "deno.json"), "utf8"));
-    readDocumentation(["--lint", ...Object.values<string>(exports)]);
-  });
-
-  it("what a program calls has an example", () => {
-    const [library] = Object.values<Documentation>(readDocumentation(["mod.ts"]).nodes);
-    const names = ["Raft", "RaftClient", "KeyValueClient"];
-    const classes = library!.symbols.filter(({ name }) => names.includes(name));
-    assert.equal(classes.length, names.length);
-    const methods = classes.flatMap(({ name, declarations: [declaration] }) =>
-      declaration!.def.methods.filter(({ kind }) => kind === "method")
-        .map((method) => ({ name: `${name}.${method.name}`, tags: method.jsDoc?.tags ?? [] }))
-    );
-    const shown = methods.filter(({ tags }) => tags.some(({ kind }) => kind === "example"));
-    const bare = new Set(methods.map(({ name }) => name).filter((name) => !name.includes("[")));
-    for (const { name } of shown) bare.delete(name);
-    assert.deepEqual([...bare], ["Raft.removeEventListener", "RaftClient.close"]);
-  });
-
   it("text files name no place of one machine", () => {
     assert.equal(checkMachinePaths("a.md", `see ${machineFolder}/x\n`).length, 1);
+    const parsed = new Map(sources.map(({ path, text }) => [path, text]));
+    const read = (path: string): string =>
+      parsed.get(path) ?? readFileSync(join(root, path), "utf8");
     const texts = files.filter((path) => /\.(?:ts|mjs|json|md|capnp)$/.test(path));
-    assertNone(
-      texts.flatMap((path) => checkMachinePaths(path, readFileSync(join(root, path), "utf8"))),
-    );
+    assertNone(texts.flatMap((path) => checkMachinePaths(path, read(path))));
   });
 });

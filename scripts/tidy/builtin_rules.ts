@@ -4,7 +4,7 @@
  * user. The compiler knows one library of the language for all files, the newest.
  */
 import ts from "typescript";
-import { lineOf, type Problem, type SourceFile, walk } from "./source_file.ts";
+import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
 /** Functions and methods that came after Node 20. */
 const newBuiltins = new Set([
@@ -35,14 +35,12 @@ function isIterator(node: ts.Node): boolean {
  */
 export function checkNewBuiltins(source: SourceFile): Problem[] {
   if (!/^src\/(?!browser\/)/.test(source.path)) return [];
-  const problems: Problem[] = [];
-  walk(source.tree, (node) => {
+  return source.nodes.calls.flatMap((node) => {
     const call = readCall(node);
-    if (call === null) return;
+    if (call === null) return [];
     const isHelper = helpsIterator.test(call.method) && isIterator(call.object);
-    if (!isHelper && !newBuiltins.has(call.method)) return;
-    const message = `Do without ${call.method}(): Node 20 has none${isHelper ? " there" : ""}`;
-    problems.push({ path: source.path, line: lineOf(source, node), message });
+    if (!isHelper && !newBuiltins.has(call.method)) return [];
+    const where = isHelper ? " on an iterator" : "";
+    return [problemAt(source, node, `Do not call ${call.method}()${where}: Node 20 lacks it`)];
   });
-  return problems;
 }

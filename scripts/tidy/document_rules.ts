@@ -21,10 +21,30 @@ const linkTarget = /\]\((?!\w+:)([^)\s#]*)(?:#([^)\s]*))?\)/g;
 const commentLine = /^\s*(?:\/\*\*|\*|\/\/) (.*)/;
 const namedFile = /(?<![\w./*-])([a-z]\w*(?:\/\w+)*\.ts)\b/g;
 
-/** Whether a path is a file or a folder of `files`, without the folders that it starts in. */
-function isThere(path: string, files: readonly string[]): boolean {
-  const wanted = `/${path.replace(/\/$/, "")}/`;
-  return files.some((file) => `/${file}/`.includes(wanted));
+/** An index of the files and folders of the repository. */
+export interface PathIndex {
+  /** Paths from the root. */
+  readonly full: ReadonlySet<string>;
+  /** The same paths with any number of leading folders left out. */
+  readonly partial: ReadonlySet<string>;
+}
+
+/** Indexes `files`, which are paths from the root, and the folders that contain them. */
+export function indexPaths(files: readonly string[]): PathIndex {
+  const full = new Set<string>();
+  for (const file of files) {
+    for (let path = file; path !== "."; path = posix.dirname(path)) full.add(path);
+  }
+  const partial = new Set<string>();
+  for (const path of full) {
+    const parts = path.split("/");
+    for (const start of parts.keys()) partial.add(parts.slice(start).join("/"));
+  }
+  return { full, partial };
+}
+
+function isThere(path: string, paths: PathIndex): boolean {
+  return paths.partial.has(path.replace(/\/$/, ""));
 }
 
 /** The names by which the headings of a page are linked to. */
@@ -48,22 +68,22 @@ function missing(path: string, line: number, name: string): Problem {
  *
  * @param path The document.
  * @param pages The text of every document, by path.
- * @param files Every file of the repository.
+ * @param paths The files and folders of the repository.
  */
 export function checkDocumentPaths(
   path: string,
   pages: ReadonlyMap<string, string>,
-  files: readonly string[],
+  paths: PathIndex,
 ): Problem[] {
   const isLinked = (file: string, anchor: string | undefined): boolean => {
     const target = file === "" ? path : posix.join(posix.dirname(path), file);
     if (anchor !== undefined) return anchorsOf(pages.get(target) ?? "").has(anchor);
-    return files.some((known) => `${known}/`.startsWith(target.replace(/\/?$/, "/")));
+    return paths.full.has(target.replace(/\/$/, ""));
   };
   return pages.get(path)!.split("\n").flatMap((line, i) => {
     const named = [...line.matchAll(quotedFile), ...line.matchAll(pathFromRoot)]
       .map(([, name = ""]) => name.replace(patternEnd, ""))
-      .filter((name) => !isThere(name, files));
+      .filter((name) => !isThere(name, paths));
     const linked = [...line.matchAll(linkTarget)]
       .filter(([, file = "", anchor]) => !isLinked(file, anchor))
       .map(([link]) => link.slice(2, -1));
@@ -75,14 +95,15 @@ export function checkDocumentPaths(
  * Comments name only source files that are there.
  *
  * @param source The file to check.
- * @param files Every file of the repository.
+ * @param paths The files and folders of the repository.
  */
-export function checkCommentPaths(source: SourceFile, files: readonly string[]): Problem[] {
+export function checkCommentPaths(source: SourceFile, paths: PathIndex): Problem[] {
   return source.text.split("\n").flatMap((line, i) => {
+    if (!line.includes(".ts")) return [];
     const comment = commentLine.exec(line)?.[1];
     // An example imports what its reader has.
     if (comment === undefined || /\bfrom "/.test(comment)) return [];
     return [...comment.matchAll(namedFile)].map(([, name = ""]) => name)
-      .filter((name) => !isThere(name, files)).map((name) => missing(source.path, i + 1, name));
+      .filter((name) => !isThere(name, paths)).map((name) => missing(source.path, i + 1, name));
   });
 }

@@ -1,8 +1,21 @@
 import { posix } from "node:path";
 import ts from "typescript";
 import { readImports } from "./imports.ts";
-import { declaredNames, isExported } from "./naming_rules.ts";
-import { lineOf, type Problem, type SourceFile } from "./source_file.ts";
+import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
+
+function isExported(statement: ts.Statement): boolean {
+  if (!ts.canHaveModifiers(statement)) return false;
+  const modifiers = ts.getModifiers(statement) ?? [];
+  return modifiers.some(({ kind }) => kind === ts.SyntaxKind.ExportKeyword);
+}
+
+function declaredNames({ tree }: SourceFile, statement: ts.Statement): string[] {
+  if (ts.isVariableStatement(statement)) {
+    return statement.declarationList.declarations.map(({ name }) => name.getText(tree));
+  }
+  const { name } = statement as { name?: ts.Node };
+  return [name?.getText(tree) ?? "default"];
+}
 
 /** What a file takes of others, as `path#name`; `path#*` where it may be anything. */
 function takenNames(source: SourceFile): string[] {
@@ -42,12 +55,22 @@ export function checkUnusedExports(sources: readonly SourceFile[]): Problem[] {
     source.tree.statements.flatMap((statement) => {
       const isType = ts.isInterfaceDeclaration(statement) || ts.isTypeAliasDeclaration(statement);
       if (isType || !isExported(statement)) return [];
-      const names = declaredNames(statement);
-      return names.filter((name) => !taken.has(`${source.path}#${name}`)).map((name) => ({
-        path: source.path,
-        line: lineOf(source, statement),
-        message: `Do not export "${name}": nobody imports it`,
-      }));
+      return declaredNames(source, statement)
+        .filter((name) => !taken.has(`${source.path}#${name}`))
+        .map((name) => problemAt(source, statement, `Do not export "${name}": no file imports it`));
     })
   );
+}
+
+/**
+ * Forbids `export *`, which would hide unused exports and could make internal names public. The
+ * files in entry/ are exempt, because they only forward explicit export lists.
+ */
+export function checkExportStar(source: SourceFile): Problem[] {
+  if (source.path.startsWith("entry/")) return [];
+  return source.tree.statements.flatMap((statement) => {
+    if (!ts.isExportDeclaration(statement)) return [];
+    if (statement.exportClause && ts.isNamedExports(statement.exportClause)) return [];
+    return [problemAt(source, statement, "Replace `export *` with a list of the exported names")];
+  });
 }

@@ -1,6 +1,6 @@
 import { posix } from "node:path";
 import ts from "typescript";
-import { lineOf, type SourceFile } from "./source_file.ts";
+import type { SourceFile } from "./source_file.ts";
 
 /** One import or re-export. */
 export interface Import {
@@ -12,7 +12,7 @@ export interface Import {
   typeOnly: boolean;
   /** Whether it is loaded only where the program comes by: `await import("…")`. */
   dynamic: boolean;
-  line: number;
+  node: ts.Node;
 }
 
 /** Whether an import or export declaration moves types only. */
@@ -38,31 +38,35 @@ function toImport(
   const local = name.startsWith(".");
   const target = local ? posix.join(posix.dirname(source.path), name) : name;
   const dynamic = ts.isCallExpression(node);
-  return { target, local, typeOnly, dynamic, line: lineOf(source, node) };
+  return { target, local, typeOnly, dynamic, node };
 }
 
-/**
- * Every import of a file: static, re-exported and dynamic with a literal name.
- *
- * @param source The file to read.
- */
-export function readImports(source: SourceFile): Import[] {
+/** Several rules read the imports of each file. */
+const cache = new WeakMap<SourceFile, readonly Import[]>();
+
+/** Every import of a file: static, re-exported, and dynamic with a literal name. */
+export function readImports(source: SourceFile): readonly Import[] {
+  const cached = cache.get(source);
+  if (cached !== undefined) return cached;
   const imports: Import[] = [];
-  const visit = (node: ts.Node): void => {
+  for (const node of source.tree.statements) {
     if ((ts.isImportDeclaration(node) || ts.isExportDeclaration(node)) && node.moduleSpecifier) {
       const name = (node.moduleSpecifier as ts.StringLiteral).text;
       imports.push(toImport(source, node, { name, typeOnly: isTypeOnly(node) }));
-    } else if (ts.isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword) {
-      const [argument] = node.arguments;
-      if (argument && ts.isStringLiteralLike(argument)) {
-        imports.push(toImport(source, node, { name: argument.text, typeOnly: false }));
-      }
-    } else if (ts.isImportTypeNode(node) && ts.isLiteralTypeNode(node.argument)) {
-      const name = (node.argument.literal as ts.StringLiteral).text;
-      imports.push(toImport(source, node, { name, typeOnly: true }));
     }
-    ts.forEachChild(node, visit);
-  };
-  visit(source.tree);
+  }
+  for (const node of source.nodes.calls) {
+    if (node.expression.kind !== ts.SyntaxKind.ImportKeyword) continue;
+    const [argument] = node.arguments;
+    if (argument && ts.isStringLiteralLike(argument)) {
+      imports.push(toImport(source, node, { name: argument.text, typeOnly: false }));
+    }
+  }
+  for (const node of source.nodes.importTypes) {
+    if (!ts.isLiteralTypeNode(node.argument)) continue;
+    const name = (node.argument.literal as ts.StringLiteral).text;
+    imports.push(toImport(source, node, { name, typeOnly: true }));
+  }
+  cache.set(source, imports);
   return imports;
 }

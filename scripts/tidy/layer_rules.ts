@@ -1,6 +1,6 @@
 import ts from "typescript";
 import { type Import, readImports } from "./imports.ts";
-import { lineOf, type Problem, type SourceFile } from "./source_file.ts";
+import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
 /**
  * The parts of the system and the parts that each may import besides itself. ARCHITECTURE.md
@@ -147,7 +147,23 @@ export function checkLayers(source: SourceFile): Problem[] {
     const message = imported.local
       ? checkLocal(from, path, imported)
       : checkPackage(path, imported);
-    return message === undefined ? [] : [{ path, line: imported.line, message }];
+    return message === undefined ? [] : [problemAt(source, imported.node, message)];
+  });
+}
+
+/** Globals that only the runtime adapters may use. */
+const runtimeGlobals = new Set(["Deno", "Bun", "process", "Buffer"]);
+
+/** The runtime adapters, and code that is not part of the product. */
+const runtimeSpecificFolders = /^(?:src\/runtime|scripts|tests|examples)\//;
+
+/** Only the runtime adapters use `Deno`, `Bun` and Node's globals. */
+export function checkRuntimeGlobals(source: SourceFile): Problem[] {
+  if (runtimeSpecificFolders.test(source.path)) return [];
+  return source.nodes.propertyAccesses.flatMap((node) => {
+    if (!ts.isIdentifier(node.expression) || !runtimeGlobals.has(node.expression.text)) return [];
+    const name = `${node.expression.text}.${node.name.text}`;
+    return [problemAt(source, node, `Replace ${name}: use a Runtime that is passed in`)];
   });
 }
 
@@ -179,11 +195,9 @@ export function checkRecipes(sources: readonly SourceFile[]): Problem[] {
       if (/\/(checks|known_options)\.ts"$/.test(statement.moduleSpecifier.getText(source.tree))) {
         return [];
       }
-      return listedNames(statement).filter((name) => !isPublic.has(name)).map((name) => ({
-        path: source.path,
-        line: lineOf(source, statement),
-        message: `Do not use "${name}" in a recipe: want names that mod.ts exports`,
-      }));
+      return listedNames(statement).filter((name) => !isPublic.has(name)).map((name) =>
+        problemAt(source, statement, `Do not use "${name}" in a recipe: mod.ts does not export it`)
+      );
     })
   );
 }
@@ -194,24 +208,24 @@ export function checkRecipes(sources: readonly SourceFile[]): Problem[] {
  * @param sources All files.
  */
 export function checkCycles(sources: readonly SourceFile[]): Problem[] {
-  const graph = new Map(
-    sources.map((source) => [source.path, readImports(source).filter(({ local }) => local)]),
-  );
+  const byPath = new Map(sources.map((source) => [source.path, source]));
   const problems: Problem[] = [];
   const done = new Set<string>();
   const trail: string[] = [];
   const visit = (path: string): void => {
+    const source = byPath.get(path);
+    if (source === undefined) return;
     trail.push(path);
-    for (const { target, line } of graph.get(path) ?? []) {
+    for (const { target, node } of readImports(source)) {
       const start = trail.indexOf(target);
       if (start >= 0) {
         const cycle = [...trail.slice(start), target].join(" → ");
-        problems.push({ path, line, message: `Break this cycle of imports: ${cycle}` });
+        problems.push(problemAt(source, node, `Break this cycle of imports: ${cycle}`));
       } else if (!done.has(target)) visit(target);
     }
     trail.pop();
     done.add(path);
   };
-  for (const path of graph.keys()) if (!done.has(path)) visit(path);
+  for (const path of byPath.keys()) if (!done.has(path)) visit(path);
   return problems;
 }

@@ -1,34 +1,37 @@
 import ts from "typescript";
-import { lineOf, type Problem, type SourceFile, walk } from "./source_file.ts";
+import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
-/** The folders whose code must give the same answer to the same input, always. */
+/** The folders whose code must be deterministic. */
 const pureFolders = ["src/consensus/", "src/state_machine/"];
 
 /** Parts of the language that are not functions of their arguments. */
 const impureProperties = new Set(["Date.now", "Math.random"]);
 
-function impureNameOf(node: ts.Node): string | undefined {
-  if (ts.isPropertyAccessExpression(node)) {
-    const name = `${node.expression.getText()}.${node.name.text}`;
-    return impureProperties.has(name) ? name : undefined;
-  }
-  if (ts.isNewExpression(node) && node.expression.getText() === "Date") return "new Date";
-  return ts.isIdentifier(node) && node.text === "globalThis" ? node.text : undefined;
+function isNamed(node: ts.Node, name: string): boolean {
+  return ts.isIdentifier(node) && node.text === name;
 }
 
-/**
- * The consensus core and the state machine use no clock, no randomness and no global object.
- *
- * @param source The file to check.
- */
+function impureNameOf(node: ts.Node): string | undefined {
+  if (ts.isPropertyAccessExpression(node) && ts.isIdentifier(node.expression)) {
+    const name = `${node.expression.text}.${node.name.text}`;
+    return impureProperties.has(name) ? name : undefined;
+  }
+  if (ts.isNewExpression(node) && isNamed(node.expression, "Date")) return "new Date";
+  return isNamed(node, "globalThis") ? "globalThis" : undefined;
+}
+
+/** The consensus core and the state machine use no clock, no randomness and no global object. */
 export function checkImpureNames(source: SourceFile): Problem[] {
   if (!pureFolders.some((folder) => source.path.startsWith(folder))) return [];
   const problems: Problem[] = [];
-  walk(source.tree, (node) => {
+  // This rule needs every identifier, which `source.nodes` leaves out. It applies to few files.
+  const visit = (node: ts.Node): void => {
     const name = impureNameOf(node);
-    if (name === undefined) return;
-    const message = `Replace ${name}: want time and randomness as inputs`;
-    problems.push({ path: source.path, line: lineOf(source, node), message });
-  });
+    if (name !== undefined) {
+      problems.push(problemAt(source, node, `Replace ${name}: pass time and randomness as inputs`));
+    }
+    ts.forEachChild(node, visit);
+  };
+  visit(source.tree);
   return problems;
 }

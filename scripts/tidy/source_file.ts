@@ -1,17 +1,28 @@
+/** Parsed source files for the tidy rules. Each file is parsed once and walked once. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import ts from "typescript";
-import { findFiles } from "../gate/find_files.ts";
+
+/** The nodes that rules inspect, in source order, collected in one walk of the tree. */
+export interface Nodes {
+  readonly calls: ts.CallExpression[];
+  readonly propertyAccesses: ts.PropertyAccessExpression[];
+  readonly importTypes: ts.ImportTypeNode[];
+  /** String literals and the literal parts of templates. */
+  readonly strings: ts.LiteralLikeNode[];
+}
 
 /** A parsed TypeScript file of this repository. */
 export interface SourceFile {
-  /** Relative to the root, with "/" between. */
-  path: string;
-  text: string;
-  tree: ts.SourceFile;
+  /** Relative to the root, with "/" as the separator. */
+  readonly path: string;
+  readonly text: string;
+  /** Has no parent pointers and no JSDoc nodes: pass it to `getText()` and `getStart()`. */
+  readonly tree: ts.SourceFile;
+  readonly nodes: Nodes;
 }
 
-/** Where a rule is broken and what is wanted instead. */
+/** A violation of a rule. */
 export interface Problem {
   path: string;
   /** Counted from 1. */
@@ -19,57 +30,72 @@ export interface Problem {
   message: string;
 }
 
-/** Written by scripts; its style is not ours. */
 const generatedFolders = /^(?:src\/wire\/format|src\/pages|tests\/wire)\/generated\//;
+
+function collectNodes(tree: ts.SourceFile): Nodes {
+  const nodes: Nodes = { calls: [], propertyAccesses: [], importTypes: [], strings: [] };
+  // The exports of `ts` are getters, which are too slow to read for every node.
+  const { forEachChild, SyntaxKind } = ts;
+  const visit = (node: ts.Node): void => {
+    switch (node.kind) {
+      case SyntaxKind.Identifier:
+        return;
+      case SyntaxKind.StringLiteral:
+      case SyntaxKind.NoSubstitutionTemplateLiteral:
+      case SyntaxKind.TemplateHead:
+      case SyntaxKind.TemplateMiddle:
+      case SyntaxKind.TemplateTail:
+        nodes.strings.push(node as ts.LiteralLikeNode);
+        return;
+      case SyntaxKind.CallExpression:
+        nodes.calls.push(node as ts.CallExpression);
+        break;
+      case SyntaxKind.PropertyAccessExpression:
+        nodes.propertyAccesses.push(node as ts.PropertyAccessExpression);
+        break;
+      case SyntaxKind.ImportType:
+        nodes.importTypes.push(node as ts.ImportTypeNode);
+        break;
+    }
+    forEachChild(node, visit);
+  };
+  visit(tree);
+  return nodes;
+}
 
 /**
  * Parses a file that need not exist on disk.
  *
- * @param path Its path relative to the root, which decides which rules hold for it.
+ * @param path Its path relative to the root, which decides which rules apply.
  * @param text Its contents.
  */
 export function parseSource(path: string, text: string): SourceFile {
-  const tree = ts.createSourceFile(path, text, ts.ScriptTarget.ESNext, true);
-  return { path, text, tree };
+  const tree = ts.createSourceFile(path, text, {
+    languageVersion: ts.ScriptTarget.ESNext,
+    jsDocParsingMode: ts.JSDocParsingMode.ParseNone,
+  });
+  return { path, text, tree, nodes: collectNodes(tree) };
 }
 
 /**
- * Every TypeScript file of ours, generated code apart.
+ * Parses the TypeScript files among `files`, except generated code.
  *
  * @param root The root of the repository.
+ * @param files Paths relative to the root.
  */
-export function loadSources(root: string): SourceFile[] {
-  return findFiles(root, "")
+export function loadSources(root: string, files: readonly string[]): SourceFile[] {
+  return files
     .filter((path) => /\.tsx?$/.test(path) && !generatedFolders.test(path))
     .map((path) => parseSource(path, readFileSync(join(root, path), "utf8")));
 }
 
-/**
- * The line of a node, counted from 1, without the comments above it.
- *
- * @param source The file.
- * @param node A node of its tree.
- */
-export function lineOf(source: SourceFile, node: ts.Node): number {
-  return source.tree.getLineAndCharacterOfPosition(node.getStart(source.tree)).line + 1;
+/** A problem on the line where `node` starts, not counting the comments above it. */
+export function problemAt(source: SourceFile, node: ts.Node, message: string): Problem {
+  const { line } = source.tree.getLineAndCharacterOfPosition(node.getStart(source.tree));
+  return { path: source.path, line: line + 1, message };
 }
 
-/**
- * Visits a node and everything below it, parents first.
- *
- * @param node Where to start.
- * @param visit Is called with every node.
- */
-export function walk(node: ts.Node, visit: (node: ts.Node) => void): void {
-  visit(node);
-  ts.forEachChild(node, (child) => walk(child, visit));
-}
-
-/**
- * A problem as a person and an editor's terminal read it.
- *
- * @param problem What to print.
- */
+/** Formats a problem as `path:line: message`, which terminals and editors turn into a link. */
 export function formatProblem({ path, line, message }: Problem): string {
   return `${path}:${line}: ${message}`;
 }

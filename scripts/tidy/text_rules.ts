@@ -1,8 +1,6 @@
 import ts from "typescript";
-import { lineOf, type Problem, type SourceFile, walk } from "./source_file.ts";
-
-/** A comment with a note for later and nobody in brackets who will do it. */
-const ownerlessNote = /(?:\/\/|\*).*\b(TODO|FIXME|XXX)\b(?!\([^)\s][^)]*\))/;
+import { readImports } from "./imports.ts";
+import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
 /** Places that exist on one machine only. */
 const machinePath = new RegExp(
@@ -24,26 +22,13 @@ function checkLines(
 }
 
 /**
- * Every note for later names an owner or an issue, as in `NOTE(name)`.
- *
- * @param source The file to check.
- */
-export function checkNoteOwners(source: SourceFile): Problem[] {
-  // This file has to spell the words.
-  if (source.path === "scripts/tidy/text_rules.ts") return [];
-  return checkLines(source.path, source.text, (line) => {
-    const note = ownerlessNote.exec(line)?.[1];
-    return note && `Give the ${note} an owner or an issue: want ${note}(name) or ${note}(#1)`;
-  });
-}
-
-/**
  * No file names a place on somebody's machine, or the host of a package registry.
  *
  * @param path The file.
  * @param text Its contents; any text file will do.
  */
 export function checkMachinePaths(path: string, text: string): Problem[] {
+  if (!machinePath.test(text) && !registryHost.test(text)) return [];
   return checkLines(path, text, (line) => {
     const found = machinePath.exec(line)?.[1] ?? registryHost.exec(line)?.[0];
     return found && `Remove "${found}": want a path below the repository or a temporary folder`;
@@ -68,15 +53,9 @@ const commandWords = /(?:^|[\s"'`(])--[a-z]|\braft (?:start|member|log|recover|s
  */
 export function checkCommandWords(source: SourceFile): Problem[] {
   if (speaksInCommands.test(source.path) || adviceFile.test(source.path)) return [];
-  const problems: Problem[] = [];
-  walk(source.tree, (node) => {
-    const isText = ts.isStringLiteral(node) || ts.isNoSubstitutionTemplateLiteral(node) ||
-      ts.isTemplateHead(node) || ts.isTemplateMiddle(node) || ts.isTemplateTail(node);
-    if (!isText || !commandWords.test(node.text)) return;
-    const message = `Say "${node.text}" in a *_advice.ts file, in the words of the library as well`;
-    problems.push({ path: source.path, line: lineOf(source, node), message });
-  });
-  return problems;
+  return source.nodes.strings.filter(({ text }) => commandWords.test(text)).map((node) =>
+    problemAt(source, node, `Move "${node.text}" to a *_advice.ts file, with a library variant`)
+  );
 }
 
 /**
@@ -85,16 +64,13 @@ export function checkCommandWords(source: SourceFile): Problem[] {
  * @param source The file to check.
  */
 export function checkBareSort(source: SourceFile): Problem[] {
-  const problems: Problem[] = [];
-  walk(source.tree, (node) => {
-    if (!ts.isCallExpression(node) || node.arguments.length > 0) return;
-    if (!ts.isPropertyAccessExpression(node.expression)) return;
+  return source.nodes.calls.flatMap((node) => {
+    if (node.arguments.length > 0 || !ts.isPropertyAccessExpression(node.expression)) return [];
     const name = node.expression.name.text;
-    if (name !== "sort" && name !== "toSorted") return;
-    const message = `Pass a comparator to ${name}(): want ${name}((a, b) => a - b) for numbers`;
-    problems.push({ path: source.path, line: lineOf(source, node), message });
+    if (name !== "sort" && name !== "toSorted") return [];
+    const message = `Pass a comparator to ${name}(), such as (a, b) => a - b for numbers`;
+    return [problemAt(source, node, message)];
   });
-  return problems;
 }
 
 /**
@@ -105,6 +81,6 @@ export function checkBareSort(source: SourceFile): Problem[] {
 export function checkSeededProperties(source: SourceFile): Problem[] {
   if (source.path === "tests/fast_check.ts") return [];
   const message = "Import fc from tests/fast_check.ts, which gives it a seed";
-  const isImport = (line: string): boolean => /^(?:import|\}).* from "fast-check"/.test(line);
-  return checkLines(source.path, source.text, (line) => isImport(line) ? message : undefined);
+  return readImports(source).filter(({ target }) => target === "fast-check")
+    .map(({ node }) => problemAt(source, node, message));
 }
