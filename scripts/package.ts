@@ -20,7 +20,7 @@
  */
 import { build, type BuildOptions, type Metafile, type Plugin } from "esbuild";
 import { spawnSync } from "node:child_process";
-import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { rollup } from "rollup";
@@ -195,7 +195,27 @@ function writeLicenses(files: readonly string[]): void {
   writeFileSync(join(target, "LICENSES.txt"), texts.join(`\n${"-".repeat(80)}\n\n`));
 }
 
+/** Prints the size of the built files, and of a minified bundle that uses only `RaftClient`. */
+async function printSizes(): Promise<void> {
+  const builtBytes = readdirSync(target, { recursive: true, encoding: "utf8" })
+    .map((name) => statSync(join(target, name)))
+    .reduce((sum, file) => sum + (file.isFile() ? file.size : 0), 0);
+  const { outputFiles } = await build({
+    stdin: { contents: 'export { RaftClient } from "./mod.js";', resolveDir: target },
+    bundle: true,
+    minify: true,
+    format: "esm",
+    platform: "node",
+    write: false,
+  });
+  const built = `dist/package ${(builtBytes / 2 ** 20).toFixed(2)} MiB`;
+  const client = `minified client ${(outputFiles[0]!.contents.length / 1024).toFixed(0)} KiB`;
+  // Callers of `npm pack --silent` read the name of the archive from stdout.
+  console.error(`size: ${built}, ${client}`);
+}
+
 readOptions(import.meta.url, {});
 rmSync(target, { recursive: true, force: true });
 writeLicenses(await buildScripts());
 await buildDeclarations();
+await printSizes();

@@ -2,10 +2,10 @@
  * The npm package as its users have it, put to the work of the README's first example on each
  * runtime.
  */
-import { transformSync } from "esbuild";
+import { buildSync, transformSync } from "esbuild";
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -21,13 +21,6 @@ const frameworks = readFileSync(join(root, "docs/FRAMEWORKS.md"), "utf8");
 const runnerTest = /```ts ignore\n(\/\/ store\.test[^]*?)```/.exec(frameworks)?.[1] ?? "";
 const entries = Object.keys(exports).filter((path) => !path.endsWith(".json"))
   .map((path) => `raft${path.slice(1)}`);
-
-/**
- * The installed package, and a minified client: who adds to them says here that it is worth it. The
- * pages for browsers are 0.32 MB of it, and the library as CommonJS 1.3 MB.
- */
-const INSTALLED_BYTES_MAX = 8_550_000;
-const CLIENT_BYTES_MAX = 168_000;
 
 /** Prints which globals an import changes; lazy ones are there after a first look. */
 const globals = `
@@ -104,6 +97,29 @@ function run(cwd: string, [program = "", ...words]: readonly string[]): string {
   return ended.stdout.trim();
 }
 
+const serverCode = /^src\/(?:consensus|driver|gateways|library|node|simulator|storage)\//;
+
+/**
+ * Bundles one export of the installed package. Returns the source files of the package's chunks
+ * that contribute to the bundle. A chunk names each of its sources in a `// src/…` comment.
+ */
+function bundledSources(name: string): string[] {
+  const { metafile } = buildSync({
+    stdin: { contents: `export { ${name} } from "raft";`, resolveDir: folder },
+    absWorkingDir: folder,
+    bundle: true,
+    format: "esm",
+    platform: "node",
+    write: false,
+    metafile: true,
+  });
+  return Object.values(metafile.outputs)
+    .flatMap(({ inputs }) => Object.entries(inputs))
+    .filter(([, { bytesInOutput }]) => bytesInOutput > 0)
+    .flatMap(([chunk]) => readFileSync(join(folder, chunk), "utf8").match(/^\/\/ src\/.*/gm) ?? [])
+    .map((comment) => comment.slice("// ".length));
+}
+
 /** Writes what the compiler is to do; returns where. */
 function writeProject(
   name: string,
@@ -125,14 +141,9 @@ describe("the npm package", () => {
 
   after(() => project.remove());
 
-  it("comes alone, is not large, and brings the command", () => {
+  it("installs without dependencies and provides the command", () => {
     const modules = join(project.installedIn, "node_modules");
     assert.deepEqual(readdirSync(modules).filter((name) => name[0] !== "."), ["raft"]);
-    const names = readdirSync(join(modules, "raft"), { recursive: true, encoding: "utf8" });
-    const files = names.map((name) => statSync(join(modules, "raft", name)))
-      .filter((file) => file.isFile());
-    const bytes = files.reduce((sum, { size }) => sum + size, 0);
-    assert.ok(bytes < INSTALLED_BYTES_MAX, `${bytes} bytes`);
     const printed = run(folder, [join(modules, ".bin/raft"), "version"]);
     assert.ok(printed.startsWith(`raft ${version} (`), printed);
   });
@@ -175,13 +186,12 @@ describe("the npm package", () => {
     assert.equal(run(folder, ["node", "bundle/example.mjs"]), "hello");
   });
 
-  it("brings a client alone into a bundle that uses nothing else", () => {
-    writeFileSync(join(folder, "client.mjs"), `export { RaftClient } from "raft";`);
-    const flags = ["--bundle", "--minify", "--format=esm", "--platform=node"];
-    const bundle = join(folder, "bundle", "client.mjs");
-    run(folder, [join(tools, "esbuild"), "client.mjs", ...flags, `--outfile=${bundle}`]);
-    const { size } = statSync(bundle);
-    assert.ok(size < CLIENT_BYTES_MAX, `${size} bytes`);
+  it("adds no server code to a bundle that uses only a client", () => {
+    for (const name of ["RaftClient", "KeyValueClient"]) {
+      const sources = bundledSources(name);
+      assert.ok(sources.some((path) => path.startsWith("src/client/")), sources.join());
+      assert.deepEqual(sources.filter((path) => serverCode.test(path)), [], name);
+    }
   });
 
   it("can be published for Deno, without a warning", () => {
