@@ -20,7 +20,7 @@
  */
 import { build, type BuildOptions, type Metafile, type Plugin } from "esbuild";
 import { spawnSync } from "node:child_process";
-import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { rollup } from "rollup";
@@ -135,15 +135,24 @@ async function buildCommonJs(modules: Metafile): Promise<void> {
 }
 
 /**
- * Writes a declaration for each file of the repository. The compiler's native form does that in a
+ * Writes a declaration for each file that the library imports. The native compiler does that in a
  * fraction of the time that the bundler would take.
  *
- * @param folder Where to.
+ * @param folder The output folder.
  */
 function writeDeclarations(folder: string): void {
+  const project = join(folder, "tsconfig.json");
+  const config = {
+    extends: join(root, "tsconfig.json"),
+    compilerOptions: { rootDir: root },
+    files: Object.values(library),
+    include: [],
+  };
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(project, JSON.stringify(config));
   const emit = ["--noEmit", "false", "--declaration", "--emitDeclarationOnly", "--outDir", folder];
   // The gate checks the types; here they are only printed.
-  const words = [join(root, "node_modules/typescript-native/bin/tsc"), "-p", root, "--noCheck"];
+  const words = [join(root, "node_modules/typescript-native/bin/tsc"), "-p", project, "--noCheck"];
   const { status, stdout } = spawnSync("node", [...words, ...emit], { encoding: "utf8" });
   if (status !== 0) throw new Error(`Cannot write the declarations: ${stdout}`);
 }
@@ -207,6 +216,8 @@ async function printSizes(): Promise<void> {
     format: "esm",
     platform: "node",
     write: false,
+    // esbuild warns about each import that "sideEffects" in package.json lets it drop.
+    logLevel: "error",
   });
   const built = `dist/package ${(builtBytes / 2 ** 20).toFixed(2)} MiB`;
   const client = `minified client ${(outputFiles[0]!.contents.length / 1024).toFixed(0)} KiB`;
