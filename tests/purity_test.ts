@@ -50,7 +50,8 @@ function compileInConsensus(text: string): ts.Diagnostic[] {
     return known;
   };
   const program = ts.createProgram([path], options, host);
-  return [...ts.getPreEmitDiagnostics(program)];
+  // Without a file argument the compiler would also check its own library, which takes seconds.
+  return [...ts.getPreEmitDiagnostics(program, program.getSourceFile(path))];
 }
 
 describe("purity", () => {

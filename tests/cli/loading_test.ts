@@ -1,13 +1,12 @@
 /**
  * What a command line loads before it does anything. This is most of what a short command takes.
  */
+import { buildSync } from "esbuild";
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { readImports } from "../../scripts/tidy/imports.ts";
-import { parseSource } from "../../scripts/tidy/source_file.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
@@ -29,17 +28,23 @@ const loadsNodeParts =
 const files = readdirSync(join(root, "src/cli/commands"), { recursive: true, encoding: "utf8" })
   .filter((file) => file.endsWith("_command.ts"));
 
-const loaded = new Map<string, readonly string[]>();
+/** The import graph of the program. esbuild reads it much faster than the TypeScript parser. */
+const { inputs } = buildSync({
+  absWorkingDir: root,
+  entryPoints: ["cli.ts"],
+  bundle: true,
+  packages: "external",
+  platform: "node",
+  format: "esm",
+  write: false,
+  metafile: true,
+}).metafile;
 
-/** What a file loads at once: what it imports by value and not by `import()`. */
+/** The files and packages that a file loads immediately: its static imports, except types. */
 function importsOf(path: string): readonly string[] {
-  const known = loaded.get(path);
-  if (known !== undefined) return known;
-  const imports = readImports(parseSource(path, readFileSync(join(root, path), "utf8")))
-    .filter(({ typeOnly, dynamic }) => !typeOnly && !dynamic)
-    .map(({ target }) => target);
-  loaded.set(path, imports);
-  return imports;
+  const input = inputs[path];
+  assert.ok(input !== undefined, `${path} is not part of the program`);
+  return input.imports.filter(({ kind }) => kind !== "dynamic-import").map(({ path }) => path);
 }
 
 /** Files and packages that are loaded with these files. */
