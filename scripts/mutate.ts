@@ -11,7 +11,7 @@
  * in place of what a seed draws, unless `--as-drawn` is given. A seed that takes longer than the
  * timeout hangs, which counts as caught.
  *
- * With `--table` it prints a table of them at the end: the number of the trap in tests/traps.ts,
+ * With `--table` it prints a table of them at the end: the number of the trap in TEST_COVERAGE.md,
  * what is wrong, how many seeds it took, by which checker it was caught; with the commit and the
  * command. `--stop-at-first` counts the seeds up to the first that fails. What a seed does, and so
  * the count, may change with any change of the code.
