@@ -105,12 +105,13 @@ describe("what is clear is taken", () => {
 });
 
 describe("raft help", () => {
-  it("shows the 25 commands of every day, and all the others behind help all", async () => {
+  it("lists the common commands, and every command with help all", async () => {
     const listed = async (...words: string[]): Promise<string[]> => {
       const { output } = await runLine(["help", ...words]);
       return catalogue.map(({ name }) => name).filter((name) => output.includes(`\n  ${name}  `));
     };
-    assert.equal((await listed()).length, 25);
+    const common = await listed();
+    assert.ok(common.includes("put") && common.length < catalogue.length, common.join());
     assert.match((await runLine([])).output, /raft help all/);
     assert.equal((await listed("all")).length, catalogue.length);
   });

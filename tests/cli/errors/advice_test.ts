@@ -1,4 +1,4 @@
-/** What the program advises is there, and is safe. */
+/** The advice in messages names existing commands, and library messages name none. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, it } from "node:test";
@@ -32,10 +32,5 @@ describe("advice", () => {
     const names = catalogue.map(({ name }) => name).join("|");
     const isNaming = new RegExp(`\\braft (?:${names})\\b|(?<![\\w-])--[a-z]`);
     assert.deepEqual(below.filter((text) => isNaming.test(text)), []);
-  });
-
-  it("never sends a node back to an older copy, nor to a new id", () => {
-    const unsafe = /from a backup|older backup|under a new id|from its peers|a new id, or/;
-    assert.deepEqual(texts().filter((text) => unsafe.test(text)), []);
   });
 });

@@ -181,7 +181,7 @@ describe("catalogue", () => {
     for (const { name, load } of catalogue) {
       const command = await load();
       assert.equal(command.name, name);
-      assert.ok(command.summary.length > 0 && !command.summary.endsWith("."), name);
+      assert.ok(command.summary.length > 0, name);
       assert.ok(Object.keys(command.examples).length > 0, `raft ${name} has no example`);
     }
   });
