@@ -10,6 +10,7 @@ import type { SubjectScene } from "../../src/simulator/clients/workload.ts";
 import { simulate } from "../../src/simulator/simulation.ts";
 import type { SimulationOptions, SimulationReport } from "../../src/simulator/simulation_report.ts";
 import { BLACK_BOX_FILE } from "../../src/storage/directory/data_directory.ts";
+import { drain } from "../microtask_drain.ts";
 
 /** A run that has ended. */
 export interface RecordedSeed {
@@ -24,7 +25,10 @@ export async function recordSeed(
   bytes: number = BLACK_BOX_BYTES_DEFAULT,
 ): Promise<RecordedSeed> {
   let scene: SubjectScene | undefined;
-  const report = await simulate(options, { blackBoxes: { bytes, take: (given) => scene = given } });
+  const report = await simulate(options, {
+    blackBoxes: { bytes, take: (given) => scene = given },
+    drain,
+  });
   const { world: { scheduler }, cluster } = scene!;
   // The last turns are saved with the next ones.
   await scheduler.run({ untilMs: scheduler.nowMs + 1_000 });

@@ -86,21 +86,53 @@ function checkEnd(turns: readonly IncidentTurn[], { cluster }: RecordedSeed): vo
   }
 }
 
-/** By how many milliseconds the elections are further apart, or closer, than they were. */
-function worstErrorMs(turns: readonly IncidentTurn[], { report }: RecordedSeed): number {
-  const errors = turns.flatMap(({ nodeId, atMs, happenings }) =>
-    happenings.flatMap((one) => {
-      if (one.type !== "role" || one.role !== "leader" || happenings[0]!.type === "begin") {
-        return [];
+/**
+ * For each turn, a number that is equal for all turns whose distance in time the recordings show.
+ * Two recordings are linked by a message, or by the wall clock of a node across its own gap. If no
+ * node records for a while and every wall clock is stepped meanwhile, nothing shows for how long.
+ */
+function linkedGroupsOf(turns: readonly IncidentTurn[], durationMs: number): number[] {
+  const parents: number[] = [];
+  const rootOf = (run: number): number => parents[run] === run ? run : rootOf(parents[run]!);
+  const link = (one: number, other: number) => parents[rootOf(one)] = rootOf(other);
+  const senders: number[] = [];
+  const tracks = new Map<number, { run: number; wallMs: number; hasEnded: boolean }>();
+  const runs = turns.map(({ track, happenings }) => {
+    const before = tracks.get(track);
+    const run = before?.hasEnded === false ? before.run : parents.push(parents.length) - 1;
+    let wallMs = before?.wallMs ?? NaN;
+    for (const one of happenings) {
+      if (one.type === "begin" || one.type === "clock") {
+        const isStepped = one.wallMs < wallMs || one.wallMs > wallMs + durationMs;
+        if (one.type === "begin" && before !== undefined && !isStepped) link(run, before.run);
+        wallMs = one.wallMs;
+      } else if (one.type === "send") senders[one.number] = run;
+      else if (one.type === "input" && one.input.type === "message" && one.cause !== 0) {
+        link(run, senders[one.cause]!);
       }
+    }
+    tracks.set(track, { run, wallMs, hasEnded: happenings.at(-1)!.type === "end" });
+    return run;
+  });
+  return runs.map(rootOf);
+}
+
+/** The largest error, in milliseconds, in the time between two elections of linked recordings. */
+function worstErrorMs(turns: readonly IncidentTurn[], { report }: RecordedSeed): number {
+  const groups = linkedGroupsOf(turns, report.virtualMs);
+  const errors = new Map<number, number[]>();
+  for (const [turn, { nodeId, atMs, happenings }] of turns.entries()) {
+    for (const one of happenings) {
+      if (one.type !== "role" || one.role !== "leader" || happenings[0]!.type === "begin") continue;
       const text = `node ${nodeId} is leader of term ${one.term}`;
       const real = report.timeline.find((entry) => entry.text === text);
-      // Who raises the format waits for its disk before the simulator hears of it.
+      // A leader that upgrades the format waits for its disk before the simulator is notified.
       const waits = happenings.some(({ type }) => type === "members");
-      return real === undefined || waits ? [] : [atMs - real.atMs];
-    })
-  );
-  return errors.length === 0 ? 0 : Math.max(...errors) - Math.min(...errors);
+      if (real === undefined || waits) continue;
+      errors.set(groups[turn]!, [...errors.get(groups[turn]!) ?? [], atMs - real.atMs]);
+    }
+  }
+  return Math.max(0, ...[...errors.values()].map((own) => Math.max(...own) - Math.min(...own)));
 }
 
 describe("an incident of the simulator", () => {
@@ -123,7 +155,8 @@ describe("an incident of the simulator", () => {
         assert.ok(inputsCount > 100 && (pairsCount > 20 || header.tracks.length === 1));
         checkEnd(turns, recorded);
         if (seed % 3 === 0) continue;
-        assert.ok(worstErrorMs(turns, recorded) < recorded.report.plan.heartbeatMs);
+        const errorMs = worstErrorMs(turns, recorded);
+        assert.ok(errorMs < recorded.report.plan.heartbeatMs, `elections are off by ${errorMs} ms`);
       }
     });
   }
