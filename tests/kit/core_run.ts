@@ -20,8 +20,13 @@ import { configurationOf } from "../../src/simulator/cores/log.ts";
 import type { CoreNode } from "../../src/simulator/cores/node.ts";
 import { witnessMembers, type WitnessReport, WitnessRun } from "./core_witness_run.ts";
 
+/** Freezing every record of effects is slow, so only some seeds do it. */
+const FREEZING_CHANCE = 1 / 16;
+
 /** How long a healed cluster may take; an election seldom needs more than two rounds. */
 const RECOVERY_TICKS_MAX = 20 * ELECTION_TIMEOUT_TICKS;
+
+type Weighted<Choice> = readonly (readonly [weight: number, choice: Choice])[];
 
 /** The settings of a {@linkcode runCores}. */
 export interface CoreRunOptions {
@@ -110,7 +115,7 @@ class CoreRun {
   readonly #prng: Prng;
   /** Nodes with effects that were not performed. */
   readonly #pending = new Set<CoreNode>();
-  readonly #actions: readonly (readonly [weight: number, action: () => void])[];
+  readonly #actions: Weighted<() => void>;
   readonly #witness: WitnessRun | null;
   #crashes = 0;
   #replacements = 0;
@@ -135,6 +140,7 @@ class CoreRun {
       entriesPerMessageMax: this.#prng.pick([1, 2, 5, Infinity]),
       promiseMs: this.#prng.pick([0, 1_000]),
       heartbeatsPerAnswer: 2,
+      freezesEffects: this.#prng.fork("freezing").chance(FREEZING_CHANCE),
     });
     const faults = this.#faultRate;
     const datagrams = options.network === "datagrams" ? faults : 0;
@@ -182,8 +188,9 @@ class CoreRun {
   }
 
   run(): CoreRunReport {
+    const totalWeight = totalWeightOf(this.#actions);
     for (let step = 0; step < this.#options.steps; step += 1) {
-      this.#weighed(this.#actions)();
+      this.#weighed(this.#actions, totalWeight)();
       this.#witness?.watch();
     }
     const recoveryTicks = this.#witness?.finish() ?? this.#recover();
@@ -266,12 +273,11 @@ class CoreRun {
     assert(readNames.length === 0, () => `these reads never ended: ${readNames.join(", ")}`);
   }
 
-  #weighed<Choice>(choices: readonly (readonly [weight: number, choice: Choice])[]): Choice {
-    const total = choices.reduce((sum, [weight]) => sum + weight, 0);
+  #weighed<Choice>(choices: Weighted<Choice>, total: number = totalWeightOf(choices)): Choice {
     let drawn = this.#prng.fraction() * total;
-    for (const [weight, choice] of choices) {
-      drawn -= weight;
-      if (drawn < 0) return choice;
+    for (const choice of choices) {
+      drawn -= choice[0];
+      if (drawn < 0) return choice[1];
     }
     return choices[0]![1];
   }
@@ -553,4 +559,8 @@ class CoreRun {
 /** Messages that keep their order with this one. */
 function samePair(one: InFlight): (other: InFlight) => boolean {
   return (other) => other.from === one.from && other.to === one.to;
+}
+
+function totalWeightOf(choices: Weighted<unknown>): number {
+  return choices.reduce((sum, [weight]) => sum + weight, 0);
 }

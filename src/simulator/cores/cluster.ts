@@ -40,7 +40,7 @@ export interface InFlight {
 export interface CoreClusterOptions
   extends
     Pick<CoreNodeOptions, "syncsAtOnce" | "fetchesAtOnce" | "entriesPerMessageMax">,
-    Pick<CoreNodeOptions, "promiseMs" | "heartbeatsPerAnswer"> {
+    Pick<CoreNodeOptions, "promiseMs" | "heartbeatsPerAnswer" | "freezesEffects"> {
   /**
    * The nodes 1 to this number, all of them voters unless `configuration` says otherwise: then
    * those that it does not name start with an empty one.
@@ -99,7 +99,9 @@ export class CoreCluster implements CoreObserver {
 
   /** The nodes that run, by ascending id. */
   get nodesUp(): CoreNode[] {
-    return [...this.nodes.values()].filter((node) => node.isUp);
+    const up: CoreNode[] = [];
+    for (const node of this.nodes.values()) if (node.isUp) up.push(node);
+    return up;
   }
 
   /** The leader of the highest term, if there is one. */
@@ -333,10 +335,12 @@ export class CoreCluster implements CoreObserver {
 
   /** Notes the step and passes it on to the checker. */
   stepped(node: CoreNode, input: Input): void {
-    const { core } = node;
-    const role = core.isLeader ? "leads" : `follows ${core.leaderId}`;
-    const state = `${role} in ${core.term}, last ${core.lastIndex}, commit ${core.commitIndex}`;
-    this.note(() => `${node.id} takes ${describeInput(input)}: ${state}`);
+    const { isLeader, leaderId, term, lastIndex, commitIndex } = node.core;
+    this.note(() => {
+      const role = isLeader ? "leads" : `follows ${leaderId}`;
+      const state = `${role} in ${term}, last ${lastIndex}, commit ${commitIndex}`;
+      return `${node.id} takes ${describeInput(input)}: ${state}`;
+    });
     this.checker.stepped(node, input);
   }
 
