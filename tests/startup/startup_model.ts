@@ -41,25 +41,83 @@ interface Machine {
   readonly creates: string | null;
 }
 
+/** A machine state that has a number. Equal states share one object, so keys stay short. */
+interface NumberedMachine extends Machine {
+  readonly number: number;
+}
+
 interface World {
-  readonly machines: readonly Machine[];
+  readonly machines: readonly NumberedMachine[];
   readonly isCut: boolean;
   readonly isExpired: boolean;
   readonly faultsLeft: number;
+}
+
+/** Every machine state seen so far, by its JSON text. */
+const numbered = new Map<string, NumberedMachine>();
+
+/** The result of each round seen so far, by its inputs. Scenarios share most of their rounds. */
+const rounds = new Map<string, NumberedMachine>();
+
+/** The results of `started`, `restarted` and `bootstrapping`, by their inputs. */
+const changes = new Map<string, NumberedMachine>();
+
+/** Frees the caches. Test files share one process. */
+export function clearCaches(): void {
+  for (const cache of [numbered, rounds, changes]) cache.clear();
+}
+
+/** Calls `compute` only for a key that `cache` does not have yet. */
+function cached(
+  cache: Map<string, NumberedMachine>,
+  key: string,
+  compute: () => Machine,
+): NumberedMachine {
+  const known = cache.get(key);
+  if (known !== undefined) return known;
+  const { own, clusterId, creates } = compute();
+  const text = JSON.stringify([own, clusterId, creates]);
+  const machine = numbered.get(text) ?? { own, clusterId, creates, number: numbered.size };
+  numbered.set(text, machine);
+  cache.set(key, machine);
+  return machine;
+}
+
+/** The machine `id` while it runs the cluster `clusterId`, or while it is empty if that is null. */
+function started(id: number, clusterId: string | null): NumberedMachine {
+  const compute = (): Machine => ({ own: stateOf(id), clusterId, creates: null });
+  return cached(changes, `started ${id} ${clusterId}`, compute);
+}
+
+/** An empty machine after a restart that keeps its commitment. */
+function restarted({ own, number }: NumberedMachine): NumberedMachine {
+  const compute = (): Machine => ({ own: withoutProposal(own), clusterId: null, creates: null });
+  return cached(changes, `restarted ${number}`, compute);
+}
+
+/** A machine that has decided to create the cluster that it is committed to. */
+function bootstrapping(machine: NumberedMachine): NumberedMachine {
+  const compute = (): Machine => ({ ...machine, creates: clusterIdOf("c", machine.own.founders) });
+  return cached(changes, `bootstrapping ${machine.number}`, compute);
+}
+
+function keyOf({ machines, isCut, isExpired, faultsLeft }: World): string {
+  let key = `${isCut} ${isExpired} ${faultsLeft}`;
+  for (const { number } of machines) key += ` ${number}`;
+  return key;
 }
 
 /** Visits every reachable state. */
 export function explore(
   scenario: Scenario,
 ): Record<"forks" | "startsEmpty" | "converges", boolean> {
-  const machines = Array.from({ length: scenario.machines }, (_, at) => ({
-    own: stateOf(at + 1),
-    clusterId: scenario.survivors.includes(at + 1) ? OLD : null,
-    creates: null,
-  }));
+  const machines = Array.from(
+    { length: scenario.machines },
+    (_, at) => started(at + 1, scenario.survivors.includes(at + 1) ? OLD : null),
+  );
   const isCut = scenario.cutOff.length > 0;
   const pending: World[] = [{ machines, isCut, isExpired: false, faultsLeft: scenario.faults }];
-  const seen = new Set([JSON.stringify(pending[0])]);
+  const seen = new Set([keyOf(pending[0]!)]);
   const found = { forks: false, startsEmpty: false, converges: false };
   for (let world = pending.pop(); world !== undefined; world = pending.pop()) {
     const ids = world.machines.map(({ clusterId }) => clusterId);
@@ -69,9 +127,10 @@ export function explore(
     found.converges ||= clusters.size === 1 && !ids.includes(null);
     if (clusters.size > 1) continue;
     for (const next of successors(world, scenario)) {
-      const key = JSON.stringify(next);
-      if (!seen.has(key)) pending.push(next);
+      const key = keyOf(next);
+      if (seen.has(key)) continue;
       seen.add(key);
+      pending.push(next);
     }
   }
   return found;
@@ -82,24 +141,45 @@ function* successors(world: World, scenario: Scenario): Generator<World> {
   if (world.isCut && scenario.mayExpire) yield { ...world, isExpired: true };
   for (const [at, machine] of world.machines.entries()) {
     if (machine.clusterId !== null) continue;
-    const become = (next: Machine, faults = 0): World => ({
+    const become = (next: NumberedMachine, faults = 0): World => ({
       ...world,
       machines: world.machines.with(at, next),
       faultsLeft: world.faultsLeft - faults,
     });
-    const { own, creates } = machine;
-    if (creates !== null) yield become({ own: stateOf(at + 1), clusterId: creates, creates: null });
-    else yield become(follow(decide(world, { scenario, at }), machine, scenario));
+    const { creates } = machine;
+    yield become(creates === null ? runRound(world, { scenario, at }) : started(at + 1, creates));
     if (world.faultsLeft === 0) continue;
-    const wiped = { own: stateOf(10 * world.faultsLeft + at + 1), clusterId: null, creates: null };
-    yield become(wiped, 1);
+    // A wiped disk gets a new instance id.
+    yield become(started(10 * world.faultsLeft + at + 1, null), 1);
     // Only a node with discovery keeps its commitment across a restart.
-    if (scenario.formation === "find") yield become({ ...wiped, own: withoutProposal(own) }, 1);
+    if (scenario.formation === "find") yield become(restarted(machine), 1);
   }
 }
 
-function decide(world: World, { scenario, at }: { scenario: Scenario; at: number }) {
-  const { formation: kind, hasBackup, hasPartialDns, cutOff } = scenario;
+/** The machine that runs a round, by its position. */
+interface Round {
+  readonly scenario: Scenario;
+  readonly at: number;
+}
+
+function isUnreachable(world: World, { scenario: { cutOff }, at }: Round, other: number): boolean {
+  return world.isCut && cutOff.includes(other + 1) !== cutOff.includes(at + 1);
+}
+
+/** The machine's state after one round. The key must name all that `decide` and `follow` read. */
+function runRound(world: World, round: Round): NumberedMachine {
+  const { scenario, at } = round;
+  let key = `${scenario.formation} ${scenario.hasBackup} ${world.isExpired} ${at}`;
+  for (const [other, { number }] of world.machines.entries()) {
+    if (!isUnreachable(world, round, other)) key += ` ${number}`;
+    else key += scenario.hasPartialDns ? " hidden" : " cut";
+  }
+  return cached(rounds, key, () => follow(decide(world, round), world.machines[at]!, scenario));
+}
+
+function decide(world: World, round: Round): StartupDecision {
+  const { scenario, at } = round;
+  const { formation: kind, hasBackup, hasPartialDns } = scenario;
   const peers = world.machines.map((_, other) => ({
     id: other + 1,
     address: addressOf(other + 1),
@@ -108,7 +188,7 @@ function decide(world: World, { scenario, at }: { scenario: Scenario; at: number
   const probes = world.machines.flatMap((machine, other): Probe[] => {
     const id = other + 1;
     if (other === at) return [];
-    const isCut = world.isCut && cutOff.includes(id) !== cutOff.includes(at + 1);
+    const isCut = isUnreachable(world, round, other);
     const isCommitted = own.isWritten && own.founders.some((one) => one.address === addressOf(id));
     const isHidden = isCut && hasPartialDns && !isCommitted;
     if (isHidden && !hasBackup) return [];
@@ -153,7 +233,7 @@ function resultOf(
 }
 
 /** Changes the machine's state as the startup loop does. */
-function follow(decision: StartupDecision, machine: Machine, scenario: Scenario): Machine {
+function follow(decision: StartupDecision, machine: NumberedMachine, scenario: Scenario): Machine {
   const { own } = machine;
   const isNamed = scenario.formation === "peers";
   switch (decision.action) {
@@ -162,7 +242,7 @@ function follow(decision: StartupDecision, machine: Machine, scenario: Scenario)
     case "restore":
       return { ...machine, creates: `restored by ${own.instanceId}` };
     case "bootstrap":
-      return { ...machine, creates: clusterIdOf("c", own.founders) };
+      return bootstrapping(machine);
     case "propose": {
       const { members: founders, lacking, restores } = decision;
       const isRepeated = JSON.stringify(founders) === JSON.stringify(own.founders);

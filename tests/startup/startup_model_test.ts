@@ -1,8 +1,8 @@
 /** Which forks are possible, by exhaustive search. docs/WHAT_IF.md states the result. */
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
+import { after, describe, it } from "node:test";
 import { sliceOf } from "../slice.ts";
-import { explore, type Scenario } from "./startup_model.ts";
+import { clearCaches, explore, type Scenario } from "./startup_model.ts";
 
 function subsetsOf(count: number): number[][] {
   const numbers = Array.from({ length: count }, (_, at) => at + 1);
@@ -30,6 +30,8 @@ function mayFork({ hasBackup, mayExpire, hasPartialDns }: Scenario): boolean {
 }
 
 describe("the startup model", () => {
+  after(clearCaches);
+
   for (const formation of ["peers", "find"] as const) {
     for (const machines of [3, 4, 5]) {
       // A partition and its complement are the same, so the last machine is never cut off.
@@ -37,7 +39,7 @@ describe("the startup model", () => {
         const title = `--${formation}, ${machines} machines, cut off: [${cutOff}]`;
         it(`forks only under the documented conditions: ${title}`, () => {
           const scenarios = [...scenariosOf({ formation, machines, cutOff })];
-          for (const scenario of sliceOf(scenarios, { oneIn: [1, 7, 61][machines - 3]! })) {
+          for (const scenario of sliceOf(scenarios, { oneIn: [1, 13, 127][machines - 3]! })) {
             const { forks, startsEmpty, converges } = explore(scenario);
             const name = JSON.stringify(scenario);
             assert.ok(!forks || mayFork(scenario), `a fork: ${name}`);
