@@ -6,6 +6,7 @@ import { figure8 } from "../../src/browser/learn/world_scenarios.ts";
 import { valuesOf } from "../slice.ts";
 import { sharedText } from "./shared_text.ts";
 import { fc } from "../fast_check.ts";
+import { unicodeCharacter } from "../unicode_text.ts";
 
 const five: Scenario = { seed: 7, voters: 5, spares: 1, before: [], startMs: 0 };
 
@@ -21,7 +22,7 @@ const node = fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 6 }));
 const deed: fc.Arbitrary<Action> = fc.oneof(
   fc.record({ type: fc.constantFrom("kill", "restart", "restart", "isolate", "expire"), node }),
   fc.record({ type: fc.constantFrom("add", "remove"), node }),
-  fc.record({ type: fc.constant("propose"), node, text: fc.string({ unit: "binary" }) }),
+  fc.record({ type: fc.constant("propose"), node, text: fc.string({ unit: unicodeCharacter }) }),
   fc.record({ type: fc.constant("split"), nodes: fc.uniqueArray(fc.integer({ min: 1, max: 6 })) }),
   fc.record({ type: fc.constant("slow"), node, factor: fc.integer({ min: 1, max: 8 }) }),
   fc.constant({ type: "heal" }),
@@ -157,7 +158,7 @@ describe("tape", () => {
           }
         },
       ),
-      valuesOf({ whole: 100, slice: 5 }),
+      valuesOf({ whole: 100, slice: 2 }),
     );
   });
 });

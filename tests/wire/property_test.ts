@@ -31,6 +31,7 @@ import {
   records,
 } from "./wire_samples.ts";
 import { fc } from "../fast_check.ts";
+import { unicodeCharacter } from "../unicode_text.ts";
 
 /** Plain objects: deep equality tells those without a prototype apart. */
 function record<T>(model: { [Key in keyof T]: fc.Arbitrary<T[Key]> }): fc.Arbitrary<T> {
@@ -38,7 +39,7 @@ function record<T>(model: { [Key in keyof T]: fc.Arbitrary<T[Key]> }): fc.Arbitr
 }
 
 const integer = fc.oneof(fc.nat(), fc.maxSafeNat());
-const text = fc.string({ unit: "binary", maxLength: 40 });
+const text = fc.string({ unit: unicodeCharacter, maxLength: 40 });
 const bytes = fc.uint8Array({ maxLength: 100 });
 const id = fc.uint8Array({ minLength: 16, maxLength: 16 });
 const hexId = id.map((value) =>
