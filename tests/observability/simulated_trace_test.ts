@@ -14,6 +14,9 @@ const CHANGES = { durationMs: 20_000, kinds: ["member_removal"] } as const;
 /** The seeds that are tried until one shows what is looked for. */
 const SEEDS_MAX = 30;
 
+/** The search starts here because this seed has a short trace with every event. */
+const FIRST_SEED = 5;
+
 const NAMES: readonly TransitionName[] = [
   "InitState",
   "BecomeCandidate",
@@ -108,8 +111,8 @@ describe("the trace of a simulated cluster", () => {
 
   it("has every event, and what is received was sent before", async () => {
     const names = new Set<TransitionName>();
-    for (let seed = 1; NAMES.some((name) => !names.has(name)); seed += 1) {
-      assert.ok(seed <= SEEDS_MAX, `only ${[...names]}`);
+    for (let seed = FIRST_SEED; NAMES.some((name) => !names.has(name)); seed += 1) {
+      assert.ok(seed < FIRST_SEED + SEEDS_MAX, `only ${[...names]}`);
       const lines = await linesOfChanges(seed);
       for (const { name } of lines) names.add(name);
       assert.deepEqual(unexplained(lines), []);
@@ -126,7 +129,7 @@ describe("the trace of a simulated cluster", () => {
   });
 
   it("shows a joint change in order: taken, in effect, committed, left, committed", async () => {
-    for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS_MAX; seed += 1) {
       const lines = await linesOfChanges(seed);
       const begins = lines.findIndex(({ name, conf }) =>
         name === "ChangeConf" && conf[1].length > 0

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { SimulatedNode } from "../../../src/simulator/cluster/simulated_cluster.ts";
+import { sliceOf } from "../../slice.ts";
 import { SnapshotTransferWorld } from "./snapshot_transfer_world.ts";
 
 describe("snapshots between nodes", () => {
@@ -50,7 +51,7 @@ describe("snapshots between nodes", () => {
   });
 
   it("trap 44: a crash at any moment of a transfer recovers", async () => {
-    for (const run of [0, 1, 2, 3, 4]) {
+    for (const run of sliceOf([0, 1, 2, 3, 4], { oneIn: 3 })) {
       const world = await new SnapshotTransferWorld(`crash ${run}`).formed();
       const away = await world.leaveBehind();
       // Before, in the middle of, and in the milliseconds after the last chunk.

@@ -29,7 +29,10 @@ function termOf(number: number): number {
 }
 
 function answerOf(length: number | null): Uint8Array | null {
-  return length === null ? null : Uint8Array.from({ length }, (_, at) => (length + 3 * at) & 0xff);
+  if (length === null) return null;
+  const answer = new Uint8Array(length);
+  for (let at = 0; at < length; at += 1) answer[at] = length + 3 * at;
+  return answer;
 }
 
 function push(queue: AnswerQueue, number: number, isChosen: boolean): number {

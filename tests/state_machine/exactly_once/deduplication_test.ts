@@ -47,8 +47,7 @@ interface Step {
 }
 
 function idOf(timeMs: number, number: number): Uint8Array {
-  const random = new Uint8Array(10);
-  new DataView(random.buffer).setUint32(0, number);
+  const random = Uint8Array.of(number >> 24, number >> 16, number >> 8, number, 0, 0, 0, 0, 0, 0);
   return makeRequestId(Math.max(1, timeMs), random);
 }
 

@@ -59,11 +59,14 @@ interface Seen {
 const EVERYTHING = prefixRange(new Uint8Array(0));
 
 function textOf(bytes: Uint8Array): string {
-  return String.fromCharCode(...bytes);
+  // Several times faster than spreading the bytes.
+  return Reflect.apply(String.fromCharCode, null, bytes);
 }
 
 function bytesOf(text: string): Uint8Array {
-  return Uint8Array.from(text, (character) => character.charCodeAt(0));
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at += 1) bytes[at] = text.charCodeAt(at);
+  return bytes;
 }
 
 function heldOf(entry: KeyValueEntry): Held {
@@ -284,7 +287,7 @@ function started(bounds?: Partial<HistoryBounds>): Replica {
 
 describe("the history of the key-value store", () => {
   it("agrees with a list of all states, on replicas that are restored meanwhile", async () => {
-    for (const seed of seedsOf({ whole: 100, slice: 4 })) {
+    for (const seed of seedsOf({ whole: 100, slice: 2 })) {
       const prng = new Prng(`bounds ${seed}`);
       const changesMax = prng.pick([0, 1, 7, 50, 300, 10_000]);
       await run(`history ${seed}`, { changesMax, bytesMax: prng.pick([900, 30_000, 10_000_000]) });

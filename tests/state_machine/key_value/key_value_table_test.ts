@@ -28,17 +28,27 @@ interface Held {
 const NO_BYTES = new Uint8Array(0);
 
 function textOf(bytes: Uint8Array): string {
-  return String.fromCharCode(...bytes);
+  // Several times faster than spreading the bytes.
+  return Reflect.apply(String.fromCharCode, null, bytes);
 }
 
 function bytesOf(text: string): Uint8Array {
-  return Uint8Array.from(text, (character) => character.charCodeAt(0));
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at += 1) bytes[at] = text.charCodeAt(at);
+  return bytes;
+}
+
+/** The part of a value that is compared. */
+function beginningOf(value: Uint8Array): string {
+  return textOf(value.length > 50 ? value.subarray(0, 50) : value);
 }
 
 /** A value of few bytes, or now and then of many, whose bytes tell that it is this one. */
 function valueOf(prng: Prng, revision: number): Uint8Array {
   const length = prng.chance(0.002) ? prng.range(16_000, 40_000) : prng.range(0, 40);
-  return new Uint8Array(length).map((_, at) => revision + at);
+  const value = new Uint8Array(length);
+  for (let at = 0; at < length; at += 1) value[at] = revision + at;
+  return value;
 }
 
 /** A table and what it must hold. */
@@ -50,12 +60,13 @@ class Pair {
   put(key: string, value: Uint8Array): void {
     this.revision += 1;
     const { revision } = this;
-    const found = this.table.find(bytesOf(key));
+    const keyBytes = bytesOf(key);
+    const found = this.table.find(keyBytes);
     const before = this.held.get(key);
     assert.equal(found === NO_ENTRY, before === undefined, key);
-    this.table.put(bytesOf(key), { found, value, revision, attachment: null });
+    this.table.put(keyBytes, { found, value, revision, attachment: null });
     this.held.set(key, {
-      value: textOf(value.subarray(0, 50)),
+      value: beginningOf(value),
       createRevision: before?.createRevision ?? revision,
       revision,
       version: (before?.version ?? 0) + 1,
@@ -88,7 +99,7 @@ class Pair {
     for (const id of this.table.walk(range)) {
       if (id === NO_ENTRY) continue;
       const { key, value, createRevision, revision, version } = this.table.entryOf(id);
-      const held = { value: textOf(value.subarray(0, 50)), createRevision, revision, version };
+      const held = { value: beginningOf(value), createRevision, revision, version };
       items.push([textOf(key), held]);
       if (items.length === 20) break;
     }
@@ -138,8 +149,12 @@ class Drawn {
         return true;
       }
       const { value, createRevision, revision, version } = entry;
-      const held = { value: textOf(value.subarray(0, 50)), createRevision, revision, version };
-      assert.deepEqual([textOf(entry.key), held], this.#wanted[this.#at]);
+      const [key, wanted] = this.#wanted[this.#at]!;
+      assert.equal(textOf(entry.key), key);
+      assert.equal(beginningOf(value), wanted.value, key);
+      assert.equal(createRevision, wanted.createRevision, key);
+      assert.equal(revision, wanted.revision, key);
+      assert.equal(version, wanted.version, key);
       this.#at += 1;
     }
     return false;

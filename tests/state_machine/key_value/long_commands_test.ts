@@ -13,7 +13,8 @@ import { FORMAT_MAX } from "../../../src/types.ts";
 import { encodeKvCommand } from "../../../src/wire/messages/kv_codec.ts";
 import { type KvCommand, NO_CONDITION } from "../../../src/wire/messages/kv_messages.ts";
 
-const KEYS = 3_000;
+/** Enough keys of one kind for three parts. */
+const KEYS = 2_100;
 /** The most that a part may change: a thousand keys take milliseconds. */
 const CHANGES_MAX = 1_024;
 const LEASE = 1;
@@ -51,8 +52,7 @@ class Replica {
   }
 
   payload(command: KvCommand): Uint8Array {
-    const number = new Uint8Array(10);
-    new DataView(number.buffer).setUint32(0, this.#index);
+    const number = Uint8Array.of(0, 0, this.#index >> 8, this.#index, 0, 0, 0, 0, 0, 0);
     return encodeCommandPayload(makeRequestId(1, number), encodeKvCommand(command));
   }
 

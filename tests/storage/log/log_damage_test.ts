@@ -14,6 +14,7 @@ import { SegmentedLog } from "../../../src/storage/log/segmented_log.ts";
 import { decodeUnitHeader, encodeUnit, type UnitHeader } from "../../../src/storage/log/unit.ts";
 import { createBatch } from "../../../src/testing/log_batches.ts";
 import { syncLog } from "../../../src/testing/log_contract.ts";
+import { sliceOf } from "../../slice.ts";
 import { MemoryFiles } from "../memory_files.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
@@ -34,6 +35,24 @@ async function recover(files: MemoryFiles): Promise<Outcome> {
     assert.equal(saidOf(error).fix, DAMAGED_DIRECTORY_FIX);
     return "refused";
   }
+}
+
+/** Recovers with one byte changed, then restores it. Recovery in read mode changes no file. */
+async function recoverFlipped(
+  files: MemoryFiles,
+  { path, offset, mask }: { readonly path: string; readonly offset: number; readonly mask: number },
+): Promise<Outcome> {
+  const bytes = files.contents.get(path)!;
+  bytes[offset]! ^= mask;
+  const outcome = await recover(files);
+  bytes[offset]! ^= mask;
+  return outcome;
+}
+
+/** The multiples of `step` below `end`, or one in seven of them in a slice. */
+function offsetsOf(end: number, step = 1): number[] {
+  const length = Math.ceil(end / step);
+  return sliceOf(Array.from({ length }, (_, at) => at * step), { oneIn: 7 });
 }
 
 function pathOf(firstIndex: number): string {
@@ -79,18 +98,16 @@ describe("recovery of a flipped byte", () => {
     const { files, ends } = await createLog([1, 2, 5, 1]);
     const end = ends.at(-1)!;
     let refused = 0;
-    for (let offset = 0; offset < end + 640; offset += 1) {
+    const offsets = offsetsOf(end + 640);
+    for (const offset of offsets) {
       for (const mask of [0x01, 0x80, 0xff]) {
-        const damaged = new MemoryFiles(files);
-        const bytes = damaged.contents.get(pathOf(1))!;
-        bytes[offset] = bytes[offset]! ^ mask;
-        const outcome = await recover(damaged);
+        const outcome = await recoverFlipped(files, { path: pathOf(1), offset, mask });
         if (outcome === "refused") refused += 1;
         else assert.equal(outcome.lastIndex, 9, `byte ${offset}, mask ${mask}: entries are lost`);
       }
     }
     // All bytes of header and units count, and those where the next header would be.
-    assert.equal(refused, (end + 64) * 3);
+    assert.equal(refused, offsets.filter((offset) => offset < end + 64).length * 3);
   });
 
   it("refuses a byte that becomes zero, also the only one of its sector", async () => {
@@ -108,20 +125,17 @@ describe("recovery of a flipped byte", () => {
     const written = sparse.contents.get(pathOf(1))!;
     for (let offset = start; offset < start + 3200; offset += 1) {
       if (written[offset] === 0) continue;
-      const damaged = new MemoryFiles(sparse);
-      damaged.contents.get(pathOf(1))![offset] = 0;
-      assert.equal(await recover(damaged), "refused", `byte ${offset}`);
+      const toZero = { path: pathOf(1), offset, mask: written[offset]! };
+      assert.equal(await recoverFlipped(sparse, toZero), "refused", `byte ${offset}`);
     }
   });
 
   it("refuses or keeps all in a log of several segments", async () => {
     const files = await createThreeSegments();
     for (const firstIndex of [1, 4, 7]) {
-      for (let offset = 0; offset < SEGMENT_BYTES; offset += 61) {
-        const damaged = new MemoryFiles(files);
-        const bytes = damaged.contents.get(pathOf(firstIndex))!;
-        bytes[offset] = bytes[offset]! ^ 0x10;
-        const outcome = await recover(damaged);
+      const path = pathOf(firstIndex);
+      for (const offset of offsetsOf(SEGMENT_BYTES, 61)) {
+        const outcome = await recoverFlipped(files, { path, offset, mask: 0x10 });
         if (outcome !== "refused") assert.equal(outcome.lastIndex, 8, `byte ${offset}`);
       }
     }

@@ -1,5 +1,6 @@
 /** Snapshots with a content that can be told, for tests of where they are kept. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import type { Runtime } from "../../../src/runtime/runtime.ts";
 import { SnapshotDirectory } from "../../../src/storage/snapshots/snapshot_directory.ts";
 import type { SnapshotMeta } from "../../../src/storage/snapshots/snapshot_format.ts";
@@ -73,14 +74,9 @@ export async function joinHex(chunks: AsyncIterable<Uint8Array>): Promise<string
   return text;
 }
 
-/** The digits of each byte: tests of crashes compare states thousands of times. */
-const DIGITS = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
-
 /** Bytes in hexadecimal. */
 export function hex(bytes: Uint8Array): string {
-  let text = "";
-  for (const byte of bytes) text += DIGITS[byte];
-  return text;
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("hex");
 }
 
 /** Fails unless the store can read back the snapshot of `index`. */

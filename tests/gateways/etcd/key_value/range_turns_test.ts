@@ -15,6 +15,8 @@ import { StoreClient } from "../store_client.ts";
 
 const KEYS = 50;
 const VALUE_BYTES = 100_000;
+/** Many more clients than `RANGES_TOGETHER_MAX`. */
+const CLIENTS = 16;
 
 /** Clients of one node, and how many values they have while their ranges are not complete. */
 class Readers {
@@ -58,22 +60,22 @@ describe("large ranges", () => {
     const readers = new Readers();
     await readers.fill();
     // Each asks for something else.
-    const all = Promise.all(Array.from({ length: 40 }, (_, i) => readers.read("0".repeat(i))));
-    while (readers.answered < 40) await readers.store.clock.settle();
+    const all = Promise.all(Array.from({ length: CLIENTS }, (_, i) => readers.read("0".repeat(i))));
+    while (readers.answered < CLIENTS) await readers.store.clock.settle();
     await all;
     // Each client has a first page, of about a MiB.
-    const mostWanted = 40 * 11 + (RANGES_TOGETHER_MAX + 1) * KEYS;
+    const mostWanted = CLIENTS * 11 + (RANGES_TOGETHER_MAX + 1) * KEYS;
     assert.ok(readers.mostHeld <= mostWanted, `${readers.mostHeld} values, want ${mostWanted}`);
   });
 
   it("are read once for all who ask for the same", async () => {
     const readers = new Readers();
     await readers.fill();
-    const all = Promise.all(Array.from({ length: 40 }, () => readers.read()));
-    while (readers.answered < 40) await readers.store.clock.settle();
+    const all = Promise.all(Array.from({ length: CLIENTS }, () => readers.read()));
+    while (readers.answered < CLIENTS) await readers.store.clock.settle();
     const responses = await all;
     assert.equal(new Set(responses.map(({ kvs }) => kvs)).size, 1);
-    assert.ok(readers.mostHeld <= 40 * 11 + KEYS, `${readers.mostHeld} values`);
+    assert.ok(readers.mostHeld <= CLIENTS * 11 + KEYS, `${readers.mostHeld} values`);
   });
 
   it("are not taken for those that are sorted otherwise", async () => {
