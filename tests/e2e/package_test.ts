@@ -116,6 +116,8 @@ function bundledSources(name: string): string[] {
   return Object.values(metafile.outputs)
     .flatMap(({ inputs }) => Object.entries(inputs))
     .filter(([, { bytesInOutput }]) => bytesInOutput > 0)
+    // The entry file contributes only a few constants, but names sources that the bundler drops.
+    .filter(([path]) => path.includes("/dist/package/library/"))
     .flatMap(([chunk]) => readFileSync(join(folder, chunk), "utf8").match(/^\/\/ src\/.*/gm) ?? [])
     .map((comment) => comment.slice("// ".length));
 }
@@ -192,6 +194,7 @@ describe("the npm package", () => {
       assert.ok(sources.some((path) => path.startsWith("src/client/")), sources.join());
       assert.deepEqual(sources.filter((path) => serverCode.test(path)), [], name);
     }
+    assert.ok(bundledSources("Raft").some((path) => serverCode.test(path)), "Raft is server code");
   });
 
   it("can be published for Deno, without a warning", () => {
