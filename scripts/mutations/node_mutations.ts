@@ -218,7 +218,8 @@ const transactions: readonly Mutation[] = [
     file: "src/state_machine/key_value/key_value_transaction.ts",
     find: "  if (execution.refusal !== null) return execution.refusal;\n",
     replace: "  if (execution.refusal !== null) {\n" +
-      "    execution.carryOut({ ...plan, steps: plan.steps.slice(0, 1) });\n" +
+      '    const end = plan.steps.findIndex((step) => step.keepValue || "steps" in step);\n' +
+      "    yield* execution.carryOut({ ...plan, steps: plan.steps.slice(0, end) });\n" +
       "    return execution.refusal;\n" +
       "  }\n",
   },

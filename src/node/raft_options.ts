@@ -103,6 +103,12 @@ export interface EtcdOptions {
   /** The most bytes of a write; 9,437,184 unless given, the most that the log takes. */
   readonly maxRequestBytes?: number;
   /**
+   * The buffer that all watches share for the changes that they missed. The simulator lowers it.
+   *
+   * @ignore
+   */
+  readonly missedBytesMax?: number;
+  /**
    * What the process takes, for its metrics.
    *
    * @deprecated Use `usage` of the node's options.
@@ -542,6 +548,7 @@ const ETCD = knownOptions("etcd", {
     "port",
     "watchProgressMs",
     "maxRequestBytes",
+    "missedBytesMax",
     "usage",
   ] satisfies (keyof EtcdOptions)[],
 });

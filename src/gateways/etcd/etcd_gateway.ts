@@ -144,6 +144,10 @@ class SeenNode implements EtcdNode {
     return this.#store.leaseOf(key);
   }
 
+  get missedBytesMax(): number | undefined {
+    return this.#node.options.etcd?.missedBytesMax;
+  }
+
   get watchProgressMs(): number {
     return this.#node.options.etcd?.watchProgressMs ?? ETCD_WATCH_PROGRESS_MS;
   }

@@ -31,8 +31,9 @@ const LEASE_CHANCE = 0.1;
 const PAST_MAX = 80;
 /** Transactions within transactions, at most so deep. */
 const DEPTH_MAX = 2;
+/** Two such values do not fit into one watch message, so the node splits their revision. */
 const LARGE_BYTES = 40_000;
-const LARGE_CHANCE = 0.03;
+const LARGE_CHANCE = 0.15;
 
 const encoder = new TextEncoder();
 

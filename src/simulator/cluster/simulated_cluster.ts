@@ -115,6 +115,12 @@ export const ETCD_PORT = 2379;
 
 const ETCD_WATCH_PROGRESS_MS = 1_000;
 
+/**
+ * The buffer for missed watch events on nodes with an odd id. It is smaller than one large value,
+ * so these nodes handle a split revision as they do under load. No run fills the default buffer.
+ */
+const ETCD_MISSED_BYTES_MAX = 32 * 1024;
+
 /** How long a node that stopped by itself stays down, in milliseconds. */
 const RESTART_PAUSE_MS = 500;
 
@@ -567,7 +573,12 @@ function addressOf(id: NodeId): Address {
 }
 
 function etcdOptions(id: NodeId): EtcdOptions {
-  return { host: machineName(id), port: ETCD_PORT, watchProgressMs: ETCD_WATCH_PROGRESS_MS };
+  return {
+    host: machineName(id),
+    port: ETCD_PORT,
+    watchProgressMs: ETCD_WATCH_PROGRESS_MS,
+    ...(id % 2 === 1 && { missedBytesMax: ETCD_MISSED_BYTES_MAX }),
+  };
 }
 
 /** An error that no fault of the world explains, or one that comes of such an error. */

@@ -24,6 +24,8 @@ export interface EtcdNode extends Pick<Requests, "nodeId" | "leader" | "status">
   leaseOf(key: Uint8Array): Index;
   /** How often silent watches are told how far they are, in milliseconds. */
   readonly watchProgressMs: number;
+  /** Replaces `WATCHES_MISSED_BYTES_MAX` if given. */
+  readonly missedBytesMax?: number | undefined;
   /** What all clients together have it hold. */
   readonly heldBytes: number;
   /** The most bytes of a command. */

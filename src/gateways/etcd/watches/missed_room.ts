@@ -24,7 +24,7 @@ export class MissedRoom {
   /** Takes so much more; false where there is not so much. */
   take(bytes: number): boolean {
     const taken = (takenBytes.get(this.#node) ?? 0) + bytes;
-    if (taken > WATCHES_MISSED_BYTES_MAX) return false;
+    if (taken > (this.#node.missedBytesMax ?? WATCHES_MISSED_BYTES_MAX)) return false;
     takenBytes.set(this.#node, taken);
     this.#bytes += bytes;
     return true;
