@@ -5,6 +5,7 @@
  */
 import { formatDuration } from "../config/units.ts";
 import type { ClusterId } from "../types.ts";
+import type { Backup } from "./backup_names.ts";
 
 /** The retention rule would keep almost nothing. */
 export function shortRetentionAdvice(spanMs: number, everyMs: number): string {
@@ -20,6 +21,20 @@ export function heldAdvice(place: string, otherIds: readonly ClusterId[]): strin
     `${place}, and may have started empty by accident. Its own backups are not the latest. ` +
     "To get the earlier data back, stop all nodes, move their data directories away, and start " +
     `them with --restore latest. To keep this cluster instead, run: ${commands}`;
+}
+
+/** The destination has a backup of another cluster with the same id. */
+export function foreignBackupAdvice(place: string, { file, clusterId }: Backup): string {
+  return `the backup ${place}/${file} was written by another cluster with the same id. This ` +
+    "cluster may have started empty by accident, so it writes and deletes no backups there. " +
+    foreignBackupFix(clusterId);
+}
+
+/** The two ways to resolve a conflict between clusters with the same id. */
+export function foreignBackupFix(clusterId: ClusterId): string {
+  return "To get the earlier data back, stop all nodes, move their data directories away, and " +
+    "start them with --backup and --restore latest. To keep this cluster instead, move the files " +
+    `*.${clusterId}.* out of the destination`;
 }
 
 /** A running cluster is marked as retired. */

@@ -20,6 +20,7 @@ import type { Runtime } from "../runtime/runtime.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import type { Backup } from "./backup_names.ts";
 import type { BackupPlace, PlaceVisit } from "./backup_place.ts";
+import { ForeignBackupError } from "./foreign_backups.ts";
 import { longestSpanMs } from "./retention.ts";
 import {
   type BackupSource,
@@ -44,6 +45,8 @@ export interface KeeperOptions {
   readonly source: () => Promise<BackupSource>;
   readonly taken?: (backup: TakenBackup) => void;
 }
+
+type Taking = Omit<Parameters<typeof takeBackup>[1], "runtime">;
 
 /** A backup is not late before so many milliseconds: an election may come between. */
 const GRACE_MS_MIN = 5_000;
@@ -194,12 +197,8 @@ export class BackupKeeper {
     this.#nextAttemptMs = clock.nowMs() + pauseMs;
   }
 
-  async #write(
-    visit: PlaceVisit,
-    taking: Omit<Parameters<typeof takeBackup>[1], "runtime">,
-  ): Promise<void> {
-    const { runtime, place, keep, logger, everyMs, taken } = this.#options;
-    const { clusterName, clusterId } = taking.source;
+  async #write(visit: PlaceVisit, taking: Taking): Promise<void> {
+    const { runtime, place, logger, everyMs, taken } = this.#options;
     const reason = this.#last === null
       ? "the place has none of this cluster"
       : `one is due every ${formatDuration(everyMs)}`;
@@ -213,26 +212,34 @@ export class BackupKeeper {
       const fields = { place: place.name, file, index, bytes, tookMs, reason };
       logger.info("A backup is written and verified", { event: "backup", ...fields });
       taken?.(backup);
-    } finally {
-      // Also behind a failure: a place that is full may get room by it.
-      const gone = new Map<string, string[]>();
-      await pruneBackups(visit, {
-        clusterName,
-        clusterId,
-        keep,
-        everyMs,
-        nowMs: runtime.clock.wallMs(),
-        refused: (reason) => logger.warn(RETENTION_IGNORED, { reason }),
-        removed: (file, reason) => gone.get(reason)?.push(file) ?? gone.set(reason, [file]),
-      }).catch((error) => {
-        if (taking.signal.aborted) return;
-        const fields = { event: "backup_not_removed", place: place.name, reason: reasonOf(error) };
-        logger.warn("Cannot remove old backups", fields);
-      });
-      for (const [reason, files] of gone) {
-        const fields = { count: files.length, last: files.at(-1), reason };
-        logger.info("Old backups are removed", { event: "backup_removed", ...fields });
-      }
+    } catch (error) {
+      // Retention may free space at a full destination, but must not touch foreign backups.
+      if (!(error instanceof ForeignBackupError)) await this.#prune(visit, taking);
+      throw error;
+    }
+    await this.#prune(visit, taking);
+  }
+
+  async #prune(visit: PlaceVisit, taking: Taking): Promise<void> {
+    const { runtime, place, keep, logger, everyMs } = this.#options;
+    const { clusterName, clusterId } = taking.source;
+    const gone = new Map<string, string[]>();
+    await pruneBackups(visit, {
+      clusterName,
+      clusterId,
+      keep,
+      everyMs,
+      nowMs: runtime.clock.wallMs(),
+      refused: (reason) => logger.warn(RETENTION_IGNORED, { reason }),
+      removed: (file, reason) => gone.get(reason)?.push(file) ?? gone.set(reason, [file]),
+    }).catch((error) => {
+      if (taking.signal.aborted) return;
+      const fields = { event: "backup_not_removed", place: place.name, reason: reasonOf(error) };
+      logger.warn("Cannot remove old backups", fields);
+    });
+    for (const [reason, files] of gone) {
+      const fields = { count: files.length, last: files.at(-1), reason };
+      logger.info("Old backups are removed", { event: "backup_removed", ...fields });
     }
   }
 }

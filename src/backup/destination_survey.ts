@@ -4,13 +4,12 @@
  *
  * @module
  */
-import { DeniedError, NotFoundError } from "../errors.ts";
-import { FileError, type Runtime } from "../runtime/runtime.ts";
-import { SnapshotScanner } from "../storage/snapshots/snapshot_file.ts";
-import { SnapshotFault } from "../storage/snapshots/snapshot_format.ts";
+import type { Runtime } from "../runtime/runtime.ts";
+import type { SnapshotMeta } from "../storage/snapshots/snapshot_format.ts";
 import type { ClusterId } from "../types.ts";
 import { type Backup, backupsOf, prefixOf } from "./backup_names.ts";
 import type { PlacedFile, PlaceVisit } from "./backup_place.ts";
+import { isMissing, readHead, readHeader } from "./file_head.ts";
 import { type History, type LatestBackup, resolveHistories } from "./histories.ts";
 import {
   decodeRecord,
@@ -25,9 +24,6 @@ export type { LatestBackup };
 
 /** A member of a cluster, as the destination records it. */
 export type SurveyedMember = RecordedMember;
-
-/** No record and no snapshot header is longer, in bytes. */
-const HEAD_BYTES_MAX = 1_048_576;
 
 /** How often a survey starts again because a listed file was removed meanwhile. */
 const RELISTINGS_MAX = 3;
@@ -55,6 +51,7 @@ export interface DestinationSurvey {
 /** What earlier surveys of one destination have read from files that never change. */
 export class SurveyCache {
   readonly members: Map<string, readonly SurveyedMember[]> = new Map();
+  readonly headers: Map<string, SnapshotMeta> = new Map();
   readonly records: Map<string, MembershipRecord> = new Map();
   /** The snapshots without a mark that were read. A file that is still being copied grows. */
   readonly verdicts: Map<string, { bytes: number; isIntact: boolean }> = new Map();
@@ -62,7 +59,7 @@ export class SurveyCache {
   /** Drops the entries of files that are no longer listed. */
   retain(files: readonly PlacedFile[]): void {
     const names = new Set(files.map(({ name }) => name));
-    for (const map of [this.members, this.records, this.verdicts]) {
+    for (const map of [this.members, this.headers, this.records, this.verdicts]) {
       for (const name of map.keys()) if (!names.has(name)) map.delete(name);
     }
   }
@@ -196,36 +193,10 @@ async function historiesIn(
   return histories;
 }
 
-/** The start of a file; empty if this file is unreadable. Rejects if the destination fails. */
-async function readHead(
-  visit: PlaceVisit,
-  { file, bytes }: Pick<Backup, "file" | "bytes">,
-): Promise<Uint8Array> {
-  if (bytes === 0) return new Uint8Array();
-  try {
-    return await visit.read(file, { offset: 0, bytes: Math.min(bytes, HEAD_BYTES_MAX) });
-  } catch (error) {
-    const isUnreadable = error instanceof FileError
-      ? ["EIO", "EACCES", "EISDIR"].includes(error.code)
-      : error instanceof DeniedError;
-    if (!isUnreadable) throw error;
-    return new Uint8Array();
-  }
-}
-
-function isMissing(error: unknown): boolean {
-  return error instanceof FileError ? error.code === "ENOENT" : error instanceof NotFoundError;
-}
-
 async function membersIn(visit: PlaceVisit, backup: Backup): Promise<SurveyedMember[]> {
-  const scanner = new SnapshotScanner();
-  try {
-    scanner.push(await readHead(visit, backup));
-  } catch (error) {
-    if (!(error instanceof SnapshotFault) && !isMissing(error)) throw error;
-  }
-  if (scanner.meta === null) return [];
-  const { voters, votersOld, learners, witness } = scanner.meta.configuration;
+  const header = await readHeader(visit, backup);
+  if (header === null) return [];
+  const { voters, votersOld, learners, witness } = header.configuration;
   const members = new Map([...votersOld, ...voters, ...learners].map((one) => [one.id, one]));
   return [...members.values()].map(({ id, address }) => ({
     id,

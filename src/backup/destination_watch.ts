@@ -12,11 +12,17 @@ import type { BackedUpNode, ClusterAtDestination } from "../node/raft_options.ts
 import { pause } from "../runtime/pause.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import type { ClusterId } from "../types.ts";
-import { ambiguityAdvice, heldAdvice, retiredAdvice } from "./backup_advice.ts";
+import {
+  ambiguityAdvice,
+  foreignBackupAdvice,
+  heldAdvice,
+  retiredAdvice,
+} from "./backup_advice.ts";
 import { reasonOf } from "./backup_keeper.ts";
-import { prefixOf } from "./backup_names.ts";
+import { type Backup, prefixOf } from "./backup_names.ts";
 import type { BackupPlace, PlaceVisit } from "./backup_place.ts";
 import { membersOf, readHistories, SurveyCache } from "./destination_survey.ts";
+import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import {
   firstLineage,
   type History,
@@ -68,6 +74,8 @@ export class DestinationWatch {
   #owesRecord = true;
   /** True once a listing had no backups of another cluster. */
   #sawNoBackups = false;
+  /** A backup with the id of this cluster that another cluster has written. */
+  #foreign: Backup | null = null;
   #alarm: string | null = null;
   #ambiguity: string | null = null;
   #isFailing = false;
@@ -107,13 +115,15 @@ export class DestinationWatch {
 
   /**
    * Writes the record if it is missing. Rejects if that fails beside another cluster, because a
-   * backup without a record could displace the backups of that cluster.
+   * backup without a record could displace the backups of that cluster. Also rejects if the
+   * destination has a foreign backup with the id of this cluster.
    */
   async beforeBackup(): Promise<void> {
     await this.#enqueue().catch((error) => {
       const isAlone = this.#histories.every((one) => one === this.#own || one.isRetired);
       if (!isAlone && !this.#own?.record) throw error;
     });
+    if (this.#foreign !== null) throw new ForeignBackupError(this.#foreign);
   }
 
   get #own(): History | undefined {
@@ -142,7 +152,9 @@ export class DestinationWatch {
     this.#histories = histories;
     this.#sawNoBackups ||= histories.every((one) => one === this.#own || one.backups.length === 0);
     try {
-      await this.#updateRecord();
+      await this.#checkBackups();
+      // The record of this cluster id must keep describing the cluster that wrote the backups.
+      if (this.#foreign === null) await this.#updateRecord();
     } finally {
       this.#report();
     }
@@ -158,6 +170,15 @@ export class DestinationWatch {
       });
     }
     this.#others = others;
+  }
+
+  /** Keeps the previous result while this node cannot confirm its membership. */
+  async #checkBackups(): Promise<void> {
+    const backups = this.#own?.backups ?? [];
+    const known = this.#node.confirmedMembership();
+    if (known === null) return;
+    const { headers } = this.#cache;
+    this.#foreign = await findForeignBackup(this.#visit, { backups, known, headers });
   }
 
   /** Compares a listing with the previous one. */
@@ -269,6 +290,7 @@ export class DestinationWatch {
     const holderIds = this.#holderIds();
     let alarm = holderIds.length > 0 ? heldAdvice(place, holderIds) : null;
     if (own?.isRetired) alarm = retiredAdvice(place, retiredFileOf(clusterName, clusterId));
+    if (this.#foreign !== null) alarm = foreignBackupAdvice(place, this.#foreign);
     if (alarm !== null && alarm !== this.#alarm) {
       const fields = { event: "backup_conflict", reason: alarm };
       logger.error("The backups of this cluster would not be restored", fields);

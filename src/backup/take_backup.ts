@@ -16,6 +16,7 @@ import type { ClusterId, Index } from "../types.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import { type Backup, backupsOf, fileOf, parseBackupName, prefixOf } from "./backup_names.ts";
 import type { PlaceVisit } from "./backup_place.ts";
+import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import { expiredBackups, expiredUnmarked, longestSpanMs, usualIntervalMs } from "./retention.ts";
 import { verifySnapshot } from "./verified_state.ts";
 
@@ -75,7 +76,10 @@ export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<Tak
   const file = fileOf(name, "snapshot");
   const sum = new Sha256();
   async function* chunks(): AsyncGenerator<Uint8Array, void> {
-    for await (const { bytes } of verifySnapshot(snapshot.chunks(), snapshot.origin)) {
+    let isChecked = false;
+    for await (const { bytes, meta } of verifySnapshot(snapshot.chunks(), snapshot.origin)) {
+      if (meta !== null && !isChecked) await refuseBesideForeign(place, clusterName, meta);
+      isChecked = meta !== null;
       sum.update(bytes);
       yield bytes;
     }
@@ -98,6 +102,23 @@ export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<Tak
     throw error;
   }
   return backup;
+}
+
+/**
+ * Rejects if another cluster with the id of the new snapshot has written a backup. It lists the
+ * destination again, because a share may have been mounted while the snapshot was taken.
+ */
+async function refuseBesideForeign(
+  place: PlaceVisit,
+  clusterName: string,
+  { clusterId, configuration, configurationIndex: sinceIndex, logTimeMs }: SnapshotMeta,
+): Promise<void> {
+  const backups = await listBackups(place, clusterName);
+  const foreign = await findForeignBackup(place, {
+    backups: backups.filter((one) => one.clusterId === clusterId),
+    known: { configuration, sinceIndex, logTimeMs },
+  });
+  if (foreign !== null) throw new ForeignBackupError(foreign);
 }
 
 /** Reads a whole snapshot. False if it is damaged, or is not the backup that its name says. */

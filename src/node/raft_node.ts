@@ -777,6 +777,12 @@ export class RaftNode implements ServedNode {
           .map(({ id, address }) => ({ id, address, isWitness: id === configuration.witness }));
         return { index, members };
       },
+      confirmedMembership: () => {
+        const { configuration } = this.#running!.consensus.membership.latest;
+        const { instanceId, joinIndex } = this.#node.identity;
+        const isMember = allMembers(configuration).some((one) => one.instanceId === instanceId);
+        return isMember && this.leader !== null ? { configuration, sinceIndex: joinIndex } : null;
+      },
       openSnapshot: () => this.openSnapshot(),
     });
     void this.#forks.watch();

@@ -54,6 +54,7 @@ import type { GreetedConnection } from "../transport/transport.ts";
 import {
   type Address,
   type Code,
+  type Configuration,
   type Format,
   FORMAT_MAX,
   FORMAT_MIN,
@@ -136,6 +137,11 @@ export interface BackedUpNode {
     readonly index: number;
     readonly members: readonly { id: number; address: Address; isWitness: boolean }[];
   };
+  /**
+   * The latest configuration, and the log index since which this node has been a member. Null while
+   * the node has no leader or is not in that configuration, because its log may then be outdated.
+   */
+  readonly confirmedMembership: () => { configuration: Configuration; sinceIndex: number } | null;
   /** Opens a snapshot with all that was acknowledged before. */
   readonly openSnapshot: () => Promise<SnapshotReader>;
 }

@@ -195,7 +195,7 @@ function isCurrentMember({ address }: Probe, { backups }: EmptyNodeFacts): boole
  *
  * They do so only with `--new` alone, or if a peer has already begun. Otherwise one node bootstraps
  * alone with a random id: an empty destination may be an unmounted share, and an empty cluster with
- * the old id would take the real backups for its own.
+ * the old id cannot write backups beside those of the lost cluster.
  */
 function formsFromList({ options, probes, backups }: EmptyNodeFacts, origin: Origin): boolean {
   const { formation, clusterName } = options;

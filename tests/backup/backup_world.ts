@@ -69,6 +69,19 @@ export class BackupWorld extends NodeLines {
     return lines;
   }
 
+  /** Replaces the destination with an empty folder. The result mounts the original again. */
+  async unmount(): Promise<() => Promise<void>> {
+    const { storeFiles: files } = this;
+    const move = async (from: string, to: string): Promise<void> => {
+      await files.makeDirectory(to);
+      for (const name of await files.readDirectory(from)) {
+        await files.rename(`${from}/${name}`, `${to}/${name}`);
+      }
+    };
+    await this.result(move(PLACE, "/share"));
+    return () => this.result(move(PLACE, "/hidden").then(() => move("/share", PLACE)));
+  }
+
   /** Kills all that run. */
   stopAll(): void {
     for (const id of IDS.filter((id) => this.isUp(id))) this.stopNode(id);

@@ -35,19 +35,6 @@ async function isHealthy(world: BackupWorld, id: number): Promise<boolean> {
   return (await world.run(`health -e ${nodeAddress(id)}`)).exit === 0;
 }
 
-/** Replaces the destination with an empty folder. The result mounts the original again. */
-async function unmount(world: BackupWorld): Promise<() => Promise<void>> {
-  const { storeFiles: files } = world;
-  const move = async (from: string, to: string): Promise<void> => {
-    await files.makeDirectory(to);
-    for (const name of await files.readDirectory(from)) {
-      await files.rename(`${from}/${name}`, `${to}/${name}`);
-    }
-  };
-  await world.result(move(PLACE, "/share"));
-  return () => world.result(move(PLACE, "/hidden").then(() => move("/share", PLACE)));
-}
-
 function damage(world: BackupWorld, suffix: string): void {
   for (const name of world.names.filter((one) => one.endsWith(suffix))) {
     world.store.disk.corrupt({ path: `${PLACE}/${name}`, offset: 40, mask: 1 });
@@ -65,7 +52,7 @@ async function accident(seed: number): Promise<[BackupWorld, real: string, empty
   const world = await BackupWorld.create(seed);
   const real = await begin(world, 1);
   world.stopAll();
-  const mount = await unmount(world);
+  const mount = await world.unmount();
   const empty = await begin(world, 2);
   await mount();
   return [world, real, empty];

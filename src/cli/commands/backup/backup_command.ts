@@ -14,6 +14,7 @@ import {
 } from "../../../backup/backup_names.ts";
 import type { BackupPlace } from "../../../backup/backup_place.ts";
 import { readHistories } from "../../../backup/destination_survey.ts";
+import { ForeignBackupError } from "../../../backup/foreign_backups.ts";
 import { holdersOf, resolveHistories } from "../../../backup/histories.ts";
 import { parseRecordName, retireCluster } from "../../../backup/membership_record.ts";
 import {
@@ -115,8 +116,11 @@ async function runOnce(context: CommandContext, { place, keep }: Target): Promis
     const earlier = await listBackups(visit, source.clusterName);
     context.waitsFor("the backup", "it is written, then read back");
     const backup = await takeBackup(visit, { runtime, source, earlier, signal }).catch(
-      // A place that is full may get room by it.
-      (error) => prune().catch(() => {}).then(() => Promise.reject(error)),
+      async (error) => {
+        // Retention may free space at a full destination, but must not touch foreign backups.
+        if (!(error instanceof ForeignBackupError)) await prune().catch(() => {});
+        throw error;
+      },
     );
     await prune().catch((error) =>
       context.warn(`warning: cannot remove old backups: ${reasonOf(error)}`)
