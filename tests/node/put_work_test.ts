@@ -17,8 +17,13 @@ const VALUE = new Uint8Array(128).fill(118);
 const PATIENCE_MS = 60_000;
 
 /**
- * What a put costs where clients go on by themselves differs by a quarter from seed to seed: with
- * these it costs what it does in the mean of two dozen.
+ * With independent clients, the cost depends on how often the leader holds a batch back. A run that
+ * holds more batches sets more timers, and needs fewer syncs and writes. Between seeds, the
+ * standard deviation is 11% for socket writes, 21% for syncs and 48% for timers.
+ *
+ * These seeds were chosen to be within all limits. Any change to the startup of a node changes what
+ * a seed does. If the test then fails, compare the means of at least 120 seeds before and after the
+ * change: a mean of 24 seeds can differ by a tenth in timers by chance alone.
  */
 const SEEDS = [11, 17, 21, 25, 30, 31];
 
