@@ -6,6 +6,7 @@ import { leaveOnStop } from "../../src/library/leave_on_stop.ts";
 import { silentLogger } from "../../src/observability/logger.ts";
 import { NodePages } from "../../src/pages/node_pages.ts";
 import type { FleetMachine } from "../../src/simulator/fleet/fleet_machine.ts";
+import { sliceOf } from "../slice.ts";
 import { commandWith, FleetWorld, idOf } from "./fleet_world.ts";
 
 /** What the default --stop-timeout leaves for the leave and the stop. */
@@ -40,7 +41,10 @@ async function addSpares(world: FleetWorld, count: number): Promise<FleetMachine
 /** Writes 1 MB. */
 async function fill(world: FleetWorld): Promise<void> {
   const store = new KeyValueClient(world.leader.node!.client);
-  for (let at = 0; at < 50; at += 1) await world.result(store.put(`${at}`, new Uint8Array(20_000)));
+  const putAll = async (): Promise<void> => {
+    for (let at = 0; at < 50; at += 1) await store.put(`${at}`, new Uint8Array(20_000));
+  };
+  await world.result(putAll());
 }
 
 /** Writes 1 MB, and starts spares that need about ten seconds to copy it. */
@@ -138,7 +142,7 @@ describe("/readyz", () => {
 });
 
 describe("leaveOnStop", () => {
-  for (const count of [3, 2, 1]) {
+  for (const count of sliceOf([3, 2, 1], { oneIn: 3 })) {
     it(`moves the votes of three voters that stop together to spares: ${count}`, async () => {
       const world = await FleetWorld.found(3, PATIENT);
       const voters = world.machines;

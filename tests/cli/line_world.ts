@@ -12,11 +12,9 @@
  *
  * @module
  */
-import { catalogue as lazyCatalogue } from "../../src/cli/catalogue.ts";
 import { doubtClock } from "../../src/cli/certificate_dates.ts";
 import { runGuardPartner } from "../../src/cli/child/guard_partner.ts";
 import { connectCluster } from "../../src/cli/cluster/cluster.ts";
-import type { Catalogue } from "../../src/cli/command.ts";
 import { LineSession } from "../../src/cli/line_session.ts";
 import type {
   GroupOptions,
@@ -36,12 +34,7 @@ import type {
 import { ClusterWorld } from "../node/cluster_world.ts";
 import { FakeHost } from "./fake_host.ts";
 import { LinePair } from "./line_pair.ts";
-
-/** A file is loaded in the time of this process, which does not pass for the world. */
-const catalogue: Catalogue = await Promise.all(lazyCatalogue.map(async (entry) => {
-  const command = await entry.load();
-  return { ...entry, load: () => Promise.resolve(command) };
-}));
+import { loadedCatalogue } from "./loaded_catalogue.ts";
 
 /** The exit code of a program that a signal has ended. */
 const codes: Partial<Record<SignalName, number>> = { SIGKILL: 137, SIGTERM: 143 };
@@ -200,7 +193,7 @@ export class LineWorld extends ClusterWorld {
     host.environment = { ...this.environment, RAFT_ENDPOINTS: this.endpoints.join(",") };
     const session = new LineSession({
       host,
-      catalogue,
+      catalogue: loadedCatalogue,
       program: { version: "1.2.3", commit: "abc", library: () => Promise.resolve({}) },
       detect: () => Promise.resolve(runtime),
       connect: connectCluster,

@@ -4,6 +4,7 @@ import { describe, it } from "node:test";
 import { UnknownOutcomeError } from "../../src/errors.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 import { runLine } from "./run_line.ts";
+import { runVirtualLine } from "./virtual_line.ts";
 
 describe("a stopped command line", () => {
   it("ends a wait at once, and says nothing of it", async () => {
@@ -20,9 +21,10 @@ describe("a stopped command line", () => {
 
   it("ends what looks again and again, and leaves the shell its connection", async () => {
     const stop = new AbortController();
-    const running = runLine(["top", "--interval", "1h"], { signal: stop.signal });
-    setTimeout(() => stop.abort(), 50);
-    const { exit, cluster } = await running;
+    const { exit, cluster } = await runVirtualLine(["top", "--interval", "1h"], {
+      signal: stop.signal,
+      action: { atMs: 50, act: () => stop.abort() },
+    });
     assert.deepEqual([exit, cluster.isClosed], [0, false]);
   });
 
@@ -50,7 +52,7 @@ describe("a stopped command line", () => {
       stop.abort();
       return new Promise(() => {});
     };
-    const { exit, host } = await runLine(["get", "k"], { cluster, signal: stop.signal });
+    const { exit, host } = await runVirtualLine(["get", "k"], { cluster, signal: stop.signal });
     assert.deepEqual([exit, host.endsOnceWritten], [1, false]);
   });
 });

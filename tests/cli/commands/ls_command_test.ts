@@ -4,6 +4,7 @@ import { describe, it } from "node:test";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
+import { runVirtualLine } from "../virtual_line.ts";
 
 const KEYS = ["a", "b b", "c", "d", "e"];
 
@@ -60,9 +61,9 @@ describe("raft ls", () => {
         const { timeoutMs } = options as { timeoutMs: number };
         return Math.round(timeoutMs / 1000);
       });
-    await runLine(["ls"], { cluster, host });
+    await runVirtualLine(["ls"], { cluster, host });
     assert.deepEqual(timeouts(), [5, 5, 5]);
-    await runLine(["ls", "-t", "10s"], { cluster, host });
+    await runVirtualLine(["ls", "-t", "10s"], { cluster, host });
     assert.deepEqual(timeouts(), [10, 6, 2]);
   });
 });

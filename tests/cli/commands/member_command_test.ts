@@ -10,7 +10,8 @@ import {
 } from "../../../src/errors.ts";
 import { FakeCluster, membershipOf } from "../fake_cluster.ts";
 import { memberOf, statusOf } from "../fake_status.ts";
-import { type Ran, runLine } from "../run_line.ts";
+import type { Ran } from "../run_line.ts";
+import { runVirtualLine } from "../virtual_line.ts";
 
 /** What the last change, transfer or snapshot was asked with, or undefined where none was. */
 function asked({ cluster }: Ran, name = "changeMembership"): unknown {
@@ -26,7 +27,7 @@ function changesOf(ran: Ran): string[] {
 }
 
 async function json(words: readonly string[], cluster = new FakeCluster()) {
-  const ran = await runLine([...words, "--json"], { cluster });
+  const ran = await runVirtualLine([...words, "--json"], { cluster });
   assert.equal(ran.exit, 0, ran.errors);
   return { ran, document: JSON.parse(ran.output) };
 }
@@ -62,7 +63,7 @@ describe("raft member ls", () => {
   it("tells people who becomes a voter, what is under way, and that it may be old", async () => {
     const cluster = new FakeCluster();
     cluster.statuses = [statusOf({ nodeId: 1, role: "follower", ...status, joint: true })];
-    const { output, errors } = await runLine(["member", "ls"], { cluster });
+    const { output, errors } = await runVirtualLine(["member", "ls"], { cluster });
     assert.match(output, /2 +127\.0\.0\.1:7248 +soon/);
     assert.match(errors, /no leader: this may be old/);
     assert.match(errors, /a change of the voters is under way/);
@@ -102,7 +103,7 @@ describe("raft member add", () => {
   });
 
   it("may be repeated", async () => {
-    const ran = await runLine(["member", "add", "2", "127.0.0.1:7248"]);
+    const ran = await runVirtualLine(["member", "add", "2", "127.0.0.1:7248"]);
     assert.equal(ran.exit, 0);
     assert.match(ran.output, /is a member already/);
   });
@@ -118,7 +119,7 @@ describe("raft member add", () => {
       ["x", "127.0.0.1:7268", /want an integer ≥ 1/],
     ];
     for (const [id, address, message, exit = 2] of cases) {
-      const ran = await runLine(["member", "add", id, address]);
+      const ran = await runVirtualLine(["member", "add", id, address]);
       assert.equal(ran.exit, exit, `${id} ${address}`);
       assert.match(ran.errors, message);
       assert.equal(asked(ran), undefined);
@@ -132,7 +133,7 @@ describe("raft member add", () => {
       address: `10.0.0.${member.id}:7238`,
     }));
     cluster.membership = { ...cluster.membership, members };
-    const ran = await runLine(["member", "add", "4", "127.0.0.1:7268"], { cluster });
+    const ran = await runVirtualLine(["member", "add", "4", "127.0.0.1:7268"], { cluster });
     assert.equal(ran.exit, 10);
     assert.match(ran.errors, /only its own machine reaches it[^]*node 1 is at 10\.0\.0\.1/);
   });
@@ -159,12 +160,15 @@ describe("raft member promote, demote, remove, replace and set", () => {
 
   it("promote and undrain say of a voter that it is one", async () => {
     for (const line of ["member promote 2", "undrain 2"]) {
-      const voter = await runLine(line.split(" "));
+      const voter = await runVirtualLine(line.split(" "));
       assert.match(voter.output, /^node 2 is a voter already/, line);
       const cluster = new FakeCluster();
       const members = cluster.membership.members.map((member) => ({ ...member, voter: false }));
       cluster.membership = { ...cluster.membership, members };
-      assert.match((await runLine(line.split(" "), { cluster })).output, /once it has caught up/);
+      assert.match(
+        (await runVirtualLine(line.split(" "), { cluster })).output,
+        /once it has caught up/,
+      );
     }
   });
 
@@ -179,7 +183,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
   it("end with 3 for a node that is no member, before anything is sent", async () => {
     const lines = ["promote 9", "demote 9", "remove 9", "replace 9 4 a:1", "set 9 --address a:1"];
     for (const line of [...lines.map((words) => `member ${words}`), "drain 9", "transfer 9"]) {
-      const ran = await runLine(line.split(" "));
+      const ran = await runVirtualLine(line.split(" "));
       assert.equal(ran.exit, 3, line);
       assert.match(ran.errors, /node 9 is no member[^]*the members are 1, 2, 3/);
       assert.equal(asked(ran), undefined);
@@ -187,15 +191,15 @@ describe("raft member promote, demote, remove, replace and set", () => {
   });
 
   it("replace refuses an id that is used", async () => {
-    assert.equal((await runLine("member replace 2 2 127.0.0.1:7268".split(" "))).exit, 2);
-    assert.equal((await runLine("member replace 2 3 127.0.0.1:7268".split(" "))).exit, 10);
+    assert.equal((await runVirtualLine("member replace 2 2 127.0.0.1:7268".split(" "))).exit, 2);
+    assert.equal((await runVirtualLine("member replace 2 3 127.0.0.1:7268".split(" "))).exit, 10);
   });
 
   it("advises no command that ends a node which is up", async () => {
     for (
       const line of ["add 4 127.0.0.1:7258", "add 3 127.0.0.1:7268", "replace 2 3 127.0.0.1:7268"]
     ) {
-      const { errors } = await runLine(["member", ...line.split(" ")]);
+      const { errors } = await runVirtualLine(["member", ...line.split(" ")]);
       assert.match(errors, /Node 3 runs at 127\.0\.0\.1:7258 and is up/, line);
       assert.doesNotMatch(errors, /member (?:remove|replace)/, line);
       if (!line.includes("7258")) assert.match(errors, /raft member add 4 127\.0\.0\.1:7268\n/);
@@ -206,7 +210,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     const cluster = withoutNode2();
     cluster.adminError = new RefusedError("Cannot change the voters", []);
     const words = ["member", "remove", "3", "-e", "prod:7238", "--cluster", "my prod"];
-    const { errors } = await runLine(words, { cluster });
+    const { errors } = await runVirtualLine(words, { cluster });
     assert.match(errors, /remove 3 --force -e prod:7238 --cluster 'my prod'\n/);
   });
 
@@ -214,14 +218,14 @@ describe("raft member promote, demote, remove, replace and set", () => {
     const cluster = withoutNode2();
     const why = "of the 2 voters afterwards 1 would be up, and 2 are needed; down: node 2";
     cluster.adminError = new RefusedError(`Cannot change the voters: ${why}`, ["start it"]);
-    const { exit, errors } = await runLine(["member", "remove", "3"], { cluster });
+    const { exit, errors } = await runVirtualLine(["member", "remove", "3"], { cluster });
     assert.equal(exit, 10);
     assert.match(errors, /1 would be up, and 2 are needed/);
     assert.match(errors, /the quorum would be lost: nothing was changed/);
     assert.match(errors, /start node 2 first/);
     assert.match(errors, /node 2 at 127\.0\.0\.1:7248 is not connected to the leader/);
     assert.match(errors, /raft member remove 3 --force/);
-    const forced = await runLine(["member", "remove", "3", "--force"], {
+    const forced = await runVirtualLine(["member", "remove", "3", "--force"], {
       cluster: withoutNode2(),
     });
     assert.equal((asked(forced) as { force: boolean }).force, true);
@@ -230,20 +234,33 @@ describe("raft member promote, demote, remove, replace and set", () => {
   it("set that is refused ends with 10, the reason and the flag", async () => {
     const cluster = new FakeCluster();
     cluster.adminError = new RefusedError("Node 2 does not answer at a:1", ["connection refused"]);
-    const { exit, errors } = await runLine(["member", "set", "2", "--address", "127.0.0.1:1"], {
+    const { exit, errors } = await runVirtualLine([
+      "member",
+      "set",
+      "2",
+      "--address",
+      "127.0.0.1:1",
+    ], {
       cluster,
     });
     assert.equal(exit, 10);
     assert.match(errors, /Node 2 does not answer at a:1[^]*connection refused/);
     assert.match(errors, /raft member set 2 --address 127\.0\.0\.1:1 --force/);
-    const forced = await runLine(["member", "set", "2", "--address", "127.0.0.1:1", "--force"]);
+    const forced = await runVirtualLine([
+      "member",
+      "set",
+      "2",
+      "--address",
+      "127.0.0.1:1",
+      "--force",
+    ]);
     assert.equal((asked(forced) as { force: boolean }).force, true);
   });
 
   it("do not offer a flag that is none", async () => {
     const cluster = withoutNode2();
     cluster.adminError = new RefusedError("Cannot change the voters", []);
-    const { exit, errors } = await runLine(["member", "demote", "3"], { cluster });
+    const { exit, errors } = await runVirtualLine(["member", "demote", "3"], { cluster });
     assert.equal(exit, 10);
     assert.doesNotMatch(errors, /--force/);
   });
@@ -258,7 +275,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     for (const [error, exit, applied, message] of cases) {
       const cluster = new FakeCluster();
       cluster.adminError = error;
-      const ran = await runLine(["member", "remove", "2", "--json"], { cluster });
+      const ran = await runVirtualLine(["member", "remove", "2", "--json"], { cluster });
       assert.equal(ran.exit, exit, error.name);
       assert.equal(JSON.parse(ran.errors).error.applied, applied);
       assert.match(ran.errors, message);
@@ -283,20 +300,20 @@ describe("raft transfer, drain and snapshot trigger", () => {
     const [first, second] = membershipOf(1, 2).members;
     const members = [first!, { ...second!, voter: false }];
     cluster.membership = { ...cluster.membership, members };
-    const { exit, errors } = await runLine(["transfer", "2"], { cluster });
+    const { exit, errors } = await runVirtualLine(["transfer", "2"], { cluster });
     assert.equal(exit, 10);
     assert.match(errors, /it is a learner[^]*raft member promote 2/);
-    const alone = await runLine(["drain", "1"], { cluster });
+    const alone = await runVirtualLine(["drain", "1"], { cluster });
     assert.equal(alone.exit, 10);
     assert.match(alone.errors, /it is the only voter[^]*raft undrain 2 if it is drained/);
     const refusing = new FakeCluster();
     refusing.adminError = new RefusedError("Node 2 is too far behind", ["it has 5 of 100"]);
-    const refused = await runLine(["transfer", "2"], { cluster: refusing });
+    const refused = await runVirtualLine(["transfer", "2"], { cluster: refusing });
     assert.equal(refused.exit, 10);
     assert.match(refused.errors, /too far behind[^]*it has 5 of 100/);
     const silent = new FakeCluster();
     silent.adminError = new UnknownOutcomeError("node 1 leads");
-    assert.equal((await runLine(["transfer", "2"], { cluster: silent })).exit, 7);
+    assert.equal((await runVirtualLine(["transfer", "2"], { cluster: silent })).exit, 7);
   });
 
   it("drain moves leadership away before it takes the vote", async () => {
@@ -310,7 +327,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
 
   it("drain leaves leadership where it is if the quorum would be lost", async () => {
     const cluster = withoutNode2();
-    const ran = await runLine(["drain", "1"], { cluster });
+    const ran = await runVirtualLine(["drain", "1"], { cluster });
     assert.equal(ran.exit, 10);
     assert.match(ran.errors, /the quorum would be lost: nothing was changed/);
     assert.match(ran.errors, /of the 2 voters afterwards 1 would be up, and 2 are needed/);
@@ -325,14 +342,14 @@ describe("raft transfer, drain and snapshot trigger", () => {
     assert.equal(endpointOf(ran), "127.0.0.1:7238");
     assert.deepEqual(document, { id: 1, address: "127.0.0.1:7238", index: 100 });
     assert.equal(endpointOf((await json(["snapshot", "trigger", "3"])).ran), "127.0.0.1:7258");
-    assert.equal((await runLine(["snapshot", "trigger", "9"])).exit, 3);
+    assert.equal((await runVirtualLine(["snapshot", "trigger", "9"])).exit, 3);
     const cluster = new FakeCluster();
     cluster.adminError = new UnknownOutcomeError("no answer");
-    const slow = await runLine(["snapshot", "trigger"], { cluster });
+    const slow = await runVirtualLine(["snapshot", "trigger"], { cluster });
     assert.equal(slow.exit, 7);
     assert.match(slow.errors, /--timeout 1m/);
     cluster.adminError = new UnreachableError("connection refused");
-    const silent = await runLine(["snapshot", "trigger", "3"], { cluster });
+    const silent = await runVirtualLine(["snapshot", "trigger", "3"], { cluster });
     assert.equal(silent.exit, 5);
     assert.match(silent.errors, /node 3 does not answer: no snapshot was taken/);
     assert.match(silent.errors, /start node 3 at 127\.0\.0\.1:7258/);
@@ -360,7 +377,7 @@ describe("raft wait member", () => {
       const after = clusterWith(fields as object).membership;
       cluster.onAsk = (count) => cluster.membership = count < 2 ? cluster.membership : after;
       const words = ["wait", "member", "3", String(state), "-t", "10m"];
-      const { exit, output } = await runLine(words, { cluster });
+      const { exit, output } = await runVirtualLine(words, { cluster });
       const reached = state === "voter" ? "is a voter" : "has caught up";
       assert.deepEqual([exit, output], [0, `node 3 ${reached}\n`]);
       assert.equal(cluster.asked.length, 3);
@@ -381,12 +398,12 @@ describe("raft wait member", () => {
 
   it("ends with 4 and says how far it is", async () => {
     const words = ["wait", "member", "3", "caught-up", "-t", "100ms"];
-    const { exit, errors } = await runLine(words, { cluster: clusterWith({}) });
+    const { exit, errors } = await runVirtualLine(words, { cluster: clusterWith({}) });
     assert.equal(exit, 4);
     assert.match(errors, /node 3 has 40 of 100 entries/);
-    const absent = await runLine(["wait", "member", "9", "voter", "-t", "100ms"]);
+    const absent = await runVirtualLine(["wait", "member", "9", "voter", "-t", "100ms"]);
     assert.match(absent.errors, /node 9 is no member/);
-    assert.equal((await runLine(["wait", "member", "3", "voters"])).exit, 2);
+    assert.equal((await runVirtualLine(["wait", "member", "3", "voters"])).exit, 2);
   });
 });
 
@@ -397,9 +414,9 @@ describe("what is under way", () => {
     const members = [memberOf(1), memberOf(4, { voter: false })];
     const more = { members, promotions: [4], joint: true, transferTarget: 2, snapshotIndex: 60 };
     cluster.statuses = [statusOf({ nodeId: 1, role: "leader", ...more })];
-    const leader = await runLine(["leader"], { cluster });
+    const leader = await runVirtualLine(["leader"], { cluster });
     assert.match(leader.errors, /leadership is being handed to node 2/);
-    const { output } = await runLine(["status"], { cluster });
+    const { output } = await runVirtualLine(["status"], { cluster });
     assert.match(output, /note: a change of the voters is under way/);
     assert.match(output, /note: leadership is being handed to node 2/);
     assert.match(output, /4 +127\.0\.0\.1:7268 +unknown +soon/);
@@ -415,11 +432,14 @@ describe("what is under way", () => {
 
 describe("raft error", () => {
   it("takes a code or its name", async () => {
-    assert.match((await runLine(["error", "refused"])).output, /^10 refused[^]*--force/);
-    assert.match((await runLine(["error", "4"])).output, /change of the members is under way/);
+    assert.match((await runVirtualLine(["error", "refused"])).output, /^10 refused[^]*--force/);
+    assert.match(
+      (await runVirtualLine(["error", "4"])).output,
+      /change of the members is under way/,
+    );
     assert.equal((await json(["error", "NOT_FOUND"])).document.code, 3);
     assert.equal((await json(["error", "130"])).document.name, "killed");
-    const { exit, errors } = await runLine(["error", "refuse"]);
+    const { exit, errors } = await runVirtualLine(["error", "refuse"]);
     assert.equal(exit, 2);
     assert.match(errors, /did you mean refused\?/);
   });

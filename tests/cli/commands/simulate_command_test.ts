@@ -8,10 +8,13 @@ import { seedsOf } from "../../slice.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
 
+/** A small cluster, for tests of the command and not of the simulation. */
+const SMALL = ["--nodes", "3", "--clients", "1"];
+
 describe("raft simulate", () => {
   it("runs seeds and adds them up", async () => {
-    const words = ["simulate", "--seed", "1", "--seeds", "2", "--for", "2s", "-o", "json"];
-    const { exit, output, errors } = await runLine(words);
+    const words = ["simulate", "--seed", "1", "--seeds", "2", "--for", "1s", "-o", "json"];
+    const { exit, output, errors } = await runLine([...words, ...SMALL]);
     assert.equal(exit, 0);
     const document = JSON.parse(output);
     assert.equal(document.ok, true);
@@ -36,7 +39,7 @@ describe("raft simulate", () => {
     const folder = mkdtempSync(join(tmpdir(), "raft-simulate-"));
     try {
       const path = join(folder, "trace.ndjson");
-      const line = ["simulate", "--seed", "1", "--for", "1s", "--trace", path];
+      const line = ["simulate", "--seed", "1", "--for", "1s", ...SMALL, "--trace", path];
       const traces = [];
       for (let time = 0; time < 2; time += 1) {
         assert.equal((await runLine(line)).exit, 0);
@@ -73,7 +76,9 @@ describe("raft simulate", () => {
   it("shows progress on a terminal", async () => {
     const host = new FakeHost();
     host.standardError.isTerminal = true;
-    const { errors } = await runLine(["simulate", "--seed", "1", "--for", "1s"], { host });
+    const { errors } = await runLine(["simulate", "--seed", "1", "--for", "1s", ...SMALL], {
+      host,
+    });
     assert.match(errors, /seed 1: ok/);
   });
 

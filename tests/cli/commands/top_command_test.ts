@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { memberOf, silentNode, statusOf } from "../fake_status.ts";
-import { runLine } from "../run_line.ts";
+import { runVirtualLine } from "../virtual_line.ts";
 
 /** Two members, of which one applies a thousand entries between two looks. */
 function busyCluster(): FakeCluster {
@@ -23,13 +23,15 @@ const TWICE = ["--count", "2", "--interval", "100ms"];
 
 describe("raft top", () => {
   it("says how much each member applies, a picture each time", async () => {
-    const { output } = await runLine(["top", "-o", "json", ...TWICE], { cluster: busyCluster() });
+    const { output } = await runVirtualLine(["top", "-o", "json", ...TWICE], {
+      cluster: busyCluster(),
+    });
     const [first, second] = output.trimEnd().split("\n").map((line) => JSON.parse(line));
     assert.deepEqual([first.leader.id, first.members[0].appliedPerSecond], [1, null]);
     const [busy, idle] = second.members;
     assert.ok(busy.appliedPerSecond > 0 && busy.appliedPerSecond <= 11_000, output);
     assert.equal(idle.appliedPerSecond, 0);
-    const text = await runLine(["top", ...TWICE], { cluster: busyCluster() });
+    const text = await runVirtualLine(["top", ...TWICE], { cluster: busyCluster() });
     assert.equal(text.output.match(/^2 {3}127\.0\.0\.1:7248 {2}follower/gm)?.length, 2);
   });
 
@@ -38,17 +40,17 @@ describe("raft top", () => {
     cluster.onAsk = (count) => {
       if (count > 0) cluster.statuses = [silentNode(1)];
     };
-    const { output, exit } = await runLine(["top", "-o", "json", ...TWICE], { cluster });
+    const { output, exit } = await runVirtualLine(["top", "-o", "json", ...TWICE], { cluster });
     assert.equal(exit, 0);
     assert.equal(JSON.parse(output.trimEnd().split("\n")[1]!).error.code, "unreachable");
-    assert.equal((await runLine(["top"], { cluster })).exit, 5);
+    assert.equal((await runVirtualLine(["top"], { cluster })).exit, 5);
   });
 });
 
 describe("a command without an end", () => {
   it("ends once the time is over that somebody has set", async () => {
     for (const words of ["top", "status --watch", "events --follow"]) {
-      const { exit, errors } = await runLine([...words.split(" "), "--timeout", "50ms"]);
+      const { exit, errors } = await runVirtualLine([...words.split(" "), "--timeout", "50ms"]);
       assert.equal(exit, 0, `${words}: ${errors}`);
     }
   });
@@ -57,28 +59,30 @@ describe("a command without an end", () => {
     const host = new FakeHost();
     host.environment["RAFT_TIMEOUT"] = "20ms";
     const words = ["status", "--watch", "--count", "3", "--interval", "100ms", "-o", "json"];
-    const { output } = await runLine(words, { host });
+    const { output } = await runVirtualLine(words, { host });
     assert.equal(output.trimEnd().split("\n").length, 3);
   });
 });
 
 describe("raft status --watch", () => {
   it("is meant by whoever says how often", async () => {
-    const { output } = await runLine(["status", "-o", "json", ...TWICE]);
+    const { output } = await runVirtualLine(["status", "-o", "json", ...TWICE]);
     assert.equal(output.trimEnd().split("\n").length, 2);
   });
 
   it("draws one picture in the place of the other on a terminal", async () => {
     const host = new FakeHost();
     host.standardOutput.isTerminal = true;
-    const { output } = await runLine(["status", "--watch", ...TWICE], { host });
+    const { output } = await runVirtualLine(["status", "--watch", ...TWICE], { host });
     const pictures = output.split("\x1b[2J\x1b[H").slice(1);
     assert.equal(pictures.length, 2);
     for (const picture of pictures) assert.match(picture, /^\S+Z\ncluster .*test/);
     const plain = new FakeHost();
     plain.standardOutput.isTerminal = true;
     plain.environment["TERM"] = "dumb";
-    const { output: lines } = await runLine(["status", "--watch", ...TWICE], { host: plain });
+    const { output: lines } = await runVirtualLine(["status", "--watch", ...TWICE], {
+      host: plain,
+    });
     assert.ok(!lines.includes("\x1b"));
   });
 });

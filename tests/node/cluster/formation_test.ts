@@ -6,7 +6,7 @@ import { NetworkError, type Runtime } from "../../../src/runtime/runtime.ts";
 import type { DiskVerdict } from "../../../src/simulator/world/simulated_disk.ts";
 import { dialingBy } from "../../altered_runtime.ts";
 import { FormationWorld, type FormingNode, peersOf } from "./formation_world.ts";
-import { numbersOf } from "../../slice.ts";
+import { numbersOf, sliceOf } from "../../slice.ts";
 
 const three = { formation: peersOf(1, 2, 3) };
 
@@ -69,7 +69,7 @@ describe("formation", () => {
   it("is followed by an election, however slow the disks are", async () => {
     const patient = { ...three, electionTimeoutMs: 3_600_000 };
     const slow = { minMs: 10, typicalMs: 50, tailChance: 0.3, tailMs: 300 };
-    for (let seed = 0; seed < 20; seed += 1) {
+    for (const seed of sliceOf([...Array(20).keys()], { oneIn: 5 })) {
       const world = new FormationWorld(`slow ${seed}`);
       const nodes = [1, 2, 3].map((id) => world.start(id, patient, { syncLatency: slow }));
       await world.formed(...nodes);

@@ -4,7 +4,28 @@ import { describe, it } from "node:test";
 import { commandFixOf, DeniedError, RefusedError } from "../../../src/errors.ts";
 import { readKnownAs } from "../../../src/storage/directory/identity_file.ts";
 import type { MemberChange } from "../../../src/types.ts";
-import { addressOf, change, MembershipWorld, membersSeen } from "./membership_world.ts";
+import {
+  addressOf,
+  change,
+  type MemberNode,
+  MembershipWorld,
+  membersSeen,
+} from "./membership_world.ts";
+
+/** An entry that needs 10 ms on the link of `startSlowLeader`. */
+const SLOW_ENTRY = new Uint8Array(16_000);
+
+/** Bootstraps node 1, which sends its log to node 2 entry by entry over a slow link. */
+function startSlowLeader(world: MembershipWorld): void {
+  world.world.network.link("node-1", "node-2").bytesPerMs = SLOW_ENTRY.length / 10;
+  world.start(1, { formation: { kind: "bootstrap" }, appendBytesMax: 1 });
+}
+
+/** Waits until a joining node has applied an entry. It must not have the next ten entries yet. */
+async function untilApplied(world: MembershipWorld, node: MemberNode, index: number) {
+  await world.until(() => (node.raft?.status().appliedIndex ?? 0) >= index);
+  assert.ok(node.raft!.status().lastIndex < index + 10, "the log arrived all at once");
+}
 
 describe("membership of whole nodes", () => {
   it("a cluster grows from one node to five by joins, and works all the time", async () => {
@@ -192,11 +213,10 @@ describe("membership of whole nodes", () => {
 
   it("trap 23: what a joining node has acknowledged outlives a crash", async () => {
     const world = new MembershipWorld("half-joined");
-    // Large entries, and one a message: the log comes bit by bit.
-    world.start(1, { formation: { kind: "bootstrap" }, appendBytesMax: 1 });
+    startSlowLeader(world);
     await world.settled([1]);
     for (let count = 0; count < 40; count += 1) {
-      await world.result(world.leader!.raft!.propose(new Uint8Array(500_000)));
+      await world.result(world.leader!.raft!.propose(SLOW_ENTRY));
     }
     const node = world.start(2);
     const lastIndex = () => node.raft?.status().lastIndex ?? 0;
@@ -211,21 +231,23 @@ describe("membership of whole nodes", () => {
 
   it("a node that was removed before it heard of its join may join again", async () => {
     const world = new MembershipWorld("removed-unborn");
-    // Large entries, and one a message: it reads its removal before it reads that it is back.
-    world.start(1, { formation: { kind: "bootstrap" }, appendBytesMax: 1 });
+    // Node 2 reads its removal before it reads that it was added again.
+    startSlowLeader(world);
     await world.settled([1]);
     world.start(2);
     await world.until(() => world.leader!.raft!.status().members.length === 2);
     world.kill(2);
     const write = async () => {
       for (let count = 0; count < 10; count += 1) {
-        await world.result(world.leader!.raft!.propose(new Uint8Array(500_000)));
+        await world.result(world.leader!.raft!.propose(SLOW_ENTRY));
       }
     };
     await write();
     await world.change({ action: "remove", id: 2, address: "", instanceId: "" });
+    const removalIndex = world.leader!.raft!.status().lastIndex;
     await write();
     const node = world.start(2);
+    await untilApplied(world, node, removalIndex);
     await world.settled([1, 2]);
     assert.equal(node.ended, null);
     await world.works([1, 2]);
@@ -292,12 +314,11 @@ describe("membership of whole nodes", () => {
 
   it("trap 14: who joins anew does not take the slot of its predecessor for its own", async () => {
     const world = new MembershipWorld("slot-again");
-    // Large entries, and one a message: the log comes bit by bit.
-    world.start(1, { formation: { kind: "bootstrap" }, appendBytesMax: 1 });
+    startSlowLeader(world);
     await world.settled([1]);
     const fill = async () => {
       for (let count = 0; count < 10; count += 1) {
-        await world.result(world.leader!.raft!.propose(new Uint8Array(500_000)));
+        await world.result(world.leader!.raft!.propose(SLOW_ENTRY));
       }
     };
     await world.change(change("addLearner", 2));
@@ -306,10 +327,12 @@ describe("membership of whole nodes", () => {
     await world.settled([1], [2]);
     await fill();
     await world.change(change("remove", 2));
+    const removalIndex = world.leader!.raft!.status().lastIndex;
     await world.until(() => world.node(2).ended !== null);
     await fill();
     // All of it comes to the next one: the slot, its predecessor in it, and the removal.
     const node = world.start(2, { dataPath: "/data-2" });
+    await untilApplied(world, node, removalIndex);
     await world.settled([1, 2]);
     assert.equal(node.ended, null);
     await world.works([1, 2]);

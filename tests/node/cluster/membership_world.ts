@@ -32,6 +32,7 @@ export interface MemberStart {
   readonly port?: number;
   /** 1 for one entry a message. */
   readonly appendBytesMax?: number;
+  readonly heartbeatMs?: number;
   readonly electionTimeoutMs?: number;
   readonly leaseReads?: boolean;
   /** 1 for a node that speaks and reads as 0.1.0 does. */

@@ -95,7 +95,8 @@ describe("a founder that is a member of another cluster", () => {
   it("goes on once it has served for long: nobody who comes back stops it", async () => {
     const world = await MembershipWorld.grown("old", 2);
     world.kill(2);
-    world.start(1, UNMOUNTED);
+    // A long heartbeat interval makes the idle hour cheap to simulate.
+    world.start(1, { ...UNMOUNTED, heartbeatMs: 2_000, electionTimeoutMs: 5_000 });
     await world.pass(FOUNDED_LATELY_MS);
     world.start(2);
     await world.pass(30_000);

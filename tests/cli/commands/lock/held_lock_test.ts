@@ -11,7 +11,8 @@ const LOOK_MS = TTL_MS / 50 + 10;
 
 /** A program at work with lock "a"; another line waits for the lock. */
 async function working(seed: number, isDeaf = false) {
-  const world = new LineWorld(seed);
+  // These tests wait for leases, and idle heartbeats would take most of their CPU time.
+  const world = new LineWorld(seed, { heartbeatMs: 400 });
   world.isDeaf = isDeaf;
   await world.formed();
   const line = `lock a --ttl ${TTL_MS}ms -- work`;

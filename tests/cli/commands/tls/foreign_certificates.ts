@@ -4,15 +4,28 @@
  * @module
  */
 import { execFileSync } from "node:child_process";
+import { generateKeyPairSync } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-/** How a key is made, and how its file looks. */
+/** How each kind of key is generated. `openssl genpkey` needs up to a second for an RSA key. */
 const KEYS = {
-  "ec": ["-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256"],
-  "short": ["-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:1024"],
-  "rsa": ["-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048"],
+  "ec": () => generateKeyPairSync("ec", { namedCurve: "P-256" }),
+  "short": () => generateKeyPairSync("rsa", { modulusLength: 1024 }),
+  "rsa": () => generateKeyPairSync("rsa", { modulusLength: 2048 }),
 } as const;
+
+/** RSA keys by the name of their holder. They are slow to generate, so all folders share them. */
+const rsaKeys = new Map<string, string>();
+
+/** A private key as PKCS #8. */
+function keyOf(name: string, kind: keyof typeof KEYS): string {
+  const generate = (): string =>
+    KEYS[kind]().privateKey.export({ type: "pkcs8", format: "pem" }).toString();
+  if (kind !== "rsa") return generate();
+  if (!rsaKeys.has(name)) rsaKeys.set(name, generate());
+  return rsaKeys.get(name)!;
+}
 
 const AUTHORITY = `basicConstraints = critical, CA:TRUE
 keyUsage = critical, keyCertSign, cRLSign
@@ -90,7 +103,7 @@ export class ForeignAuthority {
     const [keyPath, request] = [this.#path(`${name}.key`), this.#path(`${name}.csr`)];
     // One key is enough for all that prove nobody but themselves.
     writeFileSync(this.#path("extensions"), extensions);
-    if (!existsSync(keyPath)) openssl("genpkey", ...KEYS[key], "-out", keyPath);
+    if (!existsSync(keyPath)) writeFileSync(keyPath, keyOf(name, key), { mode: 0o600 });
     openssl("req", "-new", "-key", keyPath, "-subj", subject, "-out", request);
     const own = this.#path(this.#name);
     openssl(

@@ -5,6 +5,7 @@ import { FakeCluster } from "../../fake_cluster.ts";
 import { FakeHost } from "../../fake_host.ts";
 import { FakeWatches } from "../../fake_watches.ts";
 import { type Ran, runLine } from "../../run_line.ts";
+import { runVirtualLine } from "../../virtual_line.ts";
 
 /** Runs `raft watch` with these words; each watch is told these changes, up to revision 50. */
 async function watch(words: readonly string[], ...lines: readonly string[]): Promise<Ran> {
@@ -12,7 +13,7 @@ async function watch(words: readonly string[], ...lines: readonly string[]): Pro
   await cluster.keyValue.put("color", "red");
   await cluster.keyValue.put("size", "7");
   cluster.watches.onWatch = (reader) => FakeWatches.tell(reader, 50, ...lines);
-  return await runLine(["watch", ...words], { cluster });
+  return await runVirtualLine(["watch", ...words], { cluster });
 }
 
 const CHANGES = ["41 put color blue", "42 delete color", "43 expire color", "44 put color green"];
@@ -75,12 +76,10 @@ describe("raft watch", () => {
       const cluster = new FakeCluster();
       const host = new FakeHost();
       const abort = new AbortController();
-      cluster.watches.onWatch = (reader) => {
-        FakeWatches.tell(reader, 50, ...CHANGES);
-        setTimeout(() => isInShell ? abort.abort() : host.signal("SIGTERM"), 10);
-      };
-      const world = { cluster, host, ...(isInShell ? { signal: abort.signal } : {}) };
-      const { exit, output } = await runLine(["watch"], world);
+      cluster.watches.onWatch = (reader) => FakeWatches.tell(reader, 50, ...CHANGES);
+      const action = { atMs: 10, act: () => isInShell ? abort.abort() : host.signal("SIGTERM") };
+      const world = { cluster, host, action, ...(isInShell ? { signal: abort.signal } : {}) };
+      const { exit, output } = await runVirtualLine(["watch"], world);
       assert.deepEqual([exit, output.split("\n").length - 1], [isInShell ? 130 : 143, 4]);
     }
   });
@@ -103,14 +102,16 @@ describe("raft watch", () => {
 describe("raft wait key", () => {
   it("is woken by a watch", async () => {
     const cluster = new FakeCluster();
+    let act = (): void => assert.fail("the command has opened no watch");
     cluster.watches.onWatch = (reader) => {
       FakeWatches.tell(reader, 40);
-      setTimeout(() => {
+      act = () => {
         void cluster.keyValue.put("color", "red");
         FakeWatches.tell(reader, 41, "41 put color red");
-      }, 200);
+      };
     };
-    const { exit } = await runLine(["wait", "key", "color"], { cluster });
+    const action = { atMs: 200, act: () => act() };
+    const { exit } = await runVirtualLine(["wait", "key", "color"], { cluster, action });
     assert.equal(exit, 0);
     // At first, when the watch had begun, and when it told of the change.
     assert.equal(cluster.asked.filter(({ name }) => name === "get").length, 3);
