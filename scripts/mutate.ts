@@ -1,39 +1,31 @@
 /**
- * Tries every mutation of scripts/mutations/ against the simulator or the fuzzer, and prints in how
- * many seeds each was caught.
+ * Runs every mutation of scripts/mutations/ against a simulator or the fuzzer, and prints how many
+ * seeds caught it.
  *
- *     bun scripts/mutate.ts [--only NAME,…] [--gates 10] [--slice FIRST]
+ *     bun scripts/mutate.ts [--only NAME,…] [--gates 10] [--slice FIRST] [--jobs N]
  *                           [--as-drawn] [--stop-at-first] [--timeout SECONDS] [--table]
  *
- * A mutation names what it is tried under: whole clusters, such as change releases, deployments,
- * bare cores, or the inputs of decoders. Each has the seeds that so many gates in a row have, from
- * the slice of this commit on or from the one that is named. Some name the kinds of faults as well,
- * in place of what a seed draws, unless `--as-drawn` is given. A seed that takes longer than the
- * timeout hangs, which counts as caught.
+ * Each mutation names its simulator: whole clusters, releases, deployments, disasters, bare cores
+ * or decoder inputs. Seeds come in batches, and `--gates` is the number of batches. The default
+ * gives 300 seeds of clusters or disasters, and 2,000 of bare cores. `--slice` is the number of the
+ * first batch; it is derived from the commit unless given. Some mutations also name the faults to
+ * inject; `--as-drawn` uses the faults that each seed draws instead. A seed that exceeds the
+ * timeout counts as caught.
  *
- * With `--table` it prints a table of them at the end: the number of the trap in TEST_COVERAGE.md,
- * what is wrong, how many seeds it took, by which checker it was caught; with the commit and the
- * command. `--stop-at-first` counts the seeds up to the first that fails. What a seed does, and so
- * the count, may change with any change of the code.
+ * `--jobs` mutations run in parallel, by default one for each core. `--stop-at-first` ends each
+ * mutation at the first seed that catches it. `--table` prints a table at the end, with the commit
+ * and the command: the number of the trap in docs/TEST_COVERAGE.md, the fault, the number of seeds,
+ * and the checker that caught it. Any change to the code may change what a seed does.
  *
- * Ends with 1 if a mutation was not caught, or if the source itself fails a seed.
+ * Exits with code 1 if a mutation was not caught.
  *
  * @module
  */
 import { spawnSync } from "node:child_process";
+import { availableParallelism } from "node:os";
 import { dirname } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import {
-  CLUSTER_MS,
-  CLUSTER_SEEDS,
-  CORE_SEEDS,
-  DECODER_INPUTS,
-  DEPLOYMENT_SEEDS,
-  DISASTER_SEEDS,
-  HASTY_SEEDS,
-  RELEASE_SEEDS,
-} from "../tests/slice.ts";
 import {
   readOptionalNumber,
   readOptions,
@@ -52,6 +44,7 @@ const values = readOptions(import.meta.url, {
   only: { type: "string" },
   gates: { type: "string", default: "10" },
   slice: { type: "string" },
+  jobs: { type: "string" },
   timeout: { type: "string", default: "120" },
   "stop-at-first": { type: "boolean", default: false },
   "as-drawn": { type: "boolean", default: false },
@@ -60,22 +53,24 @@ const values = readOptions(import.meta.url, {
 
 const gates = readWholeNumber(values, "gates");
 const slice = readOptionalNumber(values, "slice", 0) ?? sliceOfCommit(root);
+const jobs = readOptionalNumber(values, "jobs") ?? availableParallelism();
 
-/** The seeds of the gates, of which each has so many. */
+/** The seeds of all batches, for a simulator with this batch size. */
 const seedsOf = (count: number): SeedRange => ({ first: slice * count + 1, count: gates * count });
 
+// These sizes are independent of tests/slice.ts: a shorter test suite must not miss mutations.
 const run: MutantRun = {
   seeds: {
-    clusters: seedsOf(CLUSTER_SEEDS.slice),
-    releases: seedsOf(RELEASE_SEEDS.slice),
-    deployments: seedsOf(DEPLOYMENT_SEEDS.slice),
-    hastyDeployments: seedsOf(HASTY_SEEDS.slice),
-    disasters: seedsOf(DISASTER_SEEDS.slice),
-    cores: seedsOf(CORE_SEEDS.slice),
+    clusters: seedsOf(30),
+    releases: seedsOf(3),
+    deployments: seedsOf(1),
+    hastyDeployments: seedsOf(1),
+    disasters: seedsOf(30),
+    cores: seedsOf(200),
     decoders: seedsOf(1),
   },
-  seconds: CLUSTER_MS / 1000,
-  inputs: DECODER_INPUTS.slice,
+  seconds: 20,
+  inputs: 100,
   timeoutMs: readPositive(values, "timeout") * 1000,
   stopsAtFirst: values["stop-at-first"],
 };
@@ -142,13 +137,16 @@ const mutations = values.only === undefined
   : [...new Set(values.only.split(",").map(mutationOf))];
 const found: (readonly [Mutation, readonly SeedResult[]])[] = [];
 const drawn = values["as-drawn"] ? { kinds: [], cores: {} } : {};
-let missed = 0;
-for (const mutation of mutations) {
-  const results = await runMutant(root, { ...mutation, ...drawn }, run);
-  if (results.every(({ fault }) => fault === null)) missed += 1;
-  found.push([mutation, results]);
-  console.log(`${mutation.name}: ${summary(results)}`);
-}
+// All jobs take from one iterator. Lines appear as mutations finish; the table keeps their order.
+const pending = mutations.entries();
+await Promise.all(Array.from({ length: Math.min(jobs, mutations.length) }, async () => {
+  for (const [at, mutation] of pending) {
+    const results = await runMutant(root, { ...mutation, ...drawn }, run);
+    found[at] = [mutation, results];
+    console.log(`${mutation.name}: ${summary(results)}`);
+  }
+}));
+const missed = found.filter(([, results]) => results.every(({ fault }) => fault === null)).length;
 if (values.table) console.log(`${tableOf(found)}\n\n${tried}`);
 console.log(`${mutations.length - missed} of ${mutations.length} mutations caught`);
 process.exitCode = missed === 0 ? 0 : 1;
