@@ -138,6 +138,10 @@ export class DisasterRules {
   }
 
   #onJoined(history: History, machine: FleetMachine): void {
+    const waitedMs = this.#fleet.nowMs - (this.#firstSeenMs.get(machine) ?? this.#fleet.nowMs);
+    if (waitedMs > 0 && this.#heldMs(`two clusters ${machine.name}`) >= waitedMs) {
+      this.#fail("Two clusters", `${machine.name} joins ${history.name}, and another one responds`);
+    }
     if (history.installation === machine.dns || this.#pointedAt.get(machine)?.has(history)) return;
     this.#fail("Own installation", `${machine.name} joins ${history.name} of another installation`);
   }
@@ -195,6 +199,7 @@ export class DisasterRules {
       if (other.identity?.isWitness !== true) this.#holds(`data ${name} ${address}`);
       answering.add(theirs);
     }
+    if (this.#leadersFoundBy(machine) > 1) this.#holds(`two clusters ${name}`);
     if (answering.size !== 1) return;
     this.#pointedAt.set(machine, new Set([...this.#pointedAt.get(machine) ?? [], ...answering]));
   }
@@ -243,6 +248,12 @@ export class DisasterRules {
     if (this.#holds(`needless ${name}`) >= REACTION_MS) {
       this.#fail("Fork alarm", `${name} keeps its alarm, and no other cluster runs`);
     }
+  }
+
+  /** The number of clusters whose leader a machine reaches through discovery. */
+  #leadersFoundBy(machine: FleetMachine): number {
+    const fleet = this.#fleet;
+    return fleet.live.filter((one) => this.#finds(machine, fleet.leaderOf(one)!)).length;
   }
 
   #finds(from: FleetMachine, to: FleetMachine): boolean {

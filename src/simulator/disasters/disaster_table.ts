@@ -10,10 +10,14 @@ import { StoreMount } from "../fleet/simulated_backup_store.ts";
 import type { History } from "./disaster_fleet.ts";
 import { type DisasterPlan, isFinding, RESTORE_AFTER_MS } from "./disaster_plan.ts";
 import { REACTION_MS } from "./disaster_rules.ts";
+import { checkForkedName } from "./forked_name.ts";
 import { NAME_LATE_MS_MAX, Site } from "./site.ts";
 
 /** Long enough for empty nodes to create a cluster, if they were going to. */
 const TEMPTATION_MS = RESTORE_AFTER_MS + 8_000;
+
+/** Long enough for an empty node to join a cluster, if it were going to. */
+const JOIN_MS = 3_000;
 
 /** One kind of disaster. */
 export interface Disaster {
@@ -27,7 +31,7 @@ export interface Disaster {
 const restores = ({ restore }: DisasterPlan): boolean => restore?.startsWith("--restore") === true;
 const mayBeNew = ({ restore }: DisasterPlan): boolean => restore === "--restore latest --new";
 
-/** All disasters. */
+/** The disasters that a seed draws from. */
 export const disasters: readonly Disaster[] = [
   {
     name: "one_disk_lost",
@@ -48,6 +52,13 @@ export const disasters: readonly Disaster[] = [
   { name: "zone_lost", fits: (plan) => isFinding(plan) && plan.voters === 5, strike: loseZone },
   { name: "recover_apply", fits: ({ voters }) => voters > 2, strike: recover },
 ];
+
+/** The disaster that can end a seed whose cluster has survived the drawn ones. */
+export const finalDisaster: Disaster = {
+  name: "addresses_taken_over",
+  fits: (plan) => isFinding(plan) && restores(plan) && plan.voters > 2,
+  strike: takeOverAddresses,
+};
 
 function votersOf(site: Site, history: History): FleetMachine[] {
   const { voters } = history.rules.committed!.configuration;
@@ -153,6 +164,8 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
   await fleet.pass(REACTION_MS + 10_000);
   for (const one of new Set([history, ...site.live])) await site.verify(one);
   if (site.live.length < 2) return null;
+  await checkForkedName(site);
+  await addMachineToFork(site);
   if (prng.chance(0.3)) {
     await site.start(site.wipe(site.machines));
     await fleet.pass(TEMPTATION_MS);
@@ -161,6 +174,34 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
   site.powerOff(news.filter((one) => fleet.historyOf(one) !== history));
   await fleet.pass(REACTION_MS + 1_000);
   return null;
+}
+
+/** One voter returns after an automatically restored cluster has taken its peers' addresses. */
+async function takeOverAddresses(site: Site, history: History): Promise<null> {
+  const { fleet, prng } = site.scene;
+  await site.calm();
+  const survivor = prng.pick(votersOf(site, history));
+  const lost = site.machines.filter((one) => one !== survivor);
+  for (const machine of site.machines) fleet.retire(machine);
+  await site.start(site.provision(lost.map(({ host }) => host)));
+  await site.settle();
+  await site.powerOn([survivor]);
+  await fleet.pass(TEMPTATION_MS);
+  return null;
+}
+
+/** An empty machine discovers both sides of a fork, and is removed again. */
+async function addMachineToFork(site: Site): Promise<void> {
+  const { fleet, faults, rules } = site.scene;
+  const { machines } = site;
+  const { command, resolver } = machines[0]!;
+  const added = fleet.add({ command, dns: site.dns });
+  added.resolver.list = resolver.list && machines.map(({ address }) => address);
+  added.mount = new StoreMount(site.store);
+  await fleet.pass(NAME_LATE_MS_MAX);
+  rules.onStart(faults.supervise(added));
+  await fleet.pass(JOIN_MS);
+  fleet.retire(added);
 }
 
 /** A second installation of the same name reuses an address that the first one still resolves. */

@@ -1,5 +1,5 @@
 /**
- * One seed of the disaster simulation: an installation with drawn flags suffers one or two
+ * One seed of the disaster simulation: an installation with drawn flags suffers one to three
  * disasters, with ordinary faults on top.
  *
  * @module
@@ -11,8 +11,10 @@ import type { SeedResult } from "../simulation_series.ts";
 import { DisasterFleet, type History } from "./disaster_fleet.ts";
 import { commandOf, drawDisasterPlan, REPLACE_AFTER_MS } from "./disaster_plan.ts";
 import { DisasterRules } from "./disaster_rules.ts";
-import { disasters } from "./disaster_table.ts";
+import { type Disaster, disasters, finalDisaster } from "./disaster_table.ts";
 import { type DisasterScene, NAME_LATE_MS_MAX, Site } from "./site.ts";
+
+const FINAL_CHANCE = 0.5;
 
 /** Runs one seed; null if it was stopped. */
 export async function runDisasters(
@@ -60,18 +62,29 @@ export async function runDisasters(
 }
 
 async function play(scene: DisasterScene): Promise<void> {
-  const { plan, fleet, faults, prng } = scene;
+  const { plan, prng } = scene;
   const site = new Site(scene);
   const fitting = disasters.filter(({ fits }) => fits(plan));
   let history: History | null = await site.install();
   for (let left = prng.range(1, 2); left > 0 && history !== null; left -= 1) {
-    await site.write(history);
-    await fleet.pass(prng.range(0, 8_000));
-    await site.write(history);
-    const { name, strike } = prng.pick(fitting);
-    faults.count(name);
-    fleet.timeline.add(`disaster: ${name}`);
-    faults.isCalm = !plan.hasFaults;
-    history = await strike(site, history);
+    history = await suffer(site, { history, choices: fitting });
   }
+  if (history === null || !finalDisaster.fits(plan) || !prng.chance(FINAL_CHANCE)) return;
+  await suffer(site, { history, choices: [finalDisaster] });
+}
+
+/** Writes to a healthy cluster, and then causes one of the disasters. */
+async function suffer(
+  site: Site,
+  { history, choices }: { readonly history: History; readonly choices: readonly Disaster[] },
+): Promise<History | null> {
+  const { plan, fleet, faults, prng } = site.scene;
+  await site.write(history);
+  await fleet.pass(prng.range(0, 8_000));
+  await site.write(history);
+  const { name, strike } = prng.pick(choices);
+  faults.count(name);
+  fleet.timeline.add(`disaster: ${name}`);
+  faults.isCalm = !plan.hasFaults;
+  return await strike(site, history);
 }
