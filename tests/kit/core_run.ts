@@ -20,9 +20,6 @@ import { configurationOf } from "../../src/simulator/cores/log.ts";
 import type { CoreNode } from "../../src/simulator/cores/node.ts";
 import { witnessMembers, type WitnessReport, WitnessRun } from "./core_witness_run.ts";
 
-/** Freezing every record of effects is slow, so only some seeds do it. */
-const FREEZING_CHANCE = 1 / 16;
-
 /** How long a healed cluster may take; an election seldom needs more than two rounds. */
 const RECOVERY_TICKS_MAX = 20 * ELECTION_TIMEOUT_TICKS;
 
@@ -140,7 +137,6 @@ class CoreRun {
       entriesPerMessageMax: this.#prng.pick([1, 2, 5, Infinity]),
       promiseMs: this.#prng.pick([0, 1_000]),
       heartbeatsPerAnswer: 2,
-      freezesEffects: this.#prng.fork("freezing").chance(FREEZING_CHANCE),
     });
     const faults = this.#faultRate;
     const datagrams = options.network === "datagrams" ? faults : 0;

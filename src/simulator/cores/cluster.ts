@@ -40,7 +40,7 @@ export interface InFlight {
 export interface CoreClusterOptions
   extends
     Pick<CoreNodeOptions, "syncsAtOnce" | "fetchesAtOnce" | "entriesPerMessageMax">,
-    Pick<CoreNodeOptions, "promiseMs" | "heartbeatsPerAnswer" | "freezesEffects"> {
+    Pick<CoreNodeOptions, "promiseMs" | "heartbeatsPerAnswer"> {
   /**
    * The nodes 1 to this number, all of them voters unless `configuration` says otherwise: then
    * those that it does not name start with an empty one.

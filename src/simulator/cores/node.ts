@@ -95,11 +95,6 @@ export interface CoreNodeOptions {
   readonly isWitness?: boolean;
   /** The newest format that it reads; that of `configuration` unless given. */
   readonly formatMax?: Format;
-  /**
-   * Whether the lists of each record of effects are frozen; true by default. Freezing is slow.
-   * Without it, the node detects only what the core adds before the next record is taken.
-   */
-  readonly freezesEffects?: boolean;
 }
 
 /** How far performing goes before the node crashes. */
@@ -149,10 +144,6 @@ export class CoreNode {
   #unsynced: UnsyncedRecord[] = [];
   readonly #timing: { readonly promiseMs: number; readonly heartbeatsPerAnswer: number };
   readonly #formatMax: Format;
-  readonly #freezesEffects: boolean;
-  /** The last record of effects, and how many items it had when it was taken. */
-  #taken: Effects | null = null;
-  #takenCount = 0;
   #mayHavePromised = false;
   #armings = 0;
   #steppedWhilePerforming = false;
@@ -173,7 +164,6 @@ export class CoreNode {
     const { promiseMs = 0, heartbeatsPerAnswer = 1 } = options;
     this.#timing = { promiseMs, heartbeatsPerAnswer };
     this.#formatMax = options.formatMax ?? options.configuration.format;
-    this.#freezesEffects = options.freezesEffects ?? true;
     this.#core = this.#startCore();
     this.perform();
   }
@@ -415,19 +405,10 @@ export class CoreNode {
     return [{ index: 0, configuration: this.#configuration }, ...configurationsOf(entries)];
   }
 
-  /** A record belongs to the driver after it was taken: the core must not add to it. */
-  #guardRecord(effects: Effects): void {
-    const isUnchanged = this.#taken === null || itemCountOf(this.#taken) === this.#takenCount;
-    assert(isUnchanged, "the core of node {} added to a record that was taken", this.id);
-    this.#taken = effects;
-    this.#takenCount = itemCountOf(effects);
-    if (!this.#freezesEffects) return;
-    for (const list of Object.values(effects)) if (Array.isArray(list)) Object.freeze(list);
-  }
-
   /** The order of this function is the order of effects.ts. */
   #performRecord(effects: Effects): void {
-    this.#guardRecord(effects);
+    // A record is the driver's once it was taken: the core must not add to it.
+    for (const list of Object.values(effects)) if (Array.isArray(list)) Object.freeze(list);
     this.#saveHardState(effects);
     const changed = this.#changeLog(effects);
     if (effects.roundStarted !== null) this.roundsStarted.push(effects.roundStarted);
@@ -450,9 +431,9 @@ export class CoreNode {
       this.reads.push(outcome);
       this.#observer?.readEnded(this, outcome);
     }
-    for (const refusal of effects.refusals) this.refusals.push(refusal);
-    for (const change of effects.changes) this.changes.push(change);
-    for (const transfer of effects.transfers) this.transfers.push(transfer);
+    this.refusals.push(...effects.refusals);
+    this.changes.push(...effects.changes);
+    this.transfers.push(...effects.transfers);
     if (effects.roundPromised !== null) this.roundPromised = effects.roundPromised;
     for (const { timer, armed } of effects.timers) {
       if (armed) this.timers.set(timer, this.#armings += 1);
@@ -551,10 +532,4 @@ export class CoreNode {
       this.#observer?.applied(this, this.appliedIndex);
     }
   }
-}
-
-function itemCountOf(effects: Effects): number {
-  return effects.logChanges.length + effects.messagesNow.length + effects.snapshotChunks.length +
-    effects.reads.length + effects.refusals.length + effects.changes.length +
-    effects.transfers.length + effects.timers.length;
 }
