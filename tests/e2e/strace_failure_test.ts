@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { BLACK_BOX_FILE } from "../../src/storage/directory/data_directory.ts";
 import { eventually } from "./kit/eventually.ts";
 import { OwnProcess } from "./kit/own_process.ts";
 import { type Answer, answerOf, assertExit, raftCommand, startRaft } from "./kit/run_raft.ts";
@@ -45,9 +46,11 @@ describeCluster({ name: "strace: a disk that fails or hangs", skip: straceSkip }
         const file = /error: .*Cannot sync ".*(\.segment|identity\.new)": .*EIO.*exit 9/;
         assert.match(node.log, file);
         assert.match(node.log, /fix: .*disk/);
-        // Of each file: what the node has promised may be on its way to another one.
+        // Each file is checked separately, because syncs of several files can be in flight. The
+        // flight recorder is exempt: no acknowledgement depends on the result of its syncs.
         const synced = trace.calls.filter(({ name }) => name === "fdatasync")
-          .map((call) => call.arguments);
+          .map((call) => call.arguments)
+          .filter((file) => !file.endsWith(`/${BLACK_BOX_FILE}>`));
         assert.ok(synced.length > 0);
         const repeated = synced.filter((file, at) => synced.indexOf(file) !== at);
         assert.deepEqual(repeated, [], "A failed sync is never repeated: it would seem to succeed");

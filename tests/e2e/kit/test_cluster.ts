@@ -332,7 +332,13 @@ export function describeCluster(
     register((name, body) => {
       it(name, { timeout: TEST_TIMEOUT_MS, skip }, async () => {
         assert(cluster !== null, "The cluster did not start");
-        await showingLogs(cluster, body);
+        try {
+          await showingLogs(cluster, body);
+        } catch (error) {
+          // Restart stopped nodes, so that the next test does not wait for a quorum in vain.
+          await cluster.start().catch(() => {});
+          throw error;
+        }
       });
     });
   });
