@@ -77,7 +77,7 @@ const run: MutantRun = {
 
 function mutationOf(wanted: string): Mutation {
   const mutation = catalogue.find(({ name }) => name === wanted);
-  return mutation ?? refuse(`--only: want names from scripts/mutations, not "${wanted}"`);
+  return mutation ?? refuse(`--only: expected names from scripts/mutations, not "${wanted}"`);
 }
 
 function summary(results: readonly SeedResult[]): string {

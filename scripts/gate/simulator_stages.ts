@@ -11,8 +11,17 @@ import type { Stage } from "./stage.ts";
 /** Only Bun searches for failures. Node and Deno run enough seeds to compare their traces. */
 const SEEDS_MAX: Record<RuntimeName, number> = { bun: Infinity, deno: 2, node: 2 };
 
-/** The processes that share the seeds of a round. Small parts keep all cores busy to the end. */
-const SHARDS = 20;
+/** The processes that share the seeds of a round. Each spends about 15 CPU-seconds in the JIT. */
+const SHARDS = 6;
+
+/** With these settings of Bun's allocator and JIT, 40 seeds take a fifth less CPU time. */
+const BUN_SETTINGS: Readonly<Record<string, string>> = {
+  "MIMALLOC_ALLOW_THP": "1",
+  "MIMALLOC_PURGE_DELAY": "10000",
+  "BUN_JSC_largeHeapSize": "67108864",
+  "BUN_JSC_useConcurrentGC": "0",
+  "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp": "640000",
+};
 
 export const sampleStage: Stage = {
   name: "simulator",
@@ -42,6 +51,7 @@ export function simulatorStage(runtime: RuntimeName): Stage {
           name: `${name}_${shard}`,
           files: ["tests/simulator_test.ts"],
           env: {
+            ...runtime === "bun" ? BUN_SETTINGS : {},
             SIMULATOR_SEEDS: String(SEEDS_MAX[runtime]),
             SIMULATOR_TRACE_FILE: join(context.scratch, `${name}.traces`),
             TEST_SHARD: `${shard}/${shards}`,

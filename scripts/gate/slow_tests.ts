@@ -5,9 +5,7 @@
  */
 export const SLOW_TESTS: readonly string[] = [
   "tests/consensus/random_test.ts",
-  "tests/startup/startup_model_test.ts",
   "tests/storage/crash_points_test.ts",
   "tests/incident/simulated_incidents_test.ts",
-  "tests/browser_world/tape_test.ts",
   "tests/mutations_test.ts",
 ];
