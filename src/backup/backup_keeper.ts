@@ -20,7 +20,6 @@ import type { Runtime } from "../runtime/runtime.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import type { Backup } from "./backup_names.ts";
 import type { BackupPlace, PlaceVisit } from "./backup_place.ts";
-import { ForeignBackupError } from "./foreign_backups.ts";
 import { longestSpanMs } from "./retention.ts";
 import {
   type BackupSource,
@@ -46,7 +45,7 @@ export interface KeeperOptions {
   readonly taken?: (backup: TakenBackup) => void;
 }
 
-type Taking = Omit<Parameters<typeof takeBackup>[1], "runtime">;
+type Taking = Omit<Parameters<typeof takeBackup>[1], "runtime" | "prune">;
 
 /** A backup is not late before so many milliseconds: an election may come between. */
 const GRACE_MS_MIN = 5_000;
@@ -203,21 +202,20 @@ export class BackupKeeper {
       ? "the place has none of this cluster"
       : `one is due every ${formatDuration(everyMs)}`;
     const startMs = runtime.clock.nowMs();
-    try {
-      const backup = await takeBackup(visit, { ...taking, runtime });
-      this.#last = backup;
-      this.#arrived();
-      const { file, index, bytes } = backup;
-      const tookMs = Math.round(runtime.clock.nowMs() - startMs);
-      const fields = { place: place.name, file, index, bytes, tookMs, reason };
-      logger.info("A backup is written and verified", { event: "backup", ...fields });
-      taken?.(backup);
-    } catch (error) {
-      // Retention may free space at a full destination, but must not touch foreign backups.
-      if (!(error instanceof ForeignBackupError)) await this.#prune(visit, taking);
-      throw error;
-    }
-    await this.#prune(visit, taking);
+    await takeBackup(visit, {
+      ...taking,
+      runtime,
+      verified: (backup) => {
+        this.#last = backup;
+        this.#arrived();
+        const { file, index, bytes } = backup;
+        const tookMs = Math.round(runtime.clock.nowMs() - startMs);
+        const fields = { place: place.name, file, index, bytes, tookMs, reason };
+        logger.info("A backup is written and verified", { event: "backup", ...fields });
+        taken?.(backup);
+      },
+      prune: () => this.#prune(visit, taking),
+    });
   }
 
   async #prune(visit: PlaceVisit, taking: Taking): Promise<void> {

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { assert } from "../assert.ts";
 import type { KeepRule } from "../config/keep_rule.ts";
 import { BadDataError } from "../errors.ts";
 import { BACKUP_LEFTOVER_MS, BACKUP_READ_BYTES, SNAPSHOT_SEND_BYTES_MAX } from "../limits.ts";
@@ -56,6 +57,10 @@ interface Taking {
   /** The backups of that name which the place has. */
   readonly earlier: readonly Backup[];
   readonly signal: AbortSignal;
+  /** Receives the backup as soon as it is verified, before retention runs. */
+  readonly verified?: (backup: TakenBackup) => void;
+  /** Applies retention. It must not reject. */
+  readonly prune: () => Promise<void>;
 }
 
 /** The backups of a name, the oldest first. */
@@ -63,23 +68,75 @@ export async function listBackups(place: PlaceVisit, clusterName: string): Promi
   return backupsOf(await place.list(prefixOf(clusterName)));
 }
 
-/** Rejects unless the place has the backup, and shows that it is verified. */
+/** A snapshot whose header has been read. */
+interface SnapshotStream extends Pick<OpenedSnapshot, "index" | "totalBytes"> {
+  readonly meta: SnapshotMeta;
+  /** The whole file, including the header. */
+  readonly chunks: AsyncIterable<Uint8Array>;
+}
+
+/**
+ * Writes and verifies a backup, and then applies retention. Retention also runs after a failed
+ * write, because it may free space. It never runs without a check for foreign backups, which needs
+ * the header of the new snapshot.
+ */
 export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<TakenBackup> {
-  const { runtime: { clock, random }, source, earlier, signal } = taking;
-  const { clusterName, clusterId } = source;
-  const timeMs = Math.floor(clock.wallMs());
+  const { runtime, source, signal, prune } = taking;
+  const timeMs = Math.floor(runtime.clock.wallMs());
+  const snapshot = await source.openSnapshot(signal);
+  let check: () => Promise<void>;
+  let stream: SnapshotStream;
+  try {
+    stream = await readToHeader(snapshot);
+    check = foreignBackupCheck(place, source.clusterName, stream.meta);
+    await check();
+  } catch (error) {
+    await snapshot.close();
+    throw error;
+  }
+  try {
+    const close = (): void | Promise<void> => snapshot.close();
+    const backup = await writeBackup(place, stream, { taking, timeMs, close });
+    taking.verified?.(backup);
+    return backup;
+  } finally {
+    // A share may have been mounted during the write.
+    await check().then(prune, () => {});
+  }
+}
+
+async function readToHeader(snapshot: OpenedSnapshot): Promise<SnapshotStream> {
+  const pieces = verifySnapshot(snapshot.chunks(), snapshot.origin);
+  const head: Uint8Array[] = [];
+  async function* chunks(): AsyncGenerator<Uint8Array, void> {
+    yield* head;
+    for await (const { bytes } of pieces) yield bytes;
+  }
+  while (true) {
+    const next = await pieces.next();
+    assert(!next.done, "a verified snapshot has a header");
+    const { bytes, meta } = next.value;
+    head.push(bytes.slice());
+    if (meta === null) continue;
+    return { index: snapshot.index, totalBytes: snapshot.totalBytes, meta, chunks: chunks() };
+  }
+}
+
+/** Rejects unless the destination has the backup, and shows that it is verified. */
+async function writeBackup(
+  place: PlaceVisit,
+  stream: SnapshotStream,
+  { taking, timeMs, close }: { taking: Taking; timeMs: number; close: OpenedSnapshot["close"] },
+): Promise<TakenBackup> {
+  const { runtime: { clock, random }, source: { clusterName, clusterId }, earlier } = taking;
   const number = (earlier.at(-1)?.number ?? 0) + 1;
   const token = random.uint32().toString(16).padStart(8, "0");
-  const snapshot = await source.openSnapshot(signal);
-  const { index, totalBytes } = snapshot;
+  const { index, totalBytes } = stream;
   const name = { clusterName, number, timeMs, clusterId, index, token };
   const file = fileOf(name, "snapshot");
   const sum = new Sha256();
   async function* chunks(): AsyncGenerator<Uint8Array, void> {
-    let isChecked = false;
-    for await (const { bytes, meta } of verifySnapshot(snapshot.chunks(), snapshot.origin)) {
-      if (meta !== null && !isChecked) await refuseBesideForeign(place, clusterName, meta);
-      isChecked = meta !== null;
+    for await (const bytes of stream.chunks) {
       sum.update(bytes);
       yield bytes;
     }
@@ -87,7 +144,7 @@ export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<Tak
   try {
     await place.write(file, { totalBytes, chunks: chunks() });
   } finally {
-    await snapshot.close();
+    await close();
   }
   const backup = { ...name, file, bytes: totalBytes, isVerified: true, checksum: sum.digest() };
   // As sha256sum writes it, and checks it.
@@ -105,20 +162,24 @@ export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<Tak
 }
 
 /**
- * Rejects if another cluster with the id of the new snapshot has written a backup. It lists the
- * destination again, because a share may have been mounted while the snapshot was taken.
+ * Returns a check that rejects if another cluster with the id of the new snapshot has written a
+ * backup. Each call lists the destination again.
  */
-async function refuseBesideForeign(
+function foreignBackupCheck(
   place: PlaceVisit,
   clusterName: string,
   { clusterId, configuration, configurationIndex: sinceIndex, logTimeMs }: SnapshotMeta,
-): Promise<void> {
-  const backups = await listBackups(place, clusterName);
-  const foreign = await findForeignBackup(place, {
-    backups: backups.filter((one) => one.clusterId === clusterId),
-    known: { configuration, sinceIndex, logTimeMs },
-  });
-  if (foreign !== null) throw new ForeignBackupError(foreign);
+): () => Promise<void> {
+  const headers = new Map<string, SnapshotMeta>();
+  return async () => {
+    const backups = await listBackups(place, clusterName);
+    const foreign = await findForeignBackup(place, {
+      backups: backups.filter((one) => one.clusterId === clusterId),
+      known: { configuration, sinceIndex, logTimeMs },
+      headers,
+    });
+    if (foreign !== null) throw new ForeignBackupError(foreign);
+  };
 }
 
 /** Reads a whole snapshot. False if it is damaged, or is not the backup that its name says. */

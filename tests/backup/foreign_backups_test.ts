@@ -8,9 +8,13 @@ const CALM = "--heartbeat 1s --election-timeout 3s";
 const BACKUP = `${CALM} --backup ${PLACE} --backup-every 5s --backup-keep 5s`;
 
 /** Node 3 has no `--backup`, so the list determines the cluster id. */
-async function startListed(world: BackupWorld, data: string): Promise<string> {
+async function startListed(
+  world: BackupWorld,
+  data: string,
+  firstFlags = `${BACKUP} --restore latest --new`,
+): Promise<string> {
   for (const id of IDS) {
-    const flags = id === 3 ? CALM : `${BACKUP} --restore latest --new`;
+    const flags = id === 3 ? CALM : firstFlags;
     world.startNode(id, `${PEERS} ${flags} --data ${data}`);
   }
   await world.document("wait leader --timeout 25s");
@@ -40,6 +44,19 @@ async function putMany(world: BackupWorld): Promise<void> {
 
 async function remove(world: BackupWorld, names: readonly string[]): Promise<void> {
   for (const name of names) await world.result(world.storeFiles.remove(`${PLACE}/${name}`));
+}
+
+/** The backups are two seconds apart, so `--keep 3s` expires the oldest ones. */
+async function takeFiveBackups(world: BackupWorld): Promise<void> {
+  for (let count = 0; count < 5; count += 1) {
+    await world.document(`backup run ${PLACE}`);
+    await world.pass(2_000);
+  }
+}
+
+function refuseNewFiles(world: BackupWorld): void {
+  world.store.disk.faults.onCall = ({ kind, path }) =>
+    kind === "open" && path.endsWith(".partial") ? new Error("No space") : "ok";
 }
 
 async function hasConflict(world: BackupWorld): Promise<boolean> {
@@ -88,6 +105,35 @@ describe("an empty cluster with the id of a lost one", () => {
     assert.ok(await hasConflict(world));
   });
 
+  describe("deletes nothing after a backup that failed", () => {
+    const run = `backup run ${PLACE} --keep 3s --timeout 5s`;
+
+    /** The lost cluster has backups that the retention rule would delete. */
+    async function withOldBackups(seed: number): Promise<[BackupWorld, string[]]> {
+      const world = await BackupWorld.create(seed);
+      await startListed(world, "real", CALM);
+      await takeFiveBackups(world);
+      world.stopAll();
+      const { names } = world;
+      await startListed(world, "empty", CALM);
+      return [world, names];
+    }
+
+    it("for lack of a quorum", async () => {
+      const [world, names] = await withOldBackups(7);
+      for (const id of [2, 3]) world.stopNode(id);
+      assert.equal((await world.run(run)).exit, 6);
+      assert.deepEqual(world.names, names);
+    });
+
+    it("because its file could not be created", async () => {
+      const [world, names] = await withOldBackups(8);
+      refuseNewFiles(world);
+      assert.notEqual((await world.run(run)).exit, 0);
+      assert.deepEqual(world.names, names);
+    });
+  });
+
   it("takes backups again after the operator has moved the other files away", async () => {
     const world = await BackupWorld.create(3);
     const names = await accident(world);
@@ -125,6 +171,15 @@ describe("a cluster with an id from a list of peers accepts its own backups", ()
     }
     await mount();
     await assertAccepted(world);
+  });
+
+  it("for retention, also if a file cannot be created", async () => {
+    const world = await BackupWorld.create(9);
+    await world.startAll(CALM);
+    await takeFiveBackups(world);
+    refuseNewFiles(world);
+    assert.notEqual((await world.run(`backup run ${PLACE} --keep 3s`)).exit, 0);
+    assert.ok(world.backups.length < 5);
   });
 
   it("after a recovery", async () => {

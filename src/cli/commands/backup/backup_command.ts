@@ -14,7 +14,6 @@ import {
 } from "../../../backup/backup_names.ts";
 import type { BackupPlace } from "../../../backup/backup_place.ts";
 import { readHistories } from "../../../backup/destination_survey.ts";
-import { ForeignBackupError } from "../../../backup/foreign_backups.ts";
 import { holdersOf, resolveHistories } from "../../../backup/histories.ts";
 import { parseRecordName, retireCluster } from "../../../backup/membership_record.ts";
 import {
@@ -111,20 +110,13 @@ async function runOnce(context: CommandContext, { place, keep }: Target): Promis
       nowMs: runtime.clock.wallMs(),
       refused: (reason) => context.warn(`warning: ${reason}`),
       removed: (file) => removed.push(file),
+    }).catch((error) => {
+      if (!signal.aborted) context.warn(`warning: cannot remove old backups: ${reasonOf(error)}`);
     });
   const work = async (): Promise<CommandResult> => {
     const earlier = await listBackups(visit, source.clusterName);
     context.waitsFor("the backup", "it is written, then read back");
-    const backup = await takeBackup(visit, { runtime, source, earlier, signal }).catch(
-      async (error) => {
-        // Retention may free space at a full destination, but must not touch foreign backups.
-        if (!(error instanceof ForeignBackupError)) await prune().catch(() => {});
-        throw error;
-      },
-    );
-    await prune().catch((error) =>
-      context.warn(`warning: cannot remove old backups: ${reasonOf(error)}`)
-    );
+    const backup = await takeBackup(visit, { runtime, source, earlier, signal, prune });
     const { document, text } = takenResult(place, backup);
     const lines = [text, ...removed.map((file) => `removed ${file}`)];
     return { document: { ...document, removed }, text: lines.join("\n") };
