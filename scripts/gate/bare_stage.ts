@@ -14,7 +14,7 @@ import { checkSchema } from "./schema_stage.ts";
 import { mergeResults, type Stage, type StageContext, type StageResult } from "./stage.ts";
 import { importsOfTests, readBelow } from "./test_imports.ts";
 
-const TOOLS = "busybox|capnp|chromium|google-chrome|openssl|strace";
+const TOOLS = "busybox|capnp|chromium|google-chrome|openssl|shellcheck|strace|zsh";
 
 /** Their programs, such as `chromium` and `chromium-browser`. */
 const hidden = new RegExp(`^(?:${TOOLS})`);

@@ -12,7 +12,13 @@ import { runTests } from "./run_tests.ts";
 import { schemaStage } from "./schema_stage.ts";
 import { sampleStage, simulatorStage, tracesStage } from "./simulator_stages.ts";
 import { oneFailed, onePassed, type Stage, type StageContext, type StageResult } from "./stage.ts";
-import { contractStage, runtimeUnitStage, slowUnitStage, unitStage } from "./unit_stages.ts";
+import {
+  contractStage,
+  pureUnitStage,
+  runtimeUnitStage,
+  slowUnitStage,
+  unitStage,
+} from "./unit_stages.ts";
 import { writeExamples } from "./write_examples.ts";
 
 /** The native TypeScript compiler. It is four times as fast, but has no API for tools. */
@@ -101,6 +107,8 @@ export const stages: readonly Stage[] = [
   slowUnitStage,
   runtimeUnitStage("node"),
   runtimeUnitStage("deno"),
+  pureUnitStage("node"),
+  pureUnitStage("deno"),
   bareStage,
   browserStage,
   commandStage(

@@ -1,6 +1,6 @@
 /**
  * The stages that run unit tests. Bun runs every file. Node and Deno run the files that use the
- * runtime, because the other files compute the same result everywhere.
+ * runtime. They run the other files only in `npm run test:all`.
  *
  * @module
  */
@@ -16,6 +16,10 @@ const testsOfOtherStages = /^tests\/(?:e2e\/|browser\/|simulator_(?:sample_)?tes
 
 /** Tests of the command line. It runs as the binary or on Node, but not on Deno. */
 const testsOfCommandLine = /^tests\/cli\//;
+
+/** Tests that read the sources as text, or that run scripts with Bun. */
+const testsOfRepository =
+  /^tests\/(?:scripts\/|(?:purity|mutations|public_api)_test|cli\/loading_test)/;
 
 const CONTRACT_TESTS = ["tests/toolchain_test.ts", "tests/runtime/real_runtime_test.ts"];
 
@@ -74,6 +78,13 @@ export function contractStage(runtime: RuntimeName): Stage {
   };
 }
 
+/** The unit test files that a runtime other than Bun can run, apart from the contract. */
+function findPortableTests(root: string, runtime: "node" | "deno"): string[] {
+  return findUnitTests(root)
+    .filter((file) => !CONTRACT_TESTS.includes(file) && !testsOfRepository.test(file))
+    .filter((file) => runtime === "node" || !testsOfCommandLine.test(file));
+}
+
 export function runtimeUnitStage(runtime: "node" | "deno"): Stage {
   const name = `unit_${runtime}`;
   return {
@@ -81,10 +92,26 @@ export function runtimeUnitStage(runtime: "node" | "deno"): Stage {
     summary: `Unit tests that use the runtime, on ${runtime}`,
     tier: "extended",
     parts: (context) => [() => {
-      const files = [...findRuntimeTests(findUnitTests(context.root), readBelow(context.root))]
-        .filter((file) => !CONTRACT_TESTS.includes(file))
-        .filter((file) => runtime === "node" || !testsOfCommandLine.test(file));
+      const { root } = context;
+      const files = [...findRuntimeTests(findPortableTests(root, runtime), readBelow(root))];
       return runTests(context, { runtime, name, files });
+    }],
+  };
+}
+
+/** Runs a slice of each file, because Bun runs every case. */
+export function pureUnitStage(runtime: "node" | "deno"): Stage {
+  const name = `pure_${runtime}`;
+  return {
+    name,
+    summary: `The other unit tests, on ${runtime}`,
+    tier: "all",
+    parts: (context) => [() => {
+      const portable = findPortableTests(context.root, runtime);
+      const covered = findRuntimeTests(portable, readBelow(context.root));
+      const files = portable.filter((file) => !covered.has(file));
+      const coverage = { kind: "slice", number: context.coverage.number } as const;
+      return runTests({ ...context, coverage }, { runtime, name, files });
     }],
   };
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { runStages } from "../../scripts/gate/scheduler.ts";
-import { onePassed, type Stage } from "../../scripts/gate/stage.ts";
+import { oneFailed, onePassed, type Stage } from "../../scripts/gate/stage.ts";
 
 const context = { root: ".", scratch: ".", coverage: { kind: "slice", number: 0 } } as const;
 const schedule = { context, jobs: 2, onEnd: () => {} };
@@ -39,6 +39,12 @@ describe("runStages", () => {
       onEnd: ({ name }, { passed }) => ended.push([name, passed]),
     });
     assert.deepEqual(ended, [["a", 3]]);
+  });
+
+  it("keeps the failure of a part that is followed by a passing part", async () => {
+    const parts = () => [oneFailed("Broken"), onePassed()].map((one) => () => Promise.resolve(one));
+    const results = await runStages([recording([], ["a"], { parts })], schedule);
+    assert.deepEqual([results.get("a")?.passed, results.get("a")?.failed], [1, 1]);
   });
 
   it("starts a stage after the stages that it names, even if they failed", async () => {

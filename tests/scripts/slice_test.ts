@@ -5,10 +5,10 @@ import process from "node:process";
 import { describe, it } from "node:test";
 
 /** tests/slice.ts reads its variables when it is loaded, so each selection needs a process. */
-function seedsWith(env: Record<string, string>): number[] {
+function seedsWith(env: Record<string, string>, seeds = "seedsOf({ whole: 5, slice: 2 })") {
   const module = JSON.stringify(new URL("../slice.ts", import.meta.url).href);
-  const program = `import { seedsOf } from ${module};
-    console.log(JSON.stringify(seedsOf({ whole: 5, slice: 2 })));`;
+  const program = `import { SEED, seedsOf } from ${module};
+    console.log(JSON.stringify(${seeds}));`;
   return JSON.parse(execFileSync(process.execPath, ["-e", program], { env, encoding: "utf8" }));
 }
 
@@ -22,5 +22,12 @@ describe("seedsOf", () => {
   it("gives each seed to exactly one shard", () => {
     const shards = ["0/2", "1/2"].map((TEST_SHARD) => seedsWith({ TEST_ROUND: "1", TEST_SHARD }));
     assert.deepEqual(shards, [[6, 8, 10], [7, 9]]);
+  });
+});
+
+describe("SEED", () => {
+  it("follows the slice or the round", () => {
+    assert.equal(seedsWith({ TEST_SLICE: "3" }, "SEED"), 4);
+    assert.equal(seedsWith({ TEST_ROUND: "2" }, "SEED"), 3);
   });
 });
