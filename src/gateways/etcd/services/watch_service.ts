@@ -285,14 +285,14 @@ class WatchStream implements RequestStream<WatchRequest> {
     this.#progressTimer = null;
     const { appliedIndex, lastChange, clock } = this.#client.node;
     if (appliedIndex >= this.#knownIndex) {
-      this.#wantedProgress ??= Math.max(lastChange, this.#sentRevision);
+      this.#wantedProgress ??= lastChange;
       let revision = lastChange;
       for (const { watch } of this.#watches.values()) {
         revision = Math.min(revision, watch.progress());
       }
-      if (this.#responses.takesMore && revision >= this.#wantedProgress) {
-        return this.#sendProgress(revision);
-      }
+      // Another watch may have sent newer events while the request waited for a slower one.
+      const isEnough = revision >= Math.max(this.#wantedProgress, this.#sentRevision);
+      if (this.#responses.takesMore && isEnough) return this.#sendProgress(revision);
     }
     this.#progressTimer = clock.setTimer(() => this.#tellProgress(), PROGRESS_RETRY_MS);
   }

@@ -393,6 +393,20 @@ describe("Watch", () => {
     assert.equal(world.client.clock.waiting, 0);
   });
 
+  it("reports no progress below an event that was sent while the request waited", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("x"));
+    await world.create(A_TO_C);
+    // The first watch stays at revision 11 until it retries.
+    world.client.fail(etcdError("noLeader"));
+    await world.create({ key: bytes("x") });
+    world.responses.takesMore = false;
+    assert.deepEqual(await world.askProgress(), []);
+    world.responses.takesMore = true;
+    assert.deepEqual(await world.write(put("x")), ["1 12 +x=v@12"]);
+    assert.deepEqual(await world.pass(200), ["-1 12"]);
+  });
+
   it("says so behind what the client has written, which a follower has yet to apply", async () => {
     const world = new WatchStreamWorld();
     await world.create(A_TO_C);
