@@ -35,7 +35,7 @@ export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
   const groups = groupsOf(tracks.flat());
   for (const { sendings: [sending], arrivals: [arrival] } of groups) {
     if (arrival!.isDated) arrival!.cause = sending!;
-    sending!.isRepeat = !isSurelyFirst(sending!);
+    sending!.isRepeat ||= !isSurelyFirst(sending!);
   }
   merge(tracks, clockOffsets(tracks));
   for (const group of groups) pair(group);

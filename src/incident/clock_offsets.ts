@@ -15,6 +15,9 @@ const SAMPLES_MAX = 1_000;
 /** By so many milliseconds the time of day may differ from a monotonic clock without any jump. */
 const WALL_DOUBT_MS = 100;
 
+/** A longer delay of every message is less likely than a step of the wall clock. */
+const DELAY_MS_MAX = 5_000;
+
 /** How long each message from one run to another took, if their clocks were the same. */
 type Delays = Map<Run, Map<Run, number[]>>;
 
@@ -43,7 +46,38 @@ function byMessages(delays: Delays, offsets: ReadonlyMap<Run, number>): [Run, nu
       if (weight > (best?.weight ?? 0)) best = { weight, other, offsetMs, there, back };
     }
   }
-  return best && [best.other, best.offsetMs - aheadMs(best.there, best.back)];
+  if (best === null) return null;
+  const { other, there, back } = best;
+  if (there.length > 0 && back.length > 0) {
+    return [other, best.offsetMs - (Math.min(...there) - Math.min(...back)) / 2];
+  }
+  return [other, byOneDirection(other, { delays, offsets, isReceiver: there.length > 0 })];
+}
+
+/**
+ * The offset of a run that only received, or only sent. Such messages give just a bound, because a
+ * partition or a stalled disk may have delayed them. The node's wall clock decides if it agrees
+ * with the bound.
+ */
+function byOneDirection(
+  run: Run,
+  { delays, offsets, isReceiver }: {
+    readonly delays: Delays;
+    readonly offsets: ReadonlyMap<Run, number>;
+    readonly isReceiver: boolean;
+  },
+): number {
+  const bounds = [...offsets].map(([other, offsetMs]) =>
+    isReceiver
+      ? offsetMs - Math.min(...delays.get(other)!.get(run) ?? [])
+      : offsetMs + Math.min(...delays.get(run)!.get(other) ?? [])
+  );
+  const boundMs = isReceiver ? Math.max(...bounds) : Math.min(...bounds);
+  const agreeing = guessesOf([run.track], offsets).find((guess) => {
+    const delayMs = isReceiver ? guess.offsetMs - boundMs : boundMs - guess.offsetMs;
+    return guess.run === run && delayMs >= 0 && delayMs <= DELAY_MS_MAX;
+  });
+  return agreeing?.offsetMs ?? boundMs;
 }
 
 function delaysOf(runs: readonly Run[]): Delays {
@@ -64,13 +98,6 @@ function delaysOf(runs: readonly Run[]): Delays {
   return delays;
 }
 
-/** How far the clock at the other end is ahead, by the quickest message of each way. */
-function aheadMs(there: readonly number[], back: readonly number[]): number {
-  const [thereMs, backMs] = [Math.min(...there), Math.min(...back)];
-  if (there.length === 0) return -backMs;
-  return back.length === 0 ? thereMs : (thereMs - backMs) / 2;
-}
-
 /**
  * A run without an offset beside one of its track that has one, and its own by that; or null. Only
  * the time of day says for how long a node was down, and that may have jumped: so the node counts
@@ -80,6 +107,15 @@ function besideOwnRuns(
   tracks: readonly (readonly Run[])[],
   offsets: ReadonlyMap<Run, number>,
 ): [Run, number] | null {
+  const [best] = guessesOf(tracks, offsets);
+  return best === undefined ? null : [best.run, best.offsetMs];
+}
+
+/** The offsets that the wall clocks give to runs beside placed ones, the most credible first. */
+function guessesOf(
+  tracks: readonly (readonly Run[])[],
+  offsets: ReadonlyMap<Run, number>,
+): { readonly run: Run; readonly offsetMs: number }[] {
   const guesses = tracks.flatMap((runs) =>
     runs.slice(1).flatMap((after, place) => {
       const before = runs[place]!;
@@ -96,6 +132,5 @@ function besideOwnRuns(
       return [{ doubt, run: after, offsetMs }];
     })
   );
-  const [best] = guesses.sort((a, b) => a.doubt - b.doubt);
-  return best === undefined ? null : [best.run, best.offsetMs];
+  return guesses.sort((a, b) => a.doubt - b.doubt);
 }

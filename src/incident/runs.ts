@@ -97,7 +97,9 @@ export class Run {
     const key = said && [way.from, way.to, way.hasEntries ? 1 : 0, ...said].join();
     const isDated = message !== null && isDatedMessage(message);
     const turn = this.timesMs.length;
-    return { run: this, turn, key, isDated, cause: null, isRepeat: false, number: 0 };
+    // Pre-votes are repeated without a limit, so an earlier one may lie in any gap.
+    const isRepeat = message !== null && "preVote" in message && message.preVote;
+    return { run: this, turn, key, isDated, cause: null, isRepeat, number: 0 };
   }
 }
 
@@ -134,7 +136,7 @@ function saidBy(message: Message): (number | string | boolean | null)[] | null {
 }
 
 /** Each heartbeat starts a round, and a vote is asked for once; a pre-vote comes again for ever. */
-function isDatedMessage(message: Message): boolean {
+export function isDatedMessage(message: Message): boolean {
   if (message.type === "appendEntriesRequest") return true;
   if (message.type === "appendEntriesResponse") return message.accepted;
   return message.type === "requestVoteRequest" && !message.preVote;

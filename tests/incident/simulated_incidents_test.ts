@@ -5,6 +5,7 @@ import { findStretches, PAGE_BYTES } from "../../src/black_box/pages.ts";
 import type { IncidentTurn } from "../../src/incident/incident_file.ts";
 import { type GivenBox, makeIncident } from "../../src/incident/make_incident.ts";
 import { replayIncident } from "../../src/incident/replay_incident.ts";
+import { isDatedMessage } from "../../src/incident/runs.ts";
 import { BLACK_BOX_BYTES_MIN } from "../../src/limits.ts";
 import type { FaultKind } from "../../src/simulator/faults/fault_table.ts";
 import { INCIDENT_SEEDS, seedsOf } from "../slice.ts";
@@ -86,35 +87,60 @@ function checkEnd(turns: readonly IncidentTurn[], { cluster }: RecordedSeed): vo
   }
 }
 
+/** Sets of recordings that can be joined. */
+class Groups {
+  readonly #parents = new Map<number, number>();
+
+  rootOf(run: number): number {
+    const parent = this.#parents.get(run) ?? run;
+    return parent === run ? run : this.rootOf(parent);
+  }
+
+  join(one: number, other: number): void {
+    this.#parents.set(this.rootOf(one), this.rootOf(other));
+  }
+}
+
 /**
- * For each turn, a number that is equal for all turns whose distance in time the recordings show.
- * Two recordings are linked by a message, or by the wall clock of a node across its own gap. If no
- * node records for a while and every wall clock is stepped meanwhile, nothing shows for how long.
+ * For each turn, a number that is equal for all turns whose distance in time the incident must show.
+ *
+ * Dated messages in both directions link two recordings. Messages in one direction do not, because
+ * a partition may have delayed them. The wall clock of a node links its recordings across a gap,
+ * but only if the clock was not stepped and no dated messages connect them.
  */
 function linkedGroupsOf(turns: readonly IncidentTurn[], durationMs: number): number[] {
-  const parents: number[] = [];
-  const rootOf = (run: number): number => parents[run] === run ? run : rootOf(parents[run]!);
-  const link = (one: number, other: number) => parents[rootOf(one)] = rootOf(other);
+  const [linked, connected] = [new Groups(), new Groups()];
+  const directions = new Set<string>();
+  const gaps: [before: number, after: number][] = [];
   const senders: number[] = [];
   const tracks = new Map<number, { run: number; wallMs: number; hasEnded: boolean }>();
-  const runs = turns.map(({ track, happenings }) => {
+  const runs = turns.map(({ track, happenings }, turn) => {
     const before = tracks.get(track);
-    const run = before?.hasEnded === false ? before.run : parents.push(parents.length) - 1;
+    const run = before?.hasEnded === false ? before.run : turn;
     let wallMs = before?.wallMs ?? NaN;
     for (const one of happenings) {
       if (one.type === "begin" || one.type === "clock") {
         const isStepped = one.wallMs < wallMs || one.wallMs > wallMs + durationMs;
-        if (one.type === "begin" && before !== undefined && !isStepped) link(run, before.run);
+        if (one.type === "begin" && before !== undefined && !isStepped) {
+          gaps.push([before.run, run]);
+        }
         wallMs = one.wallMs;
       } else if (one.type === "send") senders[one.number] = run;
       else if (one.type === "input" && one.input.type === "message" && one.cause !== 0) {
-        link(run, senders[one.cause]!);
+        if (!isDatedMessage(one.input.message)) continue;
+        const sender = senders[one.cause]!;
+        connected.join(run, sender);
+        directions.add(`${sender}>${run}`);
+        if (directions.has(`${run}>${sender}`)) linked.join(run, sender);
       }
     }
     tracks.set(track, { run, wallMs, hasEnded: happenings.at(-1)!.type === "end" });
     return run;
   });
-  return runs.map(rootOf);
+  for (const [before, after] of gaps) {
+    if (connected.rootOf(before) !== connected.rootOf(after)) linked.join(before, after);
+  }
+  return runs.map((run) => linked.rootOf(run));
 }
 
 /** The largest error, in milliseconds, in the time between two elections of linked recordings. */
