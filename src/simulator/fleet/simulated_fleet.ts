@@ -31,6 +31,9 @@ const LOOKS_PER_BREATH = 50;
 /** How long anything may take that is waited for, in milliseconds. */
 const PATIENCE_MS = 120_000;
 
+/** A repair awaits once for each log entry, so its promise chains exceed the default (231 seen). */
+const QUIET_HOPS = 1_024;
+
 /** What a fleet is made of. */
 export interface FleetOptions extends Pick<SimulationHooks, "drain" | "breathe"> {
   readonly seed: number | string;
@@ -67,7 +70,7 @@ export class SimulatedFleet {
   constructor(options: FleetOptions) {
     const { seed, drain, nameLateMsMax } = options;
     this.#options = options;
-    this.world = new SimulatedWorld({ seed, drain, onError: this.found });
+    this.world = new SimulatedWorld({ seed, drain, quietHops: QUIET_HOPS, onError: this.found });
     this.timeline = new Timeline(() => this.nowMs);
     this.name = new SimulatedName(this.world, nameLateMsMax);
   }
