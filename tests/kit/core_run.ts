@@ -253,6 +253,9 @@ class CoreRun {
     const { configuration } = latest;
     if (committed !== latest || configuration.votersOld.length > 0) return false;
     if (configuration.promotions.length > 0) return false;
+    // The leader still notifies a removed member, whose newer term would depose it.
+    const isAhead = ({ id }: { id: number }) => this.cluster.node(id).core.term > leader.core.term;
+    if (leader.core.status().followers.some(isAhead)) return false;
     return allMembers(configuration).every(({ id }) => {
       const { core } = this.cluster.node(id);
       return core.term === leader.core.term && core.leaderId === leader.id;
