@@ -9,6 +9,9 @@ import type { Stage, StageResult } from "./stage.ts";
 /** The most characters of a failure's message that go beside its name. */
 const failureLengthMax = 600;
 
+/** Bun prints a line for each passed test. Thousands of them would hide the failures. */
+const PASSED_TEST_LINES = /^\(pass\) .*\n/gm;
+
 /**
  * The failed tests of a stage by name, each with the head of its message: in front of the output
  * and at the end of everything, as logs get cut at either side.
@@ -50,7 +53,7 @@ export function describeStage(stage: Stage, result: StageResult, seconds: number
     line,
     ...describeFailures(stage.name, result),
     `--- output of ${stage.name}`,
-    result.output.trimEnd(),
+    result.output.replace(PASSED_TEST_LINES, "").trimEnd(),
     `--- end of ${stage.name}`,
   ].join("\n");
 }
