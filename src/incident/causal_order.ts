@@ -35,7 +35,7 @@ export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
   const groups = groupsOf(tracks.flat());
   for (const { sendings: [sending], arrivals: [arrival] } of groups) {
     if (arrival!.isDated) arrival!.cause = sending!;
-    sending!.isRepeat ||= !isSurelyFirst(sending!);
+    sending!.isRepeat = !isSurelyFirst(sending!);
   }
   merge(tracks, clockOffsets(tracks));
   for (const group of groups) pair(group);
@@ -180,10 +180,7 @@ function merge(tracks: readonly (readonly Run[])[], offsets: ReadonlyMap<Run, nu
     if (first === null) return order;
     const circle = circleBefore(first, cursors);
     if (circle.length > 0) {
-      // A pair is wrong: rather one of a message that was said before, and that the clocks deny.
-      const repeated = circle.filter(({ awaited }) => awaited!.cause!.isRepeat);
-      const wrong = leastOf(repeated.length > 0 ? repeated : circle, (one) => one.awaitedWayMs);
-      wrong!.awaited!.cause = null;
+      wrongPairOf(circle).awaited!.cause = null;
       continue;
     }
     const next = leastOf(cursors, (one) => one.dueMs)!;
@@ -191,6 +188,19 @@ function merge(tracks: readonly (readonly Run[])[], offsets: ReadonlyMap<Run, nu
     order.push(next.run!);
     next.take(nowMs);
   }
+}
+
+/**
+ * The cursor of a cycle that most likely waits for the wrong sending. The first suspects are
+ * repeated messages that the clocks contradict. The next are pre-votes that were sent soon after
+ * their recording began, because an identical one may lie in the gap before it.
+ */
+function wrongPairOf(circle: readonly Cursor[]): Cursor {
+  const repeated = circle.filter(({ awaited }) => awaited!.cause!.isRepeat);
+  const preVotes = circle.filter(({ awaited }) => awaited!.isPreVote);
+  return leastOf(repeated, (one) => one.awaitedWayMs) ??
+    leastOf(preVotes, (one) => one.awaited!.cause!.recordedMs) ??
+    leastOf(circle, (one) => one.awaitedWayMs)!;
 }
 
 /** Those of which each waits for the next, where a cursor waits for such; else none. */

@@ -23,6 +23,10 @@ export interface MessageEnd {
   readonly key: string | null;
   /** Messages with this key are sent within one heartbeat of each other, if more than one is. */
   readonly isDated: boolean;
+  /** Pre-votes are repeated without a limit, so an identical one may lie in any gap. */
+  readonly isPreVote: boolean;
+  /** How long its run had been recording, up to the previous turn. */
+  readonly recordedMs: number;
   /** Of an arrival: the sending, where that is known. */
   cause: MessageEnd | null;
   /** Of a sending: the same was sent before, or may have been. */
@@ -97,9 +101,19 @@ export class Run {
     const key = said && [way.from, way.to, way.hasEntries ? 1 : 0, ...said].join();
     const isDated = message !== null && isDatedMessage(message);
     const turn = this.timesMs.length;
-    // Pre-votes are repeated without a limit, so an earlier one may lie in any gap.
-    const isRepeat = message !== null && "preVote" in message && message.preVote;
-    return { run: this, turn, key, isDated, cause: null, isRepeat, number: 0 };
+    const recordedMs = turn === 0 ? 0 : this.timesMs.at(-1)! - this.timesMs[0]!;
+    const isPreVote = message !== null && "preVote" in message && message.preVote;
+    return {
+      run: this,
+      turn,
+      key,
+      isDated,
+      isPreVote,
+      recordedMs,
+      cause: null,
+      isRepeat: false,
+      number: 0,
+    };
   }
 }
 
