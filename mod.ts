@@ -173,6 +173,7 @@ export type {
   RaftStatus,
   StatusMember,
   StuckNode,
+  WitnessDiskFault,
   WitnessStatus,
 } from "./src/wire/messages/node_status.ts";
 export type {

@@ -391,6 +391,10 @@ struct WitnessStatus {
 
   electionTimeoutMs @10 :UInt64;
   # From a server: its own.
+
+  diskFault @11 :UInt16;
+  # From itself: why its disk does not accept writes. 0 no fault, 1 read-only, 2 full, 3 stalled,
+  # 4 any other error. Not an enum, so that a reader can treat an unknown value as 4.
 }
 
 struct StuckNode {

@@ -553,6 +553,15 @@ export const WITNESS_FREE_BYTES_MIN = MIB;
 /** How often it looks, in milliseconds. */
 export const WITNESS_LOOK_MS = 10_000;
 
+/** How often a witness checks that its file system is writable, in milliseconds. */
+export const WITNESS_PROBE_MS = 3_000;
+
+/** How often that check writes a block, in milliseconds. Each write wears a flash card. */
+export const WITNESS_PROBE_WRITE_MS = 15_000;
+
+/** A check that is pending for this many milliseconds is reported as a stalled disk. */
+export const WITNESS_PROBE_STALL_MS = 6_000;
+
 /** The smallest number of bytes between two snapshots that may be asked for. */
 export const SNAPSHOT_BYTES_MIN = 64 * KIB;
 

@@ -14,7 +14,7 @@ import type { TimerHandle } from "../runtime/runtime.ts";
 import type { RecordBatch } from "../storage/log/log.ts";
 import { recordHeader } from "../storage/log/record.ts";
 import type { LogTimeMs } from "../types.ts";
-import type { WitnessStatus } from "../wire/messages/node_status.ts";
+import type { WitnessDiskFault, WitnessStatus } from "../wire/messages/node_status.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { LogTime } from "./log_time.ts";
 
@@ -22,6 +22,13 @@ type WitnessStoreOptions = Pick<
   DriverOptions,
   "clock" | "log" | "logger" | "snapshots" | "witnessStoreBytes"
 >;
+
+/** The result of a failed check of the disk. */
+export interface WriteFault {
+  readonly code: WitnessDiskFault;
+  /** For people. */
+  readonly reason: string;
+}
 
 export class WitnessStore {
   readonly #options: WitnessStoreOptions;
@@ -31,6 +38,7 @@ export class WitnessStore {
   #freeBytes = Infinity;
   #timer: TimerHandle | null = null;
   #isClosed = false;
+  #writeFault: WriteFault | null = null;
   /** Entries that a leader has replaced count on until the next base. */
   #bytes = 0;
   /** The log time of the first entry. */
@@ -65,6 +73,20 @@ export class WitnessStore {
     this.#timer = clock.setTimer(() => void this.watchDisk(), WITNESS_LOOK_MS);
   }
 
+  /** Records the result of a check of the disk, and logs a change. */
+  diskChecked(fault: WriteFault | null): void {
+    const { logger } = this.#options;
+    const before = this.#writeFault;
+    this.#writeFault = fault;
+    if (fault?.code === before?.code) return;
+    if (fault === null) {
+      logger.info("The disk of the witness accepts writes again", { event: "witness_disk_ok" });
+      return;
+    }
+    const fields = { event: "witness_disk", fault: fault.code, reason: fault.reason };
+    logger.error("The disk of the witness does not accept writes", fields);
+  }
+
   /** Looks no more. */
   close(): void {
     this.#isClosed = true;
@@ -78,6 +100,12 @@ export class WitnessStore {
 
   /** What people should know of it, a sentence each. */
   get notes(): readonly string[] {
+    if (this.#writeFault !== null) {
+      return [
+        "the disk of the witness does not accept writes, so the witness cannot cover for a " +
+        `failed server: repair the disk or replace the witness (${this.#writeFault.reason})`,
+      ];
+    }
     if (!this.isDiskShort) return [];
     const free = formatSize(this.#freeBytes);
     return [
@@ -97,8 +125,9 @@ export class WitnessStore {
   /** What the witness says of itself. */
   get status(): Pick<
     WitnessStatus,
-    "isCalled" | "isFull" | "storedBytes" | "storeBytesMax" | "storingMs"
+    "isCalled" | "isFull" | "storedBytes" | "storeBytesMax" | "storingMs" | "diskFault"
   > {
+    const diskFault = this.#writeFault?.code ?? (this.isDiskShort ? "full" : null);
     const isCalled = this.#bytes > 0;
     return {
       isCalled,
@@ -106,6 +135,7 @@ export class WitnessStore {
       storedBytes: this.#bytes,
       storeBytesMax: this.#bytesMax,
       storingMs: isCalled ? Math.max(0, this.#logTime.lastEntryMs - this.#sinceMs) : 0,
+      ...(diskFault !== null && { diskFault }),
     };
   }
 

@@ -107,6 +107,7 @@ import {
   owedMsOf,
   promiseMsOf,
 } from "./storage/remembered_promises.ts";
+import { watchWitnessDisk } from "./storage/witness_disk_watch.ts";
 import { type NodeOwner, type Running, ThisNode } from "./this_node.ts";
 
 /** Why a node stopped: null where it was asked to. */
@@ -749,6 +750,11 @@ export class RaftNode implements ServedNode {
     notePromises({ ...timing, clock, identity, members: this.#members, stopped });
     const { directory } = storage;
     watchDirectory({ clock, directory, stopped, changed: (loss) => driver.placeChanged(loss) });
+    const { witness } = driver;
+    if (witness !== null) {
+      const { signal } = this.#stopping;
+      watchWitnessDisk({ clock, directory, signal, report: (fault) => witness.diskChecked(fault) });
+    }
     this.#peers.begin(this.#node.running);
     this.#waiters.check();
     this.news?.changed("members");

@@ -130,6 +130,11 @@ export const alarms: readonly Alarm[] = [
     isRaised: ({ status }) => isFilling(status),
   },
   {
+    name: "witness_disk",
+    help: "the disk of this witness does not accept writes",
+    isRaised: ({ status }) => status.witness?.diskFault !== undefined,
+  },
+  {
     name: "snapshot_unusable",
     help: "a bad snapshot was replaced within the last hour",
     isRaised: (_, { snapshots }) => snapshots.recentlyUnusable,

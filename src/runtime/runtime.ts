@@ -344,6 +344,12 @@ export interface FileSystem {
   /** How many bytes more the file system of `path` takes; null where it does not say. */
   freeBytes(path: string): Promise<number | null>;
   /**
+   * Whether the file system of `path` is known to have no free inodes. Never rejects.
+   *
+   * @ignore
+   */
+  lacksInodes?(path: string): Promise<boolean>;
+  /**
    * A text that is another one once the file at `path` was written to or replaced; null where there
    * is no file, or nobody can say. Never rejects. Without this method the file is read to know.
    */

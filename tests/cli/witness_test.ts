@@ -4,6 +4,8 @@ import { describe, it } from "node:test";
 import { checkSync } from "../../src/cli/commands/doctor/machine_checks.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
 import { RefusedError } from "../../src/errors.ts";
+import { WITNESS_PROBE_MS } from "../../src/limits.ts";
+import { FileError } from "../../src/runtime/runtime.ts";
 import { planRecovery, readSurvivor, type Survivor } from "../../src/storage/repair/survivors.ts";
 import { sliceOf } from "../slice.ts";
 import type { RanLine } from "./line_world.ts";
@@ -300,5 +302,19 @@ describe("raft member add --witness", () => {
     await world.document("wait leader");
     const ran = await world.run(`member add 9 ${nodeAddress(9)} --witness`);
     assert.match(textOf(ran, 10), /before the cluster has format 7: upgrade every node/);
+  });
+});
+
+describe("a witness on a read-only file system", () => {
+  it("makes the cluster degraded, and prevents the drain of a server", async () => {
+    const world = await Pair.formed();
+    world.machineOf(3).disk.faults.onCall = ({ kind, path }) =>
+      kind === "open" && path.includes("/spare/") ? new FileError("EROFS", path, "EROFS") : "ok";
+    await world.pass(WITNESS_PROBE_MS);
+    assert.equal((await world.document("status")).witness.diskFault, "read_only");
+    await world.says("health", 4);
+    await world.says("doctor", 4);
+    await world.says("drain 2", 10);
+    await world.says("drain 3");
   });
 });

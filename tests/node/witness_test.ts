@@ -1,8 +1,14 @@
 /** Two servers and a witness, as whole nodes: what happens when each is gone, and what it costs. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { WITNESS_LOOK_MS } from "../../src/limits.ts";
+import {
+  WITNESS_LOOK_MS,
+  WITNESS_PROBE_MS,
+  WITNESS_PROBE_STALL_MS,
+  WITNESS_PROBE_WRITE_MS,
+} from "../../src/limits.ts";
 import { type RaftError, RefusedError } from "../../src/errors.ts";
+import { FileError } from "../../src/runtime/runtime.ts";
 import type {
   SimulatedClusterOptions,
   SimulatedNode,
@@ -170,11 +176,12 @@ describe("two servers and a witness", () => {
 });
 
 describe("a witness", () => {
-  it("writes nothing at rest, while servers write, compact and are read", async () => {
+  it("writes only its probe file at rest, while servers write, compact and are read", async () => {
     const { world, leader } = await WitnessWorld.settled();
     await world.pass(ELECTION_TIMEOUT_MS);
     const calls: string[] = [];
-    world.witness.machine.disk.faults.onCall = ({ kind }) => {
+    world.witness.machine.disk.faults.onCall = ({ kind, path }) => {
+      if (path.endsWith("/write_probe")) return "ok";
       // It looks now and then whether its directory is in its place.
       if (!["open", "read", "close"].includes(kind)) calls.push(kind);
       return "ok";
@@ -229,9 +236,63 @@ describe("a witness", () => {
       return statusOf(world.witness);
     };
     await world.pass(ELECTION_TIMEOUT_MS);
-    assert.match((await withFree(0)).notes.join(), /disk of the witness has 0B free/);
+    await world.pass(WITNESS_PROBE_MS);
+    const full = await withFree(0);
+    assert.match(full.notes.join(), /disk of the witness has 0B free/);
+    assert.equal(full.witness?.diskFault, "full");
     const { notes, witness } = await withFree(8_000_000);
     assert.deepEqual([notes, witness?.storeBytesMax], [[], 4_000_000]);
+  });
+
+  for (
+    const { fault, call, code, withinMs } of [
+      { fault: "read_only", call: "open", code: "EROFS", withinMs: WITNESS_PROBE_MS },
+      { fault: "full", call: "write", code: "EDQUOT", withinMs: WITNESS_PROBE_WRITE_MS },
+      { fault: "failing", call: "write", code: "EIO", withinMs: WITNESS_PROBE_WRITE_MS },
+    ]
+  ) {
+    it(`reports ${code} as ${fault} while idle, until a write succeeds`, async () => {
+      const { world } = await WitnessWorld.settled();
+      const { faults } = world.witness.machine.disk;
+      const reported = () => statusOf(world.witness).witness?.diskFault;
+      await world.pass(WITNESS_PROBE_MS);
+      faults.onCall = ({ kind, path }) =>
+        kind === call && path.includes("/spare/") ? new FileError(code, path, code) : "ok";
+      await world.pass(withinMs + HEARTBEAT_MS);
+      assert.equal(reported(), fault);
+      await world.pass(WITNESS_PROBE_MS);
+      assert.deepEqual([reported(), statusOf(world.witness).notes.length], [fault, 1]);
+      faults.onCall = null;
+      await world.pass(WITNESS_PROBE_MS + HEARTBEAT_MS);
+      assert.deepEqual([reported(), statusOf(world.witness).notes], [undefined, []]);
+    });
+  }
+
+  it("reports a disk that hangs while idle, and starts no second probe", async () => {
+    const { world } = await WitnessWorld.settled();
+    const { disk } = world.witness.machine;
+    await world.pass(ELECTION_TIMEOUT_MS);
+    let syncCount = 0;
+    disk.faults.onCall = ({ kind }) => {
+      if (kind === "sync") syncCount += 1;
+      return "ok";
+    };
+    disk.stall(WITNESS_PROBE_STALL_MS + 2 * WITNESS_PROBE_MS);
+    await world.pass(WITNESS_PROBE_STALL_MS + WITNESS_PROBE_MS);
+    assert.deepEqual([statusOf(world.witness).witness?.diskFault, syncCount], ["stalled", 1]);
+    await world.until(() => statusOf(world.witness).witness?.diskFault === undefined, "recovery");
+  });
+
+  it("writes one block per write interval while idle", async () => {
+    const { world } = await WitnessWorld.settled();
+    await world.pass(WITNESS_PROBE_MS);
+    let writeCount = 0;
+    world.witness.machine.disk.faults.onCall = ({ kind }) => {
+      if (kind === "write") writeCount += 1;
+      return "ok";
+    };
+    await world.pass(2 * WITNESS_PROBE_WRITE_MS);
+    assert.equal(writeCount, 2);
   });
 
   it("takes no snapshot, and a server no base", async () => {

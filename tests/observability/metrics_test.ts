@@ -143,6 +143,12 @@ describe("loadPrometheusMetrics", () => {
           status: { witness: { ...UNKNOWN_WITNESS, id: 1, storedBytes: 5, storeBytesMax: 10 } },
         }),
       ],
+      [
+        "witness_disk",
+        nodeReadings({
+          status: { witness: { ...UNKNOWN_WITNESS, id: 1, diskFault: "read_only" } },
+        }),
+      ],
       ["snapshot_unusable", withSnapshots({ recentlyUnusable: true })],
       ["snapshot_failed", withSnapshots({ lastFailed: true })],
       ["snapshot_not_received", withSnapshots({ notReceived: true })],

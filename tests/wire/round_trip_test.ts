@@ -289,6 +289,9 @@ test("what is asked and said of a witness decodes to what was encoded", () => {
     { ...change, isWitness: true },
     { ...status, witness: { ...witness, isCalled: true, isFull: false } },
     { ...status, witness: { ...witness, isCalled: false, isFull: true } },
+    ...(["read_only", "full", "stalled", "failing"] as const).map((diskFault) => (
+      { ...status, witness: { ...witness, isCalled: false, isFull: false, diskFault } }
+    )),
   ];
   for (const one of messages) assert.deepEqual(decodeClientMessage(encodeClient(one)), one);
 });

@@ -21,6 +21,7 @@ import type { MemberAction, MemberChange } from "../../wire/messages/client_mess
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { typedAgain } from "../line/typed_again.ts";
+import { ownStatusOf } from "./own_status.ts";
 
 /** The longest pause between two dials of a leader, and a little more, in milliseconds. */
 const REDIAL_MS = 1_200;
@@ -221,18 +222,35 @@ export async function requireQuorumWithout(
   const { clock } = await context.runtime();
   const endMs = clock.nowMs() + Math.min(REDIAL_MS, context.remainingMs() / 2);
   for (let now = membership;; now = await membersOf(context)) {
-    const refusal = quorumWithout(now, id);
+    const refusal = quorumWithout(await withWitnessDisk(context, now, id), id);
     if (refusal === null) return;
     if (clock.nowMs() >= endMs) throw refusal;
     await sleep(clock, LOOK_PAUSE_MS);
   }
 }
 
+/** Adds the state of the witness's disk, which the leader does not know, unless `id` is the witness. */
+async function withWitnessDisk(
+  context: CommandContext,
+  membership: Membership,
+  id: NodeId,
+): Promise<Membership> {
+  const { witness, members } = membership;
+  const member = members.find((one) => one.id === witness?.id);
+  if (witness === undefined || member === undefined || member.id === id) return membership;
+  const diskFault = (await ownStatusOf(context, member))?.witness?.diskFault;
+  return { ...membership, witness: { ...witness, diskFault } };
+}
+
 /** Why the vote of `id` is not to be taken, or null. */
 function quorumWithout(membership: Membership, id: NodeId): CommandFailure | null {
   const others = membership.members.filter((member) => member.voter && member.id !== id);
-  const behind = membership.witness?.standsInFor ?? [];
-  const down = others.filter(({ id, reachable }) => !reachable || behind.includes(id));
+  const { witness } = membership;
+  const behind = witness?.standsInFor ?? [];
+  const unwritable = witness?.diskFault === undefined ? null : witness.id;
+  const down = others.filter(({ id, reachable }) =>
+    !reachable || behind.includes(id) || id === unwritable
+  );
   const up = others.length - down.length;
   const needed = Math.floor(others.length / 2) + 1;
   if (up >= needed) return null;
@@ -244,7 +262,13 @@ function quorumWithout(membership: Membership, id: NodeId): CommandFailure | nul
       `${needed} ${isOrAre(needed)} needed`,
     [],
   );
-  return quorumWouldBeLost(error, down);
+  if (!down.some(({ id }) => id === unwritable)) return quorumWouldBeLost(error, down);
+  return new CommandFailure("the quorum would be lost: nothing was changed", {
+    exit: ExitCode.refused,
+    why: [error.message, `the disk of witness ${unwritable} does not accept writes`],
+    fix: ["repair that disk or replace the witness first; for details: raft health"],
+    cause: error,
+  });
 }
 
 /** Says who is missing, and how to do it all the same. */

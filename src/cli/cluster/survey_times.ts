@@ -10,7 +10,7 @@ import type { CommandContext } from "../command.ts";
  * How long a silent member is waited for where others answer and nobody said `--timeout`, in
  * milliseconds: one that is dead must not hold up the picture of the rest.
  */
-const PATIENCE_MS = 1_500;
+export const PATIENCE_MS = 1_500;
 
 /** The time for one question to every member. */
 export function surveyTimes(context: CommandContext): StatusOfAllOptions {

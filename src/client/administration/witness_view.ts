@@ -12,6 +12,7 @@ import {
   isFilling,
   type StatusMember,
   type ToldStatus,
+  type WitnessDiskFault,
 } from "../../wire/messages/node_status.ts";
 import type { Membership } from "./membership.ts";
 
@@ -50,6 +51,8 @@ export interface WitnessView {
   readonly fullInMs: number | null;
   /** Milliseconds since 1970; null unless the leader says that there is one copy. */
   readonly oneCopySinceMs: number | null;
+  /** Why it cannot store entries; left out unless the witness itself reports a fault. */
+  readonly diskFault?: WitnessDiskFault;
   /** What it does, for people: `at rest`. */
   readonly text: string;
   /** What is missing, and what a further failure would cost, for people. */
@@ -101,6 +104,7 @@ export function viewWitness(answers: readonly Answer[]): WitnessView | null {
   return {
     ...{ id, state, standsInFor, storedBytes, storeBytesMax, fullInMs },
     oneCopySinceMs: chosen.witness.oneCopySinceMs || null,
+    ...(own?.witness?.diskFault && { diskFault: own.witness.diskFault }),
     text: state === "called" || state === "full" ? stores : idle[state],
     risks: risksOf(chosen, member),
     alarms,

@@ -159,6 +159,12 @@ export class SystemFileSystem implements FileSystem {
     return blocks > 0 ? bavail * bsize : null;
   }
 
+  /** File systems that allocate inodes on demand report a total of zero. */
+  async lacksInodes(path: string): Promise<boolean> {
+    const found = await statfs(path).catch(() => null);
+    return found !== null && found.files > 0 && found.ffree === 0;
+  }
+
   /**
    * fsync of a directory. Windows has no such call: its file systems log names themselves. Nor have
    * some network file systems and those of programs, where names are as durable as they get.

@@ -6,7 +6,7 @@
  *   identity       who this node is, and the version of the format (identity_file.ts)
  *   hard_state     term and vote, twice (hard_state_file.ts)
  *   log/           segments, and nothing else (segmented_log.ts)
- *   spare/         segments in preparation; emptied at each start
+ *   spare/         segments in preparation, and the probe file of a witness; emptied at each start
  *   snapshots/     snapshots (snapshot_directory.ts)
  *   black_box      what the core was told of late; nothing needs it (black_box/pages.ts)
  *   lock.*         who uses the directory right now
@@ -72,6 +72,7 @@ import { HardStateFile } from "./hard_state_file.ts";
 import { readIdentity, writeIdentity } from "./identity_file.ts";
 import { NEWCOMER_FILE } from "./newcomer_file.ts";
 import { OwnDirectory } from "./own_directory.ts";
+import { type ProbeDepth, probeWrites } from "./write_probe.ts";
 
 /** The options of {@linkcode openDataDirectory}. */
 interface OpenDataDirectoryOptions {
@@ -185,6 +186,15 @@ export class DataDirectory {
     this.#own.hold(null);
     this.#own.changed = changed;
     return this.#own;
+  }
+
+  /**
+   * Rejects if the directory does not accept writes.
+   *
+   * @ignore
+   */
+  probeWrites(depth: ProbeDepth): Promise<void> {
+    return probeWrites(this.#runtime.files, { path: this.path, depth });
   }
 
   /**

@@ -124,6 +124,7 @@ export class OwnDirectory {
       remove: (path) => this.#within(path, () => files.remove(path)),
       size: (path) => this.#within(path, () => files.size(path)),
       freeBytes: (path) => this.#within(path, () => files.freeBytes(path)),
+      lacksInodes: async (path) => await files.lacksInodes?.(path) ?? false,
       syncDirectory: (path) => this.#within(path, () => files.syncDirectory(path)),
       lock: (path) => this.#within(path, () => files.lock(path)),
       lockHolder: (path) => files.lockHolder(path),

@@ -40,7 +40,7 @@ import {
   uint32,
   unionOf,
 } from "../format/struct_codec.ts";
-import type { FormatWait, MachineStatus, WitnessStatus } from "./node_status.ts";
+import type { FormatWait, MachineStatus, WitnessDiskFault, WitnessStatus } from "./node_status.ts";
 import type {
   ChangeMembershipRequest,
   ClientMessage,
@@ -240,6 +240,18 @@ const MACHINE = structOf<MachineStatus>(layouts.clientMachineStatusLayout, {
   waits: waits(0),
 });
 
+/** In the order of their codes, which start at 1. */
+const DISK_FAULTS: readonly WitnessDiskFault[] = ["read_only", "full", "stalled", "failing"];
+
+const diskFault = (byte: number): Field<WitnessDiskFault | undefined> => ({
+  read: (struct) => {
+    const code = struct.uint16(byte);
+    return code === 0 ? undefined : DISK_FAULTS[code - 1] ?? "failing";
+  },
+  write: (struct, fault) =>
+    struct.uint16(byte, fault === undefined ? 0 : DISK_FAULTS.indexOf(fault) + 1),
+});
+
 const WITNESS = structOf<WitnessStatus>(layouts.clientWitnessStatusLayout, {
   id: integer(0),
   isCalled: bool(64),
@@ -252,6 +264,7 @@ const WITNESS = structOf<WitnessStatus>(layouts.clientWitnessStatusLayout, {
   isOneCopyOlder: bool(66),
   roundTripMs: duration(48),
   electionTimeoutMs: duration(56),
+  diskFault: diskFault(10),
 });
 
 const LAST_WRITE = structOf<NonNullable<StatusAnswer["lastWrite"]>>(layouts.clientLastWriteLayout, {

@@ -207,7 +207,18 @@ export interface WitnessStatus {
   readonly roundTripMs: number;
   /** From a server: its election timeout, in milliseconds. */
   readonly electionTimeoutMs: number;
+  /**
+   * From the witness: why it cannot store entries. It then cannot cover for a failed server. Left
+   * out if its last check succeeded, and by older versions.
+   */
+  readonly diskFault?: WitnessDiskFault | undefined;
 }
+
+/**
+ * Why the disk of a witness does not accept writes. `full`: no bytes or no inodes are left.
+ * `stalled`: a write does not complete. `failing`: any other error.
+ */
+export type WitnessDiskFault = "read_only" | "full" | "stalled" | "failing";
 
 /** The versions of a node's state machine: those that it can act as, and those of its cluster. */
 export interface MachineStatus extends MachineVersions {

@@ -937,6 +937,8 @@ export class WitnessStatus extends __S {
     setRoundTripMs(value: bigint): void { __S.setUint64(48, value, this); }
     getElectionTimeoutMs(): bigint { return __S.getUint64(56, this); }
     setElectionTimeoutMs(value: bigint): void { __S.setUint64(56, value, this); }
+    getDiskFault(): number { return __S.getUint16(10, this); }
+    setDiskFault(value: number): void { __S.setUint16(10, value, this); }
     override toString(): string { return "WitnessStatus_" + super.toString(); }
 }
 export class StuckNode extends __S {

@@ -31,12 +31,23 @@ export function checkWitness(view: ClusterView, statuses: readonly NodeStatus[])
           "start the server that is away, or the witness with a larger --witness-store",
         ])
     ),
+    ...checkDisk(view),
     ...checkPlace(view),
     ...checkRoundTrip(statuses.find(({ nodeId }) => nodeId === view.leader?.id)),
     ...alarms.length === 0 ? checkVote(view) : [],
   ];
   // One that is not reached is told with the members and the quorum.
   return found.length > 0 || state === "unknown" ? found : [fine(NAME, `node ${id}, ${text}`)];
+}
+
+function checkDisk({ witness }: ClusterView): Check[] {
+  const { id, diskFault } = witness!;
+  if (diskFault === undefined) return [];
+  return [problem(NAME, {
+    message: `node ${id} cannot cover for a failed server: its disk does not accept writes ` +
+      `(${diskFault})`,
+    fix: ["repair its disk, or replace the witness: raft member replace"],
+  })];
 }
 
 function machineOf(address: Address): string {
