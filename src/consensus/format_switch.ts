@@ -68,7 +68,7 @@ export function wordOf(state: ConsensusState, { id, instanceId }: Member): Forma
 }
 
 /** Each member notes the new format in its data directory first, and waits for room to do so. */
-export function isWithoutRoom(state: ConsensusState): boolean {
+function isWithoutRoom(state: ConsensusState): boolean {
   return state.storageFull || [...state.progress.values()].some(({ storageFull }) => storageFull);
 }
 

@@ -142,3 +142,8 @@ function count(voters: readonly Member[], test: (member: Member) => boolean): nu
   }
   return total;
 }
+
+/** The members that have a state machine: all voters and learners except the witness. */
+export function allServers(configuration: Configuration): Member[] {
+  return allMembers(configuration).filter(({ id }) => id !== configuration.witness);
+}

@@ -2,8 +2,9 @@
  * The switch of a cluster to the next version of its state machine (types.ts).
  *
  * It goes as that of the format does (format_switch.ts), and where both are due by the same entry:
- * once every member, learners too, has said that its machine has the version, and none holds the
- * present one. Who is away is waited for, as it may come back with the code that it had.
+ * once every server, learners too, has declared that its state machine has the version, and none
+ * holds the present one. An unreachable server delays the switch, because it may return with its old
+ * code. A witness never delays it: a witness applies nothing, and stores entries of any version.
  *
  * @module
  */
@@ -19,10 +20,10 @@ import {
   VERSIONED_FORMAT,
   withMachineVersion,
 } from "../types.ts";
-import { type FormatWait, isWithoutRoom, nextFormat, OLDER, wordOf } from "./format_switch.ts";
+import { type FormatWait, nextFormat, OLDER, wordOf } from "./format_switch.ts";
 import type { FormatWord } from "./input.ts";
 import { appendConfiguration } from "./own_entries.ts";
-import { allMembers } from "./quorum.ts";
+import { allServers } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
 /**
@@ -35,7 +36,7 @@ export function raise(state: ConsensusState): Index | null {
   const format = nextFormat(state) ?? present.format;
   const version = nextVersion(state, format);
   if (format === present.format && version === null) return null;
-  const words = allMembers(present).flatMap((member) => wordOf(state, member) ?? []);
+  const words = allServers(present).flatMap((member) => wordOf(state, member) ?? []);
   const raised = version === null ? present : raisedTo(present, { version, words });
   const index = appendConfiguration(state, { ...raised, format });
   // It changes nobody's part: to a model checker it is an entry like others.
@@ -64,8 +65,8 @@ function nextVersion(state: ConsensusState, format: Format): MachineVersion | nu
   const { configuration } = state.membership.latest;
   const present = machineVersionOf(configuration);
   let version = readyVersion(state.formatWord);
-  if (version <= present || format < VERSIONED_FORMAT || isWithoutRoom(state)) return null;
-  for (const member of allMembers(configuration)) {
+  if (version <= present || format < VERSIONED_FORMAT || hasFullServer(state)) return null;
+  for (const member of allServers(configuration)) {
     const word = wordOf(state, member);
     if (word === null) return null;
     version = Math.min(version, readyVersion(word));
@@ -81,9 +82,7 @@ function nextVersion(state: ConsensusState, format: Format): MachineVersion | nu
 /** Whom a later version waits for, as this node sees it; nobody where no member has it. */
 export function versionWaits(state: ConsensusState, next: MachineVersion): FormatWait[] {
   const { configuration } = state.membership.latest;
-  // A witness applies nothing, and says that it has every version.
-  const servers = allMembers(configuration).filter(({ id }) => id !== configuration.witness);
-  const members = servers.map((member) => ({
+  const members = allServers(configuration).map((member) => ({
     id: member.id,
     word: wordOf(state, member),
   }));
@@ -101,6 +100,10 @@ export function versionWaits(state: ConsensusState, next: MachineVersion): Forma
     const isHeld = word.holdsFormat && configuration.format < VERSIONED_FORMAT;
     return isHeld ? [{ id, reason: HOLDS_FORMAT }] : [];
   });
+}
+
+function hasFullServer({ storageFull, progress }: ConsensusState): boolean {
+  return storageFull || [...progress.values()].some(({ lacksRoom }) => lacksRoom);
 }
 
 function newestOf({ machineVersions = ONE_MACHINE_VERSION }: FormatWord): MachineVersion {

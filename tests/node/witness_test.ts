@@ -1,6 +1,7 @@
 /** Two servers and a witness, as whole nodes: what happens when each is gone, and what it costs. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { stuckEntries } from "../../src/client/administration/cluster_alarms.ts";
 import {
   WITNESS_LOOK_MS,
   WITNESS_PROBE_MS,
@@ -360,6 +361,21 @@ describe("a witness among releases", () => {
     assert.equal(await world.send(50), 60);
   });
 
+  it("does not delay a version upgrade while it is down, and works after it", async () => {
+    const world = await joining("down");
+    await votes(world);
+    await world.send(50);
+    await world.deploy(1, release(1, 2));
+    world.kill(3);
+    await world.deploy(2, release(1, 2));
+    assert.equal(world.node(1).raft!.status().machine?.version, 2);
+    assert.equal(await world.send("double"), 100);
+    world.start(3, { witness: true, isForeign: true });
+    await world.pass(3 * ELECTION_TIMEOUT_MS);
+    world.kill(2);
+    assert.equal(await world.send(50), 110);
+  });
+
   it("waits until the servers read its format, and says for whom", async () => {
     const world = await joining("waits", { formatMax: WITNESS_FORMAT - 1 });
     await world.until(() => /before the cluster has format 7; node 2: /.test(world.node(3).text));
@@ -374,6 +390,8 @@ describe("a witness among releases", () => {
     await world.pass(ELECTION_TIMEOUT_MS);
     const { alarms } = world.node(1).raft!.status();
     assert.match(alarms[0]!.message, /No node has got past that entry/);
+    const statuses = [1, 2, 3].map((id) => world.node(id).raft!.status());
+    assert.deepEqual(stuckEntries(statuses).map(({ unknown }) => unknown), [[]]);
     await assert.rejects(world.read(1), RefusedError);
   });
 });

@@ -8,7 +8,10 @@ import { type PastEntry, stuckMessage } from "../../advice.ts";
 import type { Index, NodeId } from "../../types.ts";
 import { isStuckAlarm, type ToldAlarm, type ToldStatus } from "../../wire/messages/node_status.ts";
 
-type Answer = Pick<ToldStatus, "nodeId" | "appliedIndex" | "members" | "alarms" | "stuck">;
+type Answer = Pick<
+  ToldStatus,
+  "nodeId" | "appliedIndex" | "members" | "alarms" | "stuck" | "witness"
+>;
 
 /** The nodes that are stuck at one entry. */
 export interface StuckEntry extends PastEntry {
@@ -24,7 +27,12 @@ export function stuckEntries(answers: readonly Answer[]): StuckEntry[] {
     // Who answers knows best: it may have been mended a moment ago.
     stuck.filter(({ nodeId }) => nodeId === teller || answers.every((a) => a.nodeId !== nodeId))
   );
-  const members = ascending(answers.flatMap(({ members }) => members.map(({ id }) => id)));
+  // A witness applies nothing, so it cannot have applied the entry.
+  const servers = ascending(
+    answers.flatMap(({ members, witness }) =>
+      members.map(({ id }) => id).filter((id) => id !== witness?.id)
+    ),
+  );
   return ascending(told.map(({ index }) => index)).map((index) => {
     const here = told.filter((stuck) => stuck.index === index);
     const nodes = ascending(here.map(({ nodeId }) => nodeId));
@@ -33,7 +41,7 @@ export function stuckEntries(answers: readonly Answer[]): StuckEntry[] {
       ...answers.flatMap(({ stuck = [] }) => stuck)
         .flatMap((stuck) => stuck.index >= index ? stuck.passed : []),
     ]);
-    const unknown = members.filter((id) => told.every(({ nodeId }) => nodeId !== id));
+    const unknown = servers.filter((id) => told.every(({ nodeId }) => nodeId !== id));
     const { reason } = here.reduce((best, one) =>
       one.reason.length > best.reason.length ? one : best
     );

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { allMembers } from "../../consensus/quorum.ts";
+import { allServers } from "../../consensus/quorum.ts";
 import { DeniedError } from "../../errors.ts";
 import { type MachineVersion, machineVersionOf, type NodeId } from "../../types.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
@@ -226,7 +226,7 @@ export class Rollout {
     this.#scene.timeline.add(`node ${node.id} raises the version to ${version}`);
     // It may go by what a member said that has been started anew since.
     const sinceMs = this.#starts.get(node.id)!.at(-1)!.atMs;
-    for (const { id } of allMembers(latest.configuration)) {
+    for (const { id } of allServers(latest.configuration)) {
       const starts = this.#starts.get(id)!;
       const met = starts.filter((_, at) => (starts[at + 1]?.atMs ?? Infinity) >= sinceMs);
       if (met.some(({ program }) => agreedBy(program) >= version)) continue;
