@@ -1,21 +1,85 @@
-# Rules for Prometheus, each with what to do. They take the nodes for the targets of the job "raft",
-# as docs/METRICS.md has them; clusters are told apart by a job each, whose name begins so.
+# Alert rules for Prometheus. Each description says what to do.
 #
 #   rule_files: [raft_alerts.yml]
+#
+# The rules find nodes by their metrics, so the job can have any name. Nodes belong to one cluster if
+# they have the same job, namespace and cluster labels. See "Alert rules" in docs/METRICS.md.
 
 groups:
   - name: raft
     rules:
-      - alert: RaftNoLeader
-        expr: sum by (job) (raft_is_leader) == 0
+      # One series for each node that responds. raft_build_info adds the name of the cluster.
+      - record: instance:raft:up
+        expr: >-
+          group by (job, namespace, cluster, instance) (
+            raft_build_info or on (job, namespace, instance) raft_is_leader
+          )
+
+      # One series for each cluster in which a node is in contact with a leader. Such a cluster has a
+      # quorum, even if Prometheus cannot reach the leader or the other voters.
+      - record: cluster:raft:has_leader
+        expr: >-
+          group by (job, namespace, cluster) (
+            instance:raft:up and on (job, namespace, instance) (
+              raft_has_leader == 1 unless raft_leader_contact_age_seconds > 10
+            )
+          )
+
+      # The three parts find a cluster that responded within the last day, a job named raft* that did
+      # not, and a Prometheus without any node.
+      - alert: RaftAllNodesDown
+        expr: >-
+          (
+            group by (job, namespace, cluster) (max_over_time(instance:raft:up[1d]))
+            unless on (job, namespace, cluster) instance:raft:up
+          )
+          or on (job, namespace) (
+            group by (job, namespace, cluster) (up{job=~"raft.*"} == 0)
+            unless on (job, namespace, cluster) up == 1
+          )
+          or on () absent(instance:raft:up)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'No node of {{ or $labels.cluster $labels.job "any cluster" }} responds'
+          description: >-
+            All nodes are down, unreachable from Prometheus, or missing from its targets. Run
+            "raft status" to find out which. If the nodes are down, writes are unavailable: start
+            them again with their data directories.
+
+      - alert: RaftNoQuorum
+        expr: >-
+          2 * count by (job, namespace, cluster) (
+            instance:raft:up unless on (job, namespace, instance) raft_role{role="learner"} == 1
+          )
+          <= max by (job, namespace, cluster) (
+            instance:raft:up * on (job, namespace, instance) group_left ()
+            max by (job, namespace, instance) (raft_voters)
+          )
+          unless cluster:raft:has_leader
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "No node of {{ $labels.job }} leads: nobody can write"
+          summary: "Too few voters of {{ or $labels.cluster $labels.job }} respond for a quorum"
           description: >-
-            A majority of the voters has to run and to reach each other. "raft status" says who is
-            missing, "raft doctor" what keeps them. Where a majority is lost for good:
-            "raft help recover".
+            Writes are unavailable until a majority of the voters runs. "raft status" lists the
+            unreachable nodes. Start them again with their data directories.
+
+      - alert: RaftNoLeader
+        expr: >-
+          group by (job, namespace, cluster) (instance:raft:up)
+          unless on (job, namespace, cluster) (
+            instance:raft:up and on (job, namespace, instance) raft_is_leader == 1
+          )
+          unless cluster:raft:has_leader
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ or $labels.cluster $labels.job }} has no leader: writes are unavailable"
+          description: >-
+            A majority of the voters must be running and able to reach each other. "raft status"
+            lists the unreachable nodes, and "raft doctor" looks for the cause. Only if a majority is
+            permanently lost, see "raft help recover".
 
       - alert: RaftAlarm
         expr: raft_alarm == 1
@@ -27,15 +91,17 @@ groups:
             "raft status" says what is wrong and the way out.
 
       - alert: RaftNodeDown
-        expr: up{job=~"raft.*"} == 0
+        expr: >-
+          up{job=~"raft.*"} == 0
+          or (up == 0 and on (job, namespace, instance) max_over_time(instance:raft:up[1d]))
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} does not respond"
           description: >-
-            The cluster goes on as long as a majority of the voters runs. Start the node again with
-            the same data directory; the end of its log says why it stopped. Where its disk is lost:
-            "raft help member replace".
+            The cluster accepts writes while a majority of the voters runs. The end of the node's
+            log shows why it stopped. Start it again with the same data directory. If its disk is
+            lost, see "raft help member replace".
 
       - alert: RaftPeerUnreachable
         expr: raft_peer_connected == 0
