@@ -40,7 +40,7 @@ const SAVE_MS = 250;
 /** It is synced so long after trouble began: by then an election's own syncs are over. */
 const SYNC_MS = 1_000;
 /** After so long with nothing but heartbeats and reads it is not, so that the disk may rest. */
-const REST_MS = 60_000;
+export const REST_MS = 60_000;
 /** A stretch ends after so many milliseconds, or with such a share of the black box. */
 const STRETCH_MS = 30_000;
 const STRETCH_SHARE = 1 / 64;
@@ -50,7 +50,7 @@ const CHECKPOINT_TIMES = 4;
 const JUMP_MS = 1_000;
 
 /** The events for whose sake a stretch is kept. */
-const TROUBLE: ReadonlySet<string> = new Set([
+export const TROUBLE: ReadonlySet<string> = new Set([
   ...["leader", "no_leader", "disconnected", "members", "snapshot_installed", "stopped"],
   ...["alarm", "disk_full", "directory_gone", "witness_called", "witness_full"],
 ]);

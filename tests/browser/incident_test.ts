@@ -6,7 +6,7 @@ import { Axis } from "../../src/browser/incident/axis.ts";
 import type { Story } from "../../src/incident/story/story.ts";
 import { timeOfDay } from "../../src/incident/story/wording.ts";
 import { storyPage } from "../../src/pages/story_page.ts";
-import { killedLeaderFile, storyOf } from "../incident/story/story_world.ts";
+import { killedLeaderFile, storyOf, StoryWorld } from "../incident/story/story_world.ts";
 import { assertOpenToAll } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenedPage, type OpenOptions, openPage } from "./kit/browser.ts";
 
@@ -30,8 +30,8 @@ describeInBrowser("the page of an incident", (test) => {
   test("opens at the fault, steps to the next leader, and links there", async (browser) => {
     const { page, close } = await open(browser, killed);
     await page.locator(".summary", { hasText: "node 1, the leader, ended without a" }).waitFor();
-    await shows(page, "Nobody leads. Node 1: ended.");
-    await page.getByRole("button", { name: /stood for election in term 3/ }).click();
+    await shows(page, "Nobody leads. Node 1: down.");
+    await page.getByRole("button", { name: /started an election in term 3/ }).click();
     await page.keyboard.press("ArrowRight");
     await shows(page, "leads in term 3");
     await page.getByRole("button", { name: "Copy link to this moment" }).click();
@@ -42,6 +42,27 @@ describeInBrowser("the page of an incident", (test) => {
     await shows(page, "leads in term 3");
     await assertOpenToAll(page);
     await close();
+  });
+
+  test("fits the summary, the timeline and the cluster on the first screen", async (browser) => {
+    const world = await StoryWorld.open({ nodeCount: 7 });
+    for (let count = 0; count < 4; count += 1) {
+      world.cluster.crash(world.cluster.leader!, "kill");
+      await world.pass(1_500);
+    }
+    for (const story of [killed, await storyOf(await world.save())]) {
+      const { page, close } = await open(browser, story);
+      await page.locator(".ring .node").first().waitFor();
+      const { y: bottom } = (await page.locator(".time").boundingBox())!;
+      assert.ok(bottom < 720);
+      for (
+        const part of [".headline", ".summary", ".timeline", ".timeline svg", ".cluster", ".ring"]
+      ) {
+        const { y, height } = (await page.locator(part).boundingBox())!;
+        assert.ok(y >= 0 && y + height <= bottom, `${part} ends at ${y + height} of ${bottom}`);
+      }
+      await close();
+    }
   });
 
   test("plays across a gap of hours to its end, and back", async (browser) => {

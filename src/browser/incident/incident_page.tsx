@@ -1,5 +1,5 @@
 /**
- * The page of an incident: what happened in words, and below that as it looked.
+ * The page of an incident: the summary, the timeline and the animation, then the details.
  *
  * @module
  */
@@ -56,7 +56,7 @@ function Cluster({ player, picture }: { player: Player; picture: Picture }): JSX
   const notes = picture.nodes.filter(({ note }) => note !== "")
     .map(({ id, note }) => `Node ${id}: ${note}.`);
   const state = isInGap
-    ? "Nothing is recorded of this time: the nodes are drawn as they were last seen."
+    ? "No node recorded this time. The nodes are shown in their last known state."
     : [pictureSentence(picture), ...notes].join(" ");
   const node = picture.nodes.find(({ id }) => id === selected);
   const name = story.nodes.find(({ id }) => id === selected)?.name;
@@ -86,16 +86,18 @@ export function IncidentPage({ story }: { readonly story: Story }): JSX.Element 
   const names = story.nodes.filter(({ name }) => name !== "");
   return (
     <main class="incident">
-      <header class="top">
-        <h1>An incident</h1>
-        <p>
-          {from} to {until!.replace(from!.slice(0, 11), "")} UTC
-          {names.map(({ id, name }) => ` · node ${id} is ${name}`)}
-        </p>
-      </header>
-      <Summary {...player} />
-      <Timeline {...player} />
-      <Cluster player={player} picture={picture} />
+      <div class="overview">
+        <header class="top">
+          <h1>Incident report</h1>
+          <p>
+            {from} to {until!.replace(from!.slice(0, 11), "")} UTC
+            {names.map(({ id, name }) => ` · node ${id} is ${name}`)}
+          </p>
+        </header>
+        <Summary {...player} />
+        <Timeline {...player} />
+        <Cluster player={player} picture={picture} />
+      </div>
       <div class="beside">
         <Moments {...player} />
         <div class="row">

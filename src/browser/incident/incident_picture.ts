@@ -21,11 +21,11 @@ const [MESSAGES_MAX, LOOKED_AT_MAX] = [48, 2_000];
 
 /** What is the matter with a node while such a moment lasts, in a word or two. */
 export const AILMENTS: Readonly<Partial<Record<MomentKind, string>>> = {
-  "ended": "ended",
+  "ended": "down",
   "stopped": "stopped",
   "failed": "failed",
-  "silent": "silent",
-  "stood_still": "stood still",
+  "silent": "unreachable",
+  "stood_still": "paused",
   "slow_sync": "slow disk",
   "disk_stalled": "disk stalled",
   "disk_full": "disk full",
@@ -93,7 +93,7 @@ function nodeOf(
     atMs <= nowMs && (nowMs < untilMs || untilMs === story.durationMs) && kind in AILMENTS &&
     nodes.includes(id)
   );
-  const hearsay = isRecorded(node, nowMs) ? "" : role === "unknown" ? "no word" : "not recorded";
+  const hearsay = isRecorded(node, nowMs) ? "" : role === "unknown" ? "unknown" : "not recorded";
   const firstKnown = Math.max(baseIndex + 1, termRuns[0]?.firstIndex ?? Infinity);
   const length = Math.max(0, Math.min(ENTRIES_MAX, lastIndex - firstKnown + 1));
   const entries = Array.from({ length }, (_, place) => {

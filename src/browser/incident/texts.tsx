@@ -11,35 +11,47 @@ import { Panel } from "../parts/panel.tsx";
 import { countUntil } from "./axis.ts";
 import type { Player } from "./use_player.ts";
 
-/** What happened, an episode at a time. */
+/** The impact and its cause, then the episodes. The list is scrolled to the main episode. */
 export function Summary({ story, play }: Player): JSX.Element {
-  const { startsAtMs, verdict, episodes } = story;
+  const { startsAtMs, headline, verdict, episodes } = story;
+  const list = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => {
+    const main = list.current?.querySelector<HTMLElement>(".is-main");
+    if (main) list.current!.scrollTop = main.offsetTop;
+  }, [story]);
   return useMemo(() => (
-    <Panel class="summary" title="What happened">
-      <p class="verdict">{verdict}</p>
-      {episodes.map((episode, key) => {
-        const time = dayAndTime(startsAtMs + episode.span[0]);
-        const start = () => {
-          play(episode);
-          document.querySelector(".timeline")!.scrollIntoView();
-        };
-        return (
-          <article key={key} class={episode.weight >= WEIGHTS.trouble ? "is-trouble" : ""}>
-            <header>
-              <h3>{time}</h3>
-              <button type="button" aria-label={`Play this: ${time}`} onClick={start}>
-                <span aria-hidden="true">▶</span> Play this
-              </button>
-            </header>
-            <ul>
-              {episode.sentences.map((sentence, key) => (
-                <li key={key} class={sentence === episode.gist ? "gist" : ""}>{sentence}</li>
-              ))}
-            </ul>
-          </article>
-        );
-      })}
-    </Panel>
+    <section class="summary panel" aria-label="Summary">
+      <h2 class="headline">{headline}</h2>
+      <p class="verdict">{verdict.slice(headline.length)}</p>
+      <div class="episodes" ref={list}>
+        {episodes.map((episode, key) => {
+          const time = dayAndTime(startsAtMs + episode.span[0]);
+          const start = () => {
+            play(episode);
+            document.querySelector(".timeline")!.scrollIntoView({ block: "nearest" });
+          };
+          const classes = [
+            episode.weight >= WEIGHTS.trouble && "is-trouble",
+            episode.isMain && "is-main",
+          ];
+          return (
+            <article key={key} class={classes.filter(Boolean).join(" ")}>
+              <header>
+                <h3>{time}</h3>
+                <button type="button" aria-label={`Play this: ${time}`} onClick={start}>
+                  <span aria-hidden="true">▶</span> Play this
+                </button>
+              </header>
+              <ul>
+                {episode.sentences.map((sentence, key) => (
+                  <li key={key} class={sentence === episode.gist ? "gist" : ""}>{sentence}</li>
+                ))}
+              </ul>
+            </article>
+          );
+        })}
+      </div>
+    </section>
   ), [story]);
 }
 

@@ -6,19 +6,24 @@
  */
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
-import { type Span, type StoryNode, WEIGHTS } from "../../incident/story/story.ts";
-import { lasting, timeOfDay } from "../../incident/story/wording.ts";
+import { type Span, type Story, type StoryNode, WEIGHTS } from "../../incident/story/story.ts";
+import { durationOf, lasting, timeOfDay } from "../../incident/story/wording.ts";
 import { Panel } from "../parts/panel.tsx";
 import { termClass } from "../parts/term_class.ts";
 import { useWidth } from "../parts/use_width.ts";
 import { AILMENTS } from "./incident_picture.ts";
 import type { Player } from "./use_player.ts";
 
-const [LABEL_PX, TOP_PX, LANE_PX, ROLE_PX, AILMENT_PX, FOOT_PX] = [58, 40, 44, 22, 16, 18];
+const [LABEL_PX, TOP_PX, ROLE_PX, AILMENT_PX, FOOT_PX] = [58, 40, 17, 14, 18];
 /** About how wide a letter is, and the room that a time needs. */
 const [LETTER_PX, TICK_PX] = [6.6, 120];
 /** The slider has so many steps. */
 const STEPS = 1_000;
+
+/** The top of a lane. A large cluster has narrower lanes, so that it fits on the first screen. */
+function laneY({ nodes }: Story, lane: number): number {
+  return TOP_PX + lane * (nodes.length > 5 ? 34 : 40);
+}
 
 /** Where a time is drawn; beyond the edges where it is out of view. */
 type Scale = (atMs: number) => number;
@@ -54,11 +59,11 @@ function barsOfNode({ id, states, runs }: StoryNode, { story }: Player, y: numbe
     span: [atMs, changes[place + 1]?.atMs ?? story.durationMs] as const,
     look: `is-${role} ${termClass(term)}`,
     words: role === "leader"
-      ? [`leads, term ${term}`, `${term}`]
+      ? [`leader, term ${term}`, `${term}`]
       : role === "follower"
       ? [`term ${term}`, `${term}`]
       : role === "candidate" || role === "preCandidate"
-      ? ["asks for votes", "asks"]
+      ? ["candidate"]
       : [],
   }));
   const unrecorded = [...runs, [story.durationMs]].map(([fromMs], place) => ({
@@ -84,13 +89,14 @@ function barsOfNode({ id, states, runs }: StoryNode, { story }: Player, y: numbe
 /** All that stays as it is while time passes. */
 function lanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.Element {
   const { story, axis, view } = player;
-  const footY = TOP_PX + story.nodes.length * LANE_PX;
-  const outages = story.moments.filter(({ kind }) => kind === "no_commit")
-    .map(({ atMs, untilMs = atMs }) => {
-      const long = lasting(untilMs - atMs);
-      const words = [`no write for ${long}`, long];
-      return { span: [atMs, untilMs] as const, y: 19, height: AILMENT_PX, look: "fault", words };
-    });
+  const footY = laneY(story, story.nodes.length);
+  const outages = story.outages.map((outage) => {
+    const duration = durationOf(outage);
+    const isConfirmed = outage.certainty !== "unconfirmed";
+    const words = [`${isConfirmed ? "unavailable" : "no commit seen"} for ${duration}`, duration];
+    const look = isConfirmed ? "fault" : "notable";
+    return { span: outage.span, y: 20, height: AILMENT_PX, look, words };
+  });
   const gaps = axis.gaps.map((span) => {
     const long = lasting(span[1] - span[0]);
     return { span, y: 0, height: footY, look: "gap", words: [`${long} not recorded`, long] };
@@ -103,13 +109,12 @@ function lanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.E
       <text y="13">Moments</text>
       <text y="31">Writes</text>
       <line class="rule" x1={LABEL_PX} x2={width} y1="27" y2="27" />
-      {story.nodes.map(({ id }, lane) => (
-        <text key={id} y={TOP_PX + lane * LANE_PX + 15}>Node {id}</text>
-      ))}
+      {story.nodes.map(({ id }, lane) => <text key={id} y={laneY(story, lane) + 13}>Node {id}
+      </text>)}
       {bars([
-        ...story.nodes.flatMap((node, lane) => barsOfNode(node, player, TOP_PX + lane * LANE_PX)),
-        ...outages,
+        ...story.nodes.flatMap((node, lane) => barsOfNode(node, player, laneY(story, lane))),
         ...gaps,
+        ...outages,
       ], { x, width })}
       {marks.map(({ atMs, weight, text }, key) => (
         <circle
@@ -142,7 +147,7 @@ export function Timeline(player: Player): JSX.Element {
   const pixels = Math.max(1, width - LABEL_PX);
   const x: Scale = (atMs) => LABEL_PX + pixels * (axis.placeOf(atMs) - from) / (until - from);
   const still = useMemo(() => lanes(player, { x, width }), [story, from, until, width]);
-  const height = TOP_PX + story.nodes.length * LANE_PX + FOOT_PX;
+  const height = laneY(story, story.nodes.length) + FOOT_PX;
   const point = ({ target, clientX, buttons, type }: PointerEvent) => {
     if (buttons !== 1) return;
     const marked = type === "pointerdown" ? (target as SVGElement).dataset.at : undefined;
@@ -166,19 +171,19 @@ export function Timeline(player: Player): JSX.Element {
       </div>
       <ul class="legend" aria-label="Lanes">
         <li>
-          <span class="is-leader" />leads
+          <span class="is-leader" />leader
         </li>
         <li>
-          <span class="is-follower term-3" />follows: a colour for each term
+          <span class="is-follower term-3" />follower (a colour per term)
         </li>
         <li>
-          <span class="is-candidate" />asks for votes
+          <span class="is-candidate" />candidate
         </li>
         <li>
-          <span class="fault" />trouble
+          <span class="fault" />fault
         </li>
         <li>
-          <span class="is-follower term-3 faint" />pale: not recorded, as others heard it
+          <span class="is-follower term-3 faint" />not recorded: inferred from other nodes
         </li>
       </ul>
     </Panel>

@@ -71,12 +71,12 @@ function moved(
   return { ...at, nowMs, view: isInView ? at.view : viewFrom(axis, [place - half, place + half]) };
 }
 
-/** Where the address leads; else to the latest of the heaviest episodes. */
+/** Where the address leads; else to the episode that the headline describes. */
 function opened(story: Story, axis: Axis): Position {
   const linkedMs = Number(/^#t=([\d.]+)$/.exec(location.hash)?.[1]);
   const episode = Number.isFinite(linkedMs)
     ? story.episodes.findLast(({ span }) => span[0] <= linkedMs && linkedMs <= span[1])
-    : story.episodes.toSorted((a, b) => a.weight - b.weight).at(-1);
+    : story.episodes.find(({ isMain }) => isMain);
   const view = episode === undefined ? [0, axis.length] as const : viewOf(axis, episode);
   const at = { nowMs: 0, view, isPlaying: false, isBackwards: false, speed: 0.25 };
   const atMs = Number.isFinite(linkedMs) ? linkedMs : episode?.span[0] ?? story.durationMs / 2;
@@ -91,7 +91,9 @@ export function usePlayer(story: Story): Player {
   const endOf = ({ isBackwards }: Position) => isBackwards ? 0 : story.durationMs;
   useEffect(() => {
     const showLinked = () => {
-      if (location.hash !== "") document.querySelector(".timeline")!.scrollIntoView();
+      if (location.hash !== "") {
+        document.querySelector(".timeline")!.scrollIntoView({ block: "nearest" });
+      }
     };
     const open = () => {
       set(opened(story, axis));

@@ -78,13 +78,14 @@ function tellFault({ blockages, fromMs, untilMs }: Fault, scene: Scene): Cut[] {
       ...about,
       kind: "held_up",
       weight: heldMs >= scene.electionTimeoutMs ? WEIGHTS.fault : WEIGHTS.notable,
-      text: `Messages ${where} were held up for as long as ${lasting(heldMs)}: by the network, ` +
-        "or by a node that was too busy to send or take them.",
+      clause: `messages ${where} were delayed`,
+      text: `Messages ${where} were delayed by up to ${lasting(heldMs)}. The network was slow, ` +
+        "or a node was too busy to send or receive them.",
     });
     return [];
   }
   if (!isHeldLong && untilMs - fromMs < scene.electionTimeoutMs / 2) {
-    const text = `${capital(counted(lostCount, "message"))} ${where} got lost.`;
+    const text = `The network lost ${counted(lostCount, "message")} ${where}.`;
     scene.tellOnce("lost", { ...about, kind: "lost", weight: WEIGHTS.notable, text });
     return [];
   }
@@ -93,12 +94,12 @@ function tellFault({ blockages, fromMs, untilMs }: Fault, scene: Scene): Cut[] {
   const leaders = blockages.filter((one) => one.isOfLeader && one.fromMs < fromMs + LEADS_MS);
   const told = describe(ways, { long, leaderId: leaders[0]?.from });
   const count = lostCount > 0
-    ? `${capital(counted(lostCount, "message"))} got lost`
-    : "What was sent meanwhile arrived afterwards";
-  const text = `${told.text} ${count}${isOver ? "" : ", and the recording shows no end of it"}.`;
+    ? `The network lost ${counted(lostCount, "message")}.`
+    : "The messages arrived afterwards.";
+  const text = `${told.text} ${count}${isOver ? "" : " The recording does not show a recovery."}`;
   scene.tell({ ...about, ...told, weight: WEIGHTS.fault, text });
   if (isOver) {
-    const text = `Messages got through again between ${named(nodes)}.`;
+    const text = `The network between ${named(nodes)} recovered.`;
     scene.tell({ kind: "recovered", atMs: untilMs, nodes, weight: WEIGHTS.detail, text });
   }
   return ways.map(({ from, to }) => ({ from, to, span: [fromMs, untilMs] }));
@@ -110,11 +111,12 @@ const LEADS_MS = 250;
 function describe(
   ways: readonly Blockage[],
   { long, leaderId }: { readonly long: string; readonly leaderId: NodeId | undefined },
-): Pick<Moment, "kind" | "text"> & Partial<Moment> {
+): Pick<Moment, "kind" | "text"> & Partial<Moment> & { readonly clause: string } {
   const sides = sidesOf(ways);
   if (sides === null) {
     const nodes = new Set(ways.flatMap(({ from, to }) => [from, to]));
-    return { kind: "cut_off", text: `The network between ${named(nodes)} failed ${long}.` };
+    const clause = `the network between ${named(nodes)} was partitioned`;
+    return { kind: "cut_off", clause, text: `${capital(clause)} ${long}.` };
   }
   const [few, many] = sides;
   const name = (side: readonly NodeId[]): string =>
@@ -122,15 +124,17 @@ function describe(
   const nodes = few.length < many.length ? few : [...few, ...many];
   const outCount = ways.filter(({ from }) => few.includes(from)).length;
   if (outCount > 0 && outCount < ways.length) {
-    const text = `${capital(name(few))} ${few.length === 1 ? "was" : "were"} cut off from ` +
-      `${name(many)} ${long}, in both directions, and kept running.`;
-    return { kind: "cut_off", nodes, text };
+    const clause = `${name(few)} ${few.length === 1 ? "was" : "were"} cut off from ${named(many)}`;
+    const text = `${capital(clause)} ${long}, in both directions, and kept running.`;
+    return { kind: "cut_off", nodes, clause: `${clause} by a network partition`, text };
   }
   const [senders, receivers] = outCount > 0 ? [few, many] : [many, few];
-  const nothing = `othing got from ${name(senders)} to ${name(receivers)} ${long}`;
-  return ways.some(({ worksBack }) => worksBack)
-    ? { kind: "one_way", nodes, text: `The network worked one way only: n${nothing}.` }
-    : { kind: "cut_off", nodes, text: `N${nothing}; whether the way back worked does not show.` };
+  const clause = `no message from ${name(senders)} reached ${named(receivers)}`;
+  const isOneWay = ways.some(({ worksBack }) => worksBack);
+  const text = isOneWay
+    ? `The network worked in one direction only: ${clause} ${long}.`
+    : `${capital(clause)} ${long}. The recording does not show whether the other direction worked.`;
+  return { kind: isOneWay ? "one_way" : "cut_off", nodes, clause, text };
 }
 
 /** The two sides that all these ways lead between, the smaller first; null where there are none. */

@@ -18,7 +18,7 @@ const OPEN_TERMS_MAX = 32;
 /** A leader that was asked to hand over, and stops within so many milliseconds, asked itself. */
 const STOPPING_MS = 5_000;
 
-/** Why a node stands: a clause that follows "as", and how much that matters. */
+/** Why a node stands: a clause that follows "because", and how much that matters. */
 interface Reason {
   readonly text: string;
   readonly weight: number;
@@ -128,7 +128,10 @@ export class Elections implements Watcher {
       one.type === "message" && one.message.type === "timeoutNow"
     );
     if (asking?.type !== "message") return null;
-    return { text: `node ${asking.from} had handed over to it`, weight: WEIGHTS.notable };
+    return {
+      text: `node ${asking.from} had transferred leadership to it`,
+      weight: WEIGHTS.notable,
+    };
   }
 
   #reasonOf(node: Figure, { leader }: View): Reason {
@@ -147,13 +150,13 @@ export class Elections implements Watcher {
       return { text: `${since} of no leader`, weight: WEIGHTS.notable };
     }
     if (leader.id === node.id) {
-      return { text: "it had stepped down and heard of no other leader", weight };
+      return { text: "it had stepped down and knew of no other leader", weight };
     }
     if (leader.isGone) {
-      return { text: `the process of its leader, node ${leader.id}, was gone`, weight };
+      return { text: `the process of its leader, node ${leader.id}, had ended`, weight };
     }
     const silence = lasting(nowMs - leader.heardMs);
-    return { text: `it had not heard its leader, node ${leader.id}, for ${silence}`, weight };
+    return { text: `it had no message from its leader, node ${leader.id}, for ${silence}`, weight };
   }
 
   #send(node: Figure, view: View, { to, message }: { to: NodeId; message: Message }): void {
@@ -170,11 +173,11 @@ export class Elections implements Watcher {
       const { witness, voters } = members.at(-1) ?? {};
       const why = unfit ??
         (isAsked
-          ? "it was asked to"
+          ? "a transfer was requested"
           : witness === node.id
           ? "it is a witness"
           : voters?.includes(node.id) === false
-          ? "it was no voter any more"
+          ? "it was no longer a voter"
           : "");
       this.#election(message.term).handover ??= { atMs: nowMs, from: node.id, to, why, isAsked };
     }
@@ -194,7 +197,7 @@ export class Elections implements Watcher {
       if (candidates.has(from)) return;
       const isFirst = this.#scene.bornMs !== null && this.#firstLedTerm === Infinity;
       const reason = message.leadershipTransfer
-        ? { text: "its leader had handed over to it", weight: WEIGHTS.notable }
+        ? { text: "its leader had transferred leadership to it", weight: WEIGHTS.notable }
         : { text: "", weight: isFirst ? WEIGHTS.detail : WEIGHTS.trouble };
       candidates.set(from, { atMs: nowMs, reason, votes: new Map() });
     }
@@ -218,9 +221,9 @@ export class Elections implements Watcher {
     );
     const from = teller?.type === "message" ? ` from node ${teller.from}` : "";
     const hasNoQuorum = now.term === node.term && node.wasTold("quorum");
-    const why = now.term > node.term ? `it heard of term ${now.term}${from}` : unfitness(node) ??
+    const why = now.term > node.term ? `it learned of term ${now.term}${from}` : unfitness(node) ??
       (hasNoQuorum
-        ? `no majority had answered it for ${lasting(scene.electionTimeoutMs)}`
+        ? `no majority had responded for ${lasting(scene.electionTimeoutMs)}`
         : "the members had changed");
     // A handover says it all, and may be told of only later in this turn.
     const isTold = unfitness(node) !== null || this.#elections.get(node.term)?.handover;
@@ -229,7 +232,7 @@ export class Elections implements Watcher {
       atMs: scene.nowMs,
       nodes: [node.id],
       weight: isTold ? WEIGHTS.detail : hasNoQuorum ? WEIGHTS.trouble : WEIGHTS.notable,
-      text: `Node ${node.id} stepped down, as ${why}.`,
+      text: `Node ${node.id} stepped down because ${why}.`,
     });
   }
 
@@ -240,9 +243,9 @@ export class Elections implements Watcher {
     const often = count === 1 ? "" : ` ${counted(count, "time")} in ${lasting(lastMs - atMs)}`;
     const refusers = votersOf(votes, false);
     const answer = refusers.length > 0
-      ? ` ${capital(named(refusers))} said no.`
+      ? ` ${capital(named(refusers))} refused.`
       : votes.size === 0
-      ? " Nobody answered."
+      ? " No node responded."
       : "";
     const isNotable = count > 1 && reason.weight === WEIGHTS.trouble;
     this.#scene.tellOnce(`asks ${id}`, {
@@ -251,8 +254,7 @@ export class Elections implements Watcher {
       untilMs: lastMs,
       nodes: [id],
       weight: isNotable ? WEIGHTS.notable : WEIGHTS.detail,
-      text:
-        `Node ${id} asked${often} whether it would be elected, as ${reason.text}.${answer} ${end}`,
+      text: `Node ${id} requested pre-votes${often} because ${reason.text}.${answer} ${end}`,
     });
   }
 
@@ -262,14 +264,14 @@ export class Elections implements Watcher {
     this.#elections.delete(term);
     this.#toldTerm = Math.max(this.#toldTerm, term);
     for (const [id, { atMs, reason, votes }] of candidates) {
-      const why = reason.text === "" ? "; why is not recorded" : `, as ${reason.text}`;
+      const why = reason.text === "" ? " for an unrecorded reason" : ` because ${reason.text}`;
       const [granters, refusers] = [votersOf(votes, true), votersOf(votes, false)];
       const got = granters.length === 0 ? "no vote but its own" : `the vote of ${named(granters)}`;
       const refused = refusers.length === 0 ? "" : `; ${named(refusers)} refused`;
       const end = won?.by === id
-        ? `It led ${lasting(Math.max(0, won.atMs - atMs))} later, with ${got}`
-        : `It is not seen to lead, and got ${got}`;
-      const text = `Node ${id} stood for election in term ${term}${why}. ${end}${refused}.`
+        ? `It became leader ${lasting(Math.max(0, won.atMs - atMs))} later, with ${got}`
+        : `The recording does not show a win. It received ${got}`;
+      const text = `Node ${id} started an election in term ${term}${why}. ${end}${refused}.`
         .replace("vote of nodes", "votes of nodes");
       scene.tell({ kind: "term", atMs, nodes: [id], weight: reason.weight, text });
     }
@@ -281,15 +283,17 @@ export class Elections implements Watcher {
         atMs: won.atMs,
         nodes: [won.by],
         weight: isNews ? WEIGHTS.notable : WEIGHTS.detail,
-        text: `Node ${won.by} led in term ${term}${
+        text: `Node ${won.by} was the leader in term ${term}${
           isSeen ? "" : "; its election is not recorded"
         }.`,
       });
     }
     if (handover === null) return;
     const { atMs, from, to, why } = handover;
-    const text = `Node ${from} handed its leadership over to node ${to}${why && `, as ${why}`}.`;
-    scene.tell({ kind: "handover", atMs, nodes: [from, to], weight: WEIGHTS.notable, text });
+    const clause = `node ${from} transferred leadership to node ${to}`;
+    const text = `${capital(clause)}${why && ` because ${why}`}.`;
+    const nodes = [from, to];
+    scene.tell({ kind: "handover", atMs, nodes, weight: WEIGHTS.notable, clause, text });
   }
 }
 

@@ -19,16 +19,16 @@ const { detail, notable, trouble, fault } = WEIGHTS;
 type Told = readonly [weight: number, text: string];
 
 const EVENTS: ReadonlyMap<string, Told> = new Map([
-  ["directory_gone", [fault, "found its data directory gone"]],
-  ["directory_back", [notable, "found its data directory back in its place"]],
+  ["directory_gone", [fault, "reported that its data directory is missing"]],
+  ["directory_back", [notable, "reported that its data directory is back"]],
   ["snapshot_failed", [trouble, "could not take a snapshot"]],
-  ["quota", [trouble, "warned that the store is near its quota, or at it"]],
-  ["limit", [notable, "ran into one of its limits"]],
+  ["quota", [trouble, "warned that the store is near its quota or has reached it"]],
+  ["limit", [notable, "reached one of its limits"]],
   ["other_code", [trouble, "found that the nodes run different state machines"]],
-  ["witness_called", [notable, "called the witness to stand in for a server"]],
-  ["witness_at_rest", [detail, "let the witness rest again"]],
-  ["witness_filling", [trouble, "warned that the witness runs out of room"]],
-  ["witness_full", [fault, "had no room for more entries as a witness"]],
+  ["witness_called", [notable, "activated the witness in place of a server"]],
+  ["witness_at_rest", [detail, "made the witness idle again"]],
+  ["witness_filling", [trouble, "warned that the witness is running out of space"]],
+  ["witness_full", [fault, "had no space for more entries as a witness"]],
   ["one_copy", [trouble, "warned that a single server has the newest state"]],
   ["voter_replaced", [notable, "began to replace a voter that was down"]],
   ["spare_promoted", [notable, "began to give a spare node a vote"]],
@@ -38,10 +38,10 @@ const EVENTS: ReadonlyMap<string, Told> = new Map([
 ]);
 
 const OUTCOMES: ReadonlyMap<string, Told> = new Map([
-  ["proposal no_room", [trouble, "refused writes for lack of room on disks"]],
-  ["proposal overloaded", [trouble, "refused writes, as too many waited to be committed"]],
-  ["transfer timed_out", [trouble, "gave up a handover that took too long"]],
-  ["transfer target_down", [notable, "was asked to hand over to a node that was down"]],
+  ["proposal no_room", [trouble, "rejected writes because too few nodes had free space"]],
+  ["proposal overloaded", [trouble, "rejected writes because too many were waiting to commit"]],
+  ["transfer timed_out", [trouble, "aborted a leadership transfer that timed out"]],
+  ["transfer target_down", [notable, "rejected a leadership transfer to a node that was down"]],
 ]);
 
 /** Nodes that join within so many milliseconds of the first start are part of it. */
@@ -63,17 +63,17 @@ export class Journal implements Watcher {
         return this.#members(happening);
       case "truncated": {
         const entries = counted(Math.max(1, node.lastIndex - happening.lastIndexKept), "entry");
-        const text = `gave up ${entries} after index ${happening.lastIndexKept}, never ` +
-          "committed, for those of its leader";
+        const text = `replaced ${entries} after index ${happening.lastIndexKept} with the ` +
+          "leader's entries. The replaced entries were never committed";
         return this.#tell("replaced", node, [notable, text]);
       }
       case "installed": {
-        const text = `was sent a snapshot up to index ${happening.index} in place of its log`;
+        const text = `replaced its log with a snapshot up to index ${happening.index}`;
         const isUsual = node.lastIndex <= 1 || this.#scene.members.at(-1)?.witness === node.id;
         return this.#tell("snapshot", node, [isUsual ? detail : notable, text]);
       }
       case "broke":
-        return this.#tell("broke", node, [fault, "broke an invariant: a fault of this program"]);
+        return this.#tell("broke", node, [fault, "violated an invariant, which is a bug in raft"]);
       case "outcome": {
         const sort = `${happening.of === "transfer" ? "transfer" : "proposal"} ${happening.result}`;
         const told = OUTCOMES.get(sort);
@@ -88,7 +88,8 @@ export class Journal implements Watcher {
   finish(): void {}
 
   #tell(kind: MomentKind, { id }: Figure, [weight, what]: Told, sort: string = kind): void {
-    const moment = { kind, atMs: this.#scene.nowMs, nodes: [id], weight };
+    const rejectsWrites = sort === "proposal no_room" || sort === "proposal overloaded";
+    const moment = { kind, atMs: this.#scene.nowMs, nodes: [id], weight, rejectsWrites };
     this.#scene.tellOnce(`${sort} ${id}`, { ...moment, text: `Node ${id} ${what}.` });
   }
 
@@ -100,7 +101,7 @@ export class Journal implements Watcher {
         "differs from that of the others, or it cannot apply the entry. Its log says which";
       this.#tell("alarm", this.#scene.node(about), [fault, text]);
     } else if (event === "disk_full" && this.#scene.members.at(-1)?.witness === node.id) {
-      this.#tell("disk_full", node, [fault, "found its disk full, and could not stand in"]);
+      this.#tell("disk_full", node, [fault, "had a full disk and could not act as the witness"]);
     } else if (event === "disconnected" && peer !== undefined) {
       this.#tell("event", node, [detail, `lost its connection to node ${peer}`], `cut ${peer}`);
     }
@@ -116,7 +117,8 @@ export class Journal implements Watcher {
     this.#configurationIndex = index;
     const { nowMs: atMs, bornMs } = scene;
     const { learners, witness = 0, votersOld } = configuration;
-    const now = { atMs, voters, learners: idsOf(learners), witness };
+    const voterSets = [configuration.voters, votersOld].map(idsOf).filter((ids) => ids.length > 0);
+    const now = { atMs, voters, voterSets, learners: idsOf(learners), witness };
     if (scene.members.length === STORY_MOMENTS_MAX) scene.members.shift();
     scene.members.push(now);
     if (votersOld.length > 0) return;
@@ -127,8 +129,8 @@ export class Journal implements Watcher {
     const changes = ([
       [removed, "left"],
       [now.learners.filter((id) => !allBefore!.includes(id)), "joined without a vote"],
-      [voters.filter((id) => !before.voters.includes(id)), "got a vote"],
-      [now.learners.filter((id) => before.voters.includes(id)), "ceased to vote"],
+      [voters.filter((id) => !before.voters.includes(id)), "gained a vote"],
+      [now.learners.filter((id) => before.voters.includes(id)), "stopped voting"],
     ] as const).filter(([ids]) => ids.length > 0);
     if (changes.length === 0) return;
     const isForming = bornMs !== null && atMs - bornMs < FORMING_MS &&
@@ -139,7 +141,7 @@ export class Journal implements Watcher {
       atMs,
       nodes: changes.flatMap(([ids]) => ids),
       weight: isForming ? detail : notable,
-      text: `The members changed: ${what}. The votes lay with ${named(voters)} then.`,
+      text: `The members changed: ${what}. The voters were then ${named(voters)}.`,
     });
   }
 }

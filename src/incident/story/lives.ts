@@ -18,14 +18,23 @@ import { lasting, named } from "./wording.ts";
 interface Absence {
   /** Null where it has given none. */
   readonly aliveMs: number | null;
+  /** Whether the recording that shows `aliveMs` would also show a later sign of life. */
+  readonly isAliveCurrent: boolean;
   /** It said that it stops. */
   readonly stop: Moment | null;
-  /** When a connection to it first ended, and when somebody first found nobody listening. */
-  cutMs: number | null;
-  goneMs: number | null;
+  /** The first closed connection to the node, and the first refused one. */
+  cut: Observation | null;
+  gone: Observation | null;
   finders: NodeId[];
   /** It was asked again and again in this time. */
   asked: [fromMs: number, untilMs: number] | null;
+  /** When it completed a handshake, which a starting node does before it begins to record. */
+  reachedMs: number | null;
+}
+
+interface Observation {
+  readonly atMs: number;
+  readonly by: Figure;
 }
 
 /** How an absence ends: by a start, by another sign of life, or with the recording. */
@@ -33,6 +42,9 @@ type Return = "start" | "sign" | "none";
 
 /** What a node has sent may arrive for so many milliseconds after its end. */
 const LAST_WORDS_MS = 1_000;
+
+/** A handshake belongs to a start that is recorded within this many milliseconds. */
+const STARTUP_MS = 5_000;
 
 export class Lives implements Watcher {
   readonly #scene: Scene;
@@ -47,41 +59,61 @@ export class Lives implements Watcher {
     const { nowMs } = this.#scene;
     if (happening.type === "begin") this.#begin(node, happening);
     else if (happening.type === "end") {
-      this.#absences.set(node.id, absence(nowMs, this.#stops.get(node.id) ?? null));
+      this.#absences.set(node.id, {
+        ...absence(nowMs, node),
+        stop: this.#stops.get(node.id) ?? null,
+      });
       this.#stops.delete(node.id);
     } else if (happening.type === "event") {
       if (happening.event === "stopped") this.#stops.set(node.id, stopOf(node, happening, nowMs));
-      const lost = happening.event === "disconnected" ? this.#of(happening.peer ?? node.id) : null;
-      if (lost !== null) lost.cutMs ??= nowMs;
+      if (happening.event !== "disconnected") return;
+      const lost = this.#afterHandshake(happening.peer ?? node.id);
+      if (lost !== null) lost.cut ??= { atMs: nowMs, by: node };
     } else if (happening.type === "send") {
       const { send } = happening;
       if ("message" in send && send.message.type.endsWith("Request")) this.#ask(send.to);
     } else if (happening.type === "input") {
       const { input, cause } = happening;
-      if (input.type === "message" && cause === 0) this.#hear(input.from);
-      else if (input.type === "peerReached") this.#hear(input.peer);
-      const gone = input.type === "peerGone" ? this.#of(input.peer) : null;
+      if (input.type === "message" && cause === 0) this.#hear(input.from, node);
+      const reached = input.type === "peerReached" ? this.#of(input.peer) : null;
+      if (reached !== null && !isJustStopped(reached, nowMs)) reached.reachedMs ??= nowMs;
+      const gone = input.type === "peerGone" ? this.#afterHandshake(input.peer) : null;
       if (gone === null) return;
-      gone.goneMs ??= nowMs;
+      gone.gone ??= { atMs: nowMs, by: node };
       if (!gone.finders.includes(node.id)) gone.finders.push(node.id);
     }
   }
 
   finish(): void {
-    for (const id of this.#absences.keys()) this.#judge(this.#scene.node(id), "none");
+    for (const id of this.#absences.keys()) {
+      this.#afterHandshake(id);
+      this.#judge(this.#scene.node(id), "none");
+    }
   }
 
   /** Null for a node that records. */
   #of(id: NodeId): Absence | null {
     if (this.#scene.node(id).isRecording) return null;
     if (!this.#absences.has(id)) this.#absences.set(id, absence(null, null));
-    return this.#absences.get(id)!;
+    const absent = this.#absences.get(id)!;
+    const isExpired = this.#scene.nowMs - (absent.reachedMs ?? Infinity) > STARTUP_MS;
+    return isExpired ? this.#afterHandshake(id) : absent;
+  }
+
+  /** Like `#of`, but a handshake ends the absence although no recorded start followed it. */
+  #afterHandshake(id: NodeId): Absence | null {
+    const reachedMs = this.#absences.get(id)?.reachedMs ?? null;
+    if (reachedMs !== null) {
+      this.#judge(this.#scene.node(id), "sign");
+      this.#absences.set(id, absence(reachedMs, null));
+    }
+    return this.#of(id);
   }
 
   #ask(id: NodeId): void {
     const { nowMs, electionTimeoutMs } = this.#scene;
     const absent = this.#of(id);
-    if (absent === null) return;
+    if (absent === null || absent.reachedMs !== null) return;
     // Those who ask have gaps, too.
     const goesOn = absent.asked !== null &&
       (nowMs - absent.asked[1] < 3 * electionTimeoutMs || this.#isInVain(absent));
@@ -92,16 +124,18 @@ export class Lives implements Watcher {
     return asked !== null && asked[1] - asked[0] > this.#scene.electionTimeoutMs;
   }
 
-  #hear(id: NodeId): void {
+  #hear(id: NodeId, listener: Figure): void {
     const { nowMs } = this.#scene;
     const absent = this.#of(id);
-    if (absent === null || nowMs < (absent.stop?.atMs ?? -Infinity) + LAST_WORDS_MS) return;
+    if (absent === null || isJustStopped(absent, nowMs)) return;
     this.#judge(this.#scene.node(id), "sign");
-    this.#absences.set(id, absence(nowMs, null));
+    this.#absences.set(id, absence(nowMs, listener));
   }
 
   #begin(node: Figure, { options }: Beginning): void {
     const scene = this.#scene;
+    // Expires a handshake that is too old to belong to this start.
+    this.#of(node.id);
     const isMissed = this.#judge(node, options ? "start" : "sign");
     this.#absences.delete(node.id);
     if (!options) return;
@@ -128,65 +162,101 @@ export class Lives implements Watcher {
     const absent = this.#absences.get(node.id);
     const moment = absent === undefined ? null : absent.stop ?? this.#missed(node, absent, how);
     if (moment === null) return false;
-    const later = `${lasting(scene.nowMs - moment.atMs)} later`;
+    const untilMs = how === "sign" ? absent!.reachedMs ?? scene.nowMs : scene.nowMs;
+    const later = `${moment.provenFromMs === undefined ? "" : "up to "}${
+      lasting(untilMs - moment.atMs)
+    } later`;
     const end = {
-      start: `It started again ${later}.`,
-      sign: `It was heard again ${later}.`,
-      none: "It is not back when the recording ends.",
+      start: `It restarted ${later}.`,
+      sign: `It was reachable again ${later}.`,
+      none: "It had not returned when the recording ended.",
     }[how];
-    scene.tell({ ...moment, untilMs: scene.nowMs, text: `${moment.text} ${end}` });
+    scene.tell({ ...moment, untilMs, text: `${moment.text} ${end}` });
     node.role = moment.kind === "silent" ? "silent" : "down";
     scene.keepState(node, moment.atMs);
     return true;
   }
 
   #missed(node: Figure, absent: Absence, how: Return): Moment | null {
-    const { aliveMs, cutMs, goneMs, finders, asked } = absent;
+    const { electionTimeoutMs, bornMs, nowMs } = this.#scene;
+    const { aliveMs, cut, gone, finders, asked } = absent;
     const isSilent = this.#isInVain(absent);
-    // Its hello may be heard just before its recording begins.
-    const hasEnded = how === "start" && aliveMs !== null && node.runs.length > 0 &&
+    const hasRestarted = how === "start" && aliveMs !== null && node.runs.length > 0 &&
       node.role !== "down" && node.role !== "silent";
-    if (goneMs === null && !isSilent && !hasEnded) return null;
-    const { id } = node;
-    const about = { nodes: [id], weight: WEIGHTS.fault };
+    if (gone === null && !isSilent && !hasRestarted) return null;
+    const isDown = gone !== null || hasRestarted;
+    const about = {
+      kind: isDown ? "ended" : "silent",
+      condition: isDown ? "down" : "unreachable",
+      nodes: [node.id],
+      weight: WEIGHTS.fault,
+    } as const;
+    const noticedMs = Math.min(...[cut?.atMs, gone?.atMs, asked?.[0]].map((atMs) => atMs ?? nowMs));
     if (aliveMs === null) {
       // The nodes of a new cluster start one after the other, and wait for each other.
-      if (how !== "none" && this.#scene.bornMs !== null) return null;
-      const atMs = Math.min(goneMs ?? Infinity, asked?.[0] ?? Infinity);
-      const text = `Node ${id} ${goneMs === null ? "did not answer" : "was not running"} from ` +
-        "the first that is recorded of it.";
-      return { ...about, kind: goneMs === null ? "silent" : "ended", atMs, text };
+      if (how !== "none" && bornMs !== null) return null;
+      const state = isDown ? "down" : "unreachable";
+      const text = `Node ${node.id} was already ${state} when it first appears in the recording.`;
+      return { ...about, atMs: noticedMs, text };
     }
     const who = whoIs(node);
-    if (goneMs !== null) {
-      const found = `${named(finders)} found nobody listening at its address`;
-      // Connections end at once where a process does, and much later where a machine does.
-      const isAtOnce = !isSilent || (cutMs ?? goneMs) - asked![0] < this.#scene.electionTimeoutMs;
-      const text = !isAtOnce
-        ? `${who} went silent, as if its machine or its network had failed; later ${found}.`
-        : node.runs.length === 0
-        ? `The process of n${who.slice(1)} ended: ${found}. Whether it was stopped or killed ` +
-          "is not recorded."
-        : `The process of n${who.slice(1)} ended without a word, as when it is killed or ` +
-          `crashes: ${found}.`;
-      const atMs = isAtOnce ? Math.min(cutMs ?? goneMs, goneMs) : aliveMs;
-      return { ...about, kind: "ended", atMs, text };
+    const refused = `${named(finders)} found its port closed`;
+    const first = cut !== null && cut.atMs <= (gone?.atMs ?? Infinity) ? cut : gone;
+    // The connections of a process close at once if it ends, and much later if its machine fails.
+    const isPrompt = first !== null && isDown &&
+      (!isSilent || first.atMs - asked![0] < electionTimeoutMs) &&
+      (first === cut || first.by.hasRecorded(aliveMs, first.atMs)) &&
+      this.#wasRunning(first, aliveMs);
+    if (isPrompt && gone !== null) {
+      const text = node.runs.length === 0
+        ? `The process of n${who.slice(1)} ended: ${refused}. The recording does not show ` +
+          "whether it was stopped or killed."
+        : `The process of n${who.slice(1)} ended without a clean shutdown: ${refused}.`;
+      return { ...about, atMs: first.atMs, text };
     }
-    if (hasEnded) {
-      const why = isSilent && cutMs === null
-        ? "and no connection to it ended: its machine went down, or was out of reach"
-        : "as when it is killed, or its machine goes down";
-      const text = `${who} ended without a word, ${why}.`;
-      return { ...about, kind: "ended", atMs: isSilent ? aliveMs : cutMs ?? aliveMs, text };
-    }
-    const text = `${who} went silent. Its machine failed or stood still, or the network to it ` +
-      "did: it has no recording of that time to tell which.";
-    return { ...about, kind: "silent", atMs: aliveMs, text };
+    const text = !isDown
+      ? `${who} became unreachable. It has no recording of that time, so the cause may be its ` +
+        "machine, a pause or the network."
+      : hasRestarted
+      ? `${who} went down without a clean shutdown: its process ended, or its machine failed.`
+      : `${who} became unreachable, and later ${refused}.`;
+    if (isPrompt) return { ...about, atMs: first.atMs, text };
+    const isDated = (hasRestarted && absent.isAliveCurrent) ||
+      noticedMs - aliveMs <= electionTimeoutMs;
+    if (isDated) return { ...about, atMs: aliveMs, text };
+    const doubt = `That happened at an unrecorded time in the next ${
+      lasting(noticedMs - aliveMs)
+    }.`;
+    return { ...about, atMs: aliveMs, provenFromMs: noticedMs, text: `${text} ${doubt}` };
+  }
+
+  /** An observer that was down or paused notices a failure late, so it cannot date the failure. */
+  #wasRunning({ atMs, by }: Observation, sinceMs: number): boolean {
+    const { electionTimeoutMs } = this.#scene;
+    return !by.starts.some((startMs) => sinceMs < startMs && startMs <= atMs) &&
+      !by.standstills.some(([fromMs, untilMs]) =>
+        untilMs - fromMs > electionTimeoutMs && Math.abs(untilMs - atMs) < electionTimeoutMs &&
+        fromMs < atMs
+      );
   }
 }
 
-function absence(aliveMs: number | null, stop: Moment | null): Absence {
-  return { aliveMs, stop, cutMs: null, goneMs: null, finders: [], asked: null };
+/** `source` is the node whose recording shows the sign of life. */
+function absence(aliveMs: number | null, source: Figure | null): Absence {
+  return {
+    aliveMs,
+    isAliveCurrent: aliveMs !== null && source !== null && !source.mayBeIdle(aliveMs),
+    stop: null,
+    cut: null,
+    gone: null,
+    finders: [],
+    asked: null,
+    reachedMs: null,
+  };
+}
+
+function isJustStopped({ stop }: Absence, nowMs: number): boolean {
+  return stop !== null && nowMs < stop.atMs + LAST_WORDS_MS;
 }
 
 /** A node as a sentence begins with it. */
@@ -197,10 +267,10 @@ export function whoIs({ id, role }: Figure): string {
 function stopOf(node: Figure, { code, systemCode }: BoxEvent, atMs: number): Moment {
   const about = { atMs, nodes: [node.id] };
   if (code === undefined) {
-    const text = `Node ${node.id} stopped cleanly, as it was asked to.`;
-    return { ...about, kind: "stopped", weight: WEIGHTS.notable, text };
+    const text = `Node ${node.id} shut down cleanly, on request.`;
+    return { ...about, kind: "stopped", condition: "stopped", weight: WEIGHTS.notable, text };
   }
-  const behind = systemCode === undefined ? "" : `, from the system's ${systemCode}`;
-  const text = `${whoIs(node)} failed and stopped, with the error "${code}"${behind}.`;
-  return { ...about, kind: "failed", weight: WEIGHTS.fault, text };
+  const behind = systemCode === undefined ? "" : ` (${systemCode})`;
+  const text = `${whoIs(node)} stopped with the error "${code}"${behind}.`;
+  return { ...about, kind: "failed", condition: "down", weight: WEIGHTS.fault, text };
 }

@@ -10,7 +10,7 @@ import type { Index, NodeId } from "../../types.ts";
 import type { IncidentHappening, IncidentHeader } from "../incident_file.ts";
 import { whoIs } from "./lives.ts";
 import type { Figure, Scene, Watcher } from "./scene.ts";
-import { WEIGHTS } from "./story.ts";
+import { type Condition, WEIGHTS } from "./story.ts";
 import { lasting } from "./wording.ts";
 
 /** A timer that is so late, or a sync that takes so long, is told; never within 2 heartbeats. */
@@ -40,6 +40,8 @@ class Machine {
   /** Since when it has no room, and when it last had none. */
   full: Begun | null = null;
   fullMs = -Infinity;
+  /** The core receives a missing data directory as a full disk. The event distinguishes them. */
+  isDirectoryGone = false;
 }
 
 export class Machines implements Watcher {
@@ -82,6 +84,9 @@ export class Machines implements Watcher {
         node.isFull = happening.checkpoint?.fields?.storageFull === true;
         if (node.isFull) this.#room(node, machine, true);
         return this.#checkClock(node, happening.wallMs);
+      case "event":
+        if (happening.event === "directory_gone") machine.isDirectoryGone = true;
+        return;
       case "clock":
         return this.#jump(node, happening.jumpMs);
       case "end":
@@ -124,18 +129,19 @@ export class Machines implements Watcher {
     // Nobody knows when its sync has ended.
     if (machine.sync !== null && !machine.isStalled) machine.sync = null;
     const why = machine.isStalled
-      ? "it waited for its disk"
+      ? "it was waiting for its disk"
       : machine.storesVote
-      ? "it had a term or a vote to store, so its disk hung, or else its process was held up"
-      : "its process or its machine was paused, or was busy with something else";
+      ? "it had to store a term or a vote, so its disk or its process may have stalled"
+      : "its process or its machine was suspended or overloaded";
     const isLong = nowMs - atMs >= scene.electionTimeoutMs;
     scene.tellOnce(`still ${node.id}`, {
       kind: "stood_still",
+      condition: "paused",
       atMs,
       untilMs: nowMs,
       nodes: [node.id],
       weight: machine.isStalled ? WEIGHTS.detail : isLong ? WEIGHTS.fault : WEIGHTS.notable,
-      text: `${whoIs(node)} stood still for ${lasting(nowMs - atMs)}: ${why}.`,
+      text: `${whoIs(node)} was paused for ${lasting(nowMs - atMs)}: ${why}.`,
     });
   }
 
@@ -152,20 +158,32 @@ export class Machines implements Watcher {
     const about = { atMs: sync.atMs, untilMs: scene.nowMs, nodes: [node.id] };
     const took = isDone
       ? `a sync took ${lasting(tookMs)}`
-      : `a sync had not succeeded after ${lasting(tookMs)}, where its recording ends`;
+      : `a sync had not succeeded after ${lasting(tookMs)}, when its recording ended`;
     const cost = sync.who.includes("leader")
-      ? " A leader answers no write before its own sync."
+      ? " A leader must sync a write before it acknowledges it."
       : "";
     if (isStalled) {
       const what = isDone ? "stalled" : "stalled or failed";
       const text = `${disk} ${what}: ${took}.${cost}`;
-      scene.tell({ ...about, kind: "disk_stalled", weight: WEIGHTS.fault, text });
-      if (isDone) this.#recovered(node, `The disk of node ${node.id} answered again.`);
+      scene.tell({
+        ...about,
+        kind: "disk_stalled",
+        condition: "disk_stalled",
+        weight: WEIGHTS.fault,
+        text,
+      });
+      if (isDone) this.#recovered(node, `The disk of node ${node.id} responded again.`);
       return;
     }
     const weight = tookMs >= scene.electionTimeoutMs ? WEIGHTS.fault : WEIGHTS.notable;
     const text = `${disk} was slow: ${took}.${cost}`;
-    scene.tellOnce(`sync ${node.id}`, { ...about, kind: "slow_sync", weight, text });
+    scene.tellOnce(`sync ${node.id}`, {
+      ...about,
+      kind: "slow_sync",
+      condition: "disk_slow",
+      weight,
+      text,
+    });
   }
 
   #room(node: Figure, machine: Machine, isFull: boolean): void {
@@ -181,18 +199,26 @@ export class Machines implements Watcher {
     const { nowMs } = this.#scene;
     machine.fullMs = nowMs;
     const later = `${lasting(nowMs - full.atMs)} later`;
+    const isWitness = this.#scene.members.at(-1)?.witness === node.id;
+    const [condition, what]: [Condition, string] = machine.isDirectoryGone
+      ? ["directory_gone", `The data directory of n${full.who.slice(1)} was missing`]
+      : isWitness
+      ? ["no_space", `The witness, node ${node.id}, had no space for entries`]
+      : ["disk_full", `The disk of n${full.who.slice(1)} was full`];
+    machine.isDirectoryGone = false;
     const end = hasRoom
-      ? `The node found room again ${later}`
-      : `The node had not found room again when its recording ends, ${later}`;
+      ? `The node could store entries again ${later}`
+      : `That had not changed when its recording ended, ${later}`;
     this.#scene.tell({
       kind: "disk_full",
+      condition,
       atMs: full.atMs,
       untilMs: nowMs,
       nodes: [node.id],
       weight: WEIGHTS.fault,
-      text: `The disk of n${full.who.slice(1)} was full. ${end}.`,
+      text: `${what}. ${end}.`,
     });
-    if (hasRoom) this.#recovered(node, `The disk of node ${node.id} had room again.`);
+    if (hasRoom) this.#recovered(node, `Node ${node.id} could store entries again.`);
   }
 
   #recovered({ id }: Figure, text: string): void {
@@ -203,13 +229,13 @@ export class Machines implements Watcher {
   #jump({ id }: Figure, jumpMs: number): void {
     this.#aheadMs.set(id, (this.#aheadMs.get(id) ?? 0) + jumpMs);
     const by = `${jumpMs > 0 ? "forward" : "back"} by ${lasting(Math.abs(jumpMs))}`;
-    const why = jumpMs > 0 ? "its clock was set, or its machine had slept" : "its clock was set";
+    const why = jumpMs > 0 ? "it was set, or the machine was suspended" : "it was set";
     this.#scene.tellOnce(`jump ${id}`, {
       kind: "clock_jump",
       atMs: this.#scene.nowMs,
       nodes: [id],
       weight: WEIGHTS.fault,
-      text: `The time of day of node ${id} jumped ${by}: ${why}. Elections do not go by it.`,
+      text: `The clock of node ${id} jumped ${by}: ${why}. Elections do not depend on it.`,
     });
   }
 
@@ -222,8 +248,8 @@ export class Machines implements Watcher {
     this.#aheadMs.set(id, aheadMs);
     if (Math.abs(aheadMs) < OFF_MS || tracks.every((other) => other === id)) return;
     const off = `${lasting(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead of" : "behind"}`;
-    const text = `The time of day of node ${id} was ${off} the one that is used here: mind that ` +
-      "when you read its log.";
+    const text = `The clock of node ${id} was ${off} the times in this report. The timestamps in ` +
+      "its log differ by that amount.";
     this.#scene.tell({ kind: "clock_off", atMs, nodes: [id], weight: WEIGHTS.notable, text });
   }
 }

@@ -1,37 +1,43 @@
 /**
- * The watcher of the times in which no write could succeed. A cluster shows that one can where
- * more is committed, and durable at the leader, which answers only then; and, while nobody writes,
- * where a majority with room answers a leader that is done with all that it has.
+ * Finds the periods in which no write could commit. Two things prove that a write can commit: the
+ * leader commits and stores more entries, or a majority with free space acknowledges an idle leader.
+ * outage_report.ts decides what the time between two proofs shows.
  *
  * @module
  */
 import { STORY_MOMENTS_MAX } from "../../limits.ts";
 import type { Index, NodeId, Term } from "../../types.ts";
 import type { IncidentHappening } from "../incident_file.ts";
+import { outagesOf, type UnprovenPeriod } from "./outage_report.ts";
 import type { Figure, Scene, Watcher } from "./scene.ts";
-import { type Moment, WEIGHTS } from "./story.ts";
-import { lasting } from "./wording.ts";
+import { type Cut, type Outage, WEIGHTS } from "./story.ts";
 
-interface Outage {
-  readonly fromMs: number;
-  readonly untilMs: number;
-  readonly voters: readonly NodeId[];
-  /** Who leads behind it, and whether in a new term; null where the recording ends in it. */
-  readonly end: { readonly leaderId: NodeId | null; readonly isNew: boolean } | null;
-  readonly hasLeader: boolean;
+/** The last proof that a write could commit, or the start of the recording. */
+interface Proof {
+  readonly atMs: number;
+  /** Null for the start of the recording. */
+  readonly term: Term | null;
+  readonly leaderId: NodeId | null;
 }
 
 export class Outages implements Watcher {
+  /** The outages, oldest first. Set by `finish`. */
+  found: readonly Outage[] = [];
+  /** Whether there was at least one proof. */
+  wasWritable = false;
   readonly #scene: Scene;
-  readonly #outages: Outage[] = [];
-  /** When each node has last answered the leader of the latest term. */
+  readonly #network: { readonly cuts: readonly Cut[] };
+  readonly #periods: UnprovenPeriod[] = [];
+  /** When each node last acknowledged the leader of the latest term. */
   readonly #answeredMs = new Map<NodeId, number>();
-  /** When the cluster was last able, and in which term; null while nobody records. */
-  #able: { atMs: number; term: Term | null } | null = null;
+  #last: Proof | null = null;
+  /** Whether all recordings were interrupted after the last proof. */
+  #hasGap = false;
   #commitIndex: Index = 0;
 
-  constructor(scene: Scene) {
+  constructor(scene: Scene, network: { readonly cuts: readonly Cut[] }) {
     this.#scene = scene;
+    this.#network = network;
   }
 
   see(happening: IncidentHappening, node: Figure): void {
@@ -39,95 +45,90 @@ export class Outages implements Watcher {
     const { nowMs } = scene;
     if (happening.type === "log" && scene.isStanding) {
       this.#commitIndex = Math.max(this.#commitIndex, happening.commitIndex);
-      // A new cluster has not been able yet.
-      if (!node.isNew || node.starts.at(-1) !== nowMs) this.#able ??= { atMs: nowMs, term: null };
+      // The first election of a new cluster is not an outage.
+      if (node.isNew && node.starts.at(-1) === nowMs) return;
+      this.#last ??= { atMs: nowMs, term: null, leaderId: null };
     } else if (happening.type === "effects") {
       const { leaderId } = node;
       if (leaderId !== null && leaderId !== node.id && scene.node(leaderId).isRecording) return;
       const doneIndex = Math.min(happening.commitIndex, happening.durableIndex);
       if (doneIndex > this.#commitIndex) {
         this.#commitIndex = doneIndex;
-        this.#isAble(nowMs, node);
+        this.#prove(nowMs, node);
       } else if (node.role === "leader" && !node.isFull && doneIndex === happening.lastIndex) {
         const times = scene.voters.map((id) =>
           id === node.id ? nowMs : this.#answeredMs.get(id) ?? -Infinity
         );
-        this.#isAble(times.sort((a, b) => b - a)[times.length >> 1] ?? 0, node);
+        this.#prove(times.sort((a, b) => b - a)[times.length >> 1] ?? 0, node);
       }
     } else if (happening.type === "input" && happening.input.type === "message") {
       const { from, message } = happening.input;
-      if (message.term !== node.term || message.term < (this.#able?.term ?? 0)) return;
+      if (message.term !== node.term || message.term < this.#termMin) return;
       if (message.type === "appendEntriesResponse" && !message.storageFull) {
         this.#answeredMs.set(from, nowMs);
       }
       // A leader that does not record is believed.
       const isIdle = message.type === "appendEntriesRequest" && !scene.node(from).isRecording &&
         message.leaderCommit >= node.lastIndex && node.termRuns.at(-1)?.term === node.term;
-      if (isIdle) this.#isAble(nowMs, node);
+      if (isIdle) this.#prove(nowMs, node);
     } else if (happening.type === "end") {
-      if ([...scene.nodes.values()].some((other) => other !== node && other.isRecording)) return;
-      const fromMs = this.#able?.atMs ?? nowMs;
-      if (nowMs - fromMs > scene.electionTimeoutMs) this.#add(fromMs, nowMs, null);
-      this.#able = null;
+      this.#hasGap ||= [...scene.nodes.values()].every((one) => one === node || !one.isRecording);
     }
   }
 
-  /** To be called when all other moments are told. */
+  /** Must be called after all other watchers have finished. */
   finish(): void {
-    const moments = this.#scene.moments();
-    for (const outage of this.#outages) this.#tell(outage, moments);
-  }
-
-  #isAble(atMs: number, { term, leaderId }: Figure): void {
-    // Answers from before a gap prove nothing.
-    if (atMs < this.#scene.nowMs - this.#scene.electionTimeoutMs) return;
-    const able = this.#able ??= { atMs, term };
-    if (atMs < able.atMs || term < (able.term ?? 0)) return;
-    const isNew = able.term !== null && term > able.term;
-    if (isNew || atMs - able.atMs > this.#scene.electionTimeoutMs) {
-      this.#add(able.atMs, atMs, { leaderId, isNew });
-    }
-    able.atMs = atMs;
-    able.term = term;
-  }
-
-  #add(fromMs: number, untilMs: number, end: Outage["end"]): void {
-    if (this.#outages.length === STORY_MOMENTS_MAX) return void (this.#scene.droppedCount += 1);
-    const { voters, nodes } = this.#scene;
-    const hasLeader = [...nodes.values()].some(({ role, runs }) =>
-      role === "leader" && (runs.at(-1)?.[1] ?? 0) > untilMs - this.#scene.electionTimeoutMs
-    );
-    this.#outages.push({ fromMs, untilMs, voters, end, hasLeader });
-  }
-
-  #tell({ fromMs, untilMs, voters, end, hasLeader }: Outage, moments: readonly Moment[]): void {
     const scene = this.#scene;
-    // While nobody writes, the last proof is some heartbeats older than what ended it.
-    const latestMs = Math.min(untilMs, fromMs + scene.electionTimeoutMs / 2);
-    const during = moments.filter(({ weight, atMs, untilMs: endMs = atMs }) =>
-      weight >= WEIGHTS.notable && atMs <= untilMs && endMs >= fromMs
-    );
-    const atMs = during.find(({ atMs }) => atMs >= fromMs && atMs <= latestMs)?.atMs ?? fromMs;
-    const middleMs = (atMs + untilMs) / 2;
-    const isKnown = (id: NodeId): boolean =>
-      scene.node(id).hasRecorded(middleMs, middleMs) ||
-      during.some(({ kind, nodes }) => nodes[0] === id && /^(ended|stopped|failed)$/.test(kind));
-    // Those of whom nothing is known may have been a majority with a leader of their own.
-    const isSure = 2 * voters.filter((id) => !isKnown(id)).length <= voters.length;
-    const what = isSure ? "No write could succeed" : "The nodes that recorded saw no write commit";
-    const until = end === null
-      ? `, up to where the recording ends${hasLeader ? "" : ": nobody led"}`
-      : end.isNew && end.leaderId !== null
-      ? `, until node ${end.leaderId} had taken over`
-      : "";
-    const isLong = untilMs - atMs >= scene.electionTimeoutMs;
-    scene.tell({
-      kind: "no_commit",
-      atMs,
-      untilMs,
-      nodes: [],
-      weight: isLong ? WEIGHTS.trouble : WEIGHTS.notable,
-      text: `${what} for ${lasting(untilMs - atMs)}${until}.`,
+    if (this.#last !== null) this.#add(this.#last, null);
+    const evidence = { scene, moments: scene.moments(), cuts: this.#network.cuts };
+    this.found = this.#periods.flatMap((period) => outagesOf(period, evidence));
+    for (const { span, isUndated, durationMs, cause, headline } of this.found) {
+      const isSerious = durationMs >= scene.electionTimeoutMs || cause === "quorum_lost";
+      scene.tell({
+        kind: isUndated ? "undated_outage" : "no_commit",
+        atMs: span[0],
+        untilMs: span[1],
+        nodes: [],
+        weight: isSerious ? WEIGHTS.trouble : WEIGHTS.notable,
+        text: headline,
+      });
+    }
+  }
+
+  /** Older terms prove nothing. After a gap, a recovered cluster may have a lower term. */
+  get #termMin(): Term {
+    return this.#hasGap ? 0 : this.#last?.term ?? 0;
+  }
+
+  #prove(atMs: number, { term, leaderId }: Figure): void {
+    const { nowMs, electionTimeoutMs } = this.#scene;
+    // Acknowledgements from before a gap prove nothing.
+    if (atMs < nowMs - electionTimeoutMs) return;
+    const last = this.#last;
+    if (atMs < (last?.atMs ?? 0) || term < this.#termMin) return;
+    const proof = { atMs, term, leaderId };
+    if (last !== null) {
+      const isLate = atMs - last.atMs > electionTimeoutMs;
+      if (isLate || this.#hasGap || term !== last.term) this.#add(last, proof);
+    }
+    this.#last = proof;
+    this.#hasGap = false;
+    this.wasWritable = true;
+  }
+
+  /** `next` is null if the recording ends without another proof. */
+  #add(last: Proof, next: Proof | null): void {
+    if (next !== null && this.#periods.length === STORY_MOMENTS_MAX) {
+      this.#scene.droppedCount += 1;
+      return;
+    }
+    const isNewTerm = next !== null && last.term !== null && next.term! > last.term;
+    this.#periods.push({
+      span: [last.atMs, next?.atMs ?? this.#scene.nowMs],
+      isStartProven: last.term !== null,
+      isEndProven: next !== null,
+      leaderId: last.leaderId,
+      newLeaderId: isNewTerm ? next.leaderId : null,
     });
   }
 }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { REST_MS, TROUBLE } from "../../black_box/black_box.ts";
 import type { Input } from "../../consensus/input.ts";
 import type { Message } from "../../consensus/messages.ts";
 import {
@@ -31,6 +32,9 @@ const REPEAT_MS = 5_000;
 /** So many of the inputs before a record of effects are kept, and of the terms of a log. */
 const [INPUTS_MAX, TERM_RUNS_MAX] = [256, 4];
 
+/** The last write of an idle flight recorder is up to this many milliseconds before `REST_MS`. */
+const IDLE_MARGIN_MS = 2_000;
+
 /** A node as it stands now. */
 export class Figure {
   readonly id: NodeId;
@@ -51,6 +55,8 @@ export class Figure {
   lastIndex: Index = 0;
   commitIndex: Index = 0;
   isFull = false;
+  /** When its log last changed or it last recorded a fault. Either keeps its file up to date. */
+  activeMs = -Infinity;
   /** What it was told since its last record of effects, but for the steady flow of entries. */
   inputs: Input[] = [];
 
@@ -62,6 +68,14 @@ export class Figure {
   hasRecorded(fromMs: number, untilMs: number): boolean {
     const run = this.runs.findLast(([beginMs]) => beginMs <= fromMs);
     return run !== undefined && run[1] >= untilMs;
+  }
+
+  /**
+   * Whether its flight recorder may have stopped writing at this time because the node was idle.
+   * The node may then have run for any time after the end of its recording.
+   */
+  mayBeIdle(atMs: number): boolean {
+    return atMs - this.activeMs > REST_MS - IDLE_MARGIN_MS;
   }
 
   /** Whether its present turn has such an input, or such a timer has run out in it. */
@@ -155,6 +169,10 @@ export class Scene {
     }
     node.runs.at(-1)![1] = this.nowMs;
     node.isRecording = happening.type !== "end";
+    const isActivity = (happening.type === "begin" && happening.options !== undefined) ||
+      (happening.type === "event" && TROUBLE.has(happening.event)) ||
+      (happening.type === "effects" && happening.lastIndex !== node.lastIndex);
+    if (isActivity) node.activeMs = this.nowMs;
     switch (happening.type) {
       case "role": {
         const { role, term, votedFor, leaderId } = happening;
@@ -226,7 +244,7 @@ export class Scene {
 
   #tellRepeated({ first, untilMs, count }: Repeated): void {
     if (count === 1) return this.tell(first);
-    const text = `${first.text} That happened ${count} times in ${lasting(untilMs - first.atMs)}.`;
+    const text = `${first.text} This happened ${count} times in ${lasting(untilMs - first.atMs)}.`;
     this.tell({ ...first, untilMs, text });
   }
 

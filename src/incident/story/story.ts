@@ -40,6 +40,8 @@ export interface StoryNode {
 export interface Members {
   readonly atMs: number;
   readonly voters: readonly NodeId[];
+  /** A quorum needs a majority of each set. A joint configuration has two. */
+  readonly voterSets: readonly (readonly NodeId[])[];
   readonly learners: readonly NodeId[];
   /** 0 for none. */
   readonly witness: NodeId;
@@ -89,6 +91,7 @@ export type MomentKind =
   | "handover"
   | "stepped_down"
   | "no_commit"
+  | "undated_outage"
   | "replaced"
   | "snapshot"
   | "members"
@@ -98,6 +101,18 @@ export type MomentKind =
 
 /** How much a moment matters. */
 export const WEIGHTS = { detail: 0, notable: 1, trouble: 2, fault: 3 } as const;
+
+/** Why a node cannot count towards a quorum. */
+export type Condition =
+  | "down"
+  | "stopped"
+  | "unreachable"
+  | "paused"
+  | "disk_stalled"
+  | "disk_slow"
+  | "disk_full"
+  | "no_space"
+  | "directory_gone";
 
 /** Something that matters. */
 export interface Moment {
@@ -110,6 +125,41 @@ export interface Moment {
   /** One of {@linkcode WEIGHTS}. */
   readonly weight: number;
   readonly text: string;
+  /** The condition of the node during a fault of one node. */
+  readonly condition?: Condition;
+  /** Set if `atMs` is only the earliest possible start. The condition is proven from this time. */
+  readonly provenFromMs?: number;
+  /** Describes a network fault or a leadership transfer as the cause of an outage. */
+  readonly clause?: string;
+  /** Whether the node rejected writes of clients. */
+  readonly rejectsWrites?: boolean;
+}
+
+/** Why writes were unavailable. */
+export type OutageCause = "quorum_lost" | "leader_lost" | "leadership_transfer" | "unknown";
+
+/** A period in which no write could commit. */
+export interface Outage {
+  readonly span: Span;
+  readonly durationMs: number;
+  /**
+   * How the true duration relates to `durationMs`. `unconfirmed` means that nodes without a
+   * recording may have accepted writes.
+   */
+  readonly certainty: "exact" | "at_least" | "at_most" | "estimated" | "unconfirmed";
+  /** Whether it lasted until the recording ended. */
+  readonly isOngoing: boolean;
+  /** Whether it began at an unknown time before a restart. `span` then begins at the restart. */
+  readonly isUndated: boolean;
+  readonly cause: OutageCause;
+  /** The nodes that the cause names. */
+  readonly nodes: readonly NodeId[];
+  /** The leader whose election ended it, if there was one. */
+  readonly newLeaderId: NodeId | null;
+  /** The impact and its cause. */
+  readonly headline: string;
+  /** What the recording cannot show about it. */
+  readonly caveats: readonly string[];
 }
 
 /** Moments that belong together. */
@@ -117,10 +167,12 @@ export interface Episode {
   readonly span: Span;
   /** That of its heaviest moment. */
   readonly weight: number;
-  /** Cause before effect. */
+  /** The impact and its cause, then the timeline. */
   readonly sentences: readonly string[];
-  /** The first of them that is of its heaviest moments. */
+  /** The most important of the sentences. */
   readonly gist: string;
+  /** Whether the headline of the report is about this episode. */
+  readonly isMain: boolean;
 }
 
 /** All that is told of an incident. Whatever has a time is in the order of time. */
@@ -130,8 +182,11 @@ export interface Story {
   readonly durationMs: number;
   /** When any node has recorded. */
   readonly recorded: readonly Span[];
-  /** All of it in a sentence or two. */
+  /** The impact on writes, and its cause. */
+  readonly headline: string;
+  /** The whole incident in a few sentences. It begins with the headline. */
   readonly verdict: string;
+  readonly outages: readonly Outage[];
   readonly episodes: readonly Episode[];
   /** What this recording lacks, a sentence each. */
   readonly limits: readonly string[];

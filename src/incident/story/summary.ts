@@ -1,50 +1,123 @@
 /**
- * The summary of a story: its moments in episodes of a few sentences each, a verdict over all of
- * them, and what the recording lacks.
+ * The summary of an incident: the impact on writes, then its cause, then the timeline in episodes,
+ * and what the recording lacks.
  *
  * @module
  */
 import { counted } from "../../counted.ts";
 import { STORY_EPISODES_MAX } from "../../limits.ts";
+import { lengthOf } from "./availability.ts";
 import type { Scene } from "./scene.ts";
-import { type Episode, type Moment, type Span, type Story, WEIGHTS } from "./story.ts";
-import { capital, lasting, named } from "./wording.ts";
+import { type Episode, type Moment, type Outage, type Span, type Story, WEIGHTS } from "./story.ts";
+import { capital, durationOf, lasting, named } from "./wording.ts";
 
-/** So many moments of an episode are told in the summary. */
-const TOLD_MAX = 6;
+/** The summary lists at most this many moments of an episode. */
+const LISTED_MAX = 6;
 
-/** What comes within so many election timeouts of a moment, or of its end, belongs to it. */
+/** A moment within this many election timeouts of another one's start or end joins its episode. */
 const REACH_TIMEOUTS = 4;
 
-/** A node that has recorded so many milliseconds less than all of them is said to. */
+/** The summary mentions a gap in a recording if it is longer than this, in milliseconds. */
 const LACK_MS = 5_000;
 
-/** Sums up the moments, which are in the order of time. */
+interface Facts {
+  readonly scene: Scene;
+  readonly recorded: readonly Span[];
+  readonly outages: readonly Outage[];
+  /** Whether the recording shows at least once that the cluster could accept a write. */
+  readonly wasWritable: boolean;
+}
+
+/** An episode, with the values that rank it. */
+interface Ranked {
+  readonly episode: Omit<Episode, "isMain">;
+  readonly outage: Outage | undefined;
+  /** The text of its heaviest moment. */
+  readonly heaviest: string;
+}
+
+/** Summarizes the moments, which are in chronological order. */
 export function summarize(
   moments: readonly Moment[],
-  { scene, recorded }: { readonly scene: Scene; readonly recorded: readonly Span[] },
-): Pick<Story, "verdict" | "episodes" | "limits"> {
-  const all = groupsOf(moments, scene).map((group) => episodeOf(group, recorded));
-  // Of equal ones the latest, for whose sake the file was probably saved.
-  const episodes = all.toReversed().sort((a, b) => b.weight - a.weight)
-    .slice(0, STORY_EPISODES_MAX).sort((a, b) => a.span[0] - b.span[0]);
-  const troubledCount = all.filter(({ weight }) => weight >= WEIGHTS.trouble).length;
-  const worst = episodes.toSorted((a, b) => a.weight - b.weight).at(-1)?.gist ?? "";
-  const time = `${lasting(lengthOf(recorded))} that are recorded`;
-  const verdict = [
-    troubledCount > 0
-      ? `There was trouble ${
-        troubledCount === 1 ? "once" : `${troubledCount} times`
-      } in the ${time}.`
-      : `It was calm in the ${time}${all.length > 0 ? ", but for what follows" : ""}.`,
-    troubledCount === 0
-      ? ""
-      : `${troubledCount > 1 ? "Above all: " : ""}${worst.split(/(?<=\.) /)[0]}`,
+  facts: Facts,
+): Pick<Story, "headline" | "verdict" | "episodes" | "limits"> {
+  const { scene, recorded } = facts;
+  // Of equal episodes the latest comes first, because the file was probably saved for it.
+  const ranked = groupsOf(moments, scene).map((group) => episodeOf(group, facts)).reverse()
+    .sort((a, b) => compareOutages(a.outage, b.outage) || b.episode.weight - a.episode.weight);
+  const main = ranked[0];
+  // Brief outages must not displace the faults.
+  const others = ranked.slice(1).sort((a, b) => importanceOf(b) - importanceOf(a));
+  const episodes = [...ranked.slice(0, 1), ...others].slice(0, STORY_EPISODES_MAX)
+    .map((one) => ({ ...one.episode, isMain: one === main })).sort((a, b) => a.span[0] - b.span[0]);
+  const [headline = "", ...rest] = new Set([
+    ...impactOf(moments, facts),
+    main !== undefined && main.outage === undefined && main.episode.weight >= WEIGHTS.trouble
+      ? main.heaviest
+      : "",
+    moments.find(({ kind }) => kind === "alarm" || kind === "broke")?.text ?? "",
     scene.bornMs === null ? "" : "The recording begins with the cluster's first start.",
     leadership(scene),
-    all.length > episodes.length ? `The ${episodes.length} heaviest episodes follow.` : "",
-  ].filter((sentence) => sentence !== "").join(" ");
-  return { verdict, episodes, limits: limitsOf(scene, recorded) };
+    ranked.length > episodes.length
+      ? `The ${episodes.length} most serious of ${ranked.length} episodes follow.`
+      : "",
+  ].filter((sentence) => sentence !== ""));
+  const verdict = [headline, ...rest].join(" ");
+  return { headline, verdict, episodes, limits: limitsOf(scene, recorded) };
+}
+
+function importanceOf({ episode, outage }: Ranked): number {
+  const isSerious = outage !== undefined && episode.weight >= WEIGHTS.trouble;
+  return episode.weight + (isSerious ? WEIGHTS.fault : 0);
+}
+
+/** An outage that has not ended sorts first, then the longer one, and no outage last. */
+function compareOutages(a: Outage | undefined, b: Outage | undefined): number {
+  const isUrgent = (one?: Outage): boolean =>
+    one?.isOngoing === true && one.certainty !== "unconfirmed";
+  return Number(isUrgent(b)) - Number(isUrgent(a)) || (b?.durationMs ?? -1) - (a?.durationMs ?? -1);
+}
+
+/** The sentences about the impact in the whole recording. */
+function impactOf(moments: readonly Moment[], facts: Facts): string[] {
+  const { scene, recorded, outages, wasWritable } = facts;
+  const rejection = moments.find(({ rejectsWrites }) => rejectsWrites)?.text ?? "";
+  if (outages.length > 0) return [...outageSentences(outages), rejection];
+  if (rejection !== "") return [rejection];
+  const recordedMs = lengthOf(recorded);
+  const subject = `The recording (${lasting(recordedMs)})`;
+  const gapsMs = scene.nowMs - recordedMs;
+  return [
+    wasWritable
+      ? `${subject} shows no interruption of writes.`
+      : `${subject} does not show whether the cluster could accept writes.`,
+    gapsMs > scene.electionTimeoutMs ? `Its gaps (${lasting(gapsMs)}) could hide one.` : "",
+  ].slice(0, wasWritable ? 2 : 1);
+}
+
+/** Describes the most serious outage, and counts the others. */
+function outageSentences(outages: readonly Outage[]): string[] {
+  const [first, ...others] = outages.toReversed().sort(compareOutages);
+  if (first === undefined) return [];
+  const sentences = [first.headline, ...first.caveats];
+  const confirmed = others.filter(({ certainty }) => certainty !== "unconfirmed");
+  if (confirmed.length > 0) {
+    const duration = durationOf(confirmed[0]!);
+    sentences.push(
+      confirmed.length === 1
+        ? `One other outage lasted ${duration}.`
+        : `The longest of ${confirmed.length} other outages lasted ${duration}.`,
+    );
+  }
+  const unconfirmedCount = others.length - confirmed.length;
+  if (unconfirmedCount > 0) {
+    sentences.push(`The recording cannot confirm ${counted(unconfirmedCount, "other outage")}.`);
+  }
+  return sentences;
+}
+
+function isOutage({ kind }: Moment): boolean {
+  return kind === "no_commit" || kind === "undated_outage";
 }
 
 function groupsOf(moments: readonly Moment[], scene: Scene): Moment[][] {
@@ -53,12 +126,15 @@ function groupsOf(moments: readonly Moment[], scene: Scene): Moment[][] {
   for (const moment of moments) {
     if (moment.weight === WEIGHTS.detail) continue;
     const isNear = (atMs: number): boolean => Math.abs(moment.atMs - atMs) <= reachMs;
-    // A clock that is off causes nothing, and what lasts to the end does not end there.
-    const reaches = ({ kind, atMs, untilMs = atMs }: Moment): boolean =>
-      (kind === "clock_off") === (moment.kind === "clock_off") &&
-      (isNear(atMs) || (isNear(untilMs) && untilMs < scene.nowMs - scene.electionTimeoutMs) ||
-        (kind === "no_commit" && moment.atMs <= untilMs));
-    // What was harmless a while before is no part of it, and least of all of a fault.
+    // A clock offset causes nothing. A fault that lasts until the recording ends has no known end.
+    const reaches = (earlier: Moment): boolean => {
+      const { kind, atMs, untilMs = atMs } = earlier;
+      return (kind === "clock_off") === (moment.kind === "clock_off") &&
+        (isNear(atMs) || (isNear(untilMs) && untilMs < scene.nowMs - scene.electionTimeoutMs) ||
+          (isOutage(earlier) && moment.atMs <= untilMs) ||
+          (moment.kind === "undated_outage" && moment.atMs <= untilMs && kind === "ended"));
+    };
+    // Harmless moments some time earlier form an episode of their own.
     const whileMs = scene.electionTimeoutMs / (moment.weight === WEIGHTS.fault ? 2 : 1);
     const isBefore = ({ weight, atMs }: Moment): boolean =>
       weight < WEIGHTS.trouble && atMs < moment.atMs - whileMs;
@@ -69,33 +145,33 @@ function groupsOf(moments: readonly Moment[], scene: Scene): Moment[][] {
   return groups;
 }
 
-function episodeOf(group: readonly Moment[], recorded: readonly Span[]): Episode {
-  const lengthMs = ({ atMs, untilMs = atMs }: Moment): number => untilMs - atMs;
-  // What it cost comes last, though it began with its cause.
-  const outages = group.filter(({ kind }) => kind === "no_commit")
-    .sort((a, b) => lengthMs(b) - lengthMs(a));
-  const others = group.filter(({ kind }) => kind !== "no_commit");
-  const heaviest = others.toSorted((a, b) => b.weight - a.weight).slice(0, TOLD_MAX);
-  const sentences = others.filter((one) => heaviest.includes(one)).map(({ text }) => text);
+function episodeOf(group: readonly Moment[], facts: Facts): Ranked {
+  const starts = new Set(group.filter(isOutage).map(({ atMs }) => atMs));
+  const outages = facts.outages.filter(({ span }) => starts.has(span[0]));
+  const [outage] = outages.toReversed().sort(compareOutages);
+  const rejection = group.find(({ rejectsWrites }) => rejectsWrites);
+  const others = group.filter((one) => !isOutage(one) && one !== rejection);
+  const listed = others.toSorted((a, b) => b.weight - a.weight).slice(0, LISTED_MAX);
   const weight = Math.max(...group.map((one) => one.weight));
   const endsMs = group.map(({ atMs, untilMs = atMs }) => untilMs);
   const span = [group[0]!.atMs, Math.max(...endsMs)] as const;
-  const isWhole = recorded.some(([fromMs, untilMs]) => fromMs <= span[0] && span[1] <= untilMs);
-  if (outages.length > 0) sentences.push(outages[0]!.text);
-  else if (isWhole && weight === WEIGHTS.fault && !group.some(({ kind }) => kind === "refused")) {
-    sentences.push("The recording shows no time in which writes could not succeed.");
+  const isWhole = facts.recorded.some(([from, until]) => from <= span[0] && span[1] <= until);
+  const impact = [...outageSentences(outages), ...(rejection ? [rejection.text] : [])];
+  if (impact.length === 0 && isWhole && facts.wasWritable && weight === WEIGHTS.fault) {
+    impact.push("The recording shows no interruption of writes at this time.");
   }
-  if (outages.length > 1) {
-    const totalMs = outages.reduce((sum, one) => sum + lengthMs(one), 0);
-    sentences.push(
-      `That is the longest of ${outages.length} such times, ${lasting(totalMs)} in all.`,
-    );
-  }
-  if (!isWhole) sentences.push("For a part of that time no node has a recording.");
-  const moreCount = others.length - heaviest.length;
-  if (moreCount > 0) sentences.push(`See the list of moments for ${moreCount} more.`);
-  const gist = (heaviest[0]?.weight === weight ? heaviest[0] : outages[0]!).text;
-  return { span, weight, sentences, gist };
+  const newLeaderId = outages.length === 1 ? outages[0]!.newLeaderId : null;
+  const moreCount = others.length - listed.length;
+  const sentences = [
+    ...impact,
+    ...others.filter((one) => listed.includes(one)).map(({ text }) => text),
+    newLeaderId !== null && `Writes resumed with node ${newLeaderId} as the leader.`,
+    !isWhole && outage === undefined && "No node recorded a part of this episode.",
+    moreCount > 0 && `See the list of moments for ${moreCount} more.`,
+  ].filter((sentence) => sentence !== false);
+  const heaviest = listed[0]?.text ?? "";
+  const gist = outage?.headline ?? rejection?.text ?? heaviest;
+  return { episode: { span, weight, sentences, gist }, outage, heaviest };
 }
 
 function leadership({ nodes }: Scene): string {
@@ -103,8 +179,8 @@ function leadership({ nodes }: Scene): string {
   const term = Math.max(...all.map((node) => node.term));
   const leader = all.find((node) => node.role === "leader" && node.term === term);
   return leader === undefined
-    ? "In the end nobody is known to lead."
-    : `In the end node ${leader.id} leads, in term ${term}.`;
+    ? "No leader was known when the recording ended."
+    : `Node ${leader.id} was the leader, in term ${term}, when the recording ended.`;
 }
 
 function limitsOf(scene: Scene, recorded: readonly Span[]): string[] {
@@ -117,17 +193,13 @@ function limitsOf(scene: Scene, recorded: readonly Span[]): string[] {
   const gapsMs = scene.nowMs - recordedMs;
   return [
     absent.length > 0 &&
-    `There is no recording of ${named(absent)}: what is shown is what the others heard.`,
+    `There is no recording of ${named(absent)}. The report shows what the other nodes received.`,
     ...partial.map(({ id, runs }) =>
       `Node ${id} has no recording of ${lasting(recordedMs - lengthOf(runs))} that others have.`
     ),
     gapsMs > LACK_MS &&
-    `Nothing is recorded of ${lasting(gapsMs)}, in ${counted(recorded.length - 1, "gap")}.`,
+    `No node recorded ${lasting(gapsMs)}, in ${counted(recorded.length - 1, "gap")}.`,
     scene.droppedCount > 0 &&
-    `${capital(counted(scene.droppedCount, "lighter moment"))} are left out.`,
+    `${capital(counted(scene.droppedCount, "minor moment"))} are left out.`,
   ].filter((sentence) => sentence !== false);
-}
-
-function lengthOf(spans: readonly Span[]): number {
-  return spans.reduce((sum, [fromMs, untilMs]) => sum + untilMs - fromMs, 0);
 }

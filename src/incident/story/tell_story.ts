@@ -37,10 +37,15 @@ export async function tellStory({ header, turns }: Incident): Promise<Story> {
   const { startsAtMs } = header;
   const scene = new Scene();
   const ways = new Ways(scene);
+  const outages = new Outages(scene, ways);
   // In the order in which they finish.
   const watchers: readonly Watcher[] = [
-    ...[new Lives(scene), new Machines(scene, header), new Elections(scene), new Journal(scene)],
-    ...[ways, new Outages(scene)],
+    new Lives(scene),
+    new Machines(scene, header),
+    new Elections(scene),
+    new Journal(scene),
+    ways,
+    outages,
   ];
   for await (const some of turns) {
     for (const { nodeId, atMs, happenings } of some) {
@@ -69,7 +74,13 @@ export async function tellStory({ header, turns }: Incident): Promise<Story> {
     startsAtMs,
     durationMs: scene.nowMs,
     recorded,
-    ...summarize(moments, { scene, recorded }),
+    ...summarize(moments, {
+      scene,
+      recorded,
+      outages: outages.found,
+      wasWritable: outages.wasWritable,
+    }),
+    outages: outages.found,
     moments,
     nodes: nodesOf(scene, header),
     members: scene.members,

@@ -4,6 +4,7 @@
  * @module
  */
 import type { NodeId } from "../../types.ts";
+import type { Outage } from "./story.ts";
 
 /** A duration, as exact as people want it: "0.2 ms", "340 ms", "1.2 s", "5 min", "3.5 h". */
 export function lasting(ms: number): string {
@@ -12,6 +13,19 @@ export function lasting(ms: number): string {
   if (ms < 120_000) return `${(ms / 1_000).toFixed(1)} s`;
   if (ms < 7_200_000) return `${Math.round(ms / 60_000)} min`;
   return ms < 172_800_000 ? `${(ms / 3_600_000).toFixed(1)} h` : `${Math.round(ms / 864e5)} days`;
+}
+
+const QUALIFIERS: Readonly<Record<Outage["certainty"], string>> = {
+  "exact": "",
+  "at_least": "at least ",
+  "at_most": "up to ",
+  "estimated": "about ",
+  "unconfirmed": "",
+};
+
+/** The length of an outage, such as "at least 2.1 s". */
+export function durationOf(outage: Pick<Outage, "certainty" | "durationMs">): string {
+  return QUALIFIERS[outage.certainty] + lasting(outage.durationMs);
 }
 
 /** A time of day in UTC, to the millisecond: "03:14:15.926". */
@@ -27,9 +41,12 @@ export function dayAndTime(wallMs: number): string {
 /** "node 1", or "nodes 1, 2 and 3". */
 export function named(nodes: Iterable<NodeId>): string {
   const ids = [...nodes].sort((a, b) => a - b);
-  return ids.length === 1
-    ? `node ${ids}`
-    : `nodes ${ids.slice(0, -1).join(", ")} and ${ids.at(-1)}`;
+  return `${ids.length === 1 ? "node" : "nodes"} ${listed(ids)}`;
+}
+
+/** "a", "a and b", or "a, b and c". */
+export function listed(items: readonly (string | number)[]): string {
+  return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
 }
 
 /** As a sentence begins. */

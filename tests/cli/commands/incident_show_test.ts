@@ -23,9 +23,9 @@ describe("raft incident show", () => {
     const running = show("", { host });
     await Promise.race([printed, running]);
     try {
-      assert.match(standardOutput.text, /^There was trouble once[^]* node 1, the leader, ended/);
+      assert.match(standardOutput.text, /^Writes were interrupted[^]* node 1, the leader, ended/);
       const [url] = /http:\/\/127\.0\.0\.1:\d+\//.exec(standardOutput.text)!;
-      assert.match(await (await fetch(url)).text(), /id="story">.*ended without a word/);
+      assert.match(await (await fetch(url)).text(), /id="story">.*ended without a clean/);
       assert.match(await (await fetch(`${url}other`)).text(), /^The incident is at/);
     } finally {
       host.signal("SIGINT");
@@ -36,16 +36,18 @@ describe("raft incident show", () => {
   it("writes the page as a file, and ends", async () => {
     const { exit, output, host } = await show("--html night.html");
     assert.equal(exit, 0);
-    assert.match(output, /ended without a word[^]*night\.html is written/);
+    assert.match(output, /ended without a clean[^]*night\.html is written/);
     const page = new TextDecoder().decode(host.files.contents.get("night.html"));
     assert.equal((await show("--html -")).output, page);
-    assert.match(page, /^<!doctype html>[^]*id="story">.*ended without a word/);
+    assert.match(page, /^<!doctype html>[^]*id="story">.*ended without a clean/);
   });
 
   it("prints the moments with --json, and ends", async () => {
-    const { moments } = JSON.parse((await show("--json")).output);
+    const { moments, outages } = JSON.parse((await show("--json")).output);
     const faults = moments.filter(({ weight }: { weight: string }) => weight === "fault");
     assert.deepEqual([faults.length, faults[0].kind, faults[0].nodes], [1, "ended", [1]]);
+    const [{ cause, nodes, certainty, isOngoing }] = outages;
+    assert.deepEqual([cause, nodes, certainty, isOngoing], ["leader_lost", [1], "exact", false]);
   });
 
   it("says that a file is damaged, and refuses to write and serve at once", async () => {

@@ -1,5 +1,5 @@
 /**
- * A simulated cluster of three that records, is written to, and has its story told.
+ * A simulated cluster that records, is written to, and has its story told.
  *
  * @module
  */
@@ -28,19 +28,30 @@ export async function storyOf(file: Uint8Array): Promise<Story> {
   return await tellStory(await openIncident(file));
 }
 
+/** The members of the cluster. The last node is the witness, if there is one. */
+export interface Size {
+  readonly nodeCount?: number;
+  readonly witness?: boolean;
+}
+
 export class StoryWorld extends ClusterWorld {
   /** Who led at first, and another node. */
   first!: SimulatedNode;
   other!: SimulatedNode;
 
   /** One that has led and written for a second. */
-  static async open(): Promise<StoryWorld> {
-    const options = { nodeCount: 3, segmentBytes: 65_536, blackBoxBytes: BLACK_BOX_BYTES_DEFAULT };
+  static async open({ nodeCount = 3, witness = false }: Size = {}): Promise<StoryWorld> {
+    const options = {
+      nodeCount,
+      witness,
+      segmentBytes: 65_536,
+      blackBoxBytes: BLACK_BOX_BYTES_DEFAULT,
+    };
     const world = new StoryWorld(1, options);
     await world.propose(put("first", 1));
     world.first = world.cluster.leader!;
     world.other = world.cluster.nodes.find((node) => node !== world.first)!;
-    await world.write(1_000);
+    await world.write(witness ? 3_000 : 1_000);
     return world;
   }
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { BadDataError } from "../../../src/errors.ts";
-import { type Story, WEIGHTS } from "../../../src/incident/story/story.ts";
+import { type OutageCause, type Story, WEIGHTS } from "../../../src/incident/story/story.ts";
 import { Thinned } from "../../../src/incident/story/thinned.ts";
 import { machineName } from "../../../src/simulator/cluster/simulated_cluster.ts";
 import { sliceOf } from "../../slice.ts";
@@ -17,6 +17,8 @@ interface Case {
   readonly lacksFirst?: true;
   /** The kind and the nodes of each fault. */
   readonly faults: readonly string[];
+  /** The cause of the outage, or null if there is none. The default is `leader_lost`. */
+  readonly cause?: OutageCause | null;
   /** What its one episode says, in this order. */
   readonly says: readonly RegExp[];
 }
@@ -37,36 +39,42 @@ const cases: readonly Case[] = [{
   },
   faults: ["ended 1"],
   says: [
-    /^The process of node 1, the leader, ended without a word.* started again 1\.0 s later/,
-    /term 3, as the process of its leader, node 1, was gone\. It led .* the vote of node/,
-    /^No write could succeed for .* ms, until node \d had taken over/,
+    /^Writes were interrupted for .* ms: node 1, the leader, was down\.$/,
+    /^The process of node 1, the leader, ended without a clean .* restarted 1\.0 s later/,
+    /term 3 because the process of its leader, node 1, had ended\. It became .* the vote of node/,
+    /^Writes resumed with node \d as the leader/,
   ],
 }, {
   name: "a killed leader of which there is no recording",
   harm: (world) => world.cluster.crash(world.first, "kill"),
   lacksFirst: true,
   faults: ["ended 1"],
-  says: [/^The process of node 1, the leader, ended: .* stopped or killed is not recorded/],
+  says: [/^The process of node 1, the leader, ended: .* not show whether it was stopped or killed/],
 }, {
   name: "a leader that is cut off",
   harm: (world) => cut(world, true),
   faults: ["cut_off 1"],
   says: [
+    /^Writes were unavailable for 1\.\d s: node 1, the leader, was cut off/,
     /^Node 1, the leader, was cut off from nodes 2 and 3 for [45]\.\d s, in both directions/,
-    /as it had not heard its leader, node 1, for 1\.\d s/,
-    /^No write could succeed for 1\.\d s/,
+    /because it had no message from its leader, node 1, for 1\.\d s/,
   ],
 }, {
   name: "a leader that hears nobody",
   harm: (world) => cut(world, false),
   faults: ["one_way 1"],
-  says: [/one way only: nothing got from nodes 2 and 3 to node 1/, /as no majority had answered/],
+  says: [
+    /one direction only: no message from nodes 2 and 3 reached node 1/,
+    /no majority had responded/,
+  ],
 }, {
   name: "both causes where a leader that is cut off has no recording",
   harm: (world) => cut(world, true),
   lacksFirst: true,
   faults: ["silent 1"],
-  says: [/^Node 1, the leader, went silent\. Its machine failed .*, or the network.* heard again/],
+  says: [
+    /^Node 1, the leader, became unreachable\. .* its machine, .* or the network.* reachable again/,
+  ],
 }, {
   name: "a leader that stands still, and not the network",
   async harm(world) {
@@ -76,7 +84,7 @@ const cases: readonly Case[] = [{
     process.resume();
   },
   faults: ["stood_still 1"],
-  says: [/^Node 1, the leader, stood still for 3\.\d s/, /had not heard its leader/],
+  says: [/^Node 1, the leader, was paused for 3\.\d s/, /had no message from its leader/],
 }, {
   name: "a stalled disk",
   async harm(world) {
@@ -85,9 +93,9 @@ const cases: readonly Case[] = [{
   },
   faults: ["disk_stalled 1"],
   says: [
+    /^Writes were unavailable for 2\.\d s: node 1, the leader, had a stalled disk/,
     /^The disk of node 1, the leader, stalled: a sync took 3\.0 s/,
-    /as it could not sync/,
-    /^No write could succeed for 2\.\d s/,
+    /because it could not sync/,
   ],
 }, {
   name: "a full disk",
@@ -99,22 +107,28 @@ const cases: readonly Case[] = [{
     await world.write(2_000);
   },
   faults: ["disk_full 1"],
-  says: [/^The disk of node 1, the leader, was full\. .* room again/, /over .* its disk was full/],
+  says: [
+    /^The disk of node 1, the leader, was full\. .* store entries again/,
+    /transferred .* its disk was full/,
+  ],
 }, {
   name: "a clock that is set",
   harm: (world) => world.other.machine.clock.stepWall(-600_000),
   faults: ["clock_jump 2"],
-  says: [/^The time of day of node 2 jumped back by 10 min/, /no time in which writes could not/],
+  cause: null,
+  says: [/no interruption of writes/, /^The clock of node 2 jumped back by 10 min/],
 }, {
   name: "a transfer, as no fault",
   harm: (world) => world.result(world.first.running!.raft.transferLeadership(3)),
   faults: [],
-  says: [/^Node 1 handed its leadership over to node 3, as it was asked to/, /^Node 3 stood/],
+  cause: "leadership_transfer",
+  says: [/^Node 1 transferred leadership to node 3 because .* requested/, /^Node 3 started an/],
 }, {
   name: "a clean stop, as no fault",
   harm: (world) => world.result(world.first.running!.stop({ handOver: true })),
   faults: [],
-  says: [/as it was about to stop/, /^Node 1 stopped cleanly/],
+  cause: "leadership_transfer",
+  says: [/because it was about to stop/, /^Node 1 shut down cleanly/],
 }];
 
 function faultsOf({ moments }: Story): string[] {
@@ -126,7 +140,11 @@ const killed = gunzipSync(await killedLeaderFile()).toString();
 const storyOfText = (text: string): Promise<Story> => storyOf(new TextEncoder().encode(text));
 
 describe("tellStory", () => {
-  for (const { name, harm, lacksFirst, faults, says } of sliceOf(cases, { oneIn: 5 })) {
+  for (
+    const { name, harm, lacksFirst, faults, cause = "leader_lost", says } of sliceOf(cases, {
+      oneIn: 5,
+    })
+  ) {
     it(`names ${name}`, async () => {
       const world = await StoryWorld.open();
       assert.equal(world.first.id, 1);
@@ -136,9 +154,11 @@ describe("tellStory", () => {
       const told = JSON.stringify(story.episodes, null, 1);
       assert.deepEqual(faultsOf(story), faults, told);
       assert.equal(story.episodes.length, 1, told);
-      assert.match(story.verdict, faults.length > 0 ? /^There was trouble once/ : /^It was calm/);
-      const { sentences, gist } = story.episodes[0]!;
-      assert.equal(story.verdict.includes(gist.split(". ")[0]!), faults.length > 0);
+      const { sentences, gist, weight } = story.episodes[0]!;
+      assert.equal(weight >= WEIGHTS.trouble, faults.length > 0);
+      assert.ok(story.verdict.includes(gist), story.verdict);
+      const causes = story.outages.map(({ cause }) => cause);
+      assert.deepEqual(causes, cause === null ? [] : [cause], told);
       const places = says.map((wanted) => sentences.findIndex((one) => wanted.test(one)));
       assert.ok(places.every((place, at) => place > (places[at - 1] ?? -1)), `${places} ${told}`);
       assert.equal(story.limits.some((one) => /no recording of node 1/.test(one)), !!lacksFirst);
@@ -156,7 +176,10 @@ describe("tellStory", () => {
 
   it("says that a calm cluster was calm, from its first start to its end", async () => {
     const story = await storyOf(await (await StoryWorld.open()).save());
-    assert.match(story.verdict, /^It was calm in .* recorded\. .* first start\. .* node 1 leads/);
+    assert.match(
+      story.verdict,
+      /no interruption of writes\. .* first start\. Node 1 was the leader/,
+    );
     assert.deepEqual(story.episodes, []);
     assert.deepEqual(story.messages.filter(([, , , , fate]) => fate === "lost"), []);
   });
@@ -175,7 +198,7 @@ describe("tellStory", () => {
     const file = [{ ...header, turnsCount: all.length }, ...all].map((one) => JSON.stringify(one));
     const story = await storyOfText(file.join("\n"));
     assert.deepEqual(story.episodes, []);
-    assert.deepEqual(story.limits, ["Nothing is recorded of 2.8 h, in 1 gap."]);
+    assert.deepEqual(story.limits, ["No node recorded 2.8 h, in 1 gap."]);
   });
 
   it("tells a story or says what is damaged, whichever field is wrong", async () => {

@@ -15,7 +15,7 @@ import { readIncidentFile } from "./read_incident_file.ts";
 const HOST = "127.0.0.1";
 
 function resultOf(story: Story): CommandResult & { readonly text: readonly string[] } {
-  const { startsAtMs, durationMs, verdict, episodes, limits, moments, nodes } = story;
+  const { startsAtMs, durationMs, verdict, outages, episodes, limits, moments, nodes } = story;
   const timeOf = (atMs: number): string => new Date(startsAtMs + atMs).toISOString();
   const wordOf = (weight: number): string => Object.keys(WEIGHTS)[weight]!;
   const names = nodes.filter(({ name }) => name !== "").map(({ id, name }) =>
@@ -29,6 +29,17 @@ function resultOf(story: Story): CommandResult & { readonly text: readonly strin
         id,
         name: name || null,
         isRecorded: runs.length > 0,
+      })),
+      outages: outages.map((outage) => ({
+        time: timeOf(outage.span[0]),
+        atMs: outage.span[0],
+        untilMs: outage.span[1],
+        durationMs: outage.durationMs,
+        certainty: outage.certainty,
+        isOngoing: outage.isOngoing,
+        cause: outage.cause,
+        nodes: [...outage.nodes],
+        text: outage.headline,
       })),
       episodes: episodes.map(({ span: [atMs, untilMs], weight, sentences }) => (
         { time: timeOf(atMs), atMs, untilMs, weight: wordOf(weight), sentences: [...sentences] }
@@ -78,9 +89,9 @@ async function serve(
 export const incidentShow = declareCommand({
   name: "incident show",
   summary: "Tell what happened in a saved incident, and play it in a browser",
-  description: "Prints a summary, cause before effect, and serves a page on 127.0.0.1 until " +
-    "Ctrl-C: who led, where a term began and why, what was lost on the way, with time that goes " +
-    "forwards and back. It needs no cluster, and says only what was recorded.\n\n--html writes " +
+  description: "Prints the impact on writes, its cause and a timeline. Then serves a page on " +
+    "127.0.0.1 that plays the incident, until Ctrl-C. The command needs no cluster, and reports " +
+    "only what was recorded.\n\n--html writes " +
     "that page as one file, which needs no server and no network, and ends. An existing file is " +
     "not replaced without --overwrite. With --json it prints the summary and all moments, and " +
     "ends unless --port is given. A FILE of - means standard input.",
