@@ -326,6 +326,9 @@ struct StatusAnswer {
 
   lastWrite @35 :LastWrite;
   # Null if the node has applied no command and no snapshot.
+
+  applyBehind @36 :List(Storage.MemberId);
+  # The members whose state machine is behind: this node, and at a leader the reachable others.
 }
 
 struct LastWrite {

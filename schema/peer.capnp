@@ -361,6 +361,9 @@ struct AppendEntriesResponse {
 
       ageToken @8 :UInt32;
       # Names a moment on the follower's own clock, before this answer: see provenToken. 0 for none.
+
+      isApplyBehind @9 :Bool;
+      # The follower's state machine is behind, so it could not serve as a leader yet.
     }
 
     rejected :group {

@@ -544,6 +544,12 @@ export const SNAPSHOT_BYTES_APART_MIN = 128 * MIB;
 /** How many bytes of records are applied between two snapshots unless told otherwise. */
 export const SNAPSHOT_BYTES_DEFAULT = 256 * MIB;
 
+/** A state machine is behind if a committed entry waits for more than this many election timeouts. */
+export const APPLY_LAG_ELECTION_TIMEOUTS = 2;
+
+/** For how many election timeouts a promotion waits for a state machine that is behind. */
+export const PROMOTION_WAIT_ELECTION_TIMEOUTS = 60;
+
 /** How many bytes of entries a witness stores for a server that is away, unless told otherwise. */
 export const WITNESS_STORE_BYTES_DEFAULT = 4096 * MIB;
 

@@ -37,7 +37,8 @@ const READ_RESPONSE = 22;
 
 const REQUEST_FIELDS = "prevLogIndex leaderCommit count readSequence provenToken isNotice term " +
   "prevLogTerm session entriesTerm";
-const ACCEPTED_FIELDS = "matchIndex readSequence ageToken term session promiseMs storageFull";
+const ACCEPTED_FIELDS = "matchIndex readSequence ageToken term session promiseMs storageFull " +
+  "isApplyBehind";
 
 /** The name and the fields of each kind, for whoever reads a file without this program. */
 export const ROW_FIELDS: Readonly<Record<number, string>> = {
@@ -139,7 +140,19 @@ function messageRow(peer: NodeId, message: Message): number[] | null {
       if (!message.accepted) return null;
       const { matchIndex, readSequence, ageToken, session, promiseMs } = message;
       const isFull = message.storageFull ? 1 : 0;
-      return [ACCEPTED, peer, matchIndex, readSequence, ageToken, term, session, promiseMs, isFull];
+      const isBehind = message.isApplyBehind === true ? 1 : 0;
+      return [
+        ACCEPTED,
+        peer,
+        matchIndex,
+        readSequence,
+        ageToken,
+        term,
+        session,
+        promiseMs,
+        isFull,
+        isBehind,
+      ];
     }
     case "readIndexRequest":
       return [READ_REQUEST, peer, message.readId, term];
@@ -212,7 +225,8 @@ function inputOf(row: Row): Input {
 }
 
 function messageOf(row: Row): Message {
-  const [kind = 0, , a = 0, b = 0, c = 0, d = 0, session = 0, promiseMs = 0, isFull] = row;
+  const [kind = 0, , a = 0, b = 0, c = 0, d = 0, session = 0, promiseMs = 0, isFull, isBehind] =
+    row;
   switch (kind & ~1) {
     case READ_REQUEST:
       return { type: "readIndexRequest", readId: a, term: b };
@@ -229,6 +243,7 @@ function messageOf(row: Row): Message {
         session,
         promiseMs,
         storageFull: isFull === 1,
+        ...(isBehind === 1 && { isApplyBehind: true }),
       };
     default:
       return requestOf(row);

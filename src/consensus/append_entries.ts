@@ -6,7 +6,7 @@
 import { assert } from "../assert.ts";
 import type { Index, NodeId, Term } from "../types.ts";
 import { advanceCommitIndex } from "./commit.ts";
-import type { AppendEntriesRequest, EntriesSlice } from "./messages.ts";
+import type { AppendEntriesAccepted, AppendEntriesRequest, EntriesSlice } from "./messages.ts";
 import { isVoter } from "./quorum.ts";
 import { becomeFollower } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
@@ -52,7 +52,7 @@ export function receiveAppendEntriesRequest(
 /** Tells the leader how far this log is equal to its own, and durable. */
 export function acknowledge(state: ConsensusState): void {
   assert(state.role === "follower" && state.leaderId !== null, "there is nobody to answer");
-  state.outbox.send(state.leaderId, {
+  const response: AppendEntriesAccepted = {
     type: "appendEntriesResponse",
     accepted: true,
     term: state.currentTerm,
@@ -62,7 +62,11 @@ export function acknowledge(state: ConsensusState): void {
     promiseMs: state.promiseMs,
     storageFull: state.storageFull,
     ageToken: state.ageToken,
-  });
+  };
+  state.outbox.send(
+    state.leaderId,
+    state.isApplyBehind ? { ...response, isApplyBehind: true } : response,
+  );
   // What is verified and not durable is acknowledged by a later sync: of these entries, or of those
   // that another leader had sent.
   state.acknowledgementDue = state.verifiedIndex > state.log.durableIndex;

@@ -24,6 +24,7 @@ import {
   type TermRun,
 } from "../types.ts";
 import { acknowledge, receiveAppendEntriesRequest } from "./append_entries.ts";
+import { membersApplyBehind, stepApplyLag } from "./apply_lag.ts";
 import { type Checkpoint, loadState, optionsOf, saveState } from "./checkpoint.ts";
 import { maybeCommit, offerAppliable } from "./commit.ts";
 import {
@@ -317,6 +318,11 @@ export class Consensus {
     return isCaughtUp(this.#state, id);
   }
 
+  /** The members whose state machine is behind: this node, and at a leader the others. */
+  get applyBehind(): NodeId[] {
+    return membersApplyBehind(this.#state);
+  }
+
   /** What people and tests may know. */
   status(): ConsensusStatus {
     const state = this.#state;
@@ -371,6 +377,8 @@ export class Consensus {
         return stepStorageStalled(state);
       case "storageRoom":
         return stepStorageRoom(state, input.isFull);
+      case "applyLag":
+        return stepApplyLag(state, input.isBehind);
       case "stateDeviates":
         return stepStateDeviates(state);
       case "connectionLost":

@@ -123,6 +123,8 @@ export type TransferFailure =
   | "no_other_voter"
   /** It is not connected, or has not answered for an election timeout. */
   | "target_down"
+  /** Its state machine has not caught up within an election timeout. */
+  | "target_behind"
   /** Another transfer was asked for. */
   | "replaced"
   /** The target is no voter any more. */

@@ -5,6 +5,7 @@
  */
 import { assert } from "../assert.ts";
 import type { NodeId } from "../types.ts";
+import { handOverWhileBehind } from "./apply_lag.ts";
 import { dropLeavers } from "./followers.ts";
 import { maybePromote, maybeRaiseFormat } from "./membership_change.ts";
 import type { TimeoutNow } from "./messages.ts";
@@ -175,6 +176,7 @@ export function stepQuorumTimer(state: ConsensusState): void {
   maybePromote(state);
   maybeRaiseFormat(state);
   handOverForRoom(state);
+  handOverWhileBehind(state);
   state.outbox.arm("quorum");
 }
 

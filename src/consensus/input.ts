@@ -161,6 +161,8 @@ export type Input =
   | { readonly type: "storageStalled" }
   /** The log has no room for more than it has prepared, or has room again. */
   | { readonly type: "storageRoom"; readonly isFull: boolean }
+  /** The state machine has fallen behind, or has caught up: see apply_lag.ts. */
+  | { readonly type: "applyLag"; readonly isBehind: boolean }
   /** The state machine was found to differ from that of a majority, now or in an earlier life. */
   | { readonly type: "stateDeviates" }
   /**

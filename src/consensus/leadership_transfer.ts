@@ -57,8 +57,18 @@ export function advanceTransfer(state: ConsensusState, transfer: Transfer): void
   const { lastIndex } = state.log;
   const matchIndex = state.progress.get(transfer.target)?.matchIndex ?? 0;
   if (matchIndex < lastIndex || state.appliableIndex < lastIndex) return;
+  if (waitsForApply(state, transfer.target)) return;
   transfer.timeoutNowSent = true;
   sendTimeoutNow(state, transfer.target);
+}
+
+/**
+ * Whether a transfer waits because the target's state machine is behind. A leader that cannot serve
+ * writes itself does not wait.
+ */
+function waitsForApply(state: ConsensusState, target: NodeId): boolean {
+  const isTargetBehind = state.progress.get(target)?.isApplyBehind ?? false;
+  return isTargetBehind && !state.isApplyBehind && !state.storageFull;
 }
 
 /**
@@ -76,7 +86,10 @@ export function sendTimeoutNow(state: ConsensusState, target: NodeId): void {
 
 /** The transfer has taken too long: a leader goes on as before. */
 export function stepTransferTimer(state: ConsensusState): void {
-  failTransfer(state, state.role === "leader" ? "timed_out" : "leader_unknown");
+  const { role, transfer } = state;
+  if (role !== "leader") return failTransfer(state, "leader_unknown");
+  const isBehind = transfer?.timeoutNowSent === false && waitsForApply(state, transfer.target);
+  failTransfer(state, isBehind ? "target_behind" : "timed_out");
 }
 
 /** Another node leads: whether it was meant to or not, it is what there is to tell. */
@@ -101,16 +114,16 @@ export function failTransfer(state: ConsensusState, failure: TransferFailure): v
 }
 
 /**
- * The voter whose log is known to be furthest: those before others that answered of late, and among
- * them those whose disk is not full; null where there is no other voter but a witness.
+ * The best transfer target; null if there is no other voting server. In order of importance, it is
+ * up, has free disk space, has a current state machine, and has the longest log.
  */
 export function furthestVoter(state: ConsensusState): NodeId | null {
   let best: { readonly id: NodeId; readonly fitness: number; readonly match: number } | null = null;
   for (const { id } of votingServers(state.membership.latest.configuration)) {
     const progress = state.progress.get(id);
     if (progress === undefined) continue;
-    const { isUp, storageFull, matchIndex: match } = progress;
-    const fitness = (isUp ? 2 : 0) + (storageFull ? 0 : 1);
+    const { isUp, storageFull, isApplyBehind, matchIndex: match } = progress;
+    const fitness = (isUp ? 4 : 0) + (storageFull ? 0 : 2) + (isApplyBehind ? 0 : 1);
     const isBetter = best === null || fitness > best.fitness ||
       (fitness === best.fitness && match > best.match);
     if (isBetter) best = { id, fitness, match };

@@ -17,7 +17,7 @@
  * @module
  */
 import { assert } from "../assert.ts";
-import { CHANGE_WAIT_HEARTBEATS_MAX } from "../limits.ts";
+import { CHANGE_WAIT_HEARTBEATS_MAX, PROMOTION_WAIT_ELECTION_TIMEOUTS } from "../limits.ts";
 import type { Configuration, Index, NodeId } from "../types.ts";
 import {
   isSame,
@@ -33,6 +33,7 @@ import { formatWaits } from "./format_switch.ts";
 import type { Input } from "./input.ts";
 import { sendTimeoutNow } from "./leadership_transfer.ts";
 import { appendConfiguration } from "./own_entries.ts";
+import type { Progress } from "./progress.ts";
 import { hasQuorumOfServers, hasSameVoters, isVoter, memberOf, votingServers } from "./quorum.ts";
 import { becomeFollower, NOT_LEADER, refuseWaitingChange } from "./role.ts";
 import type { ConsensusState, WaitingChange } from "./state.ts";
@@ -50,12 +51,16 @@ export function stepChangeMembership(
     return;
   }
   const { latest } = state.membership;
+  // A vote that replaces another one is needed now, even if the new voter cannot lead yet.
+  const isReplacement = input.changes.some(({ action }) =>
+    action === "remove" || action === "demote"
+  );
   const plan = planChange(latest.configuration, input.changes, {
     isUp: (id) => isUp(state, id) && !input.unconnected?.includes(id),
     isReached: (id) => input.reached?.includes(id) ?? false,
     isFound: input.isFound ?? false,
     isAwaited: (id) => state.progress.get(id)?.isAwaited ?? false,
-    isCaughtUp: (id) => isCaughtUp(state, id),
+    isCaughtUp: (id) => isReplacement ? hasLog(state, id) : isCaughtUp(state, id),
     replaces: input.replaces ?? [],
     joinIndex: input.joinIndex ?? 0,
     force: input.force,
@@ -219,9 +224,11 @@ function append(state: ConsensusState, configuration: Configuration): Index {
  */
 function handOver(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
-  const successor = votingServers(configuration).find(({ id }) =>
+  const candidates = votingServers(configuration).filter(({ id }) =>
     isUp(state, id) && state.progress.get(id)?.matchIndex === state.log.lastIndex
   );
+  const successor = candidates.find(({ id }) => !state.progress.get(id)!.isApplyBehind) ??
+    candidates[0];
   if (successor !== undefined) sendTimeoutNow(state, successor.id);
   becomeFollower(state, state.currentTerm, null);
 }
@@ -231,6 +238,11 @@ export function isUp(state: ConsensusState, id: NodeId): boolean {
   return id === state.nodeId || (state.progress.get(id)?.isUp ?? false);
 }
 
+/** Whether a learner may get a vote now. */
+export function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
+  return hasLog(state, id) && !delaysPromotion(state, state.progress.get(id)!);
+}
+
 /**
  * A learner keeps up if it has got, within one election timeout, all that there was at its start:
  * a round of dissertation §4.2.1. It must know that it is a member, too: until then it would have
@@ -238,7 +250,7 @@ export function isUp(state: ConsensusState, id: NodeId): boolean {
  * witness at rest gets nothing else than that, and need not know who has come since: it would miss
  * the change that makes the servers even, and leave them without its vote until the next.
  */
-export function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
+function hasLog(state: ConsensusState, id: NodeId): boolean {
   const progress = state.progress.get(id);
   if (progress === undefined || progress.leavingIndex !== null || !progress.isUp) return false;
   // A place that no data directory has taken yet: whoever answers there may answer for another.
@@ -249,4 +261,16 @@ export function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
 
 function keepsUp(state: ConsensusState, id: NodeId): boolean {
   return isUp(state, id) && storedIndex(state, id) >= state.roundTarget;
+}
+
+/** Whether the promotion of this learner waits for its state machine: see apply_lag.ts. */
+function delaysPromotion(state: ConsensusState, learner: Progress): boolean {
+  if (!learner.isApplyBehind || learner.applyBehindChecks >= PROMOTION_WAIT_ELECTION_TIMEOUTS) {
+    return false;
+  }
+  // If the leader is behind too, the learner may never catch up: all nodes may be stuck.
+  if (state.isApplyBehind) return false;
+  const { voters, witness } = state.membership.latest.configuration;
+  const hasOneCopy = witness !== undefined && voters.length === 1;
+  return !hasOneCopy && !voters.some(({ id }) => state.progress.get(id)?.isDown ?? false);
 }

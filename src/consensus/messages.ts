@@ -93,6 +93,8 @@ export interface AppendEntriesAccepted {
   readonly storageFull: boolean;
   /** Names a moment of the follower's clock before this answer, from 1 to 2^32 - 1; 0 for none. */
   readonly ageToken: number;
+  /** The follower's state machine is behind (apply_lag.ts); left out otherwise. */
+  readonly isApplyBehind?: boolean | undefined;
 }
 
 /** The follower's log does not hold (prevLogIndex, prevLogTerm). */

@@ -94,6 +94,10 @@ export class Progress {
   provenToken = 0;
   /** Its latest answer said that its disk is full. */
   storageFull = false;
+  /** Its latest acknowledgement reported that its state machine is behind. */
+  isApplyBehind = false;
+  /** For how many consecutive quorum checks that has been so while it was up. */
+  applyBehindChecks = 0;
   /** The largest commit index that it was told. */
   commitIndexSent: Index = 0;
   readonly inflights = new Inflights();
@@ -189,6 +193,7 @@ export class Progress {
 
   /** A quorum check was made. */
   checked(): void {
+    this.applyBehindChecks = this.isApplyBehind && this.isUp ? this.applyBehindChecks + 1 : 0;
     this.#activeBefore = this.recentlyActive;
     this.recentlyActive = false;
     this.#awaitedChecks = Math.max(0, this.#awaitedChecks - 1);

@@ -152,7 +152,10 @@ export function receiveAppendEntriesResponse(
   progress.storageFull = response.storageFull;
   // It may be its disk: what is left there is for the change of the voters, and will not last.
   if (hasFilled && isOfWitness(progress) && progress.witness.isCalled) relieve(state, progress);
-  if (response.accepted) progress.ageToken = response.ageToken;
+  if (response.accepted) {
+    progress.ageToken = response.ageToken;
+    progress.isApplyBehind = response.isApplyBehind === true;
+  }
   if (response.readSequence > progress.readSequence) {
     progress.readSequence = response.readSequence;
     progress.promiseMs = response.promiseMs;

@@ -97,6 +97,7 @@ export function becomeLeader(state: ConsensusState): void {
   state.role = "leader";
   state.leaderId = state.nodeId;
   state.leaseVoid = false;
+  state.isBehindSinceElection = state.isApplyBehind;
   state.promisedRound = 0;
   state.handedOverAt = -1;
   state.leaseConfigurationIndex = -1;

@@ -185,6 +185,10 @@ export class ConsensusState {
   storageFull = false;
   /** The state machine differs from that of a majority: this node must never lead again. */
   stateDeviates = false;
+  /** The state machine is behind: see apply_lag.ts. */
+  isApplyBehind = false;
+  /** It was behind when this node last won an election, and has not caught up since. */
+  isBehindSinceElection = false;
   /** The transfer of leadership that this node began as leader. */
   transfer: Transfer | null = null;
 

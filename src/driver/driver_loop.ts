@@ -29,6 +29,7 @@ import { EntryKind, type Index, type LogTimeMs, type NodeId, type Term } from ".
 import type { QueryFreshness } from "../wire/messages/client_messages.ts";
 import type { NodeActivity } from "../wire/messages/node_activity.ts";
 import { ActivityRecorder } from "./activity.ts";
+import { ApplyLag } from "./apply/apply_lag.ts";
 import { type ApplyFollower, ApplyLoop } from "./apply/apply_loop.ts";
 import { positionOf } from "./apply/restore_state.ts";
 import { StateComparison } from "./apply/state_comparison.ts";
@@ -80,6 +81,8 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   readonly snapshotSender: SnapshotSender;
   readonly snapshotIntake: SnapshotIntake;
   readonly applyLoop: ApplyLoop;
+  /** Null at a witness. */
+  readonly applyLag: ApplyLag | null;
   readonly reads: Reads;
   readonly states: StateComparison;
   readonly stuckNodes: StuckNodes;
@@ -131,6 +134,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.snapshotSender = new SnapshotSender(options, this, this.trouble);
     this.snapshotIntake = new SnapshotIntake(options, this, this.trouble);
     this.applyLoop = new ApplyLoop(options, this, { cache, proposals });
+    this.applyLag = isWitness ? null : new ApplyLag(options, this);
     const tooEarly = () => tooEarlyError(options.consensus);
     const hold = (isHeld: boolean): void => this.applyLoop.hold(isHeld);
     this.reads = new Reads(options, this, { tooEarly, hold });
@@ -234,11 +238,13 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
 
   #stepInputs(): void {
     const { consensus } = this.#options;
-    const { timers, contact, reads, proposals, writer } = this;
+    const { timers, contact, reads, proposals, writer, applyLag } = this;
     const inputs = this.#inputs;
     this.#inputs = [];
+    applyLag?.report();
     for (const input of inputs) {
       if (input.type === "timer" && timers.takeOvertaken(input.timer)) continue;
+      applyLag?.beforeStep(input);
       contact.step(input);
       this.#noteSnapshots(input);
     }
@@ -493,6 +499,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     if (watches.hasReaders) watches.applied();
     taker.applied(position);
     if (states.awaitsEntries) states.applied(position.index);
+    this.applyLag?.applied();
     this.#options.node.applied();
     this.#checkDrained();
     if (this.#backlog.applied(position.index)) this.wake();
@@ -505,6 +512,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.watches.applied();
     taker.restored(position);
     states.restored();
+    this.applyLag?.applied();
     this.#options.node.applied();
     this.#checkDrained();
     this.push({ type: "snapshotRestored", index: position.index });

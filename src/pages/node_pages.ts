@@ -226,6 +226,7 @@ interface MemberDocument {
   readonly version: string;
   readonly promotion: boolean;
   readonly snapshotIndex: number | null;
+  readonly applyLag: number | null;
   readonly witness?: true;
   readonly spare?: true;
 }
@@ -250,6 +251,9 @@ function memberDocument(
     version,
     promotion: promotions.includes(id),
     snapshotIndex: isSelf && id !== witness?.id ? snapshotIndex : null,
+    applyLag: isSelf && isLed && id !== witness?.id
+      ? Math.max(0, status.commitIndex - status.appliedIndex)
+      : null,
     ...(id === witness?.id && { witness: true }),
     ...(spares?.includes(id) && { spare: true }),
   };

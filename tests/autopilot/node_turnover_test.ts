@@ -131,6 +131,25 @@ describe("/readyz", () => {
     assert.equal(await isReady(world, witness), true);
   });
 
+  it("fails on a restarted voter until it has applied its log", async () => {
+    const world = await FleetWorld.found(3, PATIENT);
+    const voter = world.machines.find((machine) => machine !== world.leader)!;
+    const others = world.machines.filter((machine) => machine !== voter).map(({ host }) => host);
+    const links = { from: [voter.host], to: others, bothWays: true };
+    voter.crash("kill");
+    world.world.network.cut(links);
+    voter.start();
+    await world.until(() => voter.node !== null, "the voter restarts");
+    // The replay reads the log from the disk.
+    voter.machine.disk.stall(5_000);
+    assert.equal(await isReady(world, voter), false);
+    world.world.network.mend(links);
+    await world.pass(4_000);
+    assert.deepEqual([voter.isLed, await isReady(world, voter)], [true, false]);
+    await world.pass(2_000);
+    assert.equal(await isReady(world, voter), true);
+  });
+
   it("succeeds on restarted members that have data and no leader", async () => {
     const world = await FleetWorld.found(3, PATIENT);
     const restarted = [world.leader, ...await addSpares(world, 1)];

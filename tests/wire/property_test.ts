@@ -67,7 +67,7 @@ const peerMessage: fc.Arbitrary<PeerWord | SignOfLife> = fc.oneof(
     promiseMs: fc.nat(0xffff),
     storageFull: fc.boolean(),
     ageToken: fc.nat(0xffffffff),
-  }),
+  }).chain((response) => fc.constantFrom(response, { ...response, isApplyBehind: true })),
   record({
     type: fc.constant("appendEntriesResponse" as const),
     accepted: fc.constant(false as const),

@@ -60,6 +60,8 @@ export interface MemberView {
   readonly matchIndex: number | null;
   /** How many entries it is behind the leader; null where nobody knows. */
   readonly lag: number | null;
+  /** How many committed entries it has not applied; null if unknown, and for a witness. */
+  readonly applyLag: number | null;
   /** The last entry that its newest snapshot covers, 0 for none; null where nobody knows. */
   readonly snapshotIndex: number | null;
   readonly version: string;
@@ -199,6 +201,9 @@ function viewMember(
     trouble: troubleOf(member, { own, chosen }),
     matchIndex,
     lag: isLed && matchIndex !== null ? lagOf(chosen, { id: member.id, matchIndex }) : null,
+    applyLag: isLed && own !== undefined && !isOfWitness(own)
+      ? Math.max(0, chosen.commitIndex - own.appliedIndex)
+      : null,
     snapshotIndex: member.id === chosen.witness?.id ? null : own?.snapshotIndex ?? null,
     version: own?.version ?? member.version,
   };
@@ -207,7 +212,7 @@ function viewMember(
 /** A node that answered and is in nobody's configuration: one that waits to be taken in. */
 function viewStranger(answer: NodeStatus, address: Address): MemberView {
   const { nodeId: id, role, lastIndex: matchIndex, snapshotIndex, version } = answer;
-  const unknown = { promotion: false, isWaiting: false, lag: null, trouble: null };
+  const unknown = { promotion: false, isWaiting: false, lag: null, applyLag: null, trouble: null };
   const none = { isMember: false, isSpare: false, voter: false, ...unknown };
   return { id, address, role, reachable: true, matchIndex, snapshotIndex, version, ...none };
 }

@@ -88,7 +88,7 @@ function rowOf(member: MemberView, view: ClusterView): string[] {
 /** A member with the fields of the contract first. */
 function documentOf(member: MemberView, { machine, witness }: ClusterView) {
   const { id, address, role, voter, reachable, matchIndex, lag, version } = member;
-  const { promotion, snapshotIndex } = member;
+  const { promotion, snapshotIndex, applyLag } = member;
   const contract = { id, address, role, voter, reachable, matchIndex, lag, version };
   const own = machine?.members.get(id);
   const versions = machine && { machine: own === undefined ? null : { ...own } };
@@ -96,6 +96,7 @@ function documentOf(member: MemberView, { machine, witness }: ClusterView) {
     ...contract,
     promotion,
     snapshotIndex,
+    applyLag,
     ...versions,
     ...(id === witness?.id && { witness: true }),
     ...(member.isSpare && { spare: true }),

@@ -23,7 +23,7 @@ import { pause } from "../../runtime/pause.ts";
 import type { Clock } from "../../runtime/runtime.ts";
 import type { Index, MemberChangeRequest, NodeId } from "../../types.ts";
 import type { RaftClient } from "../raft_client.ts";
-import { heirsOf } from "./leave_cluster.ts";
+import { furthestFirst, heirsOf } from "./leave_cluster.ts";
 import type { ClusterMember, Membership } from "./membership.ts";
 
 /** The pause between two rounds, in milliseconds. */
@@ -132,7 +132,8 @@ class Leave {
     await Promise.all([...servers, ...heirs].map((member) => this.#probe(member)));
     const staying = servers.filter((server) => !this.#stopping.has(server.id));
     if (leaderId === id && servers.length > 0) {
-      if (staying.length > 0 && !this.#hasTriedTransfer) return await this.#transfer(staying);
+      const [target] = furthestFirst(membership, staying);
+      if (target !== undefined && !this.#hasTriedTransfer) return await this.#transfer(target.id);
       // After a follower's spare has a vote, leadership can move there without an election.
       const defers = staying.length === 0 && heirs.length > 0 && mayWait;
       if (defers && (this.#deferralCount += 1) <= DEFERRALS_MAX) return "again";
@@ -176,9 +177,8 @@ class Leave {
   }
 
   /** A leader that is removed hands over too, but only if a follower has every entry just then. */
-  async #transfer(staying: readonly ClusterMember[]): Promise<RoundResult> {
+  async #transfer(target: NodeId): Promise<RoundResult> {
     this.#hasTriedTransfer = true;
-    const { id: target } = staying.reduce((a, b) => b.matchIndex > a.matchIndex ? b : a);
     const within = this.#within(Math.min(STEP_TIMEOUT_MS, this.#remainingMs / 2));
     await this.#cluster.transferLeadership({ ...within, target }).catch(() => {});
     return "again";

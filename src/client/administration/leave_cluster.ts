@@ -76,13 +76,22 @@ export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Pro
 }
 
 /** The spares that may get the vote of `id`, the furthest first. Nobody gets a witness's. */
-export function heirsOf(
-  { members, spares = [], witness }: Membership,
-  id: NodeId,
-): ClusterMember[] {
+export function heirsOf(membership: Membership, id: NodeId): ClusterMember[] {
+  const { members, spares = [], witness } = membership;
   if (id === witness?.id || !members.some((one) => one.id === id && one.voter)) return [];
-  return members.filter((one) => one.reachable && spares.includes(one.id))
-    .sort((a, b) => b.matchIndex - a.matchIndex);
+  return furthestFirst(
+    membership,
+    members.filter((one) => one.reachable && spares.includes(one.id)),
+  );
+}
+
+/** Sorts members: those with a current state machine first, then those with the longer log. */
+export function furthestFirst(
+  { applyBehind = [] }: Membership,
+  members: readonly ClusterMember[],
+): ClusterMember[] {
+  const rank = ({ id }: ClusterMember): number => Number(applyBehind.includes(id));
+  return [...members].sort((a, b) => rank(a) - rank(b) || b.matchIndex - a.matchIndex);
 }
 
 /** Whether another voter can lead, and will have a quorum: a refusal is to change nothing. */

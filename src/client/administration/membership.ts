@@ -82,6 +82,8 @@ export interface Membership {
   readonly witness?: WitnessStatus | undefined;
   /** The learners that may be given a vote where one is lacking; left out where there are none. */
   readonly spares?: readonly NodeId[] | undefined;
+  /** The members whose state machine is behind, as in the leader's status; left out for none. */
+  readonly applyBehind?: readonly NodeId[] | undefined;
   /**
    * The successor, 0 for none.
    *
@@ -94,7 +96,7 @@ export interface Membership {
 /** What the leader's status says of the members. */
 export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership {
   const { clusterName, term, configurationIndex, commitIndex } = status;
-  const { joint, promotions, transferTarget, witness, spares } = status;
+  const { joint, promotions, transferTarget, witness, spares, applyBehind } = status;
   return {
     clusterName,
     leaderId,
@@ -106,6 +108,7 @@ export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership
     transferTarget,
     ...(witness && { witness }),
     ...(spares && { spares }),
+    ...(applyBehind && { applyBehind }),
     members: status.members.map(({ id, address, voter, reachable, matchIndex }) => ({
       id,
       address,

@@ -46,6 +46,7 @@ const KEPT_OFFICE: Readonly<Record<KeptOffice, string>> = {
   "is_witness": "it is the witness, which has no state to serve",
   "no_other_voter": "there is no other voter",
   "target_down": "it is not connected to the leader",
+  "target_behind": "its state machine has not applied the log yet",
   "replaced": "another transfer was asked for meanwhile",
   "target_gone": "it is no voter any more",
   "timed_out": "nobody took over within an election timeout, so this node leads on",
@@ -56,6 +57,7 @@ const KEPT_OFFICE: Readonly<Record<KeptOffice, string>> = {
 const KEPT_OFFICE_OF_ANY: Readonly<Record<KeptOffice, string>> = {
   ...KEPT_OFFICE,
   "target_down": "no other voter is connected to the leader",
+  "target_behind": "no other voter has applied the log yet",
 };
 
 /** Those who wait at one node. */

@@ -163,6 +163,7 @@ export class Replacement {
       isStarting: (id) =>
         id > this.#lastId && followers.some((one) => one.id === id && one.matchIndex === 0),
       isFit: (id) => consensus.isCaughtUp(id) && faultOf(running, id) === null,
+      applyBehind: consensus.applyBehind,
       mayHold: (id) =>
         mayBeLastHolder(
           holdFacts(memberOf(configuration, id)!),

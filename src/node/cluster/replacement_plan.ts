@@ -39,6 +39,8 @@ export interface ReplacementFacts {
   readonly isStarting: (id: NodeId) => boolean;
   /** Whether a spare has caught up, and nothing is wrong with it. */
   readonly isFit: (id: NodeId) => boolean;
+  /** The members whose state machine is behind; none unless given. */
+  readonly applyBehind?: readonly NodeId[];
   /** Whether the removal of an unreachable member could release a hold on an upgrade. */
   readonly mayHold: (id: NodeId) => boolean;
   /** The address of a new witness that is waiting to join; null if there is none. */
@@ -177,8 +179,11 @@ function freeSpares({ spares = [], drained }: Configuration): NodeId[] {
   return spares.filter((id) => !drained.includes(id));
 }
 
-function fitSpare({ configuration, isFit, silentMs }: ReplacementFacts): NodeId | undefined {
-  return freeSpares(configuration).find((id) => silentMs(id) === null && isFit(id));
+/** Prefers a spare that could also lead at once. */
+function fitSpare(facts: ReplacementFacts): NodeId | undefined {
+  const { configuration, isFit, silentMs, applyBehind = [] } = facts;
+  const fit = freeSpares(configuration).filter((id) => silentMs(id) === null && isFit(id));
+  return fit.find((id) => !applyBehind.includes(id)) ?? fit[0];
 }
 
 function noSpare({ configuration, silentMs }: ReplacementFacts): string {

@@ -5,6 +5,8 @@
  * A node that joins is stored as a member (`born`) only after its log reaches the entry that added
  * it. A restart in the middle of the copy therefore does not count as having the data.
  *
+ * A node that has the log is not ready before its state machine has applied that log.
+ *
  * A node that holds data must not wait for a leader. Otherwise nodes that start in order would
  * never reach a quorum.
  *
@@ -17,7 +19,7 @@ import type { Running, ThisNode } from "../this_node.ts";
 /** The state counts as current if it lags the leader by at most this many election timeouts. */
 const LAG_ELECTION_TIMEOUTS = 3;
 
-/** A restarted learner waits this many election timeouts for a leader to report its lag. */
+/** A restarted node waits this many election timeouts for a leader to report its lag. */
 const LEADER_WAIT_ELECTION_TIMEOUTS = 3;
 
 export class CatchUp {
@@ -26,6 +28,8 @@ export class CatchUp {
   #startedAtMs = 0;
   /** Stays true, so that a later partition or election does not make the node unready. */
   #hasCaughtUp = false;
+  /** Stays true, so that load does not make the node unready. */
+  #hasApplied = false;
 
   constructor(node: ThisNode, birth: Pick<Birth, "isJoining">) {
     this.#node = node;
@@ -39,6 +43,23 @@ export class CatchUp {
 
   /** False for a witness, which stores no data, and while the first bootstrap is pending. */
   get lacksData(): boolean {
+    return this.#lacksLog() || this.#isReplaying();
+  }
+
+  #isReplaying(): boolean {
+    const { clock, running, timing } = this.#node;
+    if (this.#hasApplied || running === null) return false;
+    const { applyLag, contact } = running.driver;
+    if (applyLag?.isBehind !== true) {
+      this.#hasApplied = Number.isFinite(contact.ageMs);
+      return false;
+    }
+    // Without a leader, the node cannot learn how much of its log is committed.
+    const leaderlessMs = Math.min(contact.ageMs, clock.nowMs() - this.#startedAtMs);
+    return leaderlessMs < LEADER_WAIT_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
+  }
+
+  #lacksLog(): boolean {
     const { identity, running } = this.#node;
     if (identity.isWitness === true || this.#hasCaughtUp) return false;
     if (running === null) return this.#birth.isJoining;

@@ -38,6 +38,7 @@ export function runningStatus(
   const { hasJoined } = consensus.membership;
   const leader = members.find((member) => member.id === core.leaderId);
   const { lastWrite } = driver.applyLoop;
+  const { applyBehind } = consensus;
   const status: RaftStatus = {
     ...common(node),
     notes: [
@@ -45,6 +46,7 @@ export function runningStatus(
       ...writer.notes,
       ...driver.witness?.notes ?? [],
       ...trouble.notes,
+      ...applyLagNotes(running),
       ...certificateNotes(node),
     ],
     role: hasJoined ? roleName(core) : "learner",
@@ -68,6 +70,7 @@ export function runningStatus(
     ...(machine && { machine }),
     ...(lastWrite && { lastWrite }),
     ...(stuck.length > 0 && { stuck }),
+    ...(applyBehind.length > 0 && { applyBehind }),
     ...(witness && { witness }),
     ...(warnings.length > 0 && { warnings }),
     drained: core.configuration.drained,
@@ -121,6 +124,15 @@ export function formingStatus(
       ...reach(node, id, null),
     })),
   };
+}
+
+/** A stuck node has an alarm instead. A node that only lacks entries shows that as its lag. */
+function applyLagNotes({ driver }: Running): readonly string[] {
+  const { appliedIndex, applyLag, stuckNodes } = driver;
+  if (applyLag?.isBehind !== true || stuckNodes.isStuck) return [];
+  const { dueIndex } = applyLag;
+  if (appliedIndex >= dueIndex) return [];
+  return [`its state machine is behind: it has applied ${appliedIndex} of ${dueIndex} entries`];
 }
 
 function certificateNotes({ port }: ThisNode): readonly string[] {

@@ -328,6 +328,7 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
     spares: unlessEmpty(integers(16, layouts.storageMemberIdLayout)),
     forkedClusterIds: unlessEmpty(ids(17)),
     lastWrite: optional(nullable(18, LAST_WRITE), null) as Field<StatusAnswer["lastWrite"]>,
+    applyBehind: unlessEmpty(integers(19, layouts.storageMemberIdLayout)),
   },
 );
 

@@ -86,6 +86,13 @@ export interface NodeStatus {
   readonly machine?: MachineStatus | undefined;
   /** What is known of the members that are stuck, each of which has an alarm; left out for none. */
   readonly stuck?: readonly StuckNode[] | undefined;
+  /**
+   * The members whose state machine is behind: it is replaying the log, restoring a snapshot, too
+   * slow, or stuck. Such a member votes, but could not serve as a leader yet. A node lists itself,
+   * and a leader also lists the members that it reaches. Left out for none. Older versions report
+   * nothing, and are never listed.
+   */
+  readonly applyBehind?: readonly NodeId[] | undefined;
   /** The member that has no state machine; left out where there is none. */
   readonly witness?: WitnessStatus | undefined;
   /** Those of its notes that take nothing from the health of the cluster; left out for none. */

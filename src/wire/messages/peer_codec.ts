@@ -6,6 +6,7 @@
  */
 import { assert } from "../../assert.ts";
 import type {
+  AppendEntriesAccepted,
   AppendEntriesRequest,
   AppendEntriesResponse,
   InstallSnapshotRequest,
@@ -32,6 +33,7 @@ import {
   integer,
   member,
   memberOf,
+  optional,
   structOf,
   text,
   uint16,
@@ -112,11 +114,12 @@ const ANSWERED = {
   promiseMs: uint16(18),
   storageFull: bool(320),
 };
-const ACCEPTED = structOf(layouts.peerAppendEntriesResponseLayout, {
+const ACCEPTED = structOf<Body<AppendEntriesAccepted>>(layouts.peerAppendEntriesResponseLayout, {
   ...ANSWERED,
   accepted: tagged(16, ResponseWhich.ACCEPTED, true as const),
   matchIndex: integer(8),
   ageToken: uint32(24),
+  isApplyBehind: optional(bool(224), false),
 });
 const REJECTED = structOf(layouts.peerAppendEntriesResponseLayout, {
   ...ANSWERED,

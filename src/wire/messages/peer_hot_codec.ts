@@ -11,7 +11,7 @@
  *     64  readSequence                              58  promiseMs (16 bits)
  *     72  entryCount (32 bits)                      60  session (32 bits)
  *     76  session (32 bits)                         64  ageToken (32 bits)
- *     80  provenToken (32 bits)                     68  zero (32 bits)
+ *     80  provenToken (32 bits)                     68  isApplyBehind (1 bit)
  *     84  isNotice (1 bit)                          72  end
  *     88  pointer to the entries, null for none
  *     96  the records
@@ -255,6 +255,7 @@ export function writeAccepted(target: ByteBuilder, message: AppendEntriesAccepte
   putUint32(bytes, offset + 56, promiseMs << 16);
   putUint32(bytes, offset + 60, session);
   putUint32(bytes, offset + 64, message.ageToken);
+  if (message.isApplyBehind === true) putUint32(bytes, offset + 68, 1);
   sealFrameAt(bytes, offset, ACCEPTED_BYTES);
 }
 
@@ -266,7 +267,7 @@ export function readAccepted(frame: Uint8Array): AppendEntriesAccepted | null {
   const matchIndex = getUint64(frame, 48);
   if (term > INTEGER_MAX || readSequence > INTEGER_MAX || matchIndex > INTEGER_MAX) return null;
   if ((frame[56]! | frame[57]!) !== 0) return null;
-  return {
+  const response: AppendEntriesAccepted = {
     type: "appendEntriesResponse",
     accepted: true,
     term,
@@ -277,6 +278,7 @@ export function readAccepted(frame: Uint8Array): AppendEntriesAccepted | null {
     storageFull: false,
     ageToken: getUint32(frame, 64),
   };
+  return (frame[68]! & 1) === 0 ? response : { ...response, isApplyBehind: true };
 }
 
 /** Encodes a sign of life, which is sent alone. */

@@ -380,7 +380,18 @@ describe("raft wait member", () => {
       const { exit, output } = await runVirtualLine(words, { cluster });
       const reached = state === "voter" ? "is a voter" : "has caught up";
       assert.deepEqual([exit, output], [0, `node 3 ${reached}\n`]);
-      assert.equal(cluster.asked.length, 3);
+      // Three requests to the leader, and one to the member.
+      assert.equal(cluster.asked.length, 4);
+    }
+  });
+
+  it("asks the member for its applied index, which an older node does not report", async () => {
+    const cluster = clusterWith({ matchIndex: 100, voter: true });
+    const { address } = cluster.membership.members.find(({ id }) => id === 3)!;
+    for (const [appliedIndex, exit] of [[99, 4], [100, 0]] as const) {
+      cluster.statuses = [{ ...statusOf({ nodeId: 3, role: "follower", appliedIndex }), address }];
+      const words = ["wait", "member", "3", "voter", "-t", "1s"];
+      assert.equal((await runVirtualLine(words, { cluster })).exit, exit);
     }
   });
 

@@ -202,7 +202,8 @@ describe("a follower without room for the leader's snapshot", () => {
     const freeBytes = 150 * 1024;
     disk.faults.capacityBytes = disk.usedBytes + freeBytes;
     const notes = () => away.running!.status().notes;
-    await world.until(() => notes().length > 0);
+    // Until then, the only note is that its state machine is behind.
+    await world.until(() => notes().length > 1);
     assert.match(notes()[0]!, /there is no room for it: it takes \d+ bytes more, and \d+ are free/);
     let leastBytes = freeBytes;
     disk.faults.onCall = () => {

@@ -740,7 +740,7 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 19) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 20) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
@@ -748,6 +748,7 @@ export class StatusAnswer extends __S {
     static _Drained: capnp.ListCtor<MemberId>;
     static _Stuck: capnp.ListCtor<StuckNode>;
     static _Spares: capnp.ListCtor<MemberId>;
+    static _ApplyBehind: capnp.ListCtor<MemberId>;
     getNodeId(): bigint { return __S.getUint64(0, this); }
     setNodeId(value: bigint): void { __S.setUint64(0, value, this); }
     getRole(): NodeRole { return __S.getUint16(8, this); }
@@ -880,6 +881,12 @@ export class StatusAnswer extends __S {
     hasLastWrite(): boolean { return !__S.isNull(__S.getPointer(18, this)); }
     initLastWrite(): LastWrite { return __S.initStructAt(18, LastWrite, this); }
     setLastWrite(value: LastWrite): void { __S.copyFrom(value, __S.getPointer(18, this)); }
+    adoptApplyBehind(value: capnp.Orphan<capnp.List<MemberId>>): void { __S.adopt(value, __S.getPointer(19, this)); }
+    disownApplyBehind(): capnp.Orphan<capnp.List<MemberId>> { return __S.disown(this.getApplyBehind()); }
+    getApplyBehind(): capnp.List<MemberId> { return __S.getList(19, StatusAnswer._ApplyBehind, this); }
+    hasApplyBehind(): boolean { return !__S.isNull(__S.getPointer(19, this)); }
+    initApplyBehind(length: number): capnp.List<MemberId> { return __S.initList(19, StatusAnswer._ApplyBehind, length, this); }
+    setApplyBehind(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(19, this)); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
 }
 export class LastWrite extends __S {
@@ -1383,6 +1390,7 @@ StatusAnswer._FormatWaits = capnp.CompositeList(FormatWait);
 StatusAnswer._Drained = capnp.CompositeList(MemberId);
 StatusAnswer._Stuck = capnp.CompositeList(StuckNode);
 StatusAnswer._Spares = capnp.CompositeList(MemberId);
+StatusAnswer._ApplyBehind = capnp.CompositeList(MemberId);
 WitnessStatus._StandsInFor = capnp.CompositeList(MemberId);
 StuckNode._Passed = capnp.CompositeList(MemberId);
 MachineStatus._Waits = capnp.CompositeList(FormatWait);

@@ -553,6 +553,8 @@ export class AppendEntriesResponse_Accepted extends __S {
     setMatchIndex(value: bigint): void { __S.setUint64(8, value, this); }
     getAgeToken(): number { return __S.getUint32(24, this); }
     setAgeToken(value: number): void { __S.setUint32(24, value, this); }
+    getIsApplyBehind(): boolean { return __S.getBit(224, this); }
+    setIsApplyBehind(value: boolean): void { __S.setBit(224, value, this); }
     override toString(): string { return "AppendEntriesResponse_Accepted_" + super.toString(); }
 }
 export class AppendEntriesResponse_Rejected extends __S {

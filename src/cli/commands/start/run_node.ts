@@ -14,6 +14,7 @@ import { RemovedError } from "../../../node/cluster/removed_error.ts";
 import type { NodeOptions } from "../../../node/raft_options.ts";
 import type { LogtapeLogger } from "../../../observability/logtape_logger.ts";
 import { TraceWriter } from "../../../observability/trace_writer.ts";
+import { sleep } from "../../../runtime/next_turn.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import { readKnownAs } from "../../../storage/directory/identity_file.ts";
 import type { NodeId } from "../../../types.ts";
@@ -250,12 +251,27 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
   }
 }
 
+/** The pause between two checks of the replay, in milliseconds. */
+const REPLAY_CHECK_MS = 20;
+
+/** Resolves when the state machine has caught up, or is stuck. Rejects if the node stops. */
+async function waitForReplay(context: CommandContext, node: Raft): Promise<void> {
+  const { clock } = await context.runtime();
+  for (;;) {
+    const { nodeId, applyBehind = [], stuck = [] } = node.status();
+    if (!applyBehind.includes(nodeId) || stuck.some((one) => one.nodeId === nodeId)) return;
+    await sleep(clock, REPLAY_CHECK_MS);
+    await node.ready("leader");
+  }
+}
+
 /** Resolves when the node is ready, and whoever waits for that was told. */
 function tellWhenReady(
   context: CommandContext,
   { node, plan, values, logger, http }: NodeRun & { readonly node: Raft; readonly plan: NodePlan },
 ): Promise<void> {
-  const ready = node.ready(values.ready).then(() => {
+  const ready = node.ready(values.ready).then(async () => {
+    if (values.ready === "leader") await waitForReplay(context, node);
     logger.info("READY", { node: node.nodeId, address: node.address, kind: values.ready });
     return announce(context, { node, values, http });
   });

@@ -13,11 +13,12 @@ import { counted } from "../../../counted.ts";
 import { DeniedError, RaftError } from "../../../errors.ts";
 import { sleep } from "../../../runtime/next_turn.ts";
 import { isFarAbove } from "../../../state_machine/key_value/undone_revisions.ts";
-import type { NodeId } from "../../../types.ts";
+import type { Index, NodeId } from "../../../types.ts";
 import { keyBytes, keyFields, printable, toBytes, valueFields } from "../../bytes_text.ts";
 import { checkHealth } from "../../cluster/cluster_health.ts";
 import { viewCluster } from "../../cluster/cluster_view.ts";
 import { lastRevision } from "../../cluster/last_revision.ts";
+import { ownStatusOf } from "../../cluster/own_status.ts";
 import { lookTimes } from "../../cluster/survey_times.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -191,7 +192,7 @@ const AWAITED: Readonly<Record<State, string>> = {
 
 /** What is missing until the member is as wanted; null where nothing is. */
 function missing(membership: Membership, id: NodeId, state: State): string | null {
-  const { members, isJoint, commitIndex, witness, spares } = membership;
+  const { members, isJoint, commitIndex, witness, spares, applyBehind } = membership;
   const member = members.find((other) => other.id === id);
   if (isJoint && state !== "caught-up") return "a change of the voters is under way";
   if (state === "gone") return member === undefined ? null : `node ${id} is a member`;
@@ -209,11 +210,28 @@ function missing(membership: Membership, id: NodeId, state: State): string | nul
   if (state === "voter" && spares?.includes(id)) {
     return `node ${id} is a spare: it gets a vote only where one is lacking`;
   }
+  if (applyBehind?.includes(id)) return `the state machine of node ${id} has not caught up`;
   if (state === "voter") return member.voter ? null : `node ${id} is a learner`;
   const { matchIndex } = member;
   return matchIndex >= commitIndex
     ? null
     : `node ${id} has ${matchIndex} of ${commitIndex} entries`;
+}
+
+/**
+ * What the member itself reports as missing up to `index`. The leader's view is not enough: an older
+ * node reports nothing to the leader, and a node that has just restarted has not reported yet.
+ */
+async function unapplied(
+  context: CommandContext,
+  { members, witness }: Membership,
+  { id, index }: { readonly id: NodeId; readonly index: Index },
+): Promise<string | null> {
+  const member = members.find((other) => other.id === id);
+  if (member === undefined || id === witness?.id) return null;
+  const own = await ownStatusOf(context, member);
+  if (own === null || own.appliedIndex >= index) return null;
+  return `node ${id} has applied ${own.appliedIndex} of ${index} entries`;
 }
 
 /** `raft wait member ID STATE` */
@@ -222,9 +240,9 @@ export const waitMember = declareCommand({
   confirms: true,
   summary: "Wait until a member has caught up, votes, or is gone",
   description:
-    "caught-up: it has everything that is committed. voter: it has a vote. gone: it is no longer " +
-    "a member. In a cluster with a witness a voter must be connected and keep up, too. At the " +
-    "deadline: exit code 4.",
+    "caught-up: it has stored and applied everything that is committed. voter: it has a vote, " +
+    "and has applied its log if it is running. gone: it is no longer a member. In a cluster " +
+    "with a witness a voter must be connected and keep up, too. At the deadline: exit code 4.",
   examples: {
     "raft wait member 4 voter --timeout 5m": "after raft member add",
     "raft wait member 3 gone": "after raft member remove",
@@ -235,11 +253,14 @@ export const waitMember = declareCommand({
   }),
   async run(context, { arguments: { id, state } }) {
     const cluster = await context.cluster();
+    // Fixed at its first use, because under load a follower is always a few entries behind.
+    let index: Index | undefined;
     return waitUntil(context, {
       what: `node ${id} ${AWAITED[state]}`,
       look: async (): Promise<Look> => {
         const membership = await cluster.members({ timeoutMs: context.remainingMs() });
-        const lack = missing(membership, id, state);
+        const lack = missing(membership, id, state) ??
+          await unapplied(context, membership, { id, index: index ??= membership.commitIndex });
         if (lack !== null) return { missing: lack };
         const { configurationIndex } = membership;
         const document = { id, state, configurationIndex };

@@ -410,7 +410,7 @@ export const clientLastWriteLayout: StructLayout = {
 export const clientStatusAnswerLayout: StructLayout = {
   name: "StatusAnswer",
   dataWords: 15,
-  pointers: 19,
+  pointers: 20,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -449,6 +449,7 @@ export const clientStatusAnswerLayout: StructLayout = {
       { kind: "structList", name: "spares", tag: -1, slot: 16, layout: storageMemberIdLayout },
       { kind: "data", name: "forkedClusterIds", tag: -1, slot: 17 },
       { kind: "struct", name: "lastWrite", tag: -1, slot: 18, layout: clientLastWriteLayout },
+      { kind: "structList", name: "applyBehind", tag: -1, slot: 19, layout: storageMemberIdLayout },
     ],
   },
 };
