@@ -17,6 +17,7 @@ import type {
   Term,
 } from "../../types.ts";
 import type { NodeActivity } from "./node_activity.ts";
+import type { NoteCode } from "./note_codes.ts";
 
 /** The leader that a node knows. */
 export interface KnownLeader {
@@ -68,10 +69,21 @@ export interface NodeStatus {
   readonly uptimeMs: number;
   /** What a person should know, such as "waiting for node 2 to form the cluster". */
   readonly notes: readonly string[];
+  /** The code of each note, in the same order. Warnings have none. Older versions send none. */
+  readonly noteCodes?: readonly NoteCode[] | undefined;
   /** The last entry that its newest snapshot covers; 0 without one. */
   readonly snapshotIndex: Index;
   /** A change of the voters is under way (joint consensus). */
   readonly joint: boolean;
+  /**
+   * The voters of the previous configuration, while a change of the voters is joint or its last
+   * entry is not committed. A write can need a majority of them too. Older versions send none.
+   */
+  readonly outgoingVoters?: readonly NodeId[] | undefined;
+  /** At a leader with `--voters`: the unreachable voters that it will replace; left out for none. */
+  readonly replacements?: readonly PendingReplacement[] | undefined;
+  /** Left out unless the node writes scheduled backups. */
+  readonly backup?: BackupStatus | undefined;
   /** The learners that become voters once they have caught up. */
   readonly promotions: readonly NodeId[];
   /** At a leader: the member that it is handing leadership to; else null. */
@@ -182,6 +194,24 @@ export interface StatusMember {
   readonly matchIndex: Index;
   /** The version of its program; empty where unknown. */
   readonly version: string;
+}
+
+/** An unreachable voter that the leader will replace automatically. */
+export interface PendingReplacement {
+  /** The unreachable voter. */
+  readonly id: NodeId;
+  /** Milliseconds until the replacement is due; 0 if it is due and has not happened yet. */
+  readonly dueInMs: number;
+  /** False if no spare could replace the voter now. */
+  readonly hasSpare: boolean;
+}
+
+/** The scheduled backups, as one node knows them. */
+export interface BackupStatus {
+  /** Milliseconds since the last backup of this cluster; null if the node knows of none. */
+  readonly ageMs: number | null;
+  /** The interval between backups, in milliseconds. */
+  readonly everyMs: number;
 }
 
 /** The witness of a cluster, as one node sees it. What that node does not know is false or 0. */

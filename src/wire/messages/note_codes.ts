@@ -1,0 +1,64 @@
+/**
+ * The codes of the notes in a node's status. Code decides by these codes, never by a note's text.
+ *
+ * @module
+ */
+
+/** Every code that this version sends. The strings are sent on the wire, and never change. */
+export const NOTE_CODES = [
+  /** The node waits for its cluster to form, or to be admitted to it. */
+  "not_formed",
+  /** The disk has no space for the log, so the node stores no entries. */
+  "disk_full",
+  /** A write to the log does not complete. */
+  "disk_stalled",
+  /** The data directory was removed or unmounted while the node was running. */
+  "data_directory_lost",
+  /** A snapshot could not be written or read. */
+  "snapshot_failed",
+  /** The state machine is far behind the log. */
+  "apply_behind",
+  /** The key-value store is close to its quota. */
+  "store_nearly_full",
+  /** The key-value store is at its quota, and rejects writes that add data. */
+  "store_full",
+  /** The certificate of the node or of its authority expires soon, has expired, or was rejected. */
+  "certificate",
+  /** A member refuses this node's connection, or its certificate is not trusted. */
+  "peer_refused",
+  /** Two processes use the same node id. */
+  "cloned_node",
+  /** Another running cluster has the same name. */
+  "forked_cluster",
+  /** The node was started with addresses that belong to another cluster. */
+  "other_cluster",
+  /** One step that resolves `other_cluster`. */
+  "other_cluster_fix",
+  /** An address may belong to another cluster; an untrusted certificate prevents the check. */
+  "other_cluster_suspected",
+  /** The cluster has fewer voters than `--voters`, or an automatic replacement is waiting. */
+  "voters_missing",
+  /** A failed member cannot be removed automatically yet. */
+  "removal_blocked",
+  /** The last backup is older than its schedule allows. */
+  "backup_late",
+  /** Another cluster writes to the backup destination. */
+  "backup_conflict",
+  /** The disk of the witness rejects writes, or has too little free space. */
+  "witness_disk",
+  /** The witness has used at least half of its store. */
+  "witness_filling",
+  /** Only one server has the latest writes. */
+  "one_copy",
+  /** A note of an older or newer version that this version cannot classify. */
+  "other",
+] as const;
+
+/** The kind of a note. */
+export type NoteCode = typeof NOTE_CODES[number];
+
+/** A note and its code. */
+export interface Note {
+  readonly code: NoteCode;
+  readonly message: string;
+}
