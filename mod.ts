@@ -165,17 +165,20 @@ export type {
 } from "./src/wire/messages/client_messages.ts";
 export type {
   Alarm,
+  BackupStatus,
   FormatWait,
   KnownCluster,
   KnownLeader,
   MachineStatus,
   NodeStatus,
+  PendingReplacement,
   RaftStatus,
   StatusMember,
   StuckNode,
   WitnessDiskFault,
   WitnessStatus,
 } from "./src/wire/messages/node_status.ts";
+export type { NoteCode } from "./src/wire/messages/note_codes.ts";
 export type {
   NodeActivity,
   ShownMessage,

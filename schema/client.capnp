@@ -329,6 +329,44 @@ struct StatusAnswer {
 
   applyBehind @36 :List(Storage.MemberId);
   # The members whose state machine is behind: this node, and at a leader the reachable others.
+
+  noteCodes @37 :List(Text);
+  # The code of each note, in the same order. A reader treats an unknown code as "other".
+
+  outgoingVoters @38 :List(Storage.MemberId);
+  # The previous voters, while a change of the voters is joint or its last entry is not committed.
+
+  replacements @39 :List(PendingReplacement);
+  # At a leader: the unreachable voters that it will replace, earliest first.
+
+  backup @40 :BackupStatus;
+  # Null unless the node writes scheduled backups.
+}
+
+struct PendingReplacement {
+  # An unreachable voter that the leader will replace automatically.
+
+  id @0 :UInt64;
+  # The voter.
+
+  dueInMs @1 :UInt64;
+  # Milliseconds until the replacement is due; 0 if it is due.
+
+  hasSpare @2 :Bool;
+  # A spare is available for it.
+}
+
+struct BackupStatus {
+  # The scheduled backups, as one node knows them.
+
+  everyMs @0 :UInt64;
+  # The interval between backups, in milliseconds.
+
+  ageMs @1 :UInt64;
+  # Milliseconds since the last verified backup of this cluster; 0 unless hasAge is set.
+
+  hasAge @2 :Bool;
+  # False if the node knows of no backup.
 }
 
 struct LastWrite {

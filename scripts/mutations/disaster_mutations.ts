@@ -123,15 +123,15 @@ const mutations: readonly Mutation[] = [
     name: "no_voters_added_beside_witness",
     fault: "a cluster with a witness never gives a spare a vote",
     file: REPLACEMENT,
-    find: "  const silent = votingServers(facts.configuration)",
+    find: "  const silent = unreachableServers(facts);",
     replace: "  if (facts.configuration.witness !== undefined) return NOTHING;\n" +
-      "  const silent = votingServers(facts.configuration)",
+      "  const silent = unreachableServers(facts);",
   },
   {
     name: "two_lost_voters_not_replaced",
     fault: "a voter is not replaced while a second one is unreachable, although a quorum is left",
     file: REPLACEMENT,
-    find: "if (!hasQuorum(facts.configuration, (id) => facts.silentMs(id) === null)) {",
+    find: "if (!isQuorumUp(facts)) {",
     replace: "if (silent.length > 1) {",
   },
 ];

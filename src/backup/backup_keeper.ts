@@ -17,6 +17,7 @@ import type { Logger } from "../observability/logger.ts";
 import type { BackupReadings } from "../observability/node_readings.ts";
 import { pause } from "../runtime/pause.ts";
 import type { Runtime } from "../runtime/runtime.ts";
+import type { Note } from "../wire/messages/note_codes.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import type { Backup } from "./backup_names.ts";
 import type { BackupPlace, PlaceVisit } from "./backup_place.ts";
@@ -75,8 +76,9 @@ export class BackupKeeper {
   }
 
   /** What is the matter, for people. */
-  get notes(): string[] {
-    return this.#isLate ? [`a backup is late: ${this.#lateness}`] : [];
+  get notes(): Note[] {
+    if (!this.#isLate) return [];
+    return [{ code: "backup_late", message: `a backup is late: ${this.#lateness}` }];
   }
 
   get readings(): BackupReadings {

@@ -12,6 +12,7 @@ import type { BackedUpNode, ClusterAtDestination } from "../node/raft_options.ts
 import { pause } from "../runtime/pause.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import type { ClusterId } from "../types.ts";
+import type { Note } from "../wire/messages/note_codes.ts";
 import {
   ambiguityAdvice,
   foreignBackupAdvice,
@@ -88,8 +89,9 @@ export class DestinationWatch {
   }
 
   /** Status notes; each makes the cluster unhealthy. */
-  get notes(): string[] {
-    return this.#alarm === null ? [] : [`ALARM: ${this.#alarm}`];
+  get notes(): Note[] {
+    if (this.#alarm === null) return [];
+    return [{ code: "backup_conflict", message: `ALARM: ${this.#alarm}` }];
   }
 
   /** The other clusters of this name that are not retired. */

@@ -57,6 +57,7 @@ export class BackupSchedule {
     });
     this.#kept = Promise.all([keeper.run(node.stopping), watch.run()]);
     return {
+      everyMs,
       get notes() {
         return [...watch.notes, ...keeper.notes];
       },

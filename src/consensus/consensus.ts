@@ -260,6 +260,11 @@ export class Consensus {
     };
   }
 
+  /** The voters before an unfinished change of the voters; empty if there is none. */
+  get outgoingVoters(): NodeId[] {
+    return this.#state.membership.outgoingVoters;
+  }
+
   /** Everybody to whom this node may have something to say. */
   get peers(): Member[] {
     return knownPeers(this.#state);

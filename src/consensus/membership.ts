@@ -69,6 +69,21 @@ export class Membership {
     return index > this.#commitIndex || configuration.votersOld.length > 0;
   }
 
+  /**
+   * The voters before a change of the voters that is joint, or whose last entry is not known to be
+   * committed. Empty otherwise.
+   */
+  get outgoingVoters(): NodeId[] {
+    const { voters, votersOld } = this.latest.configuration;
+    // The previous configuration is held only until the latest one is committed.
+    const previous = this.#configurations.at(-2)?.configuration;
+    if (votersOld.length > 0 || previous === undefined) return votersOld.map(({ id }) => id);
+    if (previous.votersOld.length > 0) return previous.votersOld.map(({ id }) => id);
+    const before = previous.voters.map(({ id }) => id);
+    const isSame = before.length === voters.length && voters.every(({ id }) => before.includes(id));
+    return isSame ? [] : before;
+  }
+
   /** From the latest committed one, or from the oldest that is known, up to the one in effect. */
   get held(): readonly IndexedConfiguration[] {
     return this.#configurations;

@@ -31,6 +31,7 @@ import { encodeEntry } from "../storage/log/record.ts";
 import type { SnapshotMeta } from "../storage/snapshots/snapshot_format.ts";
 import { restartLogBehind } from "../storage/stores.ts";
 import { type Configuration, EntryKind, type NodeId, type Term } from "../types.ts";
+import type { Note } from "../wire/messages/note_codes.ts";
 import { encodeConfiguration } from "../wire/messages/storage_codec.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { Inbox } from "./inbox.ts";
@@ -111,11 +112,16 @@ export class LogWriter {
   }
 
   /** What people should know of it, a sentence each. */
-  get notes(): readonly string[] {
-    if (this.#loss !== null) return [`${this.#loss}: ${PUT_IT_BACK}`];
+  get notes(): Note[] {
+    if (this.#loss !== null) {
+      return [{ code: "data_directory_lost", message: `${this.#loss}: ${PUT_IT_BACK}` }];
+    }
     const shortage = this.#shortage;
-    if (shortage !== null) return [`no room for more of the log: ${describe(shortage)}`];
-    return this.isStalled ? ["nothing becomes durable: the disk stands still"] : [];
+    if (shortage !== null) {
+      return [{ code: "disk_full", message: `no room for more of the log: ${describe(shortage)}` }];
+    }
+    if (!this.isStalled) return [];
+    return [{ code: "disk_stalled", message: "nothing becomes durable: the disk stands still" }];
   }
 
   /** The term that is durable: nothing may be said under a later one. */

@@ -15,6 +15,7 @@ import type { RecordBatch } from "../storage/log/log.ts";
 import { recordHeader } from "../storage/log/record.ts";
 import type { LogTimeMs } from "../types.ts";
 import type { WitnessDiskFault, WitnessStatus } from "../wire/messages/node_status.ts";
+import type { Note } from "../wire/messages/note_codes.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { LogTime } from "./log_time.ts";
 
@@ -99,18 +100,18 @@ export class WitnessStore {
   }
 
   /** What people should know of it, a sentence each. */
-  get notes(): readonly string[] {
+  get notes(): Note[] {
     if (this.#writeFault !== null) {
-      return [
-        "the disk of the witness does not accept writes, so the witness cannot cover for a " +
-        `failed server: repair the disk or replace the witness (${this.#writeFault.reason})`,
-      ];
+      const message = "the disk of the witness does not accept writes, so the witness cannot " +
+        "cover for a failed server: repair the disk or replace the witness " +
+        `(${this.#writeFault.reason})`;
+      return [{ code: "witness_disk", message }];
     }
     if (!this.isDiskShort) return [];
     const free = formatSize(this.#freeBytes);
-    return [
-      `the disk of the witness has ${free} free: if a server fails, nobody may be able to write`,
-    ];
+    const message =
+      `the disk of the witness has ${free} free: if a server fails, nobody may be able to write`;
+    return [{ code: "witness_disk", message }];
   }
 
   get #bytesMax(): number {

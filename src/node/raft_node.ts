@@ -92,7 +92,7 @@ import {
 } from "./raft_options.ts";
 import { CatchUp } from "./status/catch_up.ts";
 import type { NodeNews } from "./status/node_events.ts";
-import { formingStatus, readRaft, runningStatus } from "./status/raft_status.ts";
+import { backupStatus, formingStatus, readRaft, runningStatus } from "./status/raft_status.ts";
 import { type Readiness, ReadinessWaiters } from "./status/readiness.ts";
 import { StoreRoom } from "./status/store_room.ts";
 import { WitnessWatch } from "./status/witness_watch.ts";
@@ -480,7 +480,13 @@ export class RaftNode implements ServedNode {
       watch: this.#witnessWatch,
     });
     const forkedClusterIds = this.#forks.clusterIds;
-    return forkedClusterIds.length === 0 ? status : { ...status, forkedClusterIds };
+    const replacements = this.#replacement.pending;
+    return {
+      ...status,
+      ...(forkedClusterIds.length > 0 && { forkedClusterIds }),
+      ...(replacements.length > 0 && { replacements }),
+      ...(this.#backups && { backup: backupStatus(this.#backups) }),
+    };
   }
 
   /**

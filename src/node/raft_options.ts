@@ -62,6 +62,7 @@ import {
   type NodeId,
 } from "../types.ts";
 import type { Hello, MachineWord } from "../wire/messages/hello.ts";
+import type { Note } from "../wire/messages/note_codes.ts";
 import type { ConnectionBounds } from "./port/connection_limits.ts";
 
 /**
@@ -152,7 +153,9 @@ export interface BackedUpNode {
  * @ignore
  */
 export interface NodeBackups {
-  readonly notes: readonly string[];
+  /** The interval between backups, in milliseconds. */
+  readonly everyMs: number;
+  readonly notes: readonly Note[];
   readonly readings: BackupReadings;
   /** The other clusters of this name at the backup destination that are not retired. */
   readonly otherClusters: readonly ClusterAtDestination[];

@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { planReplacement, type ReplacementFacts } from "../../src/node/cluster/replacement_plan.ts";
+import {
+  forecastReplacements,
+  planReplacement,
+  type ReplacementFacts,
+} from "../../src/node/cluster/replacement_plan.ts";
 import { type Configuration, configurationOf, FORMAT_MAX, type Member } from "../../src/types.ts";
 
 function membersOf(...ids: number[]): Member[] {
@@ -26,6 +30,34 @@ function planOf(
 }
 
 const TWO = { voters: membersOf(1, 2), learners: membersOf(3, 4) };
+
+describe("forecastReplacements", () => {
+  /** For five voters and the spare 6. The keys of `dueInMs` are the unreachable members. */
+  const forecast = (dueInMs: Readonly<Record<number, number>>, isFit = true) =>
+    forecastReplacements({
+      configuration: {
+        ...configurationOf(membersOf(1, 2, 3, 4, 5), FORMAT_MAX),
+        learners: membersOf(6),
+        spares: [6],
+      },
+      silentMs: (id) => id in dueInMs ? 0 : null,
+      isFit: () => isFit,
+    }, (id) => dueInMs[id]!).map(({ id, hasSpare }) => [id, hasSpare]);
+
+  it("gives the only spare to the voter that is replaced first", () => {
+    assert.deepEqual(forecast({ 2: 900, 3: 100 }), [[3, true], [2, false]]);
+    assert.deepEqual(forecast({ 2: 0, 3: 0 }), [[2, true], [3, false]]);
+  });
+
+  it("does not count a spare that is unreachable or unfit", () => {
+    assert.deepEqual(forecast({ 2: 0, 6: 0 }), [[2, false]]);
+    assert.deepEqual(forecast({ 2: 0 }, false), [[2, false]]);
+  });
+
+  it("is empty without a quorum", () => {
+    assert.deepEqual(forecast({ 2: 0, 3: 0, 4: 0 }), []);
+  });
+});
 
 describe("planReplacement", () => {
   it("neither promotes nor removes a spare that is drained, and keeps no seat for it", () => {

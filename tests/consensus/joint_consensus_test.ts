@@ -1,6 +1,7 @@
 /** Joint consensus (§6 of the paper): what the old and the new voters decide during a change. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { Membership } from "../../src/consensus/membership.ts";
 import type { NodeId } from "../../src/types.ts";
 import { CoreCluster, proposalOf } from "../../src/simulator/cores/cluster.ts";
 import { configurationOf } from "../../src/simulator/cores/log.ts";
@@ -38,6 +39,41 @@ function beginChange(cluster: CoreCluster): void {
   ], true);
   assert.deepEqual(votersAt(cluster.node(1)), [NEW, OLD]);
 }
+
+describe("Consensus.outgoingVoters", () => {
+  it("lists the old voters until the node knows that the last entry is committed", () => {
+    const cluster = oldCluster();
+    const { core } = cluster.node(3);
+    const seen = new Set<string>();
+    beginChange(cluster);
+    assert.deepEqual(cluster.node(1).core.outgoingVoters, OLD);
+    const stepped = cluster.stepped.bind(cluster);
+    cluster.stepped = (node, input) => {
+      stepped(node, input);
+      const { latest, committed } = core.membership;
+      const isJoint = latest.configuration.votersOld.length > 0;
+      const phase = isJoint ? "joint" : latest === committed ? "committed" : "uncommitted";
+      seen.add(`${phase}: ${core.outgoingVoters}`);
+    };
+    cluster.stabilize();
+    assert.deepEqual([...seen], ["committed: ", "joint: 1,2,3", "uncommitted: 1,2,3"]);
+    assert.deepEqual(core.outgoingVoters, []);
+  });
+
+  it("lists the previous voters after a change without a joint step", () => {
+    const membership = new Membership([{ index: 1, configuration: configurationOf(OLD) }], 1);
+    membership.append({ index: 2, configuration: configurationOf([1, 2]) });
+    assert.deepEqual(membership.outgoingVoters, OLD);
+    membership.committed(2);
+    assert.deepEqual(membership.outgoingVoters, []);
+  });
+
+  it("is empty during a change that keeps the voters", () => {
+    const cluster = oldCluster();
+    assert.equal(cluster.change(1, [{ action: "remove", id: 5 }], true), undefined);
+    assert.deepEqual(cluster.node(1).core.outgoingVoters, []);
+  });
+});
 
 /** Node 1 of the joint configuration, as a follower of nobody. */
 function jointNode(): CoreNode {

@@ -17,6 +17,7 @@ import { decodeHelloFrame } from "../../src/wire/messages/hello_codec.ts";
 import * as kv from "../../src/wire/messages/kv_codec.ts";
 import type { KvTransaction } from "../../src/wire/messages/kv_messages.ts";
 import { decodeKvCommand, decodeKvQuery } from "../../src/wire/messages/kv_request_decoder.ts";
+import { NOTE_CODES, type NoteCode } from "../../src/wire/messages/note_codes.ts";
 import {
   decodePeerFrame,
   encodePeerMessage,
@@ -294,6 +295,25 @@ test("what is asked and said of a witness decodes to what was encoded", () => {
     )),
   ];
   for (const one of messages) assert.deepEqual(decodeClientMessage(encodeClient(one)), one);
+});
+
+test("the health fields of a status decode to what was encoded", () => {
+  const status = clientMessages.find((message) => message.type === "statusAnswer")!;
+  const through = (message: typeof status) => decodeClientMessage(encodeClient(message));
+  for (const ageMs of [null, 0, 2 ** 40]) {
+    const message = {
+      ...status,
+      noteCodes: NOTE_CODES,
+      outgoingVoters: [1, 2 ** 40],
+      replacements: [{ id: 2, dueInMs: 0, hasSpare: true }, { id: 3, dueInMs: 7, hasSpare: false }],
+      backup: { ageMs, everyMs: 60_000 },
+    };
+    assert.deepEqual(through(message), message);
+  }
+  assert.deepEqual(
+    through({ ...status, noteCodes: ["of_a_newer_version" as NoteCode, "disk_full"] }),
+    { ...status, noteCodes: ["other", "disk_full"] },
+  );
 });
 
 test("spares and the last id decode to what was encoded, and a spare must be a learner", () => {

@@ -26,6 +26,7 @@ import type {
   StoredSnapshot,
 } from "../../storage/snapshots/snapshot_store.ts";
 import { isShortage, LostDirectoryError } from "../../storage/storage_errors.ts";
+import type { Note } from "../../wire/messages/note_codes.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { Inbox } from "../inbox.ts";
 import type { SnapshotTaker } from "./snapshot_taker.ts";
@@ -80,13 +81,13 @@ export class SnapshotTrouble {
   }
 
   /** What people should know of it, a sentence each. */
-  get notes(): readonly string[] {
+  get notes(): Note[] {
     const fault = this.#recentFault;
     const unusable = this.#recentlyUnusable;
     return [
       ...(fault === null ? [] : [fault]),
       ...(unusable === null ? [] : [`a snapshot was of no use, look at the disk: ${unusable}`]),
-    ];
+    ].map((message) => ({ code: "snapshot_failed", message }));
   }
 
   /** What became of the snapshots so far. */

@@ -10,6 +10,7 @@ import { NoQuorumError } from "../../errors.ts";
 import type { TimerHandle } from "../../runtime/runtime.ts";
 import type { PeerAddress } from "../../transport/transport.ts";
 import type { InstanceId, NodeId } from "../../types.ts";
+import type { Note } from "../../wire/messages/note_codes.ts";
 import type { ThisNode } from "../this_node.ts";
 import { Formation } from "./formation.ts";
 import { Joiner, type JoinFormation } from "./join.ts";
@@ -69,8 +70,8 @@ export class Birth {
   }
 
   /** What a node that does not take part yet waits for, for people. */
-  get notes(): readonly string[] {
-    return [this.notFormed().message];
+  get notes(): Note[] {
+    return [{ code: "not_formed", message: this.notFormed().message }];
   }
 
   /** The nodes that form the cluster together: this one alone, unless there is a list. */

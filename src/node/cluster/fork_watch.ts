@@ -18,6 +18,7 @@ import { helloOfClient } from "../../transport/dial.ts";
 import type { Address, ClusterId } from "../../types.ts";
 import type { Hello, HelloReply } from "../../wire/messages/hello.ts";
 import { isOfWitness } from "../../wire/messages/node_status.ts";
+import type { Note } from "../../wire/messages/note_codes.ts";
 import type { ClusterAtDestination } from "../raft_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import { forkAlarmText, type ForkSide } from "../../client/administration/fork_advice.ts";
@@ -58,9 +59,15 @@ export class ForkWatch {
     return [...this.#forks.keys()];
   }
 
-  /** One status note for each fork. A note makes the cluster unhealthy, also for older clients. */
-  get notes(): string[] {
-    return [...this.#forks.keys()].map((id) => `ALARM: ${this.#describe(id)}`);
+  /**
+   * One status note for each fork, in the order of `clusterIds`. A note makes the cluster unhealthy,
+   * also for older clients.
+   */
+  get notes(): Note[] {
+    return this.clusterIds.map((id) => ({
+      code: "forked_cluster",
+      message: `ALARM: ${this.#describe(id)}`,
+    }));
   }
 
   /** Takes the other side of a handshake, in either direction. */

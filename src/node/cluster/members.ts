@@ -31,6 +31,7 @@ import {
   type NodeId,
 } from "../../types.ts";
 import type { Hello, HelloReply } from "../../wire/messages/hello.ts";
+import type { Note } from "../../wire/messages/note_codes.ts";
 import type { EarlierCluster, Identity } from "../../wire/messages/storage_codec.ts";
 import { olderProgramMessage, type Standing } from "../port/hello_policy.ts";
 import type { ThisNode } from "../this_node.ts";
@@ -284,7 +285,7 @@ export class Members {
   }
 
   /** What is the matter with the members, for people. */
-  get notes(): string[] {
+  get notes(): Note[] {
     const refusing = [...this.#refusing].map((id) =>
       [
         id,
@@ -295,7 +296,8 @@ export class Members {
     const untrusted = [...this.#untrusted.reasons].map(([id, why]) =>
       [id, `node ${id}: ${why}`] as const
     );
-    return [...refusing, ...untrusted].filter(([id]) => this.isKnown(id)).map(([, note]) => note);
+    return [...refusing, ...untrusted].filter(([id]) => this.isKnown(id))
+      .map(([, message]) => ({ code: "peer_refused", message }));
   }
 
   /** Acts on what the log knows now. */

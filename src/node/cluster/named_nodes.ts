@@ -21,9 +21,6 @@ import {
   OWN_CLUSTER_FIX,
   programWords,
   strayMemberFix,
-  TWO_CLUSTERS,
-  TWO_CLUSTERS_FIX,
-  TWO_CLUSTERS_PERHAPS,
   twoClusters,
   untrustedNamed,
   type WayOver,
@@ -34,6 +31,8 @@ import { NAMED_NODE_MEMORY_MS, NAMED_NODE_PAUSE_MS } from "../../limits.ts";
 import { NetworkError, type TimerHandle } from "../../runtime/runtime.ts";
 import type { Address, ClusterId, NodeId } from "../../types.ts";
 import type { HelloReply } from "../../wire/messages/hello.ts";
+import type { Note } from "../../wire/messages/note_codes.ts";
+import { prefixedNote } from "../../wire/messages/status_notes.ts";
 import type { NodeOptions } from "../raft_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
@@ -114,15 +113,17 @@ export class NamedNodes {
   }
 
   /** Both clusters and the way out, for the status. */
-  get notes(): string[] {
+  get notes(): Note[] {
     const sinceMs = this.#node.clock.nowMs() - NAMED_NODE_MEMORY_MS;
     const untrusted = [...this.#untrusted.values()].filter(({ atMs }) => atMs > sinceMs);
     return [
       ...this.#others.flatMap((sightings) => [
-        `${TWO_CLUSTERS}${this.#say(this.#message(sightings))}`,
-        ...this.#fix(sightings, true).map((step) => `${TWO_CLUSTERS_FIX}${this.#say(step)}`),
+        prefixedNote("other_cluster", this.#say(this.#message(sightings))),
+        ...this.#fix(sightings, true).map((step) =>
+          prefixedNote("other_cluster_fix", this.#say(step))
+        ),
       ]),
-      ...untrusted.map(({ reason }) => `${TWO_CLUSTERS_PERHAPS}${reason}`),
+      ...untrusted.map(({ reason }) => prefixedNote("other_cluster_suspected", reason)),
     ];
   }
 

@@ -16,10 +16,13 @@ import {
   type NodeId,
   type Term,
 } from "../../types.ts";
+import type { PendingReplacement } from "../../wire/messages/node_status.ts";
+import type { Note } from "../../wire/messages/note_codes.ts";
 import { programWordOf } from "../raft_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { waitingWitnessMessage } from "./replacement_advice.ts";
 import {
+  forecastReplacements,
   keptHolderNotes,
   planReplacement,
   type ReplacementFacts,
@@ -33,16 +36,25 @@ const LOOKS_MISSED_MAX = 2;
 /** A new witness repeats its request. It counts as waiting for this many milliseconds after one. */
 const NEW_WITNESS_MEMORY_MS = 10_000;
 
+/** The period for which a member has been unreachable. */
+interface Silence {
+  /** The member's data directory and vote. The period restarts if either changes. */
+  readonly part: string;
+  readonly sinceMs: number;
+}
+
 export class Replacement {
   readonly #node: ThisNode;
   /** Since when members are silent, as far as this node has seen that in `#term`. */
-  #silences = new Map<NodeId, { readonly part: string; readonly sinceMs: number }>();
+  #silences = new Map<NodeId, Silence>();
   #term: Term = 0;
   /** The highest id at its first look in that term. */
   #lastId: NodeId = 0;
   #lookedMs = -Infinity;
+  /** When the timer of the next check expires. */
+  #nextLookMs = 0;
   #waits: string | null = null;
-  #holderNotes: string[] = [];
+  #holderNotes: Note[] = [];
   /** The last request of a new witness for the seat of an unreachable one. */
   #newWitness:
     | { readonly address: Address; readonly replaces: NodeId; readonly atMs: number }
@@ -55,22 +67,47 @@ export class Replacement {
   }
 
   /** What the voters wait for, for people. */
-  get notes(): string[] {
+  get notes(): Note[] {
     const { options: { found }, running } = this.#node;
     if (found === undefined || !running?.consensus.isLeader) return [];
-    if (this.#waits !== null) return [this.#waits, ...this.#holderNotes];
+    if (this.#waits !== null) {
+      return [{ code: "voters_missing", message: this.#waits }, ...this.#holderNotes];
+    }
     // Also report missing voters before the first check, and while a promotion is in progress.
     const { configuration } = running.consensus;
     const drained = configuration.drained.filter((id) => !configuration.spares?.includes(id));
     const count = votingServers(configuration).length + drained.length;
     if (count >= found.voters) return this.#holderNotes;
-    return [`only ${count} of ${found.voters} servers have a vote`, ...this.#holderNotes];
+    const message = `only ${count} of ${found.voters} servers have a vote`;
+    return [{ code: "voters_missing", message }, ...this.#holderNotes];
+  }
+
+  /** The unreachable voters that this leader will replace, including those not yet checked. */
+  get pending(): PendingReplacement[] {
+    const { clock, options: { found }, running, timing: { electionTimeoutMs } } = this.#node;
+    const replaceAfterMs = found?.replaceAfterMs ?? null;
+    if (replaceAfterMs === null || !running?.consensus.isLeader) return [];
+    const nowMs = clock.nowMs();
+    const lookMs = Math.max(nowMs, this.#nextLookMs);
+    const silences = this.#silencesAt(running, lookMs);
+    return forecastReplacements({
+      configuration: running.consensus.configuration,
+      silentMs: (id) => silences.has(id) ? lookMs - silences.get(id)!.sinceMs : null,
+      isFit: (id) => isFit(running, id),
+    }, (id) => {
+      const dueMs = silences.get(id)!.sinceMs + replaceAfterMs;
+      if (dueMs <= this.#lookedMs) return 0;
+      // The leader acts at its first check at or after `dueMs`.
+      const laterLooks = Math.max(0, Math.ceil((dueMs - lookMs) / electionTimeoutMs));
+      return Math.ceil(lookMs + laterLooks * electionTimeoutMs - nowMs);
+    });
   }
 
   /** The node takes part from now on. */
   begin(): void {
     const { clock, options, running, timing } = this.#node;
     if (options.found === undefined || running === null) return;
+    this.#nextLookMs = clock.nowMs() + timing.electionTimeoutMs;
     this.#timer = clock.setTimer(() => {
       this.begin();
       if (running.consensus.isLeader) this.#look(running);
@@ -120,28 +157,41 @@ export class Replacement {
     throw new ChangeInProgressError(waitingWitnessMessage(old.id));
   }
 
-  #look(running: Running): void {
-    const { clock, logger, options, timing, transport } = this.#node;
+  /** Whether a check at `atMs` may use the results of the previous check. */
+  #isContinuous({ consensus }: Running, atMs: number): boolean {
+    // After a pause of this process, any member may have failed or responded in the meantime.
+    return consensus.term === this.#term &&
+      atMs - this.#lookedMs < LOOKS_MISSED_MAX * this.#node.timing.electionTimeoutMs;
+  }
+
+  /** The members that are unreachable now, as a check at `atMs` would record them. */
+  #silencesAt(running: Running, atMs: number): Map<NodeId, Silence> {
+    const { options: { nodeId }, transport } = this.#node;
     const { consensus } = running;
-    const { nodeId, term, configuration, followers } = consensus.status();
-    const nowMs = clock.nowMs();
-    // What it knew before a pause of its own is old: all may have gone, or spoken, meanwhile.
-    const wasAwake = nowMs - this.#lookedMs < LOOKS_MISSED_MAX * timing.electionTimeoutMs;
-    this.#lookedMs = nowMs;
-    const before = term === this.#term && wasAwake ? this.#silences : null;
-    const silent = allMembers(configuration)
+    const { configuration } = consensus;
+    const before = this.#isContinuous(running, atMs) ? this.#silences : null;
+    const unreachable = allMembers(configuration)
       .filter(({ id }) => id !== nodeId && !(consensus.isUp(id) && transport.isConnected(id)));
-    this.#silences = new Map(silent.map(({ id, instanceId }) => {
-      // One that gives up its vote, or rejoins, has been heard of.
+    return new Map(unreachable.map(({ id, instanceId }) => {
       const part = `${instanceId} ${isVoter(configuration, id)}`;
       const known = before?.get(id);
-      return [id, known?.part === part ? known : { part, sinceMs: nowMs }];
+      return [id, known?.part === part ? known : { part, sinceMs: atMs }];
     }));
+  }
+
+  #look(running: Running): void {
+    const { clock, logger, options } = this.#node;
+    const { consensus } = running;
+    const { term, configuration, followers } = consensus.status();
+    const nowMs = clock.nowMs();
+    const isContinuous = this.#isContinuous(running, nowMs);
+    this.#silences = this.#silencesAt(running, nowMs);
+    this.#lookedMs = nowMs;
     if (term !== this.#term) {
       this.#lastId = Math.max(...allMembers(configuration).map(({ id }) => id));
     }
     this.#term = term;
-    if (before === null) {
+    if (!isContinuous) {
       this.#waits = null;
       this.#holderNotes = [];
     }
@@ -162,7 +212,7 @@ export class Replacement {
       silentMs: (id) => this.#silences.has(id) ? nowMs - this.#silences.get(id)!.sinceMs : null,
       isStarting: (id) =>
         id > this.#lastId && followers.some((one) => one.id === id && one.matchIndex === 0),
-      isFit: (id) => consensus.isCaughtUp(id) && faultOf(running, id) === null,
+      isFit: (id) => isFit(running, id),
       applyBehind: consensus.applyBehind,
       mayHold: (id) =>
         mayBeLastHolder(
@@ -197,6 +247,10 @@ export class Replacement {
       (error: Error) => logger.debug("Cannot change the voters now", { reason: error.message }),
     );
   }
+}
+
+function isFit(running: Running, id: NodeId): boolean {
+  return running.consensus.isCaughtUp(id) && faultOf(running, id) === null;
 }
 
 /** Why a spare is to get no vote, however far it has caught up; null where it may. */

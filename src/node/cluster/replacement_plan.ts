@@ -23,6 +23,8 @@ import {
   type NodeId,
   SPARE_FORMAT,
 } from "../../types.ts";
+import type { PendingReplacement } from "../../wire/messages/node_status.ts";
+import type { Note } from "../../wire/messages/note_codes.ts";
 import { keptHolderNote } from "./hold_advice.ts";
 
 /** What a leader knows. */
@@ -72,15 +74,42 @@ const NOTHING: ReplacementPlan = { step: null, waits: null };
 
 /** What follows from one look at the members. */
 export function planReplacement(facts: ReplacementFacts): ReplacementPlan {
-  const silent = votingServers(facts.configuration).map(({ id }) => id)
-    .filter((id) => facts.silentMs(id) !== null);
+  const silent = unreachableServers(facts);
   const plan = silent.length === 0 ? fill(facts) : replace(facts, silent);
   return { ...plan, step: plan.step ?? removeWitness(facts) ?? sweep(facts) };
 }
 
 /** A note for each dead member that is kept only because of a possible hold. */
-export function keptHolderNotes(facts: ReplacementFacts): string[] {
-  return deadLearners(facts).filter((id) => facts.mayHold(id)).map(keptHolderNote);
+export function keptHolderNotes(facts: ReplacementFacts): Note[] {
+  return deadLearners(facts).filter((id) => facts.mayHold(id))
+    .map((id) => ({ code: "removal_blocked", message: keptHolderNote(id) }));
+}
+
+/** The facts that decide whether a spare can replace a voter. */
+type SpareFacts = Pick<ReplacementFacts, "configuration" | "silentMs" | "isFit">;
+
+/**
+ * The replacements that the plan will make if no member fails or returns, earliest first. Each one
+ * uses up a spare. Without a quorum, the plan makes none.
+ */
+export function forecastReplacements(
+  facts: SpareFacts,
+  dueInMs: (id: NodeId) => number,
+): PendingReplacement[] {
+  const unreachable = unreachableServers(facts);
+  if (unreachable.length === 0 || !isQuorumUp(facts)) return [];
+  const spareCount = fitSpares(facts).length;
+  return unreachable.map((id) => ({ id, dueInMs: dueInMs(id) }))
+    .sort((a, b) => a.dueInMs - b.dueInMs)
+    .map((pending, at) => ({ ...pending, hasSpare: at < spareCount }));
+}
+
+function unreachableServers({ configuration, silentMs }: SpareFacts): NodeId[] {
+  return votingServers(configuration).map(({ id }) => id).filter((id) => silentMs(id) !== null);
+}
+
+function isQuorumUp({ configuration, silentMs }: SpareFacts): boolean {
+  return hasQuorum(configuration, (id) => silentMs(id) === null);
 }
 
 /** Promotes a spare if all voting servers are up and there are too few of them. */
@@ -106,7 +135,7 @@ function replace(facts: ReplacementFacts, silent: readonly NodeId[]): Replacemen
   const dead = silent.find((id) => isDue(facts, id));
   if (dead === undefined) return NOTHING;
   const why = silence(facts, dead);
-  if (!hasQuorum(facts.configuration, (id) => facts.silentMs(id) === null)) {
+  if (!isQuorumUp(facts)) {
     const others = facts.configuration.voters.map(({ id }) => id)
       .filter((id) => id !== dead && facts.silentMs(id) !== null);
     const waits = `${why}, and is not replaced while ${namedNodes(others)} ` +
@@ -135,7 +164,7 @@ function removeWitness(facts: ReplacementFacts): ReplacementStep | null {
   const isGone = memberOf(configuration, witness)?.address === newWitnessAddress ||
     isDue(facts, witness);
   if (!isGone || facts.mayHold(witness)) return null;
-  if (!hasQuorum(configuration, (id) => silentMs(id) === null)) return null;
+  if (!isQuorumUp(facts)) return null;
   const message = `Removed unreachable witness ${witness} for a new one at ${newWitnessAddress}`;
   return { event: "witness_removed", changes: [change("remove", witness)], message };
 }
@@ -181,9 +210,13 @@ function freeSpares({ spares = [], drained }: Configuration): NodeId[] {
 
 /** Prefers a spare that could also lead at once. */
 function fitSpare(facts: ReplacementFacts): NodeId | undefined {
-  const { configuration, isFit, silentMs, applyBehind = [] } = facts;
-  const fit = freeSpares(configuration).filter((id) => silentMs(id) === null && isFit(id));
+  const { applyBehind = [] } = facts;
+  const fit = fitSpares(facts);
   return fit.find((id) => !applyBehind.includes(id)) ?? fit[0];
+}
+
+function fitSpares({ configuration, isFit, silentMs }: SpareFacts): NodeId[] {
+  return freeSpares(configuration).filter((id) => silentMs(id) === null && isFit(id));
 }
 
 function noSpare({ configuration, silentMs }: ReplacementFacts): string {

@@ -6,6 +6,7 @@
  */
 import type { NodeId } from "../../types.ts";
 import type { ClonePair } from "../../wire/messages/hello.ts";
+import type { Note } from "../../wire/messages/note_codes.ts";
 import type { ThisNode } from "../this_node.ts";
 import { cloneAlarmText } from "./clone_advice.ts";
 
@@ -21,10 +22,13 @@ export class CloneAlarm {
   }
 
   /** One note for each member whose clone was seen recently. */
-  get notes(): string[] {
+  get notes(): Note[] {
     const sinceMs = this.#node.clock.nowMs() - ALARM_MS;
     return [...this.#latest].filter(([, { atMs }]) => atMs > sinceMs)
-      .map(([nodeId, { pair }]) => cloneAlarmText(nodeId, pair));
+      .map(([nodeId, { pair }]) => ({
+        code: "cloned_node",
+        message: cloneAlarmText(nodeId, pair),
+      }));
   }
 
   /** Raises or prolongs the alarm. Each clone is logged once. */

@@ -27,6 +27,7 @@ import { Credentials, type TlsSource } from "../../transport/credentials.ts";
 import { hostNamedBy, hostObjection, nameObjection } from "../../transport/node_identity.ts";
 import { securedNetwork } from "../../transport/secured_network.ts";
 import { type Address, ANY_ID, type NodeId } from "../../types.ts";
+import type { Note } from "../../wire/messages/note_codes.ts";
 
 /** How often files are looked at, in milliseconds. */
 const LOOK_MS = 5_000;
@@ -114,7 +115,11 @@ export class NodeCertificate {
   }
 
   /** What people must do about it. */
-  get notes(): string[] {
+  get notes(): Note[] {
+    return this.#problems.map((message) => ({ code: "certificate", message }));
+  }
+
+  get #problems(): string[] {
     const refused = this.#refusal === ""
       ? []
       : [`the new certificate cannot be used, and the former one stays: ${this.#refusal}`];

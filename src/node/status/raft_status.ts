@@ -9,10 +9,13 @@ import { allMembers, isVoter } from "../../consensus/quorum.ts";
 import type { RaftStatus } from "../../driver/requests/requests.ts";
 import type { RaftReadings } from "../../observability/node_readings.ts";
 import type { NodeId } from "../../types.ts";
-import type { StatusMember } from "../../wire/messages/node_status.ts";
+import type { BackupStatus, StatusMember } from "../../wire/messages/node_status.ts";
+import type { Note } from "../../wire/messages/note_codes.ts";
+import { noteFields } from "../../wire/messages/status_notes.ts";
 import type { Birth } from "../cluster/birth.ts";
 import { codeOf } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";
+import type { NodeBackups } from "../raft_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
 
@@ -21,7 +24,7 @@ export function runningStatus(
   node: ThisNode,
   running: Running,
   { notes, warnings, watch }: {
-    readonly notes: readonly string[];
+    readonly notes: readonly Note[];
     readonly warnings: readonly string[];
     readonly watch: WitnessWatch;
   },
@@ -38,17 +41,18 @@ export function runningStatus(
   const { hasJoined } = consensus.membership;
   const leader = members.find((member) => member.id === core.leaderId);
   const { lastWrite } = driver.applyLoop;
-  const { applyBehind } = consensus;
+  const { applyBehind, outgoingVoters } = consensus;
+  const allNotes = [
+    ...notes,
+    ...writer.notes,
+    ...driver.witness?.notes ?? [],
+    ...trouble.notes,
+    ...applyLagNotes(running),
+    ...certificateNotes(node),
+  ];
   const status: RaftStatus = {
     ...common(node),
-    notes: [
-      ...notes,
-      ...writer.notes,
-      ...driver.witness?.notes ?? [],
-      ...trouble.notes,
-      ...applyLagNotes(running),
-      ...certificateNotes(node),
-    ],
+    ...noteFields(allNotes),
     role: hasJoined ? roleName(core) : "learner",
     term: core.term,
     leaderId: core.leaderId ?? 0,
@@ -71,6 +75,7 @@ export function runningStatus(
     ...(lastWrite && { lastWrite }),
     ...(stuck.length > 0 && { stuck }),
     ...(applyBehind.length > 0 && { applyBehind }),
+    ...(outgoingVoters.length > 0 && { outgoingVoters }),
     ...(witness && { witness }),
     ...(warnings.length > 0 && { warnings }),
     drained: core.configuration.drained,
@@ -85,8 +90,9 @@ export function runningStatus(
   };
   // Older clients would take them for states that differ if they were among the alarms.
   const alarms = witness === null ? [] : viewWitness([status])?.alarms ?? [];
-  const own = alarms.filter(({ node }) => node === core.nodeId).map(({ message }) => message);
-  return own.length === 0 ? status : { ...status, notes: [...own, ...status.notes] };
+  const own = alarms.filter(({ node }) => node === core.nodeId)
+    .map(({ name, message }): Note => ({ code: name, message }));
+  return own.length === 0 ? status : { ...status, ...noteFields([...own, ...allNotes]) };
 }
 
 /** The status of a node whose cluster has not formed. */
@@ -96,7 +102,7 @@ export function formingStatus(
 ): RaftStatus {
   return {
     ...common(node),
-    notes: [...notes, ...certificateNotes(node)],
+    ...noteFields([...notes, ...certificateNotes(node)]),
     role: isJoining ? "learner" : "follower",
     term: 0,
     leaderId: 0,
@@ -126,16 +132,23 @@ export function formingStatus(
   };
 }
 
+/** The scheduled backups, from the same readings as the metrics. */
+export function backupStatus({ readings: { ageMs }, everyMs }: NodeBackups): BackupStatus {
+  return { ageMs: ageMs === null ? null : Math.floor(ageMs), everyMs };
+}
+
 /** A stuck node has an alarm instead. A node that only lacks entries shows that as its lag. */
-function applyLagNotes({ driver }: Running): readonly string[] {
+function applyLagNotes({ driver }: Running): readonly Note[] {
   const { appliedIndex, applyLag, stuckNodes } = driver;
   if (applyLag?.isBehind !== true || stuckNodes.isStuck) return [];
   const { dueIndex } = applyLag;
   if (appliedIndex >= dueIndex) return [];
-  return [`its state machine is behind: it has applied ${appliedIndex} of ${dueIndex} entries`];
+  const message =
+    `its state machine is behind: it has applied ${appliedIndex} of ${dueIndex} entries`;
+  return [{ code: "apply_behind", message }];
 }
 
-function certificateNotes({ port }: ThisNode): readonly string[] {
+function certificateNotes({ port }: ThisNode): readonly Note[] {
   return port.certificate?.notes ?? [];
 }
 

@@ -8,6 +8,7 @@
 import { quotaNote, quotaUse } from "../../advice.ts";
 import type { Fullness } from "../../state_machine/key_value/key_value_settings.ts";
 import type { KeyValueStore } from "../../state_machine/key_value/key_value_store.ts";
+import type { Note } from "../../wire/messages/note_codes.ts";
 import type { ThisNode } from "../this_node.ts";
 
 const STATES = ["", "The store is nearly full", "The store is full, and refuses writes"] as const;
@@ -26,10 +27,11 @@ export class StoreRoom {
   }
 
   /** What the status says. */
-  get notes(): string[] {
+  get notes(): Note[] {
     const { fullness, usedBytes, quotaBytes } = this.#store.quota;
     if (fullness === 0 || !this.#isLeader) return [];
-    return [quotaNote(STATES[fullness], quotaUse(usedBytes, quotaBytes))];
+    const message = quotaNote(STATES[fullness], quotaUse(usedBytes, quotaBytes));
+    return [{ code: fullness === 1 ? "store_nearly_full" : "store_full", message }];
   }
 
   /** Entries were applied; without a quota the next ones do not matter. */

@@ -40,7 +40,14 @@ import {
   uint32,
   unionOf,
 } from "../format/struct_codec.ts";
-import type { FormatWait, MachineStatus, WitnessDiskFault, WitnessStatus } from "./node_status.ts";
+import type {
+  BackupStatus,
+  FormatWait,
+  MachineStatus,
+  WitnessDiskFault,
+  WitnessStatus,
+} from "./node_status.ts";
+import { NOTE_CODES, type NoteCode } from "./note_codes.ts";
 import type {
   ChangeMembershipRequest,
   ClientMessage,
@@ -273,6 +280,23 @@ const LAST_WRITE = structOf<NonNullable<StatusAnswer["lastWrite"]>>(layouts.clie
   isReplayed: bool(128),
 });
 
+const noteCodes = (slot: number): Field<readonly NoteCode[]> => ({
+  read: (struct) =>
+    struct.texts(slot).map((sent) => NOTE_CODES.find((code) => code === sent) ?? "other"),
+  write: (struct, codes) => struct.texts(slot, codes),
+});
+
+const BACKUP = structOf<BackupStatus>(layouts.clientBackupStatusLayout, {
+  everyMs: duration(0),
+  ageMs: {
+    read: (struct) => struct.bool(128) ? struct.integer(8) : null,
+    write: (struct, ageMs) => {
+      duration(8).write(struct, ageMs ?? 0);
+      struct.bool(128, ageMs !== null);
+    },
+  },
+});
+
 const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
   layouts.clientStatusAnswerLayout,
   {
@@ -329,6 +353,14 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
     forkedClusterIds: unlessEmpty(ids(17)),
     lastWrite: optional(nullable(18, LAST_WRITE), null) as Field<StatusAnswer["lastWrite"]>,
     applyBehind: unlessEmpty(integers(19, layouts.storageMemberIdLayout)),
+    noteCodes: unlessEmpty(noteCodes(20)),
+    outgoingVoters: unlessEmpty(integers(21, layouts.storageMemberIdLayout)),
+    replacements: unlessEmpty(listOf(22, layouts.clientPendingReplacementLayout, {
+      id: integer(0),
+      dueInMs: duration(8),
+      hasSpare: bool(128),
+    })),
+    backup: optional(nullable(23, BACKUP), null) as Field<BackupStatus | undefined>,
   },
 );
 

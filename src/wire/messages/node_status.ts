@@ -69,7 +69,10 @@ export interface NodeStatus {
   readonly uptimeMs: number;
   /** What a person should know, such as "waiting for node 2 to form the cluster". */
   readonly notes: readonly string[];
-  /** The code of each note, in the same order. Warnings have none. Older versions send none. */
+  /**
+   * The code of each note, in the same order. Warnings come last in `notes`, and have no code. Left
+   * out if there are no codes, and by older versions.
+   */
   readonly noteCodes?: readonly NoteCode[] | undefined;
   /** The last entry that its newest snapshot covers; 0 without one. */
   readonly snapshotIndex: Index;
@@ -80,7 +83,10 @@ export interface NodeStatus {
    * entry is not committed. A write can need a majority of them too. Older versions send none.
    */
   readonly outgoingVoters?: readonly NodeId[] | undefined;
-  /** At a leader with `--voters`: the unreachable voters that it will replace; left out for none. */
+  /**
+   * At a leader with `--voters` and a quorum: the unreachable voters that it will replace, earliest
+   * first. Left out for none.
+   */
   readonly replacements?: readonly PendingReplacement[] | undefined;
   /** Left out unless the node writes scheduled backups. */
   readonly backup?: BackupStatus | undefined;
@@ -202,7 +208,7 @@ export interface PendingReplacement {
   readonly id: NodeId;
   /** Milliseconds until the replacement is due; 0 if it is due and has not happened yet. */
   readonly dueInMs: number;
-  /** False if no spare could replace the voter now. */
+  /** False if no spare could replace the voter now, or if earlier replacements need them all. */
   readonly hasSpare: boolean;
 }
 

@@ -4,7 +4,11 @@
  * @module
  */
 
-/** Every code that this version sends. The strings are sent on the wire, and never change. */
+/**
+ * Every code that this version sends. The strings are sent on the wire, and never change.
+ *
+ * @ignore
+ */
 export const NOTE_CODES = [
   /** The node waits for its cluster to form, or to be admitted to it. */
   "not_formed",

@@ -158,7 +158,10 @@ describe("SnapshotTrouble", () => {
     );
     const meet = (reason: string) => trouble.notReceived(new StorageError(reason));
     for (const free of [9, 8, 7]) meet(`${free} bytes are free`);
-    assert.deepEqual([lines, trouble.notes], [["9 bytes are free"], ["7 bytes are free"]]);
+    assert.deepEqual([lines, trouble.notes], [["9 bytes are free"], [{
+      code: "snapshot_failed",
+      message: "7 bytes are free",
+    }]]);
     meet("The disk is broken");
     await clock.pass(120_000);
     assert.deepEqual(trouble.notes, [], "nobody sends it any more");

@@ -109,6 +109,7 @@ describe("ForkWatch", () => {
     await world.until(() => forksOf(world, 3).length > 0);
     await world.pass(2 * NAMED_NODE_PAUSE_MS);
     assert.ok(world.node(3).raft!.status().notes.some((note) => note.includes(`${commitIndex}`)));
+    assert.equal(world.node(3).raft!.status().noteCodes?.[0], "forked_cluster");
     world.start(2, { ...EXISTING, dataPath: "/new", isForeign: true });
     await world.until(() => world.node(2).raft?.status().lastWrite?.index === commitIndex);
     assert.equal(world.node(2).raft!.status().lastWrite?.isReplayed, true);

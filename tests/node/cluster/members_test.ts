@@ -114,8 +114,8 @@ describe("members", () => {
     }
     assert.deepEqual(lines.map(([, peer]) => peer), [2], "it is said once");
     assert.match(lines[0]![0], /A peer knows this node with another data directory/);
-    assert.equal(members.notes.length, 1);
-    assert.match(members.notes[0]!, /^node 2 refuses this node, .*another data directory/);
+    assert.deepEqual(members.notes.map(({ code }) => code), ["peer_refused"]);
+    assert.match(members.notes[0]!.message, /^node 2 refuses this node, .*another data directory/);
     members.connected(2);
     assert.deepEqual(members.notes, []);
     members.refused(2, reply);

@@ -7,6 +7,7 @@ import { NAMED_NODE_MEMORY_MS } from "../../../src/limits.ts";
 import type { ClusterFormation } from "../../../src/node/raft_options.ts";
 import { KeyValueStore } from "../../../src/state_machine/key_value/key_value_store.ts";
 import { restoreDirectory } from "../../../src/storage/repair/restore_directory.ts";
+import { legacyNoteCode } from "../../../src/wire/messages/legacy_text.ts";
 import {
   addressOf,
   type MemberNode,
@@ -93,7 +94,11 @@ describe("a node whose start names another cluster", () => {
     await world.until(() => node.raft !== null);
     node.machine.disk.stall(1_000);
     await world.until(() => node.ended !== null || notesOf(node).includes("two clusters"));
-    assert.equal(node.raft!.status().appliedIndex, 0);
+    const { appliedIndex, notes, noteCodes } = node.raft!.status();
+    assert.equal(appliedIndex, 0);
+    assert.deepEqual(noteCodes!.slice(0, 2), ["other_cluster", "other_cluster_fix"]);
+    // Older clients match the text.
+    assert.deepEqual(notes.map(legacyNoteCode), noteCodes);
     await checkWarned(world, node);
   });
 

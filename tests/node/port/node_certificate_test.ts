@@ -83,8 +83,9 @@ describe("NodeCertificate", () => {
     ];
     for (const [own, authority, note] of cases) {
       const certificate = await opened(own, authority);
-      assert.equal(certificate.notes.length, note === null ? 0 : 1, String(own));
-      if (note !== null) assert.match(certificate.notes[0]!, note);
+      const codes = certificate.notes.map(({ code }) => code);
+      assert.deepEqual(codes, note === null ? [] : ["certificate"], String(own));
+      if (note !== null) assert.match(certificate.notes[0]!.message, note);
       assert.equal(certificate.readings?.isDue, note !== null);
       certificate.close();
     }
@@ -116,7 +117,7 @@ describe("NodeCertificate", () => {
     const certificate = await opened([0, 365 * DAY_MS], undefined, source);
     write("ca.crt", "theirs");
     await assert.rejects(certificate.renew(), /its authority is not among the new ones/);
-    assert.match(certificate.notes.join(), /the former one stays/);
+    assert.match(certificate.notes[0]!.message, /the former one stays/);
     write("node.crt", "theirs");
     assert.equal(await certificate.renew(), true);
     // Who asks while others are read already gets those that he has written.

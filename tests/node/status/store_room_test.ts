@@ -17,7 +17,7 @@ function leader() {
   const store = new KeyValueStore();
   store.useFormat(4);
   const node = { afterApplied, running, logger: { warn: say, info: say } };
-  new StoreRoom(node as unknown as ThisNode, store);
+  const room = new StoreRoom(node as unknown as ThisNode, store);
   let index = 0;
   const apply = (command: KvCommand) => {
     store.apply(encodeKvCommand(command), { index: ++index, term: 1, logTimeMs: 1 });
@@ -25,10 +25,19 @@ function leader() {
   };
   const [key, value] = [Uint8Array.of(1), new Uint8Array(2_000)];
   apply({ type: "put", key, value, condition: NO_CONDITION, returnPrevious: false });
-  return { said, afterApplied, store, apply };
+  return { room, said, afterApplied, store, apply };
 }
 
 describe("StoreRoom", () => {
+  it("has one note code for a nearly full store, and one for a full store", () => {
+    const { room, store, apply } = leader();
+    const codesAt = (share: number): string[] => {
+      apply({ type: "setQuota", quotaBytes: Math.round(store.quota.usedBytes / share) });
+      return room.notes.map(({ code }) => code);
+    };
+    assert.deepEqual([0.1, 0.95, 2].map(codesAt), [[], ["store_nearly_full"], ["store_full"]]);
+  });
+
   it("looks at entries from when a quota is set until it is gone", () => {
     const { said, afterApplied, apply } = leader();
     assert.equal(afterApplied.size, 0);

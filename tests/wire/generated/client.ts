@@ -740,7 +740,7 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 20) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 24) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
@@ -749,6 +749,8 @@ export class StatusAnswer extends __S {
     static _Stuck: capnp.ListCtor<StuckNode>;
     static _Spares: capnp.ListCtor<MemberId>;
     static _ApplyBehind: capnp.ListCtor<MemberId>;
+    static _OutgoingVoters: capnp.ListCtor<MemberId>;
+    static _Replacements: capnp.ListCtor<PendingReplacement>;
     getNodeId(): bigint { return __S.getUint64(0, this); }
     setNodeId(value: bigint): void { __S.setUint64(0, value, this); }
     getRole(): NodeRole { return __S.getUint16(8, this); }
@@ -887,7 +889,51 @@ export class StatusAnswer extends __S {
     hasApplyBehind(): boolean { return !__S.isNull(__S.getPointer(19, this)); }
     initApplyBehind(length: number): capnp.List<MemberId> { return __S.initList(19, StatusAnswer._ApplyBehind, length, this); }
     setApplyBehind(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(19, this)); }
+    adoptNoteCodes(value: capnp.Orphan<capnp.List<string>>): void { __S.adopt(value, __S.getPointer(20, this)); }
+    disownNoteCodes(): capnp.Orphan<capnp.List<string>> { return __S.disown(this.getNoteCodes()); }
+    getNoteCodes(): capnp.List<string> { return __S.getList(20, capnp.TextList, this); }
+    hasNoteCodes(): boolean { return !__S.isNull(__S.getPointer(20, this)); }
+    initNoteCodes(length: number): capnp.List<string> { return __S.initList(20, capnp.TextList, length, this); }
+    setNoteCodes(value: capnp.List<string>): void { __S.copyFrom(value, __S.getPointer(20, this)); }
+    adoptOutgoingVoters(value: capnp.Orphan<capnp.List<MemberId>>): void { __S.adopt(value, __S.getPointer(21, this)); }
+    disownOutgoingVoters(): capnp.Orphan<capnp.List<MemberId>> { return __S.disown(this.getOutgoingVoters()); }
+    getOutgoingVoters(): capnp.List<MemberId> { return __S.getList(21, StatusAnswer._OutgoingVoters, this); }
+    hasOutgoingVoters(): boolean { return !__S.isNull(__S.getPointer(21, this)); }
+    initOutgoingVoters(length: number): capnp.List<MemberId> { return __S.initList(21, StatusAnswer._OutgoingVoters, length, this); }
+    setOutgoingVoters(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(21, this)); }
+    adoptReplacements(value: capnp.Orphan<capnp.List<PendingReplacement>>): void { __S.adopt(value, __S.getPointer(22, this)); }
+    disownReplacements(): capnp.Orphan<capnp.List<PendingReplacement>> { return __S.disown(this.getReplacements()); }
+    getReplacements(): capnp.List<PendingReplacement> { return __S.getList(22, StatusAnswer._Replacements, this); }
+    hasReplacements(): boolean { return !__S.isNull(__S.getPointer(22, this)); }
+    initReplacements(length: number): capnp.List<PendingReplacement> { return __S.initList(22, StatusAnswer._Replacements, length, this); }
+    setReplacements(value: capnp.List<PendingReplacement>): void { __S.copyFrom(value, __S.getPointer(22, this)); }
+    adoptBackup(value: capnp.Orphan<BackupStatus>): void { __S.adopt(value, __S.getPointer(23, this)); }
+    disownBackup(): capnp.Orphan<BackupStatus> { return __S.disown(this.getBackup()); }
+    getBackup(): BackupStatus { return __S.getStruct(23, BackupStatus, this); }
+    hasBackup(): boolean { return !__S.isNull(__S.getPointer(23, this)); }
+    initBackup(): BackupStatus { return __S.initStructAt(23, BackupStatus, this); }
+    setBackup(value: BackupStatus): void { __S.copyFrom(value, __S.getPointer(23, this)); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
+}
+export class PendingReplacement extends __S {
+    static override readonly _capnp = { displayName: "PendingReplacement", id: "c36c04b0de5a14f1", size: new __O(24, 0) };
+    getId(): bigint { return __S.getUint64(0, this); }
+    setId(value: bigint): void { __S.setUint64(0, value, this); }
+    getDueInMs(): bigint { return __S.getUint64(8, this); }
+    setDueInMs(value: bigint): void { __S.setUint64(8, value, this); }
+    getHasSpare(): boolean { return __S.getBit(128, this); }
+    setHasSpare(value: boolean): void { __S.setBit(128, value, this); }
+    override toString(): string { return "PendingReplacement_" + super.toString(); }
+}
+export class BackupStatus extends __S {
+    static override readonly _capnp = { displayName: "BackupStatus", id: "dfbd8dea6e50d0ac", size: new __O(24, 0) };
+    getEveryMs(): bigint { return __S.getUint64(0, this); }
+    setEveryMs(value: bigint): void { __S.setUint64(0, value, this); }
+    getAgeMs(): bigint { return __S.getUint64(8, this); }
+    setAgeMs(value: bigint): void { __S.setUint64(8, value, this); }
+    getHasAge(): boolean { return __S.getBit(128, this); }
+    setHasAge(value: boolean): void { __S.setBit(128, value, this); }
+    override toString(): string { return "BackupStatus_" + super.toString(); }
 }
 export class LastWrite extends __S {
     static override readonly _capnp = { displayName: "LastWrite", id: "9a02da56e82fc43f", size: new __O(24, 0) };
@@ -1391,6 +1437,8 @@ StatusAnswer._Drained = capnp.CompositeList(MemberId);
 StatusAnswer._Stuck = capnp.CompositeList(StuckNode);
 StatusAnswer._Spares = capnp.CompositeList(MemberId);
 StatusAnswer._ApplyBehind = capnp.CompositeList(MemberId);
+StatusAnswer._OutgoingVoters = capnp.CompositeList(MemberId);
+StatusAnswer._Replacements = capnp.CompositeList(PendingReplacement);
 WitnessStatus._StandsInFor = capnp.CompositeList(MemberId);
 StuckNode._Passed = capnp.CompositeList(MemberId);
 MachineStatus._Waits = capnp.CompositeList(FormatWait);

@@ -80,6 +80,20 @@ export const clientAlarmLayout: StructLayout = {
   },
 };
 
+export const clientBackupStatusLayout: StructLayout = {
+  name: "BackupStatus",
+  dataWords: 3,
+  pointers: 0,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "everyMs", tag: -1, byte: 0, signed: false },
+      { kind: "integer", name: "ageMs", tag: -1, byte: 8, signed: false },
+    ],
+  },
+};
+
 export const clientBlackBoxDataLayout: StructLayout = {
   name: "BlackBoxData",
   dataWords: 1,
@@ -407,10 +421,24 @@ export const clientLastWriteLayout: StructLayout = {
   },
 };
 
+export const clientPendingReplacementLayout: StructLayout = {
+  name: "PendingReplacement",
+  dataWords: 3,
+  pointers: 0,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "id", tag: -1, byte: 0, signed: false },
+      { kind: "integer", name: "dueInMs", tag: -1, byte: 8, signed: false },
+    ],
+  },
+};
+
 export const clientStatusAnswerLayout: StructLayout = {
   name: "StatusAnswer",
   dataWords: 15,
-  pointers: 20,
+  pointers: 24,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -450,6 +478,10 @@ export const clientStatusAnswerLayout: StructLayout = {
       { kind: "data", name: "forkedClusterIds", tag: -1, slot: 17 },
       { kind: "struct", name: "lastWrite", tag: -1, slot: 18, layout: clientLastWriteLayout },
       { kind: "structList", name: "applyBehind", tag: -1, slot: 19, layout: storageMemberIdLayout },
+      { kind: "textList", name: "noteCodes", tag: -1, slot: 20 },
+      { kind: "structList", name: "outgoingVoters", tag: -1, slot: 21, layout: storageMemberIdLayout },
+      { kind: "structList", name: "replacements", tag: -1, slot: 22, layout: clientPendingReplacementLayout },
+      { kind: "struct", name: "backup", tag: -1, slot: 23, layout: clientBackupStatusLayout },
     ],
   },
 };
