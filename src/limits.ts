@@ -563,7 +563,7 @@ export const WITNESS_LOOK_MS = 10_000;
 export const WITNESS_PROBE_MS = 3_000;
 
 /** How often that check writes a block, in milliseconds. Each write wears a flash card. */
-export const WITNESS_PROBE_WRITE_MS = 15_000;
+export const WITNESS_PROBE_WRITE_MS = 5 * 60_000;
 
 /** A check that is pending for this many milliseconds is reported as a stalled disk. */
 export const WITNESS_PROBE_STALL_MS = 6_000;

@@ -2,12 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { stuckEntries } from "../../src/client/administration/cluster_alarms.ts";
-import {
-  WITNESS_LOOK_MS,
-  WITNESS_PROBE_MS,
-  WITNESS_PROBE_STALL_MS,
-  WITNESS_PROBE_WRITE_MS,
-} from "../../src/limits.ts";
+import { WITNESS_LOOK_MS, WITNESS_PROBE_MS, WITNESS_PROBE_STALL_MS } from "../../src/limits.ts";
 import { type RaftError, RefusedError } from "../../src/errors.ts";
 import { FileError } from "../../src/runtime/runtime.ts";
 import type {
@@ -246,23 +241,28 @@ describe("a witness", () => {
   });
 
   for (
-    const { fault, call, code, withinMs } of [
-      { fault: "read_only", call: "open", code: "EROFS", withinMs: WITNESS_PROBE_MS },
-      { fault: "full", call: "write", code: "EDQUOT", withinMs: WITNESS_PROBE_WRITE_MS },
-      { fault: "failing", call: "write", code: "EIO", withinMs: WITNESS_PROBE_WRITE_MS },
+    const { fault, call, code } of [
+      { fault: "read_only", call: "open", code: "EROFS" },
+      { fault: "full", call: "write", code: "EDQUOT" },
+      { fault: "failing", call: "write", code: "EIO" },
     ]
   ) {
     it(`reports ${code} as ${fault} while idle, until a write succeeds`, async () => {
       const { world } = await WitnessWorld.settled();
       const { faults } = world.witness.machine.disk;
       const reported = () => statusOf(world.witness).witness?.diskFault;
-      await world.pass(WITNESS_PROBE_MS);
+      if (call === "open") await world.pass(WITNESS_PROBE_MS);
+      else {
+        // The first probe after a start writes a block. The next one does so minutes later.
+        world.end(world.witness);
+        await world.start(world.witness);
+      }
       faults.onCall = ({ kind, path }) =>
-        kind === call && path.includes("/spare/") ? new FileError(code, path, code) : "ok";
-      await world.pass(withinMs + HEARTBEAT_MS);
+        kind === call && path.endsWith("/write_probe") ? new FileError(code, path, code) : "ok";
+      await world.pass(WITNESS_PROBE_MS + HEARTBEAT_MS);
       assert.equal(reported(), fault);
       await world.pass(WITNESS_PROBE_MS);
-      assert.deepEqual([reported(), statusOf(world.witness).notes.length], [fault, 1]);
+      assert.deepEqual([reported(), statusOf(world.witness).noteCodes], [fault, ["witness_disk"]]);
       faults.onCall = null;
       await world.pass(WITNESS_PROBE_MS + HEARTBEAT_MS);
       assert.deepEqual([reported(), statusOf(world.witness).notes], [undefined, []]);
@@ -284,7 +284,7 @@ describe("a witness", () => {
     await world.until(() => statusOf(world.witness).witness?.diskFault === undefined, "recovery");
   });
 
-  it("writes one block per write interval while idle", async () => {
+  it("writes no block between two write intervals while idle", async () => {
     const { world } = await WitnessWorld.settled();
     await world.pass(WITNESS_PROBE_MS);
     let writeCount = 0;
@@ -292,8 +292,8 @@ describe("a witness", () => {
       if (kind === "write") writeCount += 1;
       return "ok";
     };
-    await world.pass(2 * WITNESS_PROBE_WRITE_MS);
-    assert.equal(writeCount, 2);
+    await world.pass(3 * WITNESS_PROBE_MS);
+    assert.equal(writeCount, 0);
   });
 
   it("takes no snapshot, and a server no base", async () => {

@@ -281,15 +281,17 @@ export class SystemFile implements File {
 
   /** Writes all of `bytes` on the runtime's thread pool. */
   async writeAside(bytes: Uint8Array, position: number): Promise<void> {
-    for (let done = 0; done < bytes.length;) {
+    let done = 0;
+    // An empty write also reaches the system: write_probe.ts depends on that.
+    do {
       done += await new Promise<number>((resolve, reject) => {
         const left = bytes.length - done;
         fs.write(this.#descriptor, bytes, done, left, position + done, (error, count) => {
-          if (!error && count > 0) resolve(count);
+          if (!error && (count > 0 || left === 0)) resolve(count);
           else reject(this.#error("write", error ?? new Error("the system took 0 bytes")));
         });
       });
-    }
+    } while (done < bytes.length);
   }
 
   /**

@@ -12,9 +12,9 @@ import { syncFile } from "../sync_file.ts";
 const PROBE_BYTES = 4096;
 
 /**
- * `open` opens the probe file for writing and syncs it. That detects a read-only file system, and
- * writes nothing to the device once the file exists. `write` also overwrites one block, which
- * detects a device that fails or hangs only on writes.
+ * `open` opens the probe file for writing, writes zero bytes and syncs it. That detects a read-only
+ * or frozen file system, and writes nothing to the device once the file exists. `write` overwrites
+ * one block, which also detects a device that fails or hangs only on writes.
  */
 export type ProbeDepth = "open" | "write";
 
@@ -34,6 +34,9 @@ export async function probeWrites(
       const block = new Uint8Array(PROBE_BYTES).fill(0xa5);
       if (file.writeAside === undefined) file.write([block], 0);
       else await file.writeAside(block, 0);
+    } else {
+      // On Linux, an empty write blocks on a frozen file system. Opening and syncing do not.
+      await file.writeAside?.(new Uint8Array(0), 0);
     }
     await syncFile(file);
   } finally {
