@@ -157,6 +157,7 @@ export type {
   SnapshotDownload,
   SnapshotSource,
 } from "./src/client/administration/snapshot_download.ts";
+export type { ProbeFailure, ProbeFailureCode } from "./src/client/connections/probe_failure.ts";
 export type { MemberStatus } from "./src/client/administration/ask_every_member.ts";
 export type {
   Consistency,
@@ -314,6 +315,7 @@ export {
   UnknownOutcomeError,
   UnreachableError,
 } from "./src/errors.ts";
+export type { CodedReason, ConnectionCode, ReasonCode, RefusalCode } from "./src/reason_codes.ts";
 export type { Applied, Lack, RaftErrorOptions } from "./src/errors.ts";
 export type { Words } from "./src/advice.ts";
 export type {

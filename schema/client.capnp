@@ -569,6 +569,10 @@ struct FormatWait {
 
   reason @1 :Text;
   # Why, and the way out, for people.
+
+  code @2 :Text;
+  # The reason for programs: "unreachable" or "holds_format". Empty for other reasons, and if the
+  # sender is a version without reason codes. The receiver ignores an unknown code.
 }
 
 enum NodeRole {
@@ -653,6 +657,12 @@ struct ErrorAnswer {
 
   lacks @10 :Lack;
   # With `refused`: what there would have to be.
+
+  reasonCode @11 :Text;
+  # A more specific reason than `code`; see HelloReply.reasonCode.
+
+  reasonArgs @12 :List(Text);
+  # The parts of `message` that a client shows separately. `reasonCode` defines their order.
 }
 
 enum Lack {

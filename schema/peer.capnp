@@ -258,6 +258,10 @@ struct HelloReply {
 
   cloneAck @21 :ClonePair;
   # Acknowledges the cloneNotice of the hello, or null.
+
+  reasonCode @22 :Text;
+  # The reason for programs: a code of src/reason_codes.ts, or "other". The receiver treats an
+  # unknown code as "other". Empty if the sender is a version without reason codes.
 }
 
 enum Refusal {

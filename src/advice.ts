@@ -20,7 +20,16 @@ import { isOrAre, namedNodes } from "./counted.ts";
  * What people are told: the same to all, or to who writes a program (options, methods) other words
  * than to who types commands (flags).
  */
-export type Words = string | { readonly program: string; readonly command: string };
+export type Words = string | {
+  readonly program: string;
+  readonly command: string;
+  /**
+   * Replaces `program` if the node to be started is a witness.
+   *
+   * @ignore
+   */
+  readonly witnessProgram?: string;
+};
 
 /** Words for who writes a program. */
 export function programWords(words: Words): string {
@@ -30,6 +39,17 @@ export function programWords(words: Words): string {
 /** Words for who types commands. */
 export function commandWords(words: Words): string {
   return typeof words === "string" ? words : words.command;
+}
+
+/** The advice to start a node with `options` in a program, as a server and as a witness. */
+function startWithOptions(
+  before: string,
+  options: string,
+): { readonly program: string; readonly witnessProgram: string } {
+  return {
+    program: `${before}: start it with ${options}`,
+    witnessProgram: `${before}: start it with witness: true, ${options}`,
+  };
 }
 
 /** How an empty directory joins a cluster, behind what `before` says. */
@@ -43,9 +63,9 @@ function startJoining(
   },
 ): Words {
   const who = id === "NEW" ? "a new nodeId" : `nodeId ${id}`;
+  const options = `${who} and formation { kind: "join", endpoints: ["${join}"], learner: false }`;
   return {
-    program: `${before}: start it with ${who} and formation ` +
-      `{ kind: "join", endpoints: ["${join}"], learner: false }`,
+    ...startWithOptions(before, options),
     command: `${before}: raft start --id ${id} --data ${data} --join ${join} --listen ${listen}`,
   };
 }
@@ -57,10 +77,7 @@ export function keepingKind(
 ): readonly Words[] {
   if (isWitness !== true) return fix;
   return fix.map((words) => ({
-    program: programWords(words).replace(
-      /start it with (?=a new nodeId|nodeId)/,
-      "$&witness: true, ",
-    ),
+    program: typeof words === "string" ? words : words.witnessProgram ?? words.program,
     command: commandWords(words).replace(
       /raft start --id \S+(?!\S|.* --witness(?: |$))/,
       "$& --witness",
@@ -80,6 +97,18 @@ function byCommand(before: string, command: string): Words {
 
 const PUT_RIGHT = "moved, not mounted or not readable? fix that, then start the node again";
 
+/** The repair of a damaged data directory, for the command line. */
+export const REPAIR_FIX = "the cluster serves on, and nothing acknowledged is lost, while the " +
+  "others are a majority of its members: let them repair this node (raft recover rejoin --data DIR)";
+
+/** The repair of a damaged data directory, or the replacement of its node. */
+export const REPAIR_OR_REPLACE_FIX: Words = {
+  program: "the cluster serves on, and nothing acknowledged is lost, while the others are a " +
+    "majority of its members: put a new node in the place of this one, or let them repair it, " +
+    "with the command line: raft recover rejoin --data DIR",
+  command: `${REPAIR_FIX}, or replace it (raft member replace OLD NEW HOST:PORT)`,
+};
+
 /** For a data directory that cannot be trusted, one step an element. */
 export const DAMAGED_DIRECTORY_FIX: readonly Words[] = [
   PUT_RIGHT,
@@ -89,14 +118,7 @@ export const DAMAGED_DIRECTORY_FIX: readonly Words[] = [
   },
   "leave this node stopped meanwhile, and keep its directory: an older copy or an empty one has " +
   "forgotten votes and acknowledged writes",
-  {
-    program: "the cluster serves on, and nothing acknowledged is lost, while the others are a " +
-      "majority of its members: put a new node in the place of this one, or let them repair it, " +
-      "with the command line: raft recover rejoin --data DIR",
-    command: "the cluster serves on, and nothing acknowledged is lost, while the others are a " +
-      "majority of its members: let them repair this node (raft recover rejoin --data DIR), or " +
-      "replace it (raft member replace OLD NEW HOST:PORT)",
-  },
+  REPAIR_OR_REPLACE_FIX,
 ];
 
 /** The same where the identity itself is bad or missing: nothing else says who the node is. */
@@ -426,9 +448,10 @@ function startAnew(
     `raft tls issue ${id} --san ${shellText(hostOf(address))}`,
   );
   const then = start.needsCertificate ? "then, with that certificate" : before;
+  const options = `${id === "NEW" ? "a new nodeId" : `nodeId ${id}`}, dataPath "${data}", ` +
+    `clusterName "${clusterName}" and formation ${formation}`;
   return [...(start.needsCertificate ? [certify] : []), {
-    program: `${then}: start it with ${id === "NEW" ? "a new nodeId" : `nodeId ${id}`}, ` +
-      `dataPath "${data}", clusterName "${clusterName}" and formation ${formation}`,
+    ...startWithOptions(then, options),
     command: `${then}: raft start ${words.map(shellText).join(" ")}`,
   }];
 }
@@ -447,14 +470,11 @@ export function whereItRuns({ id, address, isUp }: Holder): string {
     : `Node ${id} belongs at ${address} and is down`;
 }
 
-/** What every version says where the id of a node is that of a member on another directory. */
-export const ANOTHER_DIRECTORY = "with another data directory";
-
 /** For a node with the id of `holder`; `instance` says which directory that has, where known. */
 export function idInUse(holder: Holder, instance = ""): string {
   const lost =
     ": one that was lost must not come back under its id, for it has forgotten its votes";
-  return `${whereItRuns(holder)}; it is a member ${ANOTHER_DIRECTORY}` +
+  return `${whereItRuns(holder)}; it is a member with another data directory` +
     `${instance && ` (${instance})`}${holder.isUp ? "" : lost}`;
 }
 
@@ -672,12 +692,6 @@ export function severalClustersFix(endpoint: Address): Words[] {
   ];
 }
 
-/** How a newcomer begins to say what it waits for. */
-export const NO_ID_YET = "This node has no id yet: ";
-
-/** How a node begins to say that its port has other clusters than the one that is wanted. */
-export const WANTED_ON_SHARED_PORT = "Of the clusters that share this port";
-
 // Members of a running cluster.
 
 /** How the address of a member is changed, and nothing else of it. */
@@ -776,14 +790,6 @@ export function stuckMessage(
   { reason, ...past }: PastEntry & { readonly reason: string },
 ): string {
   return `${namedNodes(ids, "Node")} ${isOrAre(ids.length)} stuck. ${reason}. ${stuckAdvice(past)}`;
-}
-
-/** The parts of the alarm about one stuck node, wherever a text ends with it; else null. */
-export function parseStuckMessage(text: string): { reason: string; advice: string } | null {
-  const [, reason, advice] =
-    /Node \d+ is stuck\. ([^]*)\. ((?:No node|Whether nodes?|Nodes?) [^.]*got past that entry.*)$/
-      .exec(text) ?? [];
-  return reason === undefined || advice === undefined ? null : { reason, advice };
 }
 
 /** For a node whose state machine says no versions, and meets other code than its own. */

@@ -6,13 +6,14 @@
  * @module
  */
 import { commandWords, programWords, type Words } from "./advice.ts";
+import { type CodedReason, codedReasonOf, type ReasonCode } from "./reason_codes.ts";
 import type { Address, Index, NodeId } from "./types.ts";
 
 /** What is known of a request that was not answered normally. */
 export type Applied = "no" | "yes" | "unknown";
 
 /** What an error is made with, besides its message. */
-export interface RaftErrorOptions extends ErrorOptions {
+export interface RaftErrorOptions extends ErrorOptions, CodedReason {
   /** What can be done about it, one step an element; nothing unless given. */
   readonly fix?: readonly Words[];
 }
@@ -53,12 +54,21 @@ export abstract class RaftError extends Error {
   abstract readonly applied: Applied;
   /** What can be done about it, one step an element; may be empty. */
   readonly fix: readonly string[];
+  /** A more specific reason than `code`; absent if no reason code describes the failure. */
+  declare readonly reasonCode?: ReasonCode;
+  /**
+   * See {@linkcode CodedReason.reasonArgs}.
+   *
+   * @ignore
+   */
+  declare readonly reasonArgs?: readonly string[];
 
   /** Creates the error; `message` says what failed and why. */
   constructor(message: Words = "", options: RaftErrorOptions = {}) {
     super(programWords(message), options);
     const { fix = [] } = options;
     this.fix = fix.map(programWords);
+    Object.assign(this, codedReasonOf(options));
     const isForAll = [message, ...fix].every((words) => typeof words === "string");
     if (!isForAll) saidBy.set(this, { message, fix });
   }
@@ -412,7 +422,7 @@ export class BadDataError extends RaftError {
   override readonly applied = "no";
 
   /** Creates the error; `message` names file, offset and index where they are known. */
-  constructor(message: string, fix: readonly Words[], options?: ErrorOptions) {
+  constructor(message: string, fix: readonly Words[], options?: ErrorOptions & CodedReason) {
     super(message, { ...options, fix });
   }
 }

@@ -53,7 +53,6 @@ const errors: readonly (readonly [library.RaftError, string, library.Applied])[]
 type InCommandsOnly =
   | "ADVERTISE_FIX"
   | "AUTHORITY_RENEWAL_FIX"
-  | "ANOTHER_DIRECTORY"
   | "TWO_CLUSTERS"
   | "TWO_CLUSTERS_FIX"
   | "TWO_CLUSTERS_PERHAPS"
@@ -69,7 +68,6 @@ type InCommandsOnly =
   | "ETCD_WAY_IN"
   | "HOLDS_FORMAT"
   | "HOLDS_VERSION"
-  | "parseStuckMessage"
   | "movedFix"
   | "NEWCOMER_FIX"
   | "NO_DIRECTORY_FIX"
@@ -78,7 +76,6 @@ type InCommandsOnly =
   | "FORGOTTEN_ID_FIX"
   | "forgottenNameFix"
   | "forgottenPartFix"
-  | "NO_ID_YET"
   | "NO_REVISIONS_FIX"
   | "NO_TLS"
   | "NO_TOKEN"
@@ -92,6 +89,7 @@ type InCommandsOnly =
   | "quotaUse"
   | "RECOVERING_FIX"
   | "REJOIN_ROOM_FIX"
+  | "REPAIR_FIX"
   | "REJOIN_UNNEEDED_FIX"
   | "renewalCommand"
   | "startAsItIsFix"
@@ -100,8 +98,7 @@ type InCommandsOnly =
   | "TLS_ONLY"
   | "TOKEN_WANTED"
   | "UNDECIDED_DEVIATION_FIX"
-  | "UNKNOWN_MEMBER_FIX"
-  | "WANTED_ON_SHARED_PORT";
+  | "UNKNOWN_MEMBER_FIX";
 
 const named = { clusterId: "c", clusterName: "blue" };
 const start: advice.NewStart = {
@@ -142,6 +139,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   UNREACHED: [advice.UNREACHED],
   NEWER_MACHINE_FIX: advice.NEWER_MACHINE_FIX,
   olderRulesFix: advice.olderRulesFix("every node"),
+  REPAIR_OR_REPLACE_FIX: [advice.REPAIR_OR_REPLACE_FIX],
   stuckAdvice: [[[], []], [[], [2]], [[2], [2]]].map(([passed, unknown]) =>
     advice.stuckAdvice({ passed: passed!, unknown: unknown! })
   ),

@@ -82,7 +82,8 @@ const packageHomes: readonly { name: string; home: string }[] = [
   { name: "prom-client", home: "src/observability/prometheus_metrics.ts" },
 ];
 
-const baseFiles = /^src\/(?:assert|types|limits|errors|bytes|address|checks|counted|advice)\.ts$/;
+const baseFiles =
+  /^src\/(?:assert|types|limits|errors|bytes|address|checks|counted|advice|reason_codes)\.ts$/;
 /** What is the same everywhere lies directly in src/runtime, and in a folder what is not. */
 const adapterFiles = /^src\/runtime\/[^/]+\//;
 

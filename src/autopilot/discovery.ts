@@ -8,7 +8,7 @@
  * @module
  */
 import { type HostAndPort, hostOf, isLoopbackHost, joinAddress, splitAtPort } from "../address.ts";
-import { isWildcard, normalAddress, parseAddress } from "../config/address.ts";
+import { AddressError, isWildcard, normalAddress, parseAddress } from "../config/address.ts";
 import { UsageError } from "../config/usage_error.ts";
 import { MEMBERS_MAX } from "../limits.ts";
 import type { Routes } from "../runtime/runtime.ts";
@@ -86,7 +86,7 @@ function parseEntry(
         .replace(/^[^%]*/, (name) => name.toLowerCase()),
     );
   } catch (error) {
-    throw refusal((error as Error).message.replace(/^.*? as an address: /, ""));
+    throw refusal(error instanceof AddressError ? error.reason : (error as Error).message);
   }
   if (isWildcard(address) || address.endsWith(":0")) throw refusal("nobody is reached there");
   return address;

@@ -147,10 +147,10 @@ export class Envoy {
       const older = `node ${reply.nodeId} leads, and runs an older raft: upgrade every node`;
       return { answer: null, reason: isOwn(reply) ? older : `${address}: ${reply.reason}` };
     }
-    const { code, message, fix } = answer;
+    const { code, message, fix, reasonCode } = answer;
     if (code === "notFound") throw new NoMemberError(message);
     if (code !== "refused" && code !== "invalidRequest") return { answer: null, reason: message };
-    throw new DeniedError(`The cluster refuses this node: ${message}`, { fix });
+    throw new DeniedError(`The cluster refuses this node: ${message}`, { fix, reasonCode });
   }
 
   #isOwn({ refusal, clusterName }: HelloReply): boolean {

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { NO_ID_YET, NO_QUORUM_FIX } from "../advice.ts";
+import { NO_QUORUM_FIX } from "../advice.ts";
 import type { Backup } from "../backup/backup_names.ts";
 import { isSameMembers } from "../consensus/quorum.ts";
 import { DeniedError, NotFoundError, RefusedError } from "../errors.ts";
@@ -33,6 +33,7 @@ import type { GreetedConnection } from "../transport/transport.ts";
 import { type Address, ANY_ID, type ClusterId, type NodeId } from "../types.ts";
 import { type HelloReply, refuseHello } from "../wire/messages/hello.ts";
 import { encodeGreeting } from "../wire/messages/hello_codec.ts";
+import { withUninitializedPrefix } from "../wire/messages/legacy_text.ts";
 import type { Newcomer } from "../wire/messages/newcomer.ts";
 import type { Identity } from "../wire/messages/storage_codec.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
@@ -245,7 +246,7 @@ export class StartupLoop {
     if (attempt.answer === null) return this.#say(attempt.reason);
     const { givenId: nodeId, configurationIndex: joinIndex } = attempt.answer;
     if (nodeId === undefined) return this.#say("the leader has assigned no id");
-    logger.info("The cluster gives this node an id", { nodeId, clusterId });
+    logger.info("The cluster gives this node an id", { code: "id_assigned", nodeId, clusterId });
     // Discovery may lead to no member, so the node remembers the leader that accepted it.
     const { nodeId: id, instanceId: ofLeader } = leader.reply;
     const members = [{ id, address: leader.address, instanceId: ofLeader }];
@@ -295,9 +296,12 @@ export class StartupLoop {
     const showsState = finding === null
       ? this.#knowsOrigin
       : finding.joinsAs === "addSpare" || own.knownClusterId !== "";
-    const reason = `${finding === null ? "" : NO_ID_YET}${this.#waiting.reason}`;
+    const reason = finding === null
+      ? this.#waiting.reason
+      : withUninitializedPrefix(this.#waiting.reason);
     return {
       ...refuseHello("notReady", reason.slice(0, REASON_LENGTH_MAX)),
+      ...(finding !== null && { reasonCode: "uninitialized" }),
       ...program,
       clusterName,
       nodeId: named?.nodeId ?? ANY_ID,

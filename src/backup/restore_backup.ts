@@ -12,8 +12,7 @@ import { BACKUP_READ_BYTES, INDEX_LEAP, SEGMENT_BYTES_DEFAULT } from "../limits.
 import type { Logger } from "../observability/logger.ts";
 import type { File, Runtime } from "../runtime/runtime.ts";
 import { restoreDirectory } from "../storage/repair/restore_directory.ts";
-import { readBackupEnds } from "../storage/snapshots/snapshot_file.ts";
-import { NewerFormatError } from "../storage/storage_errors.ts";
+import { DamagedSnapshotError, readBackupEnds } from "../storage/snapshots/snapshot_file.ts";
 import type { Index, NodeId } from "../types.ts";
 import {
   type Backup,
@@ -53,8 +52,7 @@ export async function restoreBackup(
       `to restore the backup before it, remove ${place.name}/${fileOf(backup, "verified")}`,
     ], { cause });
   const explained = (error: unknown): never => {
-    const isDamage = error instanceof BadDataError && !(error instanceof NewerFormatError) &&
-      error.message.includes(file);
+    const isDamage = error instanceof DamagedSnapshotError && error.path === file;
     throw isDamage ? damaged(error.message, error) : error;
   };
   const { meta } = await readBackupEnds(runtime, file).catch(explained);

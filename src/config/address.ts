@@ -21,28 +21,34 @@ export const ADDRESS_FORMS = "HOST:PORT, as in 127.0.0.1:7238, node-1.example:72
 /** The port of a node unless somebody names another. */
 const PORT_DEFAULT = 7238;
 
-function addressError(text: string, reason: string): UsageError {
-  return new UsageError(`Cannot use "${text}" as an address: ${reason}`, {
-    fix: [`want ${ADDRESS_FORMS}`],
-  });
+/** A text is not a valid address. */
+export class AddressError extends UsageError {
+  /** What is wrong with the text. */
+  readonly reason: string;
+
+  /** Creates the error. */
+  constructor(text: string, reason: string) {
+    super(`Cannot use "${text}" as an address: ${reason}`, { fix: [`want ${ADDRESS_FORMS}`] });
+    this.reason = reason;
+  }
 }
 
 /** Whether `host` is four numbers up to 255; something like it is no name either. */
 function checkHost(text: string, host: string, isBracketed: boolean): void {
-  if (host === "") throw addressError(text, "the host is missing");
+  if (host === "") throw new AddressError(text, "the host is missing");
   if (isBracketed) {
     if (!/^[0-9a-fA-F:.]+(%[\w.-]+)?$/.test(host) || !host.includes(":")) {
-      throw addressError(text, "what the brackets hold is not an IPv6 address");
+      throw new AddressError(text, "what the brackets hold is not an IPv6 address");
     }
     return;
   }
-  if (host.includes(":")) throw addressError(text, "an IPv6 address needs brackets");
+  if (host.includes(":")) throw new AddressError(text, "an IPv6 address needs brackets");
   if (/^[\d.]+$/.test(host)) {
     const numbers = host.split(".");
     const isValid = numbers.length === 4 && numbers.every((n) => n !== "" && Number(n) <= 255);
-    if (!isValid) throw addressError(text, "the host is not an IPv4 address");
+    if (!isValid) throw new AddressError(text, "the host is not an IPv4 address");
   } else if (!/^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?$/.test(host)) {
-    throw addressError(text, "the host has a character that no name has");
+    throw new AddressError(text, "the host has a character that no name has");
   }
 }
 
@@ -54,19 +60,19 @@ function checkHost(text: string, host: string, isBracketed: boolean): void {
 export function parseAddress(text: string): HostAndPort {
   const trimmed = text.trim();
   const url = /^([a-z][a-z0-9+.-]*):\/\/([^/]*)/i.exec(trimmed);
-  if (url !== null) throw addressError(text, `it is a URL: leave out ${url[1]}://`);
-  if (/:\d+\//.test(trimmed)) throw addressError(text, "a path follows the port");
-  if (/:\d+(?:\s|;)+\S/.test(trimmed)) throw addressError(text, "several take commas between");
+  if (url !== null) throw new AddressError(text, `it is a URL: leave out ${url[1]}://`);
+  if (/:\d+\//.test(trimmed)) throw new AddressError(text, "a path follows the port");
+  if (/:\d+(?:\s|;)+\S/.test(trimmed)) throw new AddressError(text, "several take commas between");
   const parts = splitAtPort(trimmed);
   if (parts === null) {
     const looksLikePort = /^:?\d+$/.test(trimmed);
     const port = /^(?:\[[^\]]*\]|[^:]*):([^:]+)$/.exec(trimmed)?.[1];
     const missing = port === undefined ? "the port is missing" : `the port "${port}" is no number`;
-    throw addressError(text, looksLikePort ? "the host is missing" : missing);
+    throw new AddressError(text, looksLikePort ? "the host is missing" : missing);
   }
   const { host, port, isBracketed } = parts;
   checkHost(text, host, isBracketed);
-  if (port > PORT_MAX) throw addressError(text, `the port is above ${PORT_MAX}`);
+  if (port > PORT_MAX) throw new AddressError(text, `the port is above ${PORT_MAX}`);
   return { host, port };
 }
 

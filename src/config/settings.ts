@@ -438,7 +438,7 @@ export function checkSettings<S extends SettingShape>(
     const reason = code === "custom"
       ? message
       : `Cannot use ${JSON.stringify(value)} here: want ${field.placeholder ?? "true or false"}`;
-    throw new UsageError(`${nameOf(field)}: ${reason}`, params);
+    throw new UsageError(`${nameOf(field)}: ${reason}`, { ...params, settingKey: field.key });
   });
   return Object.fromEntries(values) as SettingValues<S>;
 }

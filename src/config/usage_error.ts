@@ -9,6 +9,8 @@ export interface UsageErrorOptions extends ErrorOptions {
   readonly why?: readonly string[];
   /** What to do instead, one step an element. */
   readonly fix?: readonly string[];
+  /** The key of the setting whose value is invalid. */
+  readonly settingKey?: string;
 }
 
 /** A flag, an argument or a configuration that cannot be used: nothing was sent, exit code 2. */
@@ -18,12 +20,15 @@ export class UsageError extends Error {
   readonly why: readonly string[];
   /** What to do instead. */
   readonly fix: readonly string[];
+  /** The key of the setting whose value is invalid; null for any other mistake. */
+  readonly settingKey: string | null;
 
   /** Creates the error; `message` says what is wrong in one line. */
   constructor(message: string, options: UsageErrorOptions = {}) {
     super(message, options);
     this.why = options.why ?? [];
     this.fix = options.fix ?? [];
+    this.settingKey = options.settingKey ?? null;
   }
 }
 

@@ -245,7 +245,8 @@ function checkWitness(
       const [is, wanted] = asWitness ? ["a server", "a witness"] : ["the witness", "a server"];
       const message =
         `Cannot make node ${id} ${wanted} as it is ${is}: remove it first, or take another id`;
-      return refuse("refused", message);
+      const reasonCode = asWitness ? "member_is_server" : "member_is_witness";
+      return { ...refuse("refused", message), reasonCode };
     }
     if (action !== "addWitness" || isMember || facts.joinIndex > 0) continue;
     if (witness !== undefined) {
@@ -287,6 +288,7 @@ function tooOld(
       `Node ${ids} runs an older raft: it reads up to format ${formatMax}, and the cluster has ` +
         `format ${format}: start it with the raft that the other nodes run`,
     ),
+    reasonCode: "format_unsupported",
     fix: ["install the raft that the other nodes run, and start the node with it"],
   };
 }

@@ -22,6 +22,7 @@
  * @module
  */
 import type { Words } from "../advice.ts";
+import type { RefusalCode } from "../reason_codes.ts";
 import type { EntryKind, Format, Index, NodeId, Term } from "../types.ts";
 import type { SnapshotSummary, Timer } from "./input.ts";
 import type { AppendEntriesRequest, InstallSnapshotRequest, Message } from "./messages.ts";
@@ -169,6 +170,8 @@ export interface ChangeRefusal {
   readonly why: readonly string[];
   /** What an operator can do, a step an element. */
   readonly fix?: readonly Words[];
+  /** Set if the node that asked to join handles this refusal specially. */
+  readonly reasonCode?: RefusalCode;
 }
 
 /** The outcome of a `changeMembership` input. */

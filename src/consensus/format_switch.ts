@@ -23,6 +23,8 @@ export interface FormatWait {
   readonly id: NodeId;
   /** Why, and what ends that, for people. */
   readonly reason: string;
+  /** The reason for programs; absent if it has no code. */
+  readonly code?: "unreachable" | "holds_format" | undefined;
 }
 
 /** Why one is that does not read what it takes. */
@@ -54,9 +56,9 @@ export function formatWaits(state: ConsensusState): FormatWait[] {
   return allMembers(configuration).flatMap((member): FormatWait[] => {
     const { id } = member;
     const word = wordOf(state, member);
-    if (word === null) return [{ id, reason: UNREACHED }];
+    if (word === null) return [{ id, reason: UNREACHED, code: "unreachable" }];
     if (word.formatMax < next) return [{ id, reason: OLDER }];
-    return word.holdsFormat ? [{ id, reason: HOLDS_FORMAT }] : [];
+    return word.holdsFormat ? [{ id, reason: HOLDS_FORMAT, code: "holds_format" }] : [];
   });
 }
 

@@ -149,6 +149,7 @@ function inUse(
   const unknown = { clusterName: "", flags: [], needsCertificate: false };
   return {
     ...refuse("refused", idInUse(holder, instance)),
+    reasonCode: "id_in_use",
     fix: idInUseFix(holder, { member: member || "HOST:PORT", start: { ...start, ...unknown } }),
   };
 }
@@ -224,7 +225,8 @@ function suspend(
     return invalid(`${what}: want its data directory or its address`);
   }
   if (instanceId !== "" && known.member.instanceId !== instanceId) {
-    return refuse("refused", `${what} as it is known with another data directory`);
+    const message = `${what} as it is known with another data directory`;
+    return { ...refuse("refused", message), reasonCode: "id_in_use" };
   }
   // While its last answer counts, the leader would give a learner or a witness a vote for it.
   if (facts.isUp(id) || facts.isCaughtUp(id)) {

@@ -88,7 +88,7 @@ export function versionWaits(state: ConsensusState, next: MachineVersion): Forma
   }));
   if (!members.some(({ word }) => word !== null && newestOf(word) >= next)) return [];
   return members.flatMap(({ id, word }): FormatWait[] => {
-    if (word === null) return [{ id, reason: UNREACHED }];
+    if (word === null) return [{ id, reason: UNREACHED, code: "unreachable" }];
     if (word.formatMax < VERSIONED_FORMAT) return [{ id, reason: OLDER }];
     if (newestOf(word) < next) {
       return [{
@@ -98,7 +98,7 @@ export function versionWaits(state: ConsensusState, next: MachineVersion): Forma
     }
     if (readyVersion(word) < next) return [{ id, reason: HOLDS_VERSION }];
     const isHeld = word.holdsFormat && configuration.format < VERSIONED_FORMAT;
-    return isHeld ? [{ id, reason: HOLDS_FORMAT }] : [];
+    return isHeld ? [{ id, reason: HOLDS_FORMAT, code: "holds_format" }] : [];
   });
 }
 

@@ -61,9 +61,12 @@ export interface RaftObserver {
   /** Role, term or leader changed. */
   roleChanged(state: SoftState): void;
   /** The states of nodes were found to differ. */
-  alarmed?(alarm: ToldAlarm): void;
+  alarmed?(alarm: ToldAlarm, kind: AlarmKind): void;
   /** A message goes out; its entries, where it has any, are not in it. */
   said?(message: Message, to: NodeId): void;
   /** The entries of a message that was told of go out with it now. */
   sentEntries?(message: AppendEntriesRequest): void;
 }
+
+/** `stuck`: this node cannot apply an entry. `diverged`: the states of nodes differ. */
+export type AlarmKind = "stuck" | "diverged";

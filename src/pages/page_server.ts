@@ -10,7 +10,6 @@
  * @module
  */
 import type { HostAndPort } from "../address.ts";
-import { TLS_ONLY } from "../advice.ts";
 import { type HttpAnswer, TEXT_TYPE } from "../gateways/http/calls.ts";
 import { Http1Connection } from "../gateways/http/http1/http1_connection.ts";
 import type { Http1Exchange } from "../gateways/http/http1/http1_exchange.ts";
@@ -191,8 +190,10 @@ class PageConnection implements ByteStreamHandler {
 
   async #pageFor(exchange: Http1Exchange): Promise<Page> {
     const { method, path, query } = exchange;
-    const { refusal } = this.#stream;
-    if (refusal === TLS_ONLY) return { status: 400, contentType: TEXT_TYPE, body: TLS_WANTED };
+    const { refusal, refusalCode } = this.#stream;
+    if (refusalCode === "tls_required") {
+      return { status: 400, contentType: TEXT_TYPE, body: TLS_WANTED };
+    }
     if (method !== "GET" && method !== "HEAD") return WRONG_METHOD;
     const authorization = exchange.header("authorization") ?? "";
     const certificate = refusal ? { reason: refusal } : this.#stream.certificate;

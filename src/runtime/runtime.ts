@@ -6,6 +6,7 @@
  */
 import { LISTEN_FIX } from "../advice.ts";
 import { RaftError, type RaftErrorOptions } from "../errors.ts";
+import type { ReasonCode } from "../reason_codes.ts";
 
 /** Everything that a node or a client needs from the outside. Passed in, never looked up. */
 export interface Runtime {
@@ -185,7 +186,7 @@ export interface ListenOptions {
  * Says in the protocol of the program why a connection is refused for the sake of TLS. It is sent
  * to the other side, which could not know the reason otherwise.
  */
-export type RefusalWriter = (reason: string) => Uint8Array;
+export type RefusalWriter = (reason: string, reasonCode?: ReasonCode) => Uint8Array;
 
 /** The options of {@linkcode Network.connect}. */
 export interface ConnectOptions {
@@ -249,6 +250,8 @@ export interface ByteStream {
    * on, and only where {@linkcode ListenOptions.hearsRefused} asks for it.
    */
   readonly refusal?: string | null;
+  /** The code of `refusal`, if it has one. */
+  readonly refusalCode?: ReasonCode | undefined;
   /** Bytes that were given to `write` and not yet to the operating system. */
   readonly writeBufferedBytes: number;
   /** Starts delivery to `handler`; called exactly once, before any data is lost. */
@@ -295,11 +298,16 @@ export class NetworkError extends RaftError {
   override readonly applied = "no";
 
   /** Creates the error around its cause. */
-  constructor(code: string, message: string, options?: ErrorOptions) {
-    const fix = message.startsWith("Cannot listen") ? LISTEN_FIX.get(code) : undefined;
-    super(message, fix === undefined ? options : { ...options, fix: [fix] });
+  constructor(code: string, message: string, options?: RaftErrorOptions) {
+    super(message, options);
     this.code = code;
   }
+}
+
+/** The error of a failed `listen`, with the advice for its code. */
+export function listenError(code: string, message: string, options?: ErrorOptions): NetworkError {
+  const fix = LISTEN_FIX.get(code);
+  return new NetworkError(code, message, { ...options, fix: fix === undefined ? [] : [fix] });
 }
 
 /** Files that are read as a whole. */

@@ -159,5 +159,6 @@ export function checkVersions(
     `Cannot ${what}: that takes ${describeVersions(needed)} of the state machine, and this ` +
       `program has ${describeVersions(own)}`,
     isOlder ? NEWER_MACHINE_FIX : olderRulesFix("every node"),
+    { reasonCode: "machine_version_missing" },
   );
 }

@@ -81,6 +81,7 @@ export function newerFormatError(
   return new NewerFormatError(
     `Cannot read "${path}": its format version is ${found}, this program knows up to ${known}`,
     ["start the newer program that wrote it"],
+    { reasonCode: "format_unsupported" },
   );
 }
 

@@ -76,7 +76,9 @@ export function helloOfClient(
  * of this side, which with TLS 1.3 it does after the connection stands here.
  */
 function checkAnswerer({ certificate = null }: ByteStream, reply: HelloReply): void {
-  if (isTlsRefusal(reply)) throw new NetworkError("ETLSCERTIFICATE", reply.reason);
+  if (isTlsRefusal(reply)) {
+    throw new NetworkError("ETLSCERTIFICATE", reply.reason, { reasonCode: reply.reasonCode });
+  }
   const { nodeId } = reply;
   if (certificate === null || nodeId === 0) return;
   const objection = nameObjection(certificate, nodeId);

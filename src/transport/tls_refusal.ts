@@ -5,12 +5,14 @@
  *
  * @module
  */
+import type { ReasonCode } from "../reason_codes.ts";
 import { type HelloReply, refuseHello } from "../wire/messages/hello.ts";
 import { encodeGreeting } from "../wire/messages/hello_codec.ts";
 
 /** Nothing is said of this side but the reason: the other one has not shown who it is. */
-export function writeTlsRefusal(reason: string): Uint8Array {
-  return encodeGreeting({ type: "helloReply", reply: refuseHello("noCommonVersion", reason) });
+export function writeTlsRefusal(reason: string, reasonCode?: ReasonCode): Uint8Array {
+  const reply: HelloReply = { ...refuseHello("noCommonVersion", reason), reasonCode };
+  return encodeGreeting({ type: "helloReply", reply });
 }
 
 /** Whether that is what somebody answers: a node that speaks for itself has an id. */

@@ -31,7 +31,7 @@ export function statusOf(
     ...fields,
   });
   const { address } = memberOf(nodeId);
-  const answered = { status, error: null, roundTripMs: 1, clockAheadMs: 0 };
+  const answered = { status, error: null, failure: null, roundTripMs: 1, clockAheadMs: 0 };
   return { address, id: nodeId, nodeId, voter: true, ...answered };
 }
 
@@ -39,6 +39,7 @@ export function statusOf(
 export function silentNode(nodeId: number): MemberStatus {
   const { address } = memberOf(nodeId);
   const error = new UnreachableError(`Cannot ask ${address}: connection refused`);
-  const unanswered = { status: null, error, roundTripMs: null, clockAheadMs: null };
+  const failure = { code: "connection_refused", detail: "connection refused" } as const;
+  const unanswered = { status: null, error, failure, roundTripMs: null, clockAheadMs: null };
   return { address, id: nodeId, nodeId, voter: null, ...unanswered };
 }

@@ -29,6 +29,7 @@ import {
   configurationWithWitness,
   membersOf,
 } from "../../src/simulator/cores/log.ts";
+import { legacyErrorCode } from "../../src/wire/messages/legacy_text.ts";
 import { decodeConfiguration, encodeConfiguration } from "../../src/wire/messages/storage_codec.ts";
 import { fc } from "../fast_check.ts";
 
@@ -94,6 +95,10 @@ function outcome(
   given: Partial<ChangeFacts> = {},
 ): string {
   const { target, refusal } = planChange(current, wanted, { ...allUp, ...given });
+  // Older versions derive the code from the message; they do not react to `format_unsupported`.
+  if (refusal?.reason === "refused" && refusal.reasonCode !== "format_unsupported") {
+    assert.equal(legacyErrorCode(refusal.message), refusal.reasonCode);
+  }
   return target === null ? `${refusal.reason}: ${refusal.message}` : show(target);
 }
 

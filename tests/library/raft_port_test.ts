@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
+import { requestReportOf } from "../../src/client/pending/request_report.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
 import { InvalidRequestError } from "../../src/errors.ts";
 import { clientService } from "../../src/node/port/port.ts";
@@ -11,6 +12,7 @@ import type { ClusterFormation } from "../../src/node/raft_options.ts";
 import { silentLogger } from "../../src/observability/logger.ts";
 import type { SimulatedRuntime } from "../../src/simulator/world/simulated_runtime.ts";
 import type { Hello } from "../../src/wire/messages/hello.ts";
+import { legacyHandshakeCode } from "../../src/wire/messages/legacy_text.ts";
 import { encodePeerMessage } from "../../src/wire/messages/peer_codec.ts";
 import { dial, helloFrom, PORT, replyOf, TransportWorld } from "../transport/transport_world.ts";
 
@@ -115,7 +117,13 @@ describe("RaftPort", () => {
     assert.equal(await world.result(world.store("").getText("whose")), "nobody's");
     await assert.rejects(
       world.result(world.store("order").put("whose", "?")),
-      /"order" is wanted, and node \d has/,
+      (error: Error) => {
+        assert.match(error.message, /"order" is wanted, and node \d has/);
+        const { failure } = requestReportOf(error)!.observations[0]!;
+        assert.equal(failure?.code, "cluster_not_on_port");
+        assert.equal(legacyHandshakeCode(failure.detail), "cluster_not_on_port");
+        return true;
+      },
     );
     await assert.rejects(
       world.result(world.start(first!, "orders", BOOTSTRAP, "/another")),

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RefusedError, StateMachineError } from "../../src/errors.ts";
 import type { NodeId } from "../../src/types.ts";
+import { legacyErrorArgs } from "../../src/wire/messages/legacy_text.ts";
 import { change } from "./cluster/membership_world.ts";
 import { IDS, release, ReleaseWorld, silentRelease } from "./release_world.ts";
 
@@ -18,6 +19,7 @@ async function allStuck(seed: string): Promise<ReleaseWorld> {
   await world.send(5);
   await assert.rejects(world.send("double", 2), {
     applied: "unknown",
+    reasonCode: "node_stuck",
     message: /no such command: double.*No node has got past that entry/,
   });
   return world;
@@ -65,7 +67,12 @@ describe("a node that cannot apply an entry", () => {
     const { raft } = world.node(2);
     await assert.rejects(world.read(2), RefusedError);
     await assert.rejects(world.result(raft!.query(new Uint8Array(), { consistency: "stale" })));
-    await assert.rejects(world.send(1, 3), RefusedError);
+    await assert.rejects(world.send(1, 3), (error) => {
+      assert.ok(error instanceof RefusedError);
+      assert.equal(error.reasonCode, "node_stuck");
+      assert.deepEqual(error.reasonArgs, legacyErrorArgs(error.message));
+      return true;
+    });
     await assert.rejects(world.result(raft!.triggerSnapshot()), RefusedError);
     await assert.rejects(world.result(raft!.openSnapshot("stale")), RefusedError);
     await world.result(raft!.stop());

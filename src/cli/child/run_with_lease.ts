@@ -9,7 +9,7 @@ import type { KeptLease } from "../../client/recipes/kept_lease.ts";
 import { UsageError } from "../../config/usage_error.ts";
 import { DeniedError } from "../../errors.ts";
 import type { CommandContext, CommandResult } from "../command.ts";
-import { denialAdvice } from "../errors/denial_advice.ts";
+import { denialAdviceFor } from "../errors/denial_advice.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { onStopSignals } from "../terminal.ts";
 import { startGuardedChild } from "./guarded_child.ts";
@@ -46,7 +46,7 @@ function lostFailure({ what, lease }: Held, exit: ExitCode): CommandFailure {
     fix: isGone(lease)
       ? []
       : reason instanceof DeniedError
-      ? denialAdvice([reason.message])
+      ? denialAdviceFor(reason)
       : ["see who is missing: raft status", "allow longer breaks: --ttl 30s"],
     isRetryable: true,
     cause: reason,

@@ -32,7 +32,7 @@ import {
 } from "../../wire/messages/node_status.ts";
 import { denialAdvice } from "../errors/denial_advice.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
-import { newcomerWaits, unanswered } from "../errors/unanswered.ts";
+import { describeFailure, unanswered } from "../errors/unanswered.ts";
 import { type MachineView, viewMachine } from "./machine_view.ts";
 
 /** What a member does, as far as anybody knows. */
@@ -113,17 +113,14 @@ export interface ClusterView {
 /** The failure where no member answers. */
 function nobodyAnswered(statuses: readonly MemberStatus[]): CommandFailure {
   const denied = statuses.some(({ error }) => error instanceof DeniedError);
-  const why = statuses.map(({ address, error }) => {
-    const reason = error?.message.replace(`Cannot ask ${address}: `, "") ?? "no answer";
-    return `${address}  ${reason}`;
-  });
-  const { what, fix } = unanswered(why);
+  const why = statuses.map(({ address, failure }) => `${address}  ${describeFailure(failure)}`);
+  const { what, fix } = unanswered(statuses.map(({ failure }) => failure?.code));
   return new CommandFailure(
     denied ? "refused by every endpoint" : what,
     {
       exit: denied ? ExitCode.denied : ExitCode.unreachable,
       why,
-      fix: denied ? denialAdvice(why) : fix,
+      fix: denied ? denialAdvice(statuses.map(({ failure }) => failure?.reasonCode)) : fix,
       isRetryable: !denied,
     },
   );
@@ -262,8 +259,8 @@ export function viewCluster(statuses: readonly MemberStatus[]): ClusterView {
       ...deadLinks(chosen, answers),
       ...otherMachines(chosen, answers),
     ],
-    newcomers: statuses.flatMap(({ address, error }) => {
-      const waits = newcomerWaits(error?.message ?? "");
+    newcomers: statuses.flatMap(({ address, failure }) => {
+      const waits = failure?.code === "uninitialized" ? failure.detail : null;
       return waits === null ? [] : [`the node at ${address} has no id yet: ${waits}`];
     }),
     ...viewAlarms(answers),

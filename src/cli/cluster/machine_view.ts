@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { endNeedFix, UNREACHED } from "../../advice.ts";
+import { endNeedFix } from "../../advice.ts";
 import { namedNodes } from "../../counted.ts";
 import { MACHINE_VERSION_MIN, type MachineVersion, type NodeId } from "../../types.ts";
 import type { FormatWait, MachineStatus, NodeStatus } from "../../wire/messages/node_status.ts";
@@ -62,8 +62,8 @@ export function viewMachine(chosen: NodeStatus, all: readonly NodeStatus[]): Mac
 
 /** Whom the next version waits for, a sentence each. */
 export function waitNotes({ version, waits }: MachineView): string[] {
-  return waits.map(({ id, reason }) => {
-    const removal = reason === UNREACHED ? `: raft member remove ${id}` : "";
+  return waits.map(({ id, reason, code }) => {
+    const removal = code === "unreachable" ? `: raft member remove ${id}` : "";
     return `version ${version + 1} waits for node ${id}: ${reason}${removal}`;
   });
 }

@@ -5,6 +5,7 @@
  */
 import type { MemberStatus } from "../../client/administration/ask_every_member.ts";
 import { EVENT_HOLD_MS, EventFollower } from "../../client/administration/event_follower.ts";
+import { isAlarm } from "../../client/administration/event_merger.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import { settings, toggle } from "../../config/settings.ts";
 import { DeniedError, RaftError } from "../../errors.ts";
@@ -103,8 +104,7 @@ class Reporter {
       const time = new Date(timeMs).toISOString();
       printer.add({
         document: () => ({ time, event, ...fields, message }),
-        line: () =>
-          `${style.dim(time)}  ${message.startsWith("ALARM: ") ? style.red(message) : message}`,
+        line: () => `${style.dim(time)}  ${isAlarm({ event }) ? style.red(message) : message}`,
       });
     }
     await printer.flush();

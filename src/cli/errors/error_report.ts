@@ -4,8 +4,9 @@
  *
  * @module
  */
-import { commandWords, parseStuckMessage } from "../../advice.ts";
+import { commandWords } from "../../advice.ts";
 import { AssertionError } from "../../assert.ts";
+import { probeFailureCodeOf } from "../../client/connections/probe_failure.ts";
 import {
   type EndpointObservation,
   leaderlessMajority,
@@ -42,11 +43,12 @@ import {
   UnknownOutcomeError,
   UnreachableError,
 } from "../../errors.ts";
+import type { CodedReason } from "../../reason_codes.ts";
 import { FileError, LockedError, NetworkError } from "../../runtime/runtime.ts";
 import { formatRequestId } from "../../state_machine/exactly_once/command_id.ts";
 import { type JsonObject, NoSuchFieldError } from "../output/json.ts";
 import { columnsOf, type Style, wrapMessage } from "../output/style.ts";
-import { denialAdvice } from "./denial_advice.ts";
+import { denialAdviceFor } from "./denial_advice.ts";
 import { CommandFailure, ExitCode, exitCodeName } from "./exit_codes.ts";
 import { fileFailureOf } from "./file_failure.ts";
 import { unanswered } from "./unanswered.ts";
@@ -69,6 +71,8 @@ export interface ErrorReport {
 export interface FailedCommand {
   /** Whether it would have changed the state of the cluster. */
   readonly isWrite: boolean;
+  /** True if it sends several writes, so that `--request-id` cannot repeat it. */
+  readonly hasManyRequests?: boolean;
   /** What it is called, where it is known. */
   readonly name?: string;
   /** Whether it ends with the code of a program that it runs, so that its own must differ. */
@@ -117,7 +121,7 @@ function isSlow(report: RequestReport | null): boolean {
   if (report === null) return false;
   const { observations } = report;
   return observations.every(({ reached, voter }) => reached || voter === false) &&
-    observations.some(({ text }) => text.startsWith("leader"));
+    observations.some(({ isLeader }) => isLeader);
 }
 
 /** The cluster has a leader, and this client has no way to it: no node needs to be started. */
@@ -172,10 +176,19 @@ function noQuorum(error: Error, { isWrite }: FailedCommand): Told {
   };
 }
 
-function unknownOutcome(error: Error): Told {
+/** The failure and the advice of a stuck node; null if the error has another reason. */
+function stuckOf(error: Error & CodedReason): { reason: string; advice: string } | null {
+  const [reason, advice] = error.reasonCode === "node_stuck" ? error.reasonArgs ?? [] : [];
+  return reason === undefined || advice === undefined ? null : { reason, advice };
+}
+
+function unknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Told {
   const report = requestReportOf(error);
   const requestId = report?.commandId ? formatRequestId(report.commandId) : undefined;
-  const stuck = parseStuckMessage(error.message);
+  const stuck = stuckOf(error);
+  const repeat = hasManyRequests === true
+    ? []
+    : [`repeat the same command with --request-id ${requestId}: it is never applied twice`];
   return {
     exit: ExitCode.unknownOutcome,
     message: stuck === null
@@ -184,9 +197,7 @@ function unknownOutcome(error: Error): Told {
     why: stuck === null ? [error.message, ...lines(report)] : [stuck.reason],
     fix: [
       ...(stuck === null ? [] : [stuck.advice]),
-      requestId === undefined
-        ? "read the key and decide"
-        : `repeat the same command with --request-id ${requestId}: it is never applied twice`,
+      ...(requestId === undefined ? ["read the key and decide"] : repeat),
     ],
     retryable: requestId !== undefined,
     ...(requestId === undefined ? {} : { requestId }),
@@ -195,7 +206,7 @@ function unknownOutcome(error: Error): Told {
 
 /** Stuck nodes have nothing against the request: to a script it is as if they were down. */
 function refused(error: Error, { isWrite }: FailedCommand): Told {
-  const stuck = parseStuckMessage(error.message);
+  const stuck = stuckOf(error);
   const seeStatus = "see how things are: raft status";
   if (stuck === null) return { exit: ExitCode.refused, fix: [seeStatus] };
   return {
@@ -207,10 +218,11 @@ function refused(error: Error, { isWrite }: FailedCommand): Told {
   };
 }
 
-function unreachable(error: Error): Told {
+function unreachable(error: Error & CodedReason): Told {
   const report = requestReportOf(error);
   const why = report === null ? [error.message] : lines(report);
-  const { what, fix } = unanswered(why);
+  const codes = report?.observations.map(({ failure }) => failure?.code);
+  const { what, fix } = unanswered(codes ?? [probeFailureCodeOf(error.reasonCode)]);
   return {
     exit: ExitCode.unreachable,
     message: `${what}: nothing was applied`,
@@ -293,7 +305,7 @@ const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Tol
   [InvalidRequestError, (_, { name }) => ({ exit: ExitCode.usage, fix: [seeHelp(name)] })],
   [DeniedError, (error) => ({
     exit: ExitCode.denied,
-    fix: denialAdvice([error.message, ...lines(requestReportOf(error))]),
+    fix: denialAdviceFor(error as DeniedError),
   })],
   [BadDataError, { exit: ExitCode.badData }],
   [LockedError, (error) => {

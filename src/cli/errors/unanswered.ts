@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { NO_ID_YET, WANTED_ON_SHARED_PORT } from "../../advice.ts";
+import type { ProbeFailure, ProbeFailureCode } from "../../client/connections/probe_failure.ts";
 
 /** What is wrong, to go in front of what became of the request, and the way out. */
 export interface Unanswered {
@@ -12,14 +12,16 @@ export interface Unanswered {
   readonly fix: readonly string[];
 }
 
-/** What a node without an id waits for, by what was seen at its endpoint; null for any other. */
-export function newcomerWaits(seen: string): string | null {
-  return new RegExp(`not ready: ${NO_ID_YET}(.*)`, "s").exec(seen)?.[1] ?? null;
+/** Why a node did not respond, for a line that already names its address. */
+export function describeFailure(failure: ProbeFailure | null): string {
+  if (failure === null) return "no answer";
+  const { code, detail } = failure;
+  return code === "uninitialized" ? `not ready: This node has no id yet: ${detail}` : detail;
 }
 
-/** Judges by what was seen at the endpoints, in the words of the client and of the nodes. */
-export function unanswered(seen: readonly string[]): Unanswered {
-  if (seen.some((text) => text.includes(WANTED_ON_SHARED_PORT))) {
+/** Chooses the report by the failures of the endpoints. */
+export function unanswered(codes: readonly (ProbeFailureCode | undefined)[]): Unanswered {
+  if (codes.includes("cluster_not_on_port")) {
     return {
       what: "no node has the cluster that is wanted",
       fix: [
@@ -28,13 +30,13 @@ export function unanswered(seen: readonly string[]): Unanswered {
       ],
     };
   }
-  if (seen.some((text) => text.includes("not ready: "))) {
+  if (codes.includes("not_ready") || codes.includes("uninitialized")) {
     return {
       what: "no node is ready",
       fix: ["was it just started? wait longer: --timeout 1m", "its log says what it waits for"],
     };
   }
-  if (seen.some((text) => text.includes("not an answer of this protocol"))) {
+  if (codes.includes("wrong_protocol")) {
     return {
       what: "no node answered",
       fix: [

@@ -111,7 +111,7 @@ export function resolveSettings<S extends SettingShape>(
     if (!(error instanceof UsageError)) throw error;
     const quoted = resolved.find((one) =>
       one.source === "environment" && /^(["']).*\1$/.test(String(one.raw)) &&
-      error.message.startsWith(`${one.field.environment}: `)
+      one.field.key === error.settingKey
     );
     if (quoted === undefined) throw error;
     const { message, why, fix } = error;

@@ -39,7 +39,7 @@ function describeNodes(observations: readonly EndpointObservation[]): string {
 /** What a cluster lacks that does not answer. */
 function lackOf(observations: readonly EndpointObservation[]): string {
   const there = observations.filter(({ reached }) => reached);
-  const isLed = there.some(({ text }) => text.startsWith("leader"));
+  const isLed = there.some(({ isLeader }) => isLeader);
   return there.length > 0 && !isLed ? "a leader" : "an answer";
 }
 

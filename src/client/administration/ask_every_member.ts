@@ -19,6 +19,7 @@ import type {
   SendFailure,
 } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
+import { type ProbeFailure, probeFailureOf } from "../connections/probe_failure.ts";
 import type { OperationHost, Place, Settle } from "../operations/operation.ts";
 import type { Abortable } from "../pending/abort_watch.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
@@ -36,6 +37,8 @@ export interface MemberStatus {
   readonly status: NodeStatus | null;
   /** What happened instead, or null. */
   readonly error: RaftError | null;
+  /** The reason for `error`, with a code; null if the node reported its status. */
+  readonly failure: ProbeFailure | null;
   /** How long its answer took, dialing included where there was no connection; else null. */
   readonly roundTripMs: number | null;
   /**
@@ -162,25 +165,29 @@ class Survey implements Abortable {
       this.#settle(endpoint, {
         status: nodeStatusOf(answer),
         error: null,
+        failure: null,
         roundTripMs,
         clockAheadMs,
       });
     } else {
       const message = answer.type === "errorAnswer" ? answer.message : `Got a "${answer.type}"`;
       const error = new InternalError(message, "no");
-      this.#settle(endpoint, { status: null, error, roundTripMs, clockAheadMs: null });
+      const failure: ProbeFailure = { code: "other", detail: message };
+      this.#settle(endpoint, { status: null, error, failure, roundTripMs, clockAheadMs: null });
     }
   }
 
-  #onFailure(endpoint: Endpoint, { kind, reason }: SendFailure): void {
+  #onFailure(endpoint: Endpoint, sendFailure: SendFailure): void {
+    const { kind, reason } = sendFailure;
+    const failure = probeFailureOf(sendFailure);
     const message = `Cannot ask ${endpoint.address}: ${reason}`;
     const error = kind === "denied" ? new DeniedError(message) : new UnreachableError(message);
-    this.#settle(endpoint, { status: null, error, roundTripMs: null, clockAheadMs: null });
+    this.#settle(endpoint, { status: null, error, failure, roundTripMs: null, clockAheadMs: null });
   }
 
   #settle(
     endpoint: Endpoint,
-    result: Pick<MemberStatus, "status" | "error" | "roundTripMs" | "clockAheadMs">,
+    result: Pick<MemberStatus, "status" | "error" | "failure" | "roundTripMs" | "clockAheadMs">,
   ): void {
     // One that was not waited for may answer later.
     if (this.#isAborted || this.#results.get(endpoint) !== null) return;
@@ -219,7 +226,12 @@ class Survey implements Abortable {
     }
     const reason = `no answer within ${formatSpan(nowMs - this.#startedMs)}`;
     for (const endpoint of late) {
-      this.#onFailure(endpoint, { kind: "unreachable", sent: true, reason });
+      this.#onFailure(endpoint, {
+        kind: "unreachable",
+        sent: true,
+        reason,
+        reasonCode: "no_response",
+      });
     }
   }
 
@@ -261,7 +273,8 @@ class Survey implements Abortable {
     for (const { id, address, voter, reason } of this.#host.directory.displaced) {
       if (byNode.has(String(id))) continue;
       const error = new UnreachableError(`Cannot ask ${address}: ${reason}`);
-      const silence = { status: null, error, roundTripMs: null, clockAheadMs: null };
+      const failure: ProbeFailure = { code: "address_reused", detail: reason };
+      const silence = { status: null, error, failure, roundTripMs: null, clockAheadMs: null };
       byNode.set(String(id), { address, id, nodeId: id, voter, ...silence });
     }
     return [...byNode.values()].sort((a, b) =>

@@ -29,6 +29,11 @@ export interface ClusterEvent {
   readonly fields: JsonObject;
 }
 
+/** True if the event is reported as an alarm. */
+export function isAlarm({ event }: Pick<ClusterEvent, "event">): boolean {
+  return event === "alarm" || event === "one_copy" || event === "witness_filling";
+}
+
 /** An event of one node, with its time. */
 interface NodeEvent extends Pick<ToldEvent, "number" | "name" | "message"> {
   readonly timeMs: number;

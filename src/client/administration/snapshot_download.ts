@@ -230,11 +230,13 @@ export class Link {
     if (this.#signal?.aborted === true) throw new AbortedError(this.#signal, "no");
   }
 
-  #lost({ kind, reason }: SendFailure): RaftError {
+  #lost({ kind, reason, reasonCode }: SendFailure): RaftError {
     if (this.#signal?.aborted === true) return new AbortedError(this.#signal, "no");
-    if (kind === "denied") return new DeniedError(`Refused by ${this.#address}: ${reason}`);
+    if (kind === "denied") {
+      return new DeniedError(`Refused by ${this.#address}: ${reason}`, { reasonCode });
+    }
     const what = kind === "unreachable" ? "Cannot reach" : "Lost the connection to";
-    return new UnreachableError(`${what} ${this.#address}: ${reason}`);
+    return new UnreachableError(`${what} ${this.#address}: ${reason}`, { reasonCode });
   }
 }
 

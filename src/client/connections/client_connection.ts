@@ -27,6 +27,7 @@
 import { assert } from "../../assert.ts";
 import { InvalidRequestError, ProtocolError } from "../../errors.ts";
 import { CLIENT_REQUESTS_MAX, FRAME_BYTES_MAX } from "../../limits.ts";
+import type { ReasonCode } from "../../reason_codes.ts";
 import {
   type ByteStream,
   type Clock,
@@ -36,7 +37,7 @@ import {
 import { type AnsweredConnection, Dial, helloOfClient } from "../../transport/dial.ts";
 import type { Address, ClusterId, NodeId } from "../../types.ts";
 import { ByteBuilder } from "../../wire/format/byte_builder.ts";
-import type { FrameDecoder } from "../../wire/format/frame.ts";
+import { ForeignBytesError, type FrameDecoder } from "../../wire/format/frame.ts";
 import { decodeClientMessage, writeClientMessage } from "../../wire/messages/client_codec.ts";
 import {
   type CancelWatchRequest,
@@ -57,6 +58,7 @@ import {
   PROTOCOL_VERSION_MAX,
   PROTOCOL_VERSION_MIN,
 } from "../../wire/messages/hello.ts";
+import { withoutUninitializedPrefix } from "../../wire/messages/legacy_text.ts";
 import { piecesOf } from "../pending/byte_slab.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { RequestWindow } from "../../collections/request_window.ts";
@@ -124,11 +126,18 @@ export interface SendFailure {
   readonly sent: boolean;
   /** What happened, such as `connection refused`. */
   readonly reason: string;
+  /** The reason for programs; absent if no code describes it. */
+  readonly reasonCode?: ReasonCode | undefined;
+  /** With `uninitialized`: what the node waits for. */
+  readonly waitsFor?: string;
   /** The node ends the connection, and has not taken the request: a new one may do at once. */
   readonly isDismissed?: boolean;
   /** Of one that denies: the cluster that it belongs to. */
   readonly cluster?: ClusterSeen;
 }
+
+/** The part of a failure that states its reason. */
+type Reason = Pick<SendFailure, "reason" | "reasonCode" | "waitsFor">;
 
 /**
  * A request and its receiver in one object, so that a connection allocates nothing for it. Exactly
@@ -308,7 +317,7 @@ export class ClientConnection {
       if (!isMovable(this.#pending.get(requestId))) continue;
       const sent = requestId < this.#firstUnsentId;
       this.#isOwed ||= sent;
-      this.#take(requestId)?.failed({ kind: "lost", sent, reason });
+      this.#take(requestId)?.failed({ kind: "lost", sent, ...noResponse(reason) });
     }
     if (!this.isOpen || this.pendingCount > 0) return;
     // Nothing is left whose silence would end it, and the next read would go there.
@@ -375,7 +384,7 @@ export class ClientConnection {
   /** Gives up a dial that nobody waits for. */
   abandonDial(): void {
     if (this.#state !== "connecting") return;
-    this.#end({ kind: "lost", sent: false, reason: "no answer yet" });
+    this.#end({ kind: "lost", sent: false, ...noResponse("no answer yet") });
   }
 
   /** Sends what was written, closes, and fails what is unanswered. */
@@ -568,14 +577,20 @@ export class ClientConnection {
   #onReply(attempt: Try, connection: AnsweredConnection): void {
     if (this.#state !== "connecting") return;
     const { reply } = connection;
-    const { refusal, reason, protocol } = reply;
+    const { refusal, reason, reasonCode, protocol } = reply;
     const objection = this.#objectionTo(reply);
     if (PASSING_REFUSALS.has(refusal)) {
-      this.#unreachable(`not ready: ${reason}`);
+      this.#unreachable(notReady(reply));
     } else if (refusal !== "none") {
-      this.#end({ kind: "denied", sent: false, reason, cluster: reply });
+      this.#end({ kind: "denied", sent: false, reason, reasonCode, cluster: reply });
     } else if (objection !== null) {
-      this.#end({ kind: "denied", sent: false, reason: objection, cluster: reply });
+      this.#end({
+        kind: "denied",
+        sent: false,
+        reason: objection,
+        reasonCode: "wrong_cluster",
+        cluster: reply,
+      });
     } else if (protocol < PROTOCOL_VERSION_MIN || protocol > PROTOCOL_VERSION_MAX) {
       const range = `${PROTOCOL_VERSION_MIN} to ${PROTOCOL_VERSION_MAX}`;
       const error = new ProtocolError(`Cannot speak protocol ${protocol}: want ${range}`);
@@ -668,7 +683,7 @@ export class ClientConnection {
       this.#take(requestId);
       const sent = requestId < this.#firstUnsentId;
       this.#isOwed ||= sent && this.#state === "open";
-      request.failed({ kind: "deadline", sent, reason: "no answer in time" });
+      request.failed({ kind: "deadline", sent, ...noResponse("no answer in time") });
       if (this.isClosed) return;
     }
     if (this.#state === "connecting") {
@@ -690,8 +705,8 @@ export class ClientConnection {
   /** Nobody has answered yet: sends elsewhere what may go there, and begins a further try. */
   #delayed(nowMs: number): void {
     const isDialed = [...this.#tries].some(({ dial }) => dial.reachedAtMs !== null);
-    const reason = isDialed ? "no hello in time" : "no answer to the dial";
-    const failure: SendFailure = { kind: "unreachable", sent: false, reason };
+    const reason = noResponse(isDialed ? "no hello in time" : "no answer to the dial");
+    const failure: SendFailure = { kind: "unreachable", sent: false, ...reason };
     this.#options.owner.connectionDelayed(failure);
     for (const requestId of this.#pending.requestIds()) {
       const waitsUntilMs = this.#pending.get(requestId)?.connectByMs ?? 0;
@@ -711,7 +726,7 @@ export class ClientConnection {
     // After a pause of this process itself, answers wait unread: one more round tells.
     const selfPaused = quietMs > 2 * this.#silenceMs;
     if (this.#probedMs !== null && !selfPaused) {
-      this.#giveUp(`no sign of life for ${Math.round(nowMs - this.#heardMs)} ms`);
+      this.#giveUp(noResponse(`no sign of life for ${Math.round(nowMs - this.#heardMs)} ms`));
       return Infinity;
     }
     const firstProbe = this.#probedMs === null;
@@ -734,21 +749,21 @@ export class ClientConnection {
 
   #onLost(error: Error | null): void {
     const reason = error === null
-      ? "connection closed by the other side"
+      ? { reason: "connection closed by the other side" }
       : describeNetworkError(error);
-    if (this.#state === "open") this.#end({ kind: "lost", sent: true, reason });
-    else if (isIdentityRefused(error)) this.#end({ kind: "denied", sent: false, reason });
+    if (this.#state === "open") this.#end({ kind: "lost", sent: true, ...reason });
+    else if (isIdentityRefused(error)) this.#end({ kind: "denied", sent: false, ...reason });
     else this.#unreachable(reason);
   }
 
   /** Ends a connection that cannot be trusted to answer. */
-  #giveUp(reason: string): void {
+  #giveUp(reason: Reason): void {
     if (this.#state === "connecting") return this.#unreachable(reason);
-    this.#end({ kind: "lost", sent: true, reason });
+    this.#end({ kind: "lost", sent: true, ...reason });
   }
 
-  #unreachable(reason: string): void {
-    this.#end({ kind: "unreachable", sent: false, reason });
+  #unreachable(reason: Reason): void {
+    this.#end({ kind: "unreachable", sent: false, ...reason });
   }
 
   /** Reports the end once: to the owner, then to every unanswered request. */
@@ -776,9 +791,22 @@ function isNotTaken(answer: ClientAnswer): boolean {
   return answer.type === "errorAnswer" && answer.code === "shutdown" && answer.applied === "no";
 }
 
-function foreignAnswer({ message }: ProtocolError): string {
-  const fault = message.replace(/^Cannot read this as a message: /, "");
-  return `not an answer of this protocol: ${fault}`;
+function noResponse(reason: string): Reason {
+  return { reason, reasonCode: "no_response" };
+}
+
+/** The reason of a temporary refusal. */
+function notReady({ reason: sent, reasonCode }: HelloReply): Reason {
+  const reason = `not ready: ${sent}`;
+  if (reasonCode === "uninitialized") {
+    return { reason, reasonCode, waitsFor: withoutUninitializedPrefix(sent) };
+  }
+  return { reason, reasonCode: reasonCode === "cluster_not_on_port" ? reasonCode : "not_ready" };
+}
+
+function foreignAnswer(error: ProtocolError): Reason {
+  const fault = error instanceof ForeignBytesError ? error.fault : error.message;
+  return { reason: `not an answer of this protocol: ${fault}`, reasonCode: "wrong_protocol" };
 }
 
 /** The words for the codes that dialing meets most. */
@@ -793,10 +821,23 @@ const REASONS: ReadonlyMap<string, string> = new Map([
   ["ETIMEDOUT", "no answer to the dial"],
 ]);
 
+/** The reason codes for the error codes of the system. */
+const REASON_CODES: ReadonlyMap<string, ReasonCode> = new Map([
+  ["EAI_AGAIN", "name_not_resolved"],
+  ["ECONNREFUSED", "connection_refused"],
+  ["ENOTFOUND", "name_not_resolved"],
+  ["ETIMEDOUT", "no_response"],
+]);
+
 /** What a failed call of the network means, in few words. */
-function describeNetworkError(error: unknown): string {
-  if (error instanceof NetworkError) return REASONS.get(error.code) ?? error.message;
-  return error instanceof Error ? error.message : String(error);
+function describeNetworkError(error: unknown): Reason {
+  if (!(error instanceof NetworkError)) {
+    return { reason: error instanceof Error ? error.message : String(error) };
+  }
+  return {
+    reason: REASONS.get(error.code) ?? error.message,
+    reasonCode: error.reasonCode ?? REASON_CODES.get(error.code),
+  };
 }
 
 /** Whether an error says that the other side's proof of identity, or ours, was not accepted. */

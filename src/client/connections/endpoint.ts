@@ -20,6 +20,7 @@ import {
   type SendFailure,
 } from "./client_connection.ts";
 import { heardLeader } from "./heard_leader.ts";
+import { type ProbeFailure, probeFailureOf } from "./probe_failure.ts";
 
 /** What all endpoints of a client share. */
 export interface EndpointContext {
@@ -72,7 +73,8 @@ export class Endpoint {
   #connection: ClientConnection | null = null;
   /** Connections that the node has dismissed, and on which it still owes answers. */
   readonly #dismissed = new Set<ClientConnection>();
-  #text = "no answer yet";
+  /** The last status or failure. */
+  #seen: Pick<EndpointObservation, "text" | "isLeader" | "failure"> = { text: "no answer yet" };
   /** It knows of no configuration. */
   #waits = false;
   /** What it wants people to know. */
@@ -131,7 +133,7 @@ export class Endpoint {
     const { address, nodeId, voter } = this;
     const reached = this.isOpen;
     const said = { waits: this.#waits, notes: this.#notes, leaderId: this.#leaderId || null };
-    return { address, id: nodeId || null, nodeId, voter, reached, ...said, text: this.#text };
+    return { address, id: nodeId || null, nodeId, voter, reached, ...said, ...this.#seen };
   }
 
   /** The connection; a new one is dialed where there is none. */
@@ -164,7 +166,8 @@ export class Endpoint {
     this.nodeId = status.nodeId;
     this.isWitness = status.witness?.id === status.nodeId;
     this.answeredMs = this.#context.runtime.clock.nowMs();
-    this.#text = describeStatus(status);
+    const isLeader = status.role === "leader" && !this.isWitness;
+    this.#seen = { text: describeStatus(status), ...(isLeader && { isLeader }) };
     this.#waits = status.configurationIndex === 0;
     this.#notes = status.notes;
     this.#leaderId = heardLeader(status);
@@ -222,14 +225,14 @@ export class Endpoint {
     this.answeredMs = this.#context.runtime.clock.nowMs();
     this.dialTookMs = this.answeredMs - (this.dialedSinceMs ?? this.answeredMs);
     this.dialedSinceMs = null;
-    this.#text = "connected";
+    this.#seen = { text: "connected" };
     this.#context.opened(this, reply);
   }
 
   #delayed(failure: SendFailure): void {
     this.isDown = true;
     this.unreachedSinceMs ??= this.#context.runtime.clock.nowMs();
-    this.#text = failure.reason;
+    this.#seen = { text: failure.reason, failure: probeFailureOf(failure) };
     this.#context.closed(this, failure);
   }
 
@@ -239,9 +242,10 @@ export class Endpoint {
     this.isDown = failure.kind !== "lost";
     if (this.isDown) this.unreachedSinceMs ??= this.#context.runtime.clock.nowMs();
     this.denial = failure.kind === "denied" ? failure.reason : null;
-    this.#text = failure.kind === "denied"
+    const text = failure.kind === "denied"
       ? `refuses this client: ${failure.reason}`
       : failure.reason;
+    this.#seen = { text, failure: probeFailureOf(failure) };
     this.#context.closed(this, failure);
   }
 }
@@ -348,7 +352,8 @@ export class EndpointDirectory implements Dialer {
     }
     for (const { id, address, voter, reason: text } of this.#displaced) {
       if (observations.some((other) => other.id === id)) continue;
-      observations.push({ address, id, nodeId: id, voter, reached: false, text });
+      const failure: ProbeFailure = { code: "address_reused", detail: text };
+      observations.push({ address, id, nodeId: id, voter, reached: false, text, failure });
     }
     return observations;
   }

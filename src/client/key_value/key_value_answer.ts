@@ -17,7 +17,8 @@ import {
 import type { Index } from "../../types.ts";
 import type { QueryOutcome } from "../../wire/messages/client_messages.ts";
 import { decodeKvResult } from "../../wire/messages/kv_codec.ts";
-import { type KvItem, type KvResult, UNKNOWN_QUERY } from "../../wire/messages/kv_messages.ts";
+import type { KvItem, KvResult } from "../../wire/messages/kv_messages.ts";
+import { UNKNOWN_QUERY } from "../../wire/messages/legacy_text.ts";
 import type { ProposeOutcome } from "../proposer.ts";
 
 /** The condition of a command does not hold: nothing was changed. */

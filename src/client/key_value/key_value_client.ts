@@ -44,12 +44,12 @@ import {
   type KvQuotaResult,
   type KvRange,
   type KvRangeResult,
-  NEWER_COMMAND,
   NO_CONDITION,
   PLAIN_RANGE,
 } from "../../wire/messages/kv_messages.ts";
 import type { FirstCommand, LaterCommand } from "../../wire/messages/kv_tables.ts";
 import { isWriting } from "../../wire/messages/kv_transaction_codec.ts";
+import { NEWER_COMMAND } from "../../wire/messages/legacy_text.ts";
 import { OPTIONS, warnOnce } from "../known_options.ts";
 import {
   clusterOf,

@@ -14,6 +14,7 @@ import {
   SessionExpiredError,
   TooLargeError,
 } from "../../errors.ts";
+import { codedReasonOf } from "../../reason_codes.ts";
 import type { ErrorAnswer } from "../../wire/messages/client_messages.ts";
 
 /**
@@ -25,7 +26,7 @@ import type { ErrorAnswer } from "../../wire/messages/client_messages.ts";
  */
 export function answerError(answer: ErrorAnswer, causedBy: () => ErrorOptions): RaftError | null {
   const { message, fix } = answer;
-  const options = (): RaftErrorOptions => ({ ...causedBy(), fix });
+  const options = (): RaftErrorOptions => ({ ...causedBy(), ...codedReasonOf(answer), fix });
   switch (answer.code) {
     case "tooLarge":
       return new TooLargeError(message, options());

@@ -17,6 +17,7 @@ import {
   UnknownOutcomeError,
 } from "../../errors.ts";
 import { REQUEST_WINDOW_MS } from "../../limits.ts";
+import { type CodedReason, codedReasonOf } from "../../reason_codes.ts";
 import {
   isSessionCommand,
   requestIssueTimeMs,
@@ -114,7 +115,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     const isSettled = !this.#isUnknown || error.applied === "yes" ||
       error instanceof UnknownOutcomeError || error instanceof SessionExpiredError ||
       error instanceof AbortedError;
-    super.fail(isSettled ? error : this.#unknownError(error.message));
+    super.fail(isSettled ? error : this.#unknownError(error.message, codedReasonOf(error)));
   }
 
   protected override isInDoubt(isSent: boolean): boolean {
@@ -177,9 +178,9 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     this.#hasId = true;
   }
 
-  #unknownError(reason: string): UnknownOutcomeError {
+  #unknownError(reason: string, coded: CodedReason = {}): UnknownOutcomeError {
     const message = `The command may have been applied: ${reason}`;
-    return new UnknownOutcomeError(message, this.causedBy());
+    return new UnknownOutcomeError(message, { ...this.causedBy(), ...coded });
   }
 }
 

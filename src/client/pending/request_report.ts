@@ -6,6 +6,7 @@
  */
 import { counted, isOrAre } from "../../counted.ts";
 import type { Address, NodeId } from "../../types.ts";
+import type { ProbeFailure } from "../connections/probe_failure.ts";
 
 /** What was last seen at one endpoint. */
 export interface EndpointObservation {
@@ -23,6 +24,10 @@ export interface EndpointObservation {
   readonly leaderId?: NodeId | null;
   /** What the node wants people to know, such as for whom it waits; nothing unless given. */
   readonly notes?: readonly string[];
+  /** True if the node reported that it is the leader; otherwise absent. */
+  readonly isLeader?: boolean;
+  /** Why the last connection failed; absent if it did not fail. */
+  readonly failure?: ProbeFailure;
   /** What happened, such as `connection refused` or `follower, term 42, no leader for 38s`. */
   readonly text: string;
   /**
@@ -117,7 +122,7 @@ export function leaderlessMajority(
 ): readonly EndpointObservation[] {
   const voters = observations.filter(({ voter }) => voter === true);
   const there = voters.filter(({ reached, waits }) => reached && waits !== true);
-  const isLed = there.some(({ text }) => text.startsWith("leader"));
+  const isLed = there.some(({ isLeader }) => isLeader);
   return isLed || there.length <= voters.length / 2 ? [] : there;
 }
 

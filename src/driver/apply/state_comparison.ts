@@ -289,7 +289,7 @@ export class StateComparison {
     const { nodeId, index, message } = alarm;
     const fields = { event: "alarm", node: nodeId, index, reason: message };
     this.#options.logger.error("States differ", fields);
-    this.#options.observer?.alarmed?.({ nodeId, index, message });
+    this.#options.observer?.alarmed?.({ nodeId, index, message }, "diverged");
     this.#options.node.alarmed?.();
   }
 

@@ -24,6 +24,7 @@ import {
   type StateMachineError,
 } from "../../errors.ts";
 import { STUCK_REASON_LENGTH_MAX } from "../../limits.ts";
+import type { CodedReason } from "../../reason_codes.ts";
 import type { TimerHandle } from "../../runtime/runtime.ts";
 import type { Index, NodeId } from "../../types.ts";
 import { STUCK_PROTOCOL } from "../../wire/messages/hello.ts";
@@ -153,13 +154,16 @@ export class StuckNodes {
     );
     // Where another node may serve the client is to go there; else it is to hear why at once.
     const { message } = alarm;
-    const error = able.length > 0 ? new NoQuorumError(message) : new RefusedError(message, []);
+    const fix = stuckAdvice(this.#past(consensus.nodeId, own.index));
+    const coded: CodedReason = { reasonCode: "node_stuck", reasonArgs: [own.reason, fix] };
+    const error = able.length > 0
+      ? new NoQuorumError(message, coded)
+      : new RefusedError(message, [], coded);
     this.#driver.refuseRequests(error);
     if (message !== this.#logged) {
       this.#logged = message;
-      const fix = stuckAdvice(this.#past(consensus.nodeId, own.index));
       logger.warn("This node votes and stores, and serves nobody", { index: own.index, fix });
-      observer?.alarmed?.(alarm);
+      observer?.alarmed?.(alarm, "stuck");
     }
     const heir = consensus.configuration.voters.find(({ id }) =>
       able.includes(id) && this.#appliedAt(id) >= own.index

@@ -16,7 +16,7 @@
  *
  * @module
  */
-import { HOLDS_FORMAT, holdsFormatFix } from "../../advice.ts";
+import { holdsFormatFix } from "../../advice.ts";
 import type { Consensus } from "../../consensus/consensus.ts";
 import {
   commandFixOf,
@@ -189,7 +189,7 @@ export function versionError(consensus: Consensus, needed: MachineVersion): Refu
 /** The error for what some member does not know yet; the leader can say which. */
 export function tooEarlyError(consensus: Consensus): RaftError {
   const { configuration: { format }, formatWaits } = consensus.status();
-  const holders = formatWaits.filter(({ reason }) => reason === HOLDS_FORMAT);
+  const holders = formatWaits.filter(({ code }) => code === "holds_format");
   const waits = formatWaits.map((wait) =>
     `node ${wait.id}: ${holders.includes(wait) ? "it holds the format back" : wait.reason}`
   );

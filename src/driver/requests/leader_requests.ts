@@ -143,7 +143,7 @@ export class LeaderRequests {
     this.#transfers.clear();
   }
 
-  #refusal({ reason, message, why, fix = [] }: ChangeRefusal): RaftError {
+  #refusal({ reason, message, why, fix = [], reasonCode }: ChangeRefusal): RaftError {
     switch (reason) {
       case "not_leader":
         return this.#contact.notLeader();
@@ -154,7 +154,7 @@ export class LeaderRequests {
       case "invalid":
         return new InvalidRequestError(message);
       case "refused":
-        return new RefusedError(message, why, { fix });
+        return new RefusedError(message, why, { fix, reasonCode });
     }
   }
 

@@ -266,13 +266,14 @@ export class Elections implements Watcher {
     for (const [id, { atMs, reason, votes }] of candidates) {
       const why = reason.text === "" ? " for an unrecorded reason" : ` because ${reason.text}`;
       const [granters, refusers] = [votersOf(votes, true), votersOf(votes, false)];
-      const got = granters.length === 0 ? "no vote but its own" : `the vote of ${named(granters)}`;
+      const got = granters.length === 0
+        ? "no vote but its own"
+        : `the ${granters.length === 1 ? "vote" : "votes"} of ${named(granters)}`;
       const refused = refusers.length === 0 ? "" : `; ${named(refusers)} refused`;
       const end = won?.by === id
         ? `It became leader ${lasting(Math.max(0, won.atMs - atMs))} later, with ${got}`
         : `The recording does not show a win. It received ${got}`;
-      const text = `Node ${id} started an election in term ${term}${why}. ${end}${refused}.`
-        .replace("vote of nodes", "votes of nodes");
+      const text = `Node ${id} started an election in term ${term}${why}. ${end}${refused}.`;
       scene.tell({ kind: "term", atMs, nodes: [id], weight: reason.weight, text });
     }
     if (won !== null) {

@@ -52,6 +52,7 @@ import {
   WRITE_BUFFER_BYTES_MAX,
 } from "../../limits.ts";
 import type { LimitReports } from "../../observability/limit_reports.ts";
+import { codedReasonOf } from "../../reason_codes.ts";
 import type { ByteStream, ByteStreamHandler, Clock, TimerHandle } from "../../runtime/runtime.ts";
 import type { NamedWatch } from "../../state_machine/machine_watches.ts";
 import type { Hello } from "../../wire/messages/hello.ts";
@@ -651,6 +652,7 @@ export class ClientServiceConnection
       fix: said.fix,
       isDenied: error instanceof DeniedError,
       lacks: error instanceof RefusedError ? error.lacks : "nothing",
+      ...codedReasonOf(error),
     };
   }
 

@@ -12,7 +12,6 @@
  * @module
  */
 import {
-  ANOTHER_DIRECTORY,
   certificateFix,
   findMembersFix,
   joinAnewFix,
@@ -23,8 +22,8 @@ import {
 } from "../../advice.ts";
 import { DeniedError, ProtocolError } from "../../errors.ts";
 import { HELLO_TIMEOUT_MS, MEMBERS_MAX } from "../../limits.ts";
+import { isAboutDates } from "../../reason_codes.ts";
 import { NetworkError, type TimerHandle } from "../../runtime/runtime.ts";
-import { isAboutDates } from "../../runtime/tls_words.ts";
 import { adviseOnTwoClusters } from "../../startup/startup_advice.ts";
 import { askNode } from "../../transport/ask_node.ts";
 import { Backoff } from "../../transport/backoff.ts";
@@ -195,7 +194,10 @@ export class Joiner {
       const message = error instanceof Error ? error.message : String(error);
       const reason = `${endpoint}: ${message}`;
       const isUntrusted = error instanceof NetworkError && error.code.startsWith("ETLS");
-      if (isUntrusted) this.#foreign.untrusted(endpoint, reason, this.#node.clock.nowMs());
+      if (isUntrusted) {
+        const refusal = { reason, reasonCode: error.reasonCode };
+        this.#foreign.untrusted(endpoint, refusal, this.#node.clock.nowMs());
+      }
       return { reason, hint: "" };
     }
   }
@@ -236,25 +238,25 @@ export class Joiner {
   }
 
   async #refused(answer: ErrorAnswer, endpoint: Address): Promise<Attempt> {
-    const { code, message, leaderAddress } = answer;
+    const { code, message, leaderAddress, reasonCode } = answer;
     if (code === "notFound" && this.#identity.joinIndex > 0) return { outcome: null };
     if (!FINAL_CODES.has(code)) {
       return { reason: message, hint: code === "notLeader" ? leaderAddress : "" };
     }
     const what = "The cluster refuses this node";
-    if (message.includes(ANOTHER_DIRECTORY)) {
+    if (reasonCode === "id_in_use") {
       throw await idInUseError(this.#node, { what, reason: message, member: endpoint });
     }
-    const kind = /as it is (the witness|a server): /.exec(message)?.[1];
-    if (kind !== undefined && this.#identity.replaces.length === 0) {
-      const fix = otherKindFix(this.#identity.nodeId, endpoint, kind === "the witness");
+    const isOtherKind = reasonCode === "member_is_witness" || reasonCode === "member_is_server";
+    if (isOtherKind && this.#identity.replaces.length === 0) {
+      const fix = otherKindFix(this.#identity.nodeId, endpoint, reasonCode === "member_is_witness");
       throw new DeniedError(`${what}: ${message}`, { fix });
     }
     if (code === "notFound" && this.#identity.replaces.length > 0) {
       const fix = keepingKind(this.#identity, joinAnewFix(this.#identity.nodeId, endpoint));
       throw new RemovedError(`${what}: ${message}`, { fix });
     }
-    throw new DeniedError(`${what}: ${message}`, { fix: answer.fix });
+    throw new DeniedError(`${what}: ${message}`, { fix: answer.fix, reasonCode });
   }
 }
 
@@ -296,8 +298,9 @@ export class ForeignAnswers {
     if (reply.refusal === "formerCluster") {
       this.#successor = { address: endpoint, reason: reply.reason };
     }
-    if (reply.refusal === "wrongCertificate") this.untrusted(endpoint, what, nowMs);
-    else this.#refused(endpoint, what, nowMs);
+    if (reply.refusal === "wrongCertificate") {
+      this.untrusted(endpoint, { reason: what, reasonCode: reply.reasonCode }, nowMs);
+    } else this.#refused(endpoint, what, nowMs);
     return what;
   }
 
@@ -307,9 +310,13 @@ export class ForeignAnswers {
    *
    * @throws {DeniedError} As for another cluster.
    */
-  untrusted(endpoint: Address, what: string, nowMs: number): void {
-    if (isAboutDates(what)) this.#sinceMs = null;
-    else this.#refused(endpoint, what, nowMs, [certificateFix(this.#identity.nodeId)]);
+  untrusted(
+    endpoint: Address,
+    { reason, reasonCode }: Pick<HelloReply, "reason" | "reasonCode">,
+    nowMs: number,
+  ): void {
+    if (isAboutDates(reasonCode)) this.#sinceMs = null;
+    else this.#refused(endpoint, reason, nowMs, [certificateFix(this.#identity.nodeId)]);
   }
 
   #refused(endpoint: Address, what: string, nowMs: number, fix: readonly Words[] = []): void {

@@ -40,7 +40,10 @@ export function checkJoiner(node: ThisNode, running: Running, request: Membershi
     `${who} has ${describeVersions(own)} of the state machine, and what it would be sent ` +
       `takes ${describeVersions(needed)}`,
     [],
-    { fix: isOlder ? NEWER_MACHINE_FIX : olderRulesFix(`node ${nodeId}, which leads`) },
+    {
+      fix: isOlder ? NEWER_MACHINE_FIX : olderRulesFix(`node ${nodeId}, which leads`),
+      reasonCode: "machine_version_missing",
+    },
   );
 }
 

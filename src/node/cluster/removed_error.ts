@@ -4,13 +4,25 @@
  * @module
  */
 import { keepingKind, mistakenFounderFix, removedFix } from "../../advice.ts";
-import { DeniedError } from "../../errors.ts";
+import { DeniedError, type RaftErrorOptions } from "../../errors.ts";
 import type { DataDirectory } from "../../storage/directory/data_directory.ts";
 import type { EarlierCluster, Identity } from "../../wire/messages/storage_codec.ts";
 import { retiredFix, retiredText } from "../../client/administration/fork_advice.ts";
 
 /** The node is a member of its cluster no more. */
 export class RemovedError extends DeniedError {}
+
+/** The data directory records that its node was removed. */
+export class RemovalRecordedError extends RemovedError {
+  /** The message without its advice. */
+  readonly removal: string;
+
+  /** Creates the error. */
+  constructor(removal: string, options: RaftErrorOptions) {
+    super(`${removal}: it may join again, with an empty data directory`, options);
+    this.removal = removal;
+  }
+}
 
 /** The error with which a node stops that was removed, or is started afterwards. */
 export function removedError(
@@ -25,9 +37,8 @@ export function removedError(
   const name = clusterName === "" ? "its cluster" : `cluster "${clusterName}"`;
   const other = members.find(({ id }) => id !== nodeId)?.address ?? "HOST:PORT";
   const own = members.find(({ id }) => id === nodeId)?.address || "HOST:PORT";
-  return new RemovedError(
-    `Node ${nodeId} was removed from ${name} and takes part no more: it may join again, with an ` +
-      "empty data directory",
+  return new RemovalRecordedError(
+    `Node ${nodeId} was removed from ${name} and takes part no more`,
     { fix: keepingKind(identity, [removedFix(nodeId, other, own)]) },
   );
 }

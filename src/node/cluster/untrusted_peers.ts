@@ -7,7 +7,7 @@
  */
 import { certificateFix } from "../../advice.ts";
 import { DeniedError, type RaftError } from "../../errors.ts";
-import { isAboutDates, UNTRUSTED_AUTHORITY } from "../../runtime/tls_words.ts";
+import { type CodedReason, isAboutDates } from "../../reason_codes.ts";
 import type { NodeId } from "../../types.ts";
 
 /** Who is to be reached, and whether they are to form a cluster. */
@@ -19,7 +19,7 @@ interface Others {
 export class UntrustedPeers {
   readonly #nodeId: NodeId;
   /** What the last attempt met. */
-  readonly #reasons = new Map<NodeId, string>();
+  readonly #errors = new Map<NodeId, Error & CodedReason>();
   #hasReachedSome = false;
 
   /** Nobody was dialed yet. */
@@ -29,28 +29,28 @@ export class UntrustedPeers {
 
   /** Why, for each of them. */
   get reasons(): Iterable<readonly [NodeId, string]> {
-    return this.#reasons;
+    return [...this.#errors].map(([peer, { message }]) => [peer, message]);
   }
 
   /** A peer has taken this node's certificate, and shown one that it trusts. */
   reached(peer: NodeId): void {
     this.#hasReachedSome = true;
-    this.#reasons.delete(peer);
+    this.#errors.delete(peer);
   }
 
   /** An attempt failed. Returns what ends the node, or null where waiting may mend it. */
   failed(peer: NodeId, error: Error, { ids, isForming }: Others): DeniedError | null {
     if ((error as Partial<RaftError>).code !== "ETLSCERTIFICATE") {
-      this.#reasons.delete(peer);
+      this.#errors.delete(peer);
       return null;
     }
-    this.#reasons.set(peer, error.message);
+    this.#errors.set(peer, error);
     if (this.#hasReachedSome || ids.length === 0) return null;
     const isFinal = ids.every((id) => {
-      const reason = this.#reasons.get(id);
+      const last = this.#errors.get(id);
       // A clock will be set, and what has expired will be renewed.
-      if (reason === undefined || isAboutDates(reason)) return false;
-      return isForming || reason.includes(UNTRUSTED_AUTHORITY);
+      if (last === undefined || isAboutDates(last.reasonCode)) return false;
+      return isForming || last.reasonCode === "untrusted_authority";
     });
     if (!isFinal) return null;
     return new DeniedError(`This node and the others do not trust each other: ${error.message}`, {

@@ -245,7 +245,7 @@ export class Port {
         else this.#tellEnd(stream, hello.message);
         if (!isTls) return stream.destroy();
         // Whoever dials with TLS learns from the first byte of this that there is none.
-        stream.write(writeTlsRefusal(NO_TLS));
+        stream.write(writeTlsRefusal(NO_TLS, "tls_unsupported"));
         stream.close();
       },
       closed: (error) => {

@@ -10,7 +10,6 @@
  *
  * @module
  */
-import { WANTED_ON_SHARED_PORT } from "../../advice.ts";
 import { InvalidRequestError } from "../../errors.ts";
 import type { ByteStream, Runtime } from "../../runtime/runtime.ts";
 import { readIdentity } from "../../storage/directory/identity_file.ts";
@@ -154,10 +153,15 @@ export class SharedPort extends Port {
     const { nodeId } = this.options;
     const nameOf = (name: string): string => name === "" ? "one without a name" : `"${name}"`;
     const others = [...this.groups].map((group) => nameOf(group.identity.clusterName));
-    const reason = `${WANTED_ON_SHARED_PORT} ${nameOf(clusterName)} is wanted, and node ` +
-      `${nodeId} has ${others.join(", ") || "none"} now` +
+    const reason = `Of the clusters that share this port ${nameOf(clusterName)} is wanted, and ` +
+      `node ${nodeId} has ${others.join(", ") || "none"} now` +
       (role === "client" ? ": name the one that is meant" : "");
-    return { ...refuseHello("notReady", reason), nodeId, address: this.reachedAt };
+    return {
+      ...refuseHello("notReady", reason),
+      reasonCode: "cluster_not_on_port",
+      nodeId,
+      address: this.reachedAt,
+    };
   }
 }
 

@@ -11,6 +11,7 @@
  */
 import { clearTimeout, setTimeout } from "node:timers";
 import { TLS_ONLY } from "../../advice.ts";
+import type { ReasonCode } from "../../reason_codes.ts";
 import {
   type ByteStream,
   type ByteStreamHandler,
@@ -22,7 +23,11 @@ import type { TlsFailure } from "./tls_reasons.ts";
 import { LINGER_MS } from "./socket_stream.ts";
 
 /** Why a listener with TLS refuses those who speak something else. */
-export const SPEAKS_NO_TLS: TlsFailure = { code: "ETLSPLAIN", reason: TLS_ONLY };
+export const SPEAKS_NO_TLS: TlsFailure = {
+  code: "ETLSPLAIN",
+  reason: TLS_ONLY,
+  reasonCode: "tls_required",
+};
 
 export class OpeningStream implements ByteStream {
   readonly remoteAddress: string;
@@ -39,6 +44,8 @@ export class OpeningStream implements ByteStream {
   #lingerTimer: ReturnType<typeof setTimeout> | null = null;
   /** See {@linkcode ByteStream}. */
   refusal: string | null = null;
+  /** See {@linkcode ByteStream}. */
+  refusalCode: ReasonCode | undefined;
 
   /** Stands for a socket that `destroy` ends, whose end is told by {@linkcode lost}. */
   constructor(remoteAddress: string, options: ListenOptions, destroy: () => void) {
@@ -106,15 +113,16 @@ export class OpeningStream implements ByteStream {
   }
 
   /** Whoever is there on `stream` may not come in; hears why, as the program does. */
-  refuse(stream: ByteStream, { code, reason }: TlsFailure): void {
+  refuse(stream: ByteStream, { code, reason, reasonCode }: TlsFailure): void {
     if (this.#options.hearsRefused === true) {
       this.refusal = reason;
+      this.refusalCode = reasonCode;
       return this.become(stream);
     }
-    const error = new NetworkError(code, reason);
+    const error = new NetworkError(code, reason, { reasonCode });
     this.#settle(stream, { data: () => {}, closed: () => this.#end(error) });
     const { refusal } = this.#options;
-    if (refusal !== undefined) stream.write(refusal(reason));
+    if (refusal !== undefined) stream.write(refusal(reason, reasonCode));
     stream.close();
   }
 

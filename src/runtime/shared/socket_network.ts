@@ -11,6 +11,7 @@ import {
   type ByteStream,
   type ConnectOptions,
   type Listener,
+  listenError,
   type ListenOptions,
   type Network,
   NetworkError,
@@ -171,5 +172,8 @@ export function cannotListen(
   { host, port }: Pick<ListenOptions, "host" | "port">,
   error: unknown,
 ): NetworkError {
-  return networkError(`Cannot listen on "${joinAddress({ host, port })}"`, error);
+  if (error instanceof NetworkError) return error;
+  const what = `Cannot listen on "${joinAddress({ host, port })}"`;
+  const { code, message } = networkError(what, error);
+  return listenError(code, message, { cause: error });
 }

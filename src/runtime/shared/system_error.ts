@@ -6,6 +6,7 @@
  */
 import { statfsSync } from "node:fs";
 import { dirname } from "node:path";
+import type { CodedReason } from "../../reason_codes.ts";
 import { FileError, NetworkError, NoInodesError } from "../runtime.ts";
 import { checkReachable } from "./working_directory.ts";
 
@@ -93,9 +94,12 @@ export function networkError(what: string, error: unknown): NetworkError {
   const code = systemErrorCode(error);
   const meaning = TLS_MEANINGS.find(([words]) => words.test(code));
   if (meaning !== undefined) {
-    return new NetworkError(meaning[1], `${what}: ${meaning[2]} (${code})`, { cause: error });
+    const [, ownCode, words] = meaning;
+    const reasonCode = ownCode === "ETLSCERTIFICATE" ? undefined : "tls_unsupported";
+    return new NetworkError(ownCode, `${what}: ${words} (${code})`, { cause: error, reasonCode });
   }
-  return new NetworkError(code, `${what}: ${reason(error)}`, { cause: error });
+  const { reasonCode } = (error ?? {}) as CodedReason;
+  return new NetworkError(code, `${what}: ${reason(error)}`, { cause: error, reasonCode });
 }
 
 /** Whether it is inodes that a call has lacked: the system has one word for them and for bytes. */

@@ -201,12 +201,12 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
     const open = (): ByteStream => {
       const judgement = judgeSocket(socket, { side: "listener", authorities, host: serverName });
       if (!isFailure(judgement)) return new EncryptedStream(socket, judgement);
-      const { code, reason } = judgement;
+      const { code, reason, reasonCode } = judgement;
       const stream = new SocketStream(socket);
       stream.start({ data: () => {}, closed: () => {} });
-      if (refusal !== undefined) stream.write(refusal(reason));
+      if (refusal !== undefined) stream.write(refusal(reason, reasonCode));
       stream.close();
-      throw Object.assign(new Error(reason), { code });
+      throw Object.assign(new Error(reason), { code, reasonCode });
     };
     return { socket, opened: "secureConnect", open };
   };

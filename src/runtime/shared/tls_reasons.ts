@@ -10,13 +10,8 @@
  * @module
  */
 import type { X509Certificate } from "node:crypto";
+import type { RefusalCode } from "../../reason_codes.ts";
 import type { PeerCertificate } from "../runtime.ts";
-import {
-  CLOCK_QUESTION,
-  EXPIRED_AT,
-  EXPIRED_AUTHORITY,
-  UNTRUSTED_AUTHORITY,
-} from "../tls_words.ts";
 import { chainValidity, type Validity } from "./chain_validity.ts";
 import {
   chainOf,
@@ -33,7 +28,13 @@ import { noteVerified, wasVerified, wasVerifiedAlike } from "./verified_certific
 export interface TlsFailure {
   readonly code: string;
   readonly reason: string;
+  readonly reasonCode?: RefusalCode | undefined;
 }
+
+/** What is wrong with a certificate: the end of a sentence about it, and the code if it has one. */
+type Problem = readonly [text: string, reasonCode?: RefusalCode];
+
+const CLOCK_QUESTION = "is the clock of a machine wrong?";
 
 /** What a runtime says at the end of a handshake. */
 export interface Handshake {
@@ -59,10 +60,12 @@ export function judgeHandshake(handshake: Handshake): PeerCertificate | TlsFailu
   if (shown === undefined) return refusal(`the ${side} has shown no certificate`);
   const certificate = readPeerCertificate(shown);
   const name = certificate.commonName || certificate.hosts[0] || "?";
-  const refuse = (problem: string): TlsFailure =>
-    refusal(`the certificate of "${name}" ${problem}`);
+  const refuse = (...[problem, reasonCode]: Problem): TlsFailure => ({
+    ...refusal(`the certificate of "${name}" ${problem}`),
+    ...(reasonCode && { reasonCode }),
+  });
   const refuseFor = (verdict: string): TlsFailure =>
-    refuse(whyRefused({ ...handshake, verdict }, chain, certificate));
+    refuse(...whyRefused({ ...handshake, verdict }, chain, certificate));
   if (!hasExtensions(shown.raw)) {
     return refuse(
       "says neither for which names nor for what it is: make one of version 3, with extensions",
@@ -106,32 +109,42 @@ function whyRefused(
   { verdict, side, host, authorities }: Handshake & { readonly verdict: string },
   chain: readonly RawCertificate[],
   { hosts, expiresAtMs }: PeerCertificate,
-): string {
+): Problem {
   const shown = chain[0]!;
   const nowMs = Date.now();
   const startsAtMs = Date.parse(shown.valid_from);
-  if (expiresAtMs <= nowMs) return `${EXPIRED_AT} ${timeOf(expiresAtMs)}`;
-  if (startsAtMs > nowMs) return `is not valid before ${timeOf(startsAtMs)}: ${CLOCK_QUESTION}`;
+  if (expiresAtMs <= nowMs) return [`expired at ${timeOf(expiresAtMs)}`, "certificate_expired"];
+  if (startsAtMs > nowMs) {
+    return [
+      `is not valid before ${timeOf(startsAtMs)}: ${CLOCK_QUESTION}`,
+      "certificate_not_yet_valid",
+    ];
+  }
   if (!isFor(side, shown.raw)) {
     const use = side === "dialer" ? "clientAuth" : "serverAuth";
-    return `is not for a ${side}: its extended key usage lacks ${use}`;
+    return [`is not for a ${side}: its extended key usage lacks ${use}`];
   }
   if (/ALTNAME|HOSTNAME/.test(verdict)) {
-    return `is not for "${host}": it names ${hosts.join(", ") || "no host"}`;
+    return [`is not for "${host}": it names ${hosts.join(", ") || "no host"}`];
   }
   // A runtime may call an authority unknown that is out of its time.
   const way = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs });
   if (way === null ? /EXPIRED/.test(verdict) : way.expiresAtMs <= nowMs) {
-    return `comes from ${EXPIRED_AUTHORITY}`;
+    return ["comes from an authority whose own certificate has expired", "authority_expired"];
   }
   if (way === null ? /NOT_YET_VALID/.test(verdict) : way.startsAtMs > nowMs) {
-    return `comes from an authority that is not valid yet: ${CLOCK_QUESTION}`;
+    return [
+      `comes from an authority that is not valid yet: ${CLOCK_QUESTION}`,
+      "certificate_not_yet_valid",
+    ];
   }
   if (/ISSUER|SELF_SIGNED|UNABLE_TO_VERIFY|SIGNATURE/.test(verdict)) {
-    return `comes from "${commonNameOf(shown.issuer)}", ${UNTRUSTED_AUTHORITY}; ` +
-      whatIsMissing(chain, authorities);
+    const text = `comes from "${commonNameOf(shown.issuer)}", which is none of the trusted ` +
+      `authorities; ${whatIsMissing(chain, authorities)}`;
+    return [text, "untrusted_authority"];
   }
-  return `is refused (${verdict})`;
+  const text = `is refused (${verdict})`;
+  return verdict === "CERT_NOT_YET_VALID" ? [text, "certificate_not_yet_valid"] : [text];
 }
 
 /** Who has shown an intermediate authority is not told to show it. */

@@ -10,6 +10,7 @@
  */
 import { allServers } from "../../consensus/quorum.ts";
 import { DeniedError } from "../../errors.ts";
+import { hasReasonCode } from "../../reason_codes.ts";
 import { type MachineVersion, machineVersionOf, type NodeId } from "../../types.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import type { SubjectScene } from "../clients/workload.ts";
@@ -25,9 +26,6 @@ const PAUSES_MS = [20, 200, 600];
 
 /** How long a release runs at most before the next step, in milliseconds. */
 const STAY_MS_MAX = 1_500;
-
-/** How a program is told that it lacks a version: at its start, by a peer, or when it joins. */
-const LACKS_VERSION = /of the state machine, and|runs an older state machine/;
 
 /** What a node is started with. */
 export interface Program {
@@ -98,7 +96,8 @@ export class Rollout {
 
   /** Whether a node has stopped as it was given a release that may not fit, and does not. */
   explains(id: NodeId, error: Error): boolean {
-    const isRefused = this.programAt(id)?.isRisky === true && LACKS_VERSION.test(error.message);
+    const isRefused = this.programAt(id)?.isRisky === true &&
+      hasReasonCode(error, "machine_version_missing");
     if (isRefused) this.#count(error instanceof DeniedError ? "refused_joins" : "refused_starts");
     return isRefused;
   }

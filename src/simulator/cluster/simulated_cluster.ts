@@ -11,10 +11,13 @@ import { AssertionError } from "../../assert.ts";
 import { allMembers } from "../../consensus/quorum.ts";
 import type { SoftState } from "../../consensus/effects.ts";
 import type { Tracer } from "../../consensus/tracing.ts";
-import { BadDataError, DeniedError } from "../../errors.ts";
+import type { AlarmKind } from "../../driver/observer.ts";
+import { BadDataError } from "../../errors.ts";
+import { RemovalRecordedError } from "../../node/cluster/removed_error.ts";
 import type { ClusterFormation, EtcdOptions, NodeOptions } from "../../node/raft_options.ts";
 import { type RunningNode, startNode } from "../../library/start_node.ts";
 import { silentLogger } from "../../observability/logger.ts";
+import { hasReasonCode } from "../../reason_codes.ts";
 import type { StateMachine } from "../../state_machine/state_machine.ts";
 import { verifyDirectory } from "../../storage/inspection/verify_directory.ts";
 import { NoRoomToKeepError, rejoinDirectory } from "../../storage/repair/rejoin_directory.ts";
@@ -487,7 +490,7 @@ export class SimulatedCluster {
         node.rules.appended();
         for (const tap of [...this.taps]) tap.appended?.(node);
       },
-      alarmed: (alarm) => this.#alarmed(node, alarm),
+      alarmed: (alarm, kind) => this.#alarmed(node, alarm, kind),
       roleChanged: (state) => {
         this.#note(`node ${node.id} is ${describeRole(state)}`);
         for (const tap of [...this.taps]) tap.roleChanged?.(node, state);
@@ -497,12 +500,12 @@ export class SimulatedCluster {
   }
 
   /** States differ, or a machine has thrown: only one that was made to can explain that. */
-  #alarmed(node: SimulatedNode, alarm: ToldAlarm): void {
+  #alarmed(node: SimulatedNode, alarm: ToldAlarm, kind: AlarmKind): void {
     this.#note(`node ${node.id} raises an alarm: ${alarm.message}`);
     this.alarms.push(alarmOf(alarm));
     const { createMachine, mustAgree, explains } = this.#options;
     if (createMachine !== undefined && mustAgree !== true) return;
-    const isStuck = alarm.message.startsWith(`Node ${node.id} is stuck`);
+    const isStuck = kind === "stuck";
     if (isStuck && explains?.(node.id, "stuck") === true) return;
     const property = isStuck ? "State machine" : "State comparison";
     this.defects.push(new PropertyViolation(property, alarm.message));
@@ -526,14 +529,14 @@ export class SimulatedCluster {
     this.#note(`node ${node.id} stops: ${why?.message ?? "asked to"}`);
     const error = why !== null && this.#options.explains?.(node.id, why) === true ? null : why;
     if (isDefect(error)) this.defects.push(error);
-    const isTooOld = !node.isUpgraded && isOfNewerFormat(error);
+    const isTooOld = !node.isUpgraded && hasReasonCode(error, "format_unsupported");
     if (isTooOld) node.isUpgraded = true;
     else if (error instanceof BadDataError && node.rot === null) {
       const message = `node ${node.id} refuses data that nothing has rotted: ${error.message}`;
       this.defects.push(new PropertyViolation("Recovery", message));
     }
     node.lastError = error;
-    node.removed = error instanceof DeniedError && error.message.includes("was removed from");
+    node.removed = error instanceof RemovalRecordedError;
     this.crash(node, "kill");
     this.startAfter(node, RESTART_PAUSE_MS);
   }
@@ -586,11 +589,6 @@ function isDefect(error: unknown): boolean {
   if (error instanceof Error && error.cause !== undefined && isDefect(error.cause)) return true;
   return error instanceof AssertionError || error instanceof PropertyViolation ||
     error instanceof TypeError || error instanceof RangeError || error instanceof ReferenceError;
-}
-
-/** What an older program says of data, or hears of a cluster, that have a later format. */
-function isOfNewerFormat(error: Error | null): boolean {
-  return error !== null && /its format version is|runs an older raft/.test(error.message);
 }
 
 function describeRole({ role, term, leaderId }: SoftState): string {

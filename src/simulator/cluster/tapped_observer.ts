@@ -10,7 +10,7 @@ import type {
   InstallSnapshotRequest,
   Message,
 } from "../../consensus/messages.ts";
-import type { NodeStart, RaftObserver } from "../../driver/observer.ts";
+import type { AlarmKind, NodeStart, RaftObserver } from "../../driver/observer.ts";
 import type { EntryHeader, RecordBatch } from "../../storage/log/log.ts";
 import type { SnapshotMeta } from "../../storage/snapshots/snapshot_format.ts";
 import type { Index, NodeId, Term } from "../../types.ts";
@@ -30,7 +30,7 @@ export interface ObserverTaps {
   /** The node appended records. */
   readonly appended: () => void;
   /** The node found that states differ. */
-  readonly alarmed: (alarm: ToldAlarm) => void;
+  readonly alarmed: (alarm: ToldAlarm, kind: AlarmKind) => void;
   /** The node changed role, term or leader. */
   readonly roleChanged: (state: SoftState) => void;
   /** The node knows that everything up to `index` is committed. */
@@ -114,8 +114,8 @@ export class TappedObserver implements RaftObserver {
   }
 
   /** States were found to differ. */
-  alarmed(alarm: ToldAlarm): void {
-    this.#tell(() => this.#taps.alarmed(alarm));
+  alarmed(alarm: ToldAlarm, kind: AlarmKind): void {
+    this.#tell(() => this.#taps.alarmed(alarm, kind));
   }
 
   /** A message goes out. */

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { REJOIN_UNNEEDED_FIX } from "../../advice.ts";
 import { RefusedError, StorageError } from "../../errors.ts";
 import { FileError } from "../../runtime/runtime.ts";
+import { RejoinUnneededError } from "../../storage/repair/rejoin_directory.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isRefusing, type Rot, type SimulatedNode } from "../cluster/simulated_cluster.ts";
 import { calmDisk } from "../world/simulated_disk.ts";
@@ -254,7 +254,7 @@ class Operator {
       await cluster.setUpAnew(node, runtime);
     } catch (error) {
       if (!runtime.process.alive || isOver) return;
-      const isUnneeded = error instanceof RefusedError && error.fix.includes(REJOIN_UNNEEDED_FIX);
+      const isUnneeded = error instanceof RejoinUnneededError;
       if (!isPassing(error) && !isUnneeded) cluster.defects.push(explained(error, node));
       runtime.process.crash("kill");
       // What rotted was written anew, as the disk was late with it: the node is to start as it is.

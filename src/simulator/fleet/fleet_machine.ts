@@ -330,7 +330,7 @@ export class FleetMachine {
     const { level, message, fields } = line;
     this.said.push(line);
     const { reason, nodeId } = fields;
-    const isGiven = message === "The cluster gives this node an id";
+    const isGiven = fields["code"] === "id_assigned";
     // Of a node, only what it does about the members: `nodes` are those that it changes.
     if (level === "error" || this.node === null || "nodes" in fields) {
       this.#note(`says: ${[message, reason ?? nodeId].filter(Boolean).join(": ")}`);

@@ -33,7 +33,7 @@ export function lateObserver(create: () => TappedObserver | null): RaftObserver 
     committed: (index, term) => target()?.committed(index, term),
     applying: (header, payload) => target()?.applying(header, payload),
     roleChanged: (state) => target()?.roleChanged(state),
-    alarmed: (alarm) => target()?.alarmed(alarm),
+    alarmed: (alarm, kind) => target()?.alarmed(alarm, kind),
     said: (message, to) => target()?.said(message, to),
     sentEntries: (message) => target()?.sentEntries(message),
   };

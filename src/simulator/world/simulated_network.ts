@@ -17,6 +17,7 @@ import {
   type ByteStream,
   type ConnectOptions,
   type Listener,
+  listenError,
   type ListenOptions,
   type Network,
   NetworkError,
@@ -234,7 +235,7 @@ export class SimulatedNetwork {
     return new Promise((resolve, reject) => {
       const fail = (code: string) => {
         const message = `Cannot listen on "${options.host}:${options.port}": ${code}`;
-        reject(new NetworkError(code, message));
+        reject(listenError(code, message));
       };
       owner.schedule(() => {
         const name = options.host;

@@ -18,13 +18,7 @@ import {
   readPlainPut,
   tagOfKvCommand,
 } from "../../wire/messages/kv_codec.ts";
-import {
-  type KvCommand,
-  type KvQuery,
-  type KvResult,
-  NEWER_COMMAND,
-  UNKNOWN_QUERY,
-} from "../../wire/messages/kv_messages.ts";
+import type { KvCommand, KvQuery, KvResult } from "../../wire/messages/kv_messages.ts";
 import {
   decodeKvCommand,
   decodeKvQuery,
@@ -32,6 +26,7 @@ import {
   formatOfKvQuery,
   isNewerKvCommand,
 } from "../../wire/messages/kv_request_decoder.ts";
+import { NEWER_COMMAND, UNKNOWN_QUERY } from "../../wire/messages/legacy_text.ts";
 import { fromByteString } from "../byte_string.ts";
 import {
   digestOfBytes,

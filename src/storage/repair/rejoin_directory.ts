@@ -104,6 +104,9 @@ export interface RejoinOptions {
 /** There is no room for a copy of what is good: nothing was changed. */
 export class NoRoomToKeepError extends RefusedError {}
 
+/** The data directory is intact, so the node can start without a rejoin. */
+export class RejoinUnneededError extends RefusedError {}
+
 /** A directory that was set up anew. */
 export interface RejoinOutcome {
   readonly identity: Identity;
@@ -174,21 +177,15 @@ function isDone(identity: Identity, { path, isNeeded }: RejoinOptions): boolean 
     : !born && !isRejoining
     ? [`node ${nodeId} never took part in a cluster`, "start it with an empty directory"]
     : null;
-  if (fault !== null) throw refusal(path, fault[0]!, { fix: [fault[1]!] });
+  const what = `Cannot let "${path}" rejoin`;
+  if (fault !== null) throw new RefusedError(`${what}: ${fault[0]}`, [], { fix: [fault[1]!] });
   if (isNeeded || deviatesSince > 0) return false;
   if (isRejoining) return true;
-  throw refusal(path, "nothing is wrong with it", {
-    why: [`node ${nodeId} would forget what it has promised for no reason`],
-    fix: [REJOIN_UNNEEDED_FIX],
-  });
-}
-
-function refusal(
-  path: string,
-  reason: string,
-  { why = [], fix }: { readonly why?: readonly string[]; readonly fix: readonly string[] },
-): RefusedError {
-  return new RefusedError(`Cannot let "${path}" rejoin: ${reason}`, why, { fix });
+  throw new RejoinUnneededError(
+    `${what}: nothing is wrong with it`,
+    [`node ${nodeId} would forget what it has promised for no reason`],
+    { fix: [REJOIN_UNNEEDED_FIX] },
+  );
 }
 
 /** Puts the old files aside and makes the directory that of another instance. */

@@ -4,14 +4,14 @@
  *
  * @module
  */
-import { DAMAGED_DIRECTORY_FIX } from "../../advice.ts";
+import { DAMAGED_DIRECTORY_FIX, type Words } from "../../advice.ts";
 import { assert } from "../../assert.ts";
 import { joinBytes } from "../../bytes.ts";
 import { BadDataError, StorageError } from "../../errors.ts";
 import { crc32 } from "../../runtime/checksum.ts";
 import { type File, FileError, type Runtime } from "../../runtime/runtime.ts";
 import { CHECKED_HEADER_BYTES } from "../checked_message.ts";
-import { NewerFormatError, newerFormatError } from "../storage_errors.ts";
+import { newerFormatError } from "../storage_errors.ts";
 import {
   decodeHeader,
   decodePartHeader,
@@ -82,6 +82,21 @@ export async function* readSnapshotState(
   }
 }
 
+/** A snapshot file or a backup is damaged. */
+export class DamagedSnapshotError extends BadDataError {
+  /** The damaged file. */
+  readonly path: string;
+
+  /** Creates the error. */
+  constructor(
+    message: string,
+    { path, fix, cause }: { path: string; fix: readonly Words[]; cause: unknown },
+  ) {
+    super(message, fix, { cause });
+    this.path = path;
+  }
+}
+
 /** The error for a file that cannot be trusted, or read; every other error as it is. */
 export function snapshotError(path: string, error: unknown): unknown {
   if (!(error instanceof SnapshotFault)) return asStorageError(`Cannot read "${path}"`, error);
@@ -89,10 +104,9 @@ export function snapshotError(path: string, error: unknown): unknown {
   if (newerVersion !== null) {
     return newerFormatError(path, { found: newerVersion, known: SNAPSHOT_FORMAT_VERSION });
   }
-  return new BadDataError(
+  return new DamagedSnapshotError(
     `Cannot trust the snapshot in "${path}" at offset ${offset}: ${message}`,
-    DAMAGED_DIRECTORY_FIX,
-    { cause: error },
+    { path, fix: DAMAGED_DIRECTORY_FIX, cause: error },
   );
 }
 
@@ -323,6 +337,6 @@ export async function verifyBackup(
 
 /** A backup is not a part of a data directory, so other things help. */
 function backupError(error: unknown): unknown {
-  const isDamage = error instanceof BadDataError && !(error instanceof NewerFormatError);
-  return isDamage ? new BadDataError(error.message, FIX, { cause: error }) : error;
+  if (!(error instanceof DamagedSnapshotError)) return error;
+  return new DamagedSnapshotError(error.message, { path: error.path, fix: FIX, cause: error });
 }

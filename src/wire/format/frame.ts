@@ -214,25 +214,37 @@ const HTTP_STARTS = [
   "PRI ",
 ];
 
+/** The bytes belong to another protocol that this program recognizes. */
+export class ForeignBytesError extends ProtocolError {
+  /** What the bytes look like. */
+  readonly fault: string;
+
+  /** Creates the error. */
+  constructor(fault: string) {
+    super(`Cannot read this as a message: ${fault}`);
+    this.fault = fault;
+  }
+}
+
 /** Says what the bytes at `start`, at least four, look like. */
 function foreignBytes(bytes: Uint8Array, start: number): ProtocolError {
   const first = [...bytes.subarray(start, start + 4)];
   const text = String.fromCharCode(...first);
   if (HTTP_STARTS.includes(text)) {
-    return new ProtocolError(
-      "Cannot read this as a message: it looks like an HTTP request, and this port speaks Raft",
+    return new ForeignBytesError(
+      "it looks like an HTTP request, and this port speaks Raft",
     );
   }
   if (text === "HTTP") {
-    return new ProtocolError("Cannot read this as a message: it looks like an answer of HTTP");
+    return new ForeignBytesError("it looks like an answer of HTTP");
   }
   if (first[0]! >= 0x14 && first[0]! <= 0x17 && first[1] === 3) {
-    return new ProtocolError(
-      "Cannot read this as a message: it looks like TLS; want TLS on both sides or on none",
+    return new ForeignBytesError(
+      "it looks like TLS; want TLS on both sides or on none",
     );
   }
   if (text.startsWith("SSH")) {
-    return new ProtocolError("Cannot read this as a message: it looks like SSH");
+    return new ForeignBytesError("it looks like SSH");
   }
   const count = getUint32(bytes, start) + 1;
   return new ProtocolError(`Cannot read a message of ${count} segments: want exactly 1`);

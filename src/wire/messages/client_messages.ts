@@ -6,6 +6,7 @@
  */
 import type { Words } from "../../advice.ts";
 import type { Lack } from "../../errors.ts";
+import type { CodedReason } from "../../reason_codes.ts";
 import type {
   Address,
   Bytes,
@@ -208,7 +209,7 @@ export type ErrorCode =
   | "sessionExpired";
 
 /** The request was not answered. */
-export interface ErrorAnswer {
+export interface ErrorAnswer extends CodedReason {
   readonly type: "errorAnswer";
   readonly requestId: number;
   readonly code: ErrorCode;

@@ -40,6 +40,7 @@ import {
   uint32,
   unionOf,
 } from "../format/struct_codec.ts";
+import { legacyErrorArgs, legacyErrorCode, legacyWaitCode } from "./legacy_text.ts";
 import type {
   BackupStatus,
   FormatWait,
@@ -58,6 +59,7 @@ import type {
 } from "./client_messages.ts";
 import type { Greeting } from "./hello.ts";
 import type { NodeActivity } from "./node_activity.ts";
+import { reasonCodeField } from "./reason_fields.ts";
 
 /** The values of the schema's enum, in its order. */
 export const CONSISTENCIES = ["linearizable", "lease", "stale"] as const;
@@ -233,8 +235,22 @@ const ACTIVITY = structOf<NodeActivity>(layouts.clientActivityLayout, {
   },
 });
 
+const WAIT_CODES = ["unreachable", "holds_format"] as const;
+
+const waitCode: Field<FormatWait["code"]> = {
+  read: (struct) => {
+    const sent = struct.text(1);
+    return sent === "" ? legacyWaitCode(struct.text(0)) : WAIT_CODES.find((code) => code === sent);
+  },
+  write: (struct, code) => code !== undefined && struct.text(1, code),
+};
+
 const waits = (slot: number): Field<readonly FormatWait[]> =>
-  listOf(slot, layouts.clientFormatWaitLayout, { id: integer(0), reason: text(0) });
+  listOf<FormatWait>(slot, layouts.clientFormatWaitLayout, {
+    id: integer(0),
+    reason: text(0),
+    code: waitCode,
+  });
 
 const unlessEmpty = <Value>(list: Field<readonly Value[]>): Field<readonly Value[] | undefined> =>
   optional(list, [], ({ length }) => length === 0);
@@ -412,6 +428,15 @@ export const MESSAGES: Codec<Exclude<ClientMessage, Greeting>> = unionOf<
           fix: wordsAt(3, 4),
           isDenied: optional(bool(32), false),
           lacks: optional(choice(6, LACKS), "nothing"),
+          reasonCode: reasonCodeField(5, (struct) => legacyErrorCode(struct.text(0))),
+          reasonArgs: {
+            read: (struct) => {
+              if (struct.text(5) === "") return legacyErrorArgs(struct.text(0));
+              const sent = struct.texts(6);
+              return sent.length === 0 ? undefined : sent;
+            },
+            write: (struct, value) => value !== undefined && struct.texts(6, value),
+          },
         },
       ),
       changeMembership: member<Omit<ChangeMembershipRequest, "type" | "requestId">>(

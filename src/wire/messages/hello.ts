@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { ReasonCode } from "../../reason_codes.ts";
 import {
   type Address,
   type ClusterId,
@@ -191,6 +192,8 @@ export interface HelloReply extends MachineWord, CloneFields {
   readonly refusal: HelloRefusal;
   /** What is wrong and how to mend it, for people; empty where accepted. */
   readonly reason: string;
+  /** The reason for programs, if a code is more specific than `refusal`. */
+  readonly reasonCode?: ReasonCode | undefined;
   /** The version to speak. */
   readonly protocol: number;
   readonly clusterId: ClusterId | "";

@@ -41,7 +41,9 @@ import {
   type HelloReply,
   type NodeProcess,
 } from "./hello.ts";
+import { legacyHandshakeCode } from "./legacy_text.ts";
 import { NEWCOMER } from "./newcomer.ts";
+import { reasonCodeField } from "./reason_fields.ts";
 
 /** Greetings lie at one place in both root structs; that of clients is what each client has. */
 const ROOT = clientClientMessageLayout;
@@ -160,6 +162,7 @@ const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {
   process: optionalStruct(9, NODE_PROCESS),
   cloneNotice: optionalStruct(10, CLONE_PAIR),
   cloneAck: optionalStruct(11, CLONE_PAIR),
+  reasonCode: reasonCodeField(12, (struct) => legacyHandshakeCode(struct.text(0))),
 });
 
 /** Whoever dials says in place of a hello why it does not trust this node. */

@@ -20,14 +20,6 @@ export type KvCondition =
 /** No condition: the command always takes effect. */
 export const NO_CONDITION: KvCondition = { type: "none" };
 
-/**
- * What nodes say to a query that they cannot read, and to a command that only later versions know.
- * A client whose own queries and commands are answered so has met a node that is to be upgraded.
- */
-export const UNKNOWN_QUERY = "The query cannot be decoded";
-/** See {@linkcode UNKNOWN_QUERY}. */
-export const NEWER_COMMAND = "This version of the program does not know the command";
-
 /** What lets a key go away by itself. */
 export type KvLifetime =
   /** The key lives so many milliseconds of log time, from 1 on. */

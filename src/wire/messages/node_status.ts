@@ -282,6 +282,8 @@ export interface FormatWait {
   readonly id: NodeId;
   /** Why, and the way out, for people. */
   readonly reason: string;
+  /** The reason for programs; absent if it has no code. */
+  readonly code?: "unreachable" | "holds_format" | undefined;
 }
 
 /** A node whose state differs from that of others, or which is stuck at an entry. */

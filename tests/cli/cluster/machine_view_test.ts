@@ -8,6 +8,7 @@ import { reportError } from "../../../src/cli/errors/error_report.ts";
 import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
 import { RefusedError } from "../../../src/errors.ts";
 import type { StatusAnswer } from "../../../src/wire/messages/client_messages.ts";
+import { legacyErrorArgs, legacyErrorCode } from "../../../src/wire/messages/legacy_text.ts";
 import { silentNode, statusOf } from "../fake_status.ts";
 import { runLine } from "../run_line.ts";
 import { clusterOf, members, whole } from "../sample_cluster.ts";
@@ -23,7 +24,9 @@ describe("the versions of a state machine", () => {
 
   it("are shown with whom the next one waits for, and who needs an older one", async () => {
     const statuses = [
-      node(1, { machine: { ...machine, waits: [{ id: 3, reason: UNREACHED }] } }),
+      node(1, {
+        machine: { ...machine, waits: [{ id: 3, reason: UNREACHED, code: "unreachable" }] },
+      }),
       node(2, { machine: { ...machine, needed: 1 } }),
       silentNode(3),
     ];
@@ -85,7 +88,8 @@ describe("stuck nodes", () => {
         passed: passed!,
         unknown: unknown!,
       });
-      const { exit, why, fix } = reportError(new RefusedError(message, []));
+      const coded = { reasonCode: legacyErrorCode(message), reasonArgs: legacyErrorArgs(message) };
+      const { exit, why, fix } = reportError(new RefusedError(message, [], coded));
       assert.deepEqual([exit, `Node 1 is stuck. ${why[0]}. ${fix[0]}`], [6, message]);
     }
   });

@@ -70,7 +70,9 @@ describe("raft events", () => {
     const host = new FakeHost();
     const write = host.standardOutput.write.bind(host.standardOutput);
     host.standardOutput.write = (text) => {
-      cluster.statuses = [{ ...silentNode(1), error: new DeniedError("it expired at noon") }];
+      const detail = "it expired at noon";
+      const failure = { code: "denied", detail, reasonCode: "certificate_expired" } as const;
+      cluster.statuses = [{ ...silentNode(1), error: new DeniedError(detail), failure }];
       return write(text);
     };
     const runtime = { ...await detectRuntime(), clock: new HurriedClock() };

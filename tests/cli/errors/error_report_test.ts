@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { TLS_ONLY, WANTED_ON_SHARED_PORT } from "../../../src/advice.ts";
 import { AssertionError } from "../../../src/assert.ts";
 import {
   errorDocument,
@@ -9,6 +8,7 @@ import {
 } from "../../../src/cli/errors/error_report.ts";
 import { CommandFailure } from "../../../src/cli/errors/exit_codes.ts";
 import { createStyle } from "../../../src/cli/output/style.ts";
+import type { ProbeFailureCode } from "../../../src/client/connections/probe_failure.ts";
 import { RequestReport } from "../../../src/client/pending/request_report.ts";
 import { UsageError } from "../../../src/config/usage_error.ts";
 import {
@@ -31,13 +31,8 @@ import {
   UnknownOutcomeError,
   UnreachableError,
 } from "../../../src/errors.ts";
+import type { ReasonCode } from "../../../src/reason_codes.ts";
 import { FileError, LockedError, NetworkError } from "../../../src/runtime/runtime.ts";
-import {
-  CLOCK_QUESTION,
-  EXPIRED_AT,
-  EXPIRED_AUTHORITY,
-  UNTRUSTED_AUTHORITY,
-} from "../../../src/runtime/tls_words.ts";
 import { NoRoomError } from "../../../src/storage/storage_errors.ts";
 
 const report = new RequestReport({
@@ -75,7 +70,7 @@ describe("reportError", () => {
 
   it("calls no leader missing that answered, but not in time", () => {
     const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
-    const leader = { ...report.observations[0]!, text: "leader, term 42" };
+    const leader = { ...report.observations[0]!, isLeader: true, text: "leader, term 42" };
     const cause = new RequestReport({ ...fields, observations: [leader] });
     const read = reportError(new NoQuorumError("x", { cause }));
     assert.deepEqual([read.exit, read.message], [6, "the leader did not answer in time"]);
@@ -107,48 +102,63 @@ describe("reportError", () => {
 
   it("blames no address where a node answers that has other clusters, or is not ready", () => {
     const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
-    const told = (text: string) => {
-      const observations = [{ ...report.observations[1]!, text }];
+    const told = (code: ProbeFailureCode) => {
+      const observations = [{ ...report.observations[1]!, failure: { code, detail: "x" } }];
       const cause = new RequestReport({ ...fields, observations });
       const { exit, message, fix } = reportError(new UnreachableError("x", { cause }));
       return [exit, message, fix[0]];
     };
-    const absent =
-      `not ready: ${WANTED_ON_SHARED_PORT} "nope" is wanted, and node 1 has "users" now`;
-    assert.deepEqual(told(absent), [
+    assert.deepEqual(told("cluster_not_on_port"), [
       5,
       "no node has the cluster that is wanted: nothing was applied",
       "name one that is there: --cluster NAME; without the flag RAFT_CLUSTER counts",
     ]);
-    assert.deepEqual(told("not ready: the node is stopping").slice(0, 2), [
+    assert.deepEqual(told("not_ready").slice(0, 2), [
       5,
       "no node is ready: nothing was applied",
     ]);
-    const other = told("not an answer of this protocol: it looks like an answer of HTTP");
+    const other = told("wrong_protocol");
     assert.match(String(other[2]), /^another program listens there, or --http or --etcd of a node/);
   });
 
   it("says what to do about a refusal by its reason", () => {
-    const cases = {
-      [`Refused: ${TLS_ONLY}`]: /^give a certificate: --tls-dir DIR/,
-      "the other side speaks no TLS (ERR_X)": /^leave out --tls-dir/,
-      [`it comes from "raft CA", ${UNTRUSTED_AUTHORITY}`]: /^take a certificate from the authority/,
-      "is not valid before 2027-01-01: is the clock of a machine wrong?": /^compare the clocks/,
-      'the node belongs to cluster "raft", not "blue"': /^name that cluster/,
-      "something else": /^check that endpoint, id, cluster name and certificate/,
-    };
-    for (const [reason, fix] of Object.entries(cases)) {
-      assert.match(reportError(new DeniedError(reason)).fix[0] ?? "", fix);
+    const cases = [
+      ["tls_required", /^give a certificate: --tls-dir DIR/],
+      ["tls_unsupported", /^leave out --tls-dir/],
+      ["untrusted_authority", /^take a certificate from the authority/],
+      ["certificate_not_yet_valid", /^compare the clocks/],
+      ["wrong_cluster", /^name that cluster/],
+      [undefined, /^check that endpoint, id, cluster name and certificate/],
+    ] as const;
+    for (const [reasonCode, fix] of cases) {
+      assert.match(reportError(new DeniedError("x", { reasonCode })).fix[0] ?? "", fix);
+      const failure = { code: "denied", detail: "x", ...(reasonCode && { reasonCode }) } as const;
+      const observations = [{ ...report.observations[1]!, failure }];
+      const cause = new RequestReport({ ...report, observations });
+      assert.match(reportError(new DeniedError("x", { cause })).fix[0] ?? "", fix);
     }
   });
 
+  it("shows the failure and the advice of a stuck node separately", () => {
+    const coded = { reasonCode: "node_stuck", reasonArgs: ["failure", "advice"] } as const;
+    const errors = [new RefusedError("x", [], coded), new UnknownOutcomeError("x", coded)];
+    assert.deepEqual(
+      errors.map((error) => reportError(error)).map(({ exit, why, fix }) => [exit, why, fix[0]]),
+      [[6, ["failure"], "advice"], [7, ["failure"], "advice"]],
+    );
+  });
+
   it("says what the clock shows where a refusal is for dates", () => {
-    const fixOf = (reason: string): string => reportError(new DeniedError(reason)).fix.join();
+    const fixOf = (reasonCode: ReasonCode): string =>
+      reportError(new DeniedError("x", { reasonCode })).fix.join();
     const clock = /the clock of this machine may be wrong: it shows \d{4}-.*Z/;
-    for (const words of [CLOCK_QUESTION, EXPIRED_AT, EXPIRED_AUTHORITY]) {
-      assert.match(fixOf(words), clock);
-    }
-    assert.doesNotMatch(fixOf(UNTRUSTED_AUTHORITY), clock);
+    const dates = [
+      "certificate_not_yet_valid",
+      "certificate_expired",
+      "authority_expired",
+    ] as const;
+    for (const code of dates) assert.match(fixOf(code), clock);
+    assert.doesNotMatch(fixOf("untrusted_authority"), clock);
   });
 
   it("gives every error its exit code", () => {

@@ -247,7 +247,12 @@ describe("ClientConnection", () => {
     const request = new RecordedRequest(cluster.runtime.clock.nowMs() + 5_000);
     connection.send(request);
     await cluster.run(100);
-    const failure = { kind: "unreachable", sent: false, reason: "connection refused" } as const;
+    const failure = {
+      kind: "unreachable",
+      sent: false,
+      reason: "connection refused",
+      reasonCode: "connection_refused",
+    } as const;
     assert.deepEqual(request.failure, failure);
     assert.deepEqual(events.closed, failure);
     assert.equal(connection.isClosed, true);

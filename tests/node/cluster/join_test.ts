@@ -3,12 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandFixOf, DeniedError } from "../../../src/errors.ts";
 import { FOREIGN_PATIENCE_MS, ForeignAnswers } from "../../../src/node/cluster/join.ts";
-import {
-  CLOCK_QUESTION,
-  EXPIRED_AT,
-  EXPIRED_AUTHORITY,
-  UNTRUSTED_AUTHORITY,
-} from "../../../src/runtime/tls_words.ts";
+import type { ReasonCode } from "../../../src/reason_codes.ts";
 import type { HelloReply } from "../../../src/wire/messages/hello.ts";
 import type { Identity } from "../../../src/wire/messages/storage_codec.ts";
 
@@ -24,7 +19,8 @@ function answersOf(endpoints: readonly string[]) {
   let nowMs = 1;
   return {
     after: (ms: number): void => void (nowMs += ms),
-    untrusted: (endpoint: string, what: string): void => answers.untrusted(endpoint, what, nowMs),
+    untrusted: (endpoint: string, reasonCode: ReasonCode): void =>
+      answers.untrusted(endpoint, { reason: "refused", reasonCode }, nowMs),
     /** Asks an endpoint that does not answer, or so. */
     ask: (endpoint: string, reply: HelloReply | null = null): string | DeniedError | null => {
       try {
@@ -57,13 +53,18 @@ describe("ForeignAnswers", () => {
 
   it("gives up for a certificate, unless it is for its dates", () => {
     const { untrusted, after } = answersOf(["n1:1"]);
-    const twice = (what: string): void => {
+    const twice = (what: ReasonCode): void => {
       untrusted("n1:1", what);
       after(FOREIGN_PATIENCE_MS);
       untrusted("n1:1", what);
     };
-    for (const what of [CLOCK_QUESTION, EXPIRED_AT, EXPIRED_AUTHORITY]) twice(what);
-    assert.throws(() => twice(UNTRUSTED_AUTHORITY), DeniedError);
+    const dates = [
+      "certificate_not_yet_valid",
+      "certificate_expired",
+      "authority_expired",
+    ] as const;
+    for (const what of dates) twice(what);
+    assert.throws(() => twice("untrusted_authority"), DeniedError);
   });
 
   it("never gives up for a stranger once it has met its own cluster", () => {

@@ -2,24 +2,24 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { UntrustedPeers } from "../../../src/node/cluster/untrusted_peers.ts";
+import type { ReasonCode } from "../../../src/reason_codes.ts";
 import { NetworkError } from "../../../src/runtime/runtime.ts";
-import {
-  CLOCK_QUESTION,
-  EXPIRED_AT,
-  EXPIRED_AUTHORITY,
-  UNTRUSTED_AUTHORITY,
-} from "../../../src/runtime/tls_words.ts";
 
 describe("UntrustedPeers", () => {
   it("ends a node for a foreign authority, and none for dates, also where it forms", () => {
     for (const isForming of [true, false]) {
-      const ends = (reason: string): boolean => {
-        const error = new NetworkError("ETLSCERTIFICATE", reason);
+      const ends = (reasonCode?: ReasonCode): boolean => {
+        const error = new NetworkError("ETLSCERTIFICATE", "refused", { reasonCode });
         return new UntrustedPeers(1).failed(2, error, { ids: [2], isForming }) !== null;
       };
-      const reasons = [UNTRUSTED_AUTHORITY, CLOCK_QUESTION, EXPIRED_AT, EXPIRED_AUTHORITY];
-      assert.deepEqual(reasons.map(ends), [true, false, false, false]);
-      assert.equal(ends("is refused (CERT_NOT_YET_VALID)"), false);
+      const dates = [
+        "certificate_not_yet_valid",
+        "certificate_expired",
+        "authority_expired",
+      ] as const;
+      assert.deepEqual(dates.map(ends), [false, false, false]);
+      assert.equal(ends("untrusted_authority"), true);
+      assert.equal(ends(), isForming);
     }
   });
 });

@@ -11,6 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "node:tls";
+import type { ReasonCode } from "../../../src/reason_codes.ts";
 import { detectRuntime } from "../../../src/runtime/detect.ts";
 import {
   type ByteStream,
@@ -19,8 +20,8 @@ import {
   NetworkError,
   type TlsOptions,
 } from "../../../src/runtime/runtime.ts";
-import { isAboutDates } from "../../../src/runtime/tls_words.ts";
 import { runtimeContract } from "../../../src/testing/runtime_contract.ts";
+import { legacyHandshakeCode } from "../../../src/wire/messages/legacy_text.ts";
 import { foreignCertificates } from "../../cli/commands/tls/foreign_certificates.ts";
 import { type CertificateTexts, TestAuthority } from "../../e2e/kit/certificates.ts";
 import { createRealHarness } from "../real_harness.ts";
@@ -60,18 +61,38 @@ interface Outcome {
   readonly listener: string;
 }
 
+/** The reason code of a refusal, as each place has reported it. */
+interface RefusalCodes {
+  /** Given to the refusal that is sent to the other side. */
+  sent?: ReasonCode | undefined;
+  /** What a version without reason codes derives from the text of that refusal. */
+  legacy?: ReasonCode | undefined;
+  /** On the error of the side that refuses. */
+  thrown?: ReasonCode | undefined;
+}
+
 const text = new TextDecoder();
 const bytesOf = (what: string): Uint8Array => new TextEncoder().encode(what);
 const refusal = (reason: string): Uint8Array => bytesOf(`refused: ${reason}`);
 const endOf = (error: Error | null): string =>
   error instanceof NetworkError ? ` ${error.code}: ${error.message}` : "";
 
+/** Asserts that every place has the code, and that older versions derive it from the text. */
+function assertCode(codes: RefusalCodes, code: ReasonCode | undefined): void {
+  assert.deepEqual([codes.sent, codes.legacy, codes.thrown], [code, code, code]);
+}
+
 /** Dials a listener that answers the first words with a welcome, and both say what they heard. */
 async function dial(
   listenTls: TlsOptions | undefined,
   connectTls: TlsOptions | undefined,
-  options: Partial<ListenOptions> = {},
+  { codes = {}, ...options }: Partial<ListenOptions> & { readonly codes?: RefusalCodes } = {},
 ): Promise<Outcome> {
+  const recordingRefusal = (reason: string, reasonCode?: ReasonCode): Uint8Array => {
+    codes.sent = reasonCode;
+    codes.legacy = legacyHandshakeCode(reason);
+    return refusal(reason);
+  };
   const { network } = await detectRuntime();
   const host = "127.0.0.1";
   let heard = "";
@@ -80,7 +101,7 @@ async function dial(
   const { port, close } = await network.listen({
     host,
     port: 0,
-    refusal,
+    refusal: recordingRefusal,
     ...listenTls === undefined ? {} : { tls: listenTls },
     ...options,
     onConnection: (stream) =>
@@ -90,12 +111,21 @@ async function dial(
           stream.write(bytesOf(`welcome, ${stream.certificate?.commonName ?? "whoever you are"}`));
           stream.close();
         },
-        closed: (error) => ended(heard + endOf(error)),
+        closed: (error) => {
+          if (error instanceof NetworkError) codes.thrown ??= error.reasonCode;
+          ended(heard + endOf(error));
+        },
       }),
   });
   try {
     const tls = connectTls === undefined ? {} : { tls: connectTls };
-    const stream = await network.connect({ host, port, timeoutMs: 10_000, refusal, ...tls });
+    const stream = await network.connect({
+      host,
+      port,
+      timeoutMs: 10_000,
+      refusal: recordingRefusal,
+      ...tls,
+    });
     const dialer = await new Promise<string>((resolve) => {
       let answer = "";
       stream.start({
@@ -106,6 +136,7 @@ async function dial(
     });
     return { dialer, listener: await listener };
   } catch (error) {
+    if (error instanceof NetworkError) codes.thrown ??= error.reasonCode;
     return {
       dialer: endOf(error as Error).replace(/ Cannot .*?": /, " "),
       listener: await listener,
@@ -233,16 +264,22 @@ test("tls trusts nothing beside or above an intermediate authority, and no forge
 
 test("tls holds an intermediate authority without its root to its dates", async () => {
   const { root, node, meet } = await company();
-  const cases = [[-9, -1, /own certificate has expired/], [1, 9, /is not valid yet/]] as const;
-  for (const [fromDays, toDays, why] of cases) {
+  const cases = [[-9, -1, /own certificate has expired/, "authority_expired"], [
+    1,
+    9,
+    /is not valid yet/,
+    "certificate_not_yet_valid",
+  ]] as const;
+  for (const [fromDays, toDays, why, code] of cases) {
     const untimely = await root.intermediate(toDays, { fromDays });
     const texts = await untimely.issue(NODE);
     for (const ca of [untimely.ca, root.ca]) {
       // The other side trusts this one, so that the refusal is of this side.
       const own = { ...node, ca: `${node.ca}\n${ca}` };
-      const { listener } = await dial(own, { ...texts, ca: node.ca });
+      const codes: RefusalCodes = {};
+      const { listener } = await dial(own, { ...texts, ca: node.ca }, { codes });
       assert.match(listener, why);
-      assert.ok(isAboutDates(listener));
+      assertCode(codes, code);
     }
     assert.match((await meet(texts, untimely.ca))[1]!, why);
   }
@@ -269,27 +306,50 @@ test("tls refuses whoever cannot prove who he is, and both sides hear why", asyn
   const late = { fromDays: -9, toDays: -1 };
   const early = { fromDays: 1, toDays: 9 };
   const foreign = /comes from "test CA", which is none of the trusted authorities/;
-  const dialers: readonly (readonly [CertificateTexts, RegExp])[] = [
-    [await ours.issue({ name: "late", ...late }), /the certificate of "late" expired at 2/],
-    [await ours.issue({ name: "early", ...early }), /of "early" is not valid before 2.*clock/],
-    [{ ...await theirs.issue({ name: "mallory" }), ca: node.ca }, foreign],
+  const dialers: readonly (readonly [CertificateTexts, RegExp, ReasonCode])[] = [
+    [
+      await ours.issue({ name: "late", ...late }),
+      /the certificate of "late" expired at 2/,
+      "certificate_expired",
+    ],
+    [
+      await ours.issue({ name: "early", ...early }),
+      /of "early" is not valid before 2.*clock/,
+      "certificate_not_yet_valid",
+    ],
+    [{ ...await theirs.issue({ name: "mallory" }), ca: node.ca }, foreign, "untrusted_authority"],
   ];
-  for (const [tls, reason] of dialers) {
-    const { dialer, listener } = await dial(node, tls);
+  for (const [tls, reason, code] of dialers) {
+    const codes: RefusalCodes = {};
+    const { dialer, listener } = await dial(node, tls, { codes });
     assert.match(dialer, reason);
     assert.equal(listener, ` ETLSCERTIFICATE: ${dialer.replace("refused: ", "")}`);
-    assert.equal(isAboutDates(dialer), reason !== foreign);
+    assertCode(codes, code);
   }
   const isForServers = true;
-  const listeners: readonly (readonly [CertificateTexts, RegExp])[] = [
-    [await ours.issue({ name: "node-2", isForServers, ...late }), /of "node-2" expired at 2/],
-    [await ours.issue({ name: "node-2", isForServers, ...early }), /is not valid before 2/],
-    [{ ...await theirs.issue({ name: "node-2", isForServers }), ca: node.ca }, foreign],
+  const listeners: readonly (readonly [CertificateTexts, RegExp, ReasonCode?])[] = [
+    [
+      await ours.issue({ name: "node-2", isForServers, ...late }),
+      /of "node-2" expired at 2/,
+      "certificate_expired",
+    ],
+    [
+      await ours.issue({ name: "node-2", isForServers, ...early }),
+      /is not valid before 2/,
+      "certificate_not_yet_valid",
+    ],
+    [
+      { ...await theirs.issue({ name: "node-2", isForServers }), ca: node.ca },
+      foreign,
+      "untrusted_authority",
+    ],
     [await ours.issue({ name: "node-2", isForServers, hosts: ["a.b"] }), /not for "127.*names a.b/],
     [alice, /of "alice" is not for a listener: its extended key usage lacks serverAuth/],
   ];
-  for (const [tls, reason] of listeners) {
-    const { dialer, listener } = await dial(tls, alice);
+  for (const [tls, reason, code] of listeners) {
+    const codes: RefusalCodes = {};
+    const { dialer, listener } = await dial(tls, alice, { codes });
+    assertCode(codes, code);
     assert.match(dialer, reason);
     assert.equal(` ETLSCERTIFICATE: ${listener.replace("refused: ", "")}`, dialer);
   }

@@ -1106,11 +1106,13 @@ export class Commit extends __S {
     override toString(): string { return "Commit_" + super.toString(); }
 }
 export class FormatWait extends __S {
-    static override readonly _capnp = { displayName: "FormatWait", id: "ee1d384addf05b91", size: new __O(8, 1) };
+    static override readonly _capnp = { displayName: "FormatWait", id: "ee1d384addf05b91", size: new __O(8, 2) };
     getId(): bigint { return __S.getUint64(0, this); }
     setId(value: bigint): void { __S.setUint64(0, value, this); }
     getReason(): string { return __S.getText(0, this); }
     setReason(value: string): void { __S.setText(0, value, this); }
+    getCode(): string { return __S.getText(1, this); }
+    setCode(value: string): void { __S.setText(1, value, this); }
     override toString(): string { return "FormatWait_" + super.toString(); }
 }
 export enum NodeRole {
@@ -1146,7 +1148,7 @@ export class StatusMember extends __S {
     override toString(): string { return "StatusMember_" + super.toString(); }
 }
 export class ErrorAnswer extends __S {
-    static override readonly _capnp = { displayName: "ErrorAnswer", id: "bfea6d95cb9e19bc", size: new __O(24, 5) };
+    static override readonly _capnp = { displayName: "ErrorAnswer", id: "bfea6d95cb9e19bc", size: new __O(24, 7) };
     getCode(): ErrorCode { return __S.getUint16(0, this); }
     setCode(value: ErrorCode): void { __S.setUint16(0, value, this); }
     getApplied(): Applied { return __S.getUint16(2, this); }
@@ -1181,6 +1183,14 @@ export class ErrorAnswer extends __S {
     setIsDenied(value: boolean): void { __S.setBit(32, value, this); }
     getLacks(): Lack { return __S.getUint16(6, this); }
     setLacks(value: Lack): void { __S.setUint16(6, value, this); }
+    getReasonCode(): string { return __S.getText(5, this); }
+    setReasonCode(value: string): void { __S.setText(5, value, this); }
+    adoptReasonArgs(value: capnp.Orphan<capnp.List<string>>): void { __S.adopt(value, __S.getPointer(6, this)); }
+    disownReasonArgs(): capnp.Orphan<capnp.List<string>> { return __S.disown(this.getReasonArgs()); }
+    getReasonArgs(): capnp.List<string> { return __S.getList(6, capnp.TextList, this); }
+    hasReasonArgs(): boolean { return !__S.isNull(__S.getPointer(6, this)); }
+    initReasonArgs(length: number): capnp.List<string> { return __S.initList(6, capnp.TextList, length, this); }
+    setReasonArgs(value: capnp.List<string>): void { __S.copyFrom(value, __S.getPointer(6, this)); }
     override toString(): string { return "ErrorAnswer_" + super.toString(); }
 }
 export enum Lack {

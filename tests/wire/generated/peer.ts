@@ -417,7 +417,7 @@ export enum Role {
     BULK
 }
 export class HelloReply extends __S {
-    static override readonly _capnp = { displayName: "HelloReply", id: "dc8aa73ce05efd0c", size: new __O(40, 12) };
+    static override readonly _capnp = { displayName: "HelloReply", id: "dc8aa73ce05efd0c", size: new __O(40, 13) };
     getRefusal(): Refusal { return __S.getUint16(0, this); }
     setRefusal(value: Refusal): void { __S.setUint16(0, value, this); }
     getProtocol(): number { return __S.getUint16(2, this); }
@@ -486,6 +486,8 @@ export class HelloReply extends __S {
     hasCloneAck(): boolean { return !__S.isNull(__S.getPointer(11, this)); }
     initCloneAck(): ClonePair { return __S.initStructAt(11, ClonePair, this); }
     setCloneAck(value: ClonePair): void { __S.copyFrom(value, __S.getPointer(11, this)); }
+    getReasonCode(): string { return __S.getText(12, this); }
+    setReasonCode(value: string): void { __S.setText(12, value, this); }
     override toString(): string { return "HelloReply_" + super.toString(); }
 }
 export enum Refusal {

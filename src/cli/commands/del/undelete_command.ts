@@ -62,13 +62,13 @@ async function putBack(context: CommandContext, source: Source): Promise<Command
       show,
     );
   } catch (cause) {
-    const report = reportError(cause, { isWrite: true });
+    const report = reportError(cause, { isWrite: true, hasManyRequests: true });
     const before = dryRun ? 0 : work.counts.restored;
     throw new CommandFailure(`not all keys are back: ${report.message}`, {
       exit: report.exit,
       applied: before > 0 ? "unknown" : report.applied,
       why: [...report.why, `put back before: ${show(before)}`],
-      fix: [...report.fix.filter((line) => !line.includes("--request-id")), again],
+      fix: [...report.fix, again],
       isRetryable: report.retryable,
       cause,
     });

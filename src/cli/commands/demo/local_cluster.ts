@@ -8,7 +8,7 @@
 import { joinAddress } from "../../../address.ts";
 import { assert } from "../../../assert.ts";
 import type { ChildProcess, HostProcess } from "../../../runtime/process.ts";
-import { NetworkError, type Runtime } from "../../../runtime/runtime.ts";
+import { listenError, NetworkError, type Runtime } from "../../../runtime/runtime.ts";
 import type { Address, NodeId } from "../../../types.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { nodeCertificates } from "./demo_certificates.ts";
@@ -347,7 +347,7 @@ export async function findFreeAddresses(
       (first === undefined ? await tryPort(runtime, 0) : null);
     if (port === null) {
       const address = joinAddress({ host: HOST, port: wanted });
-      throw new NetworkError("EADDRINUSE", `Cannot listen on ${address}: it is taken`);
+      throw listenError("EADDRINUSE", `Cannot listen on ${address}: it is taken`);
     }
     addresses.push(joinAddress({ host: HOST, port }));
   }

@@ -24,7 +24,7 @@ import { surveyTimes } from "../../cluster/survey_times.ts";
 import type { CommandContext } from "../../command.ts";
 import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
-import { newcomerWaits, unanswered } from "../../errors/unanswered.ts";
+import { unanswered } from "../../errors/unanswered.ts";
 import { type Check, fine, problem, warning } from "./check.ts";
 import { checkNames } from "./name_checks.ts";
 import { checkWitness } from "./witness_checks.ts";
@@ -105,7 +105,9 @@ function nobody(context: CommandContext, silent: readonly MemberStatus[]): Check
   const isDenied = silent.some(({ error }) => error instanceof DeniedError);
   return problem("endpoints", {
     message,
-    fix: isDenied ? denialAdvice(reasons) : unanswered(reasons).fix,
+    fix: isDenied
+      ? denialAdvice(silent.map(({ failure }) => failure?.reasonCode))
+      : unanswered(silent.map(({ failure }) => failure?.code)).fix,
     exit: isDenied ? ExitCode.denied : ExitCode.unreachable,
   });
 }
@@ -147,11 +149,11 @@ async function checkAddresses(
 }
 
 function checkSilence(
-  { id, address, voter, error }: MemberStatus,
+  { id, address, voter, error, failure }: MemberStatus,
   { members }: ClusterView,
 ): Check {
   const name = id === null ? "endpoint" : `node ${id}`;
-  const waits = newcomerWaits(error?.message ?? "");
+  const waits = failure?.code === "uninitialized" ? failure.detail : null;
   if (waits !== null) return warning(name, `the node at ${address} has no id yet: ${waits}`, []);
   const learner = members.some((one) => one.id === id && one.isSpare) ? "spare" : "learner";
   const what = voter === null ? "" : `, a ${voter ? "voter" : learner},`;

@@ -17,6 +17,7 @@ import type { NodeId } from "../../../types.ts";
 import { BLACK_BOX_PROTOCOL } from "../../../wire/messages/hello.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { describeFailure } from "../../errors/unanswered.ts";
 
 /** A black box that was looked for; `source` is an address or a path. */
 export interface SoughtBox extends GivenBox {
@@ -64,11 +65,11 @@ export async function readBox(context: CommandContext, source: string): Promise<
 /** Asks a member for its own, unless it has not even told its status. */
 export async function askForBox(
   context: CommandContext,
-  { address, id: nodeId, status, error }: MemberStatus,
+  { address, id: nodeId, status, failure }: MemberStatus,
 ): Promise<SoughtBox> {
   const none = { source: address, pages: NOTHING, nodeId, isSilent: false };
   if (status === null) {
-    const reason = error?.message.replace(`Cannot ask ${address}: `, "") ?? "no answer";
+    const reason = describeFailure(failure);
     return { ...none, reason, isSilent: true };
   }
   const { clusterId, clusterName, version } = status;

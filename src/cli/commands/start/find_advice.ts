@@ -4,9 +4,14 @@
  *
  * @module
  */
-import { certificateFix, commandWords } from "../../../advice.ts";
-import { commandFixOf, RaftError } from "../../../errors.ts";
-import { RemovedError } from "../../../node/cluster/removed_error.ts";
+import {
+  certificateFix,
+  commandWords,
+  REPAIR_FIX,
+  REPAIR_OR_REPLACE_FIX,
+} from "../../../advice.ts";
+import { commandFixOf, RaftError, saidOf } from "../../../errors.ts";
+import { RemovalRecordedError, RemovedError } from "../../../node/cluster/removed_error.ts";
 import { ANY_ID } from "../../../types.ts";
 import { reportError } from "../../errors/error_report.ts";
 import { CommandFailure } from "../../errors/exit_codes.ts";
@@ -22,15 +27,15 @@ export function withFindAdvice(error: unknown, dataPath: string): unknown {
   const anew = `while the others have a leader, move "${dataPath}" aside and start it with the ` +
     "same command: it gets a new id, and with --voters a vote where one is lacking";
   const before = commandFixOf(error);
-  const fix = error instanceof RemovedError ? [COME_BACK] : before.flatMap((step) => {
+  const fix = error instanceof RemovedError ? [COME_BACK] : saidOf(error).fix.flatMap((words) => {
+    if (words === REPAIR_OR_REPLACE_FIX) return [REPAIR_FIX, `or, ${anew}`];
+    const step = commandWords(words);
     if (/raft tls issue \d+ --san/.test(step)) return commandWords(certificateFix(ANY_ID));
-    if (!BY_HAND.test(step)) return step;
-    const rest = step.replace(/, or replace it \(raft member replace [^)]*\)$/, "");
-    return rest === step ? anew : [rest, `or, ${anew}`];
+    return BY_HAND.test(step) ? anew : step;
   });
   if (fix.join() === before.join()) return error;
   const { message, exit, why } = reportError(error);
-  return new CommandFailure(message.replace(/: it may join again, .*/, ""), {
+  return new CommandFailure(error instanceof RemovalRecordedError ? error.removal : message, {
     ...{ exit, why, cause: error },
     fix: [...new Set(fix)],
   });

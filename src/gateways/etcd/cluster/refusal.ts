@@ -5,9 +5,9 @@
  * @module
  */
 import { DeniedError, RaftError, RefusedError, ShutdownError } from "../../../errors.ts";
-import { NEWER_COMMAND } from "../../../wire/messages/kv_messages.ts";
 import { errorCodeOf } from "../../../node/clients/error_code.ts";
 import { ForwardedError } from "../../../node/clients/forwarder.ts";
+import { NEWER_COMMAND } from "../../../wire/messages/legacy_text.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import type { Carried } from "./etcd_client.ts";
 

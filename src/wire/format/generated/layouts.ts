@@ -230,7 +230,7 @@ export const storageNewcomerLayout: StructLayout = {
 export const peerHelloReplyLayout: StructLayout = {
   name: "HelloReply",
   dataWords: 5,
-  pointers: 12,
+  pointers: 13,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -251,6 +251,7 @@ export const peerHelloReplyLayout: StructLayout = {
       { kind: "struct", name: "process", tag: -1, slot: 9, layout: peerNodeProcessLayout },
       { kind: "struct", name: "cloneNotice", tag: -1, slot: 10, layout: peerClonePairLayout },
       { kind: "struct", name: "cloneAck", tag: -1, slot: 11, layout: peerClonePairLayout },
+      { kind: "text", name: "reasonCode", tag: -1, slot: 12 },
     ],
   },
 };
@@ -347,13 +348,14 @@ export const storageMemberIdLayout: StructLayout = {
 export const clientFormatWaitLayout: StructLayout = {
   name: "FormatWait",
   dataWords: 1,
-  pointers: 1,
+  pointers: 2,
   body: {
     tagByte: -1,
     tagCount: 0,
     fields: [
       { kind: "integer", name: "id", tag: -1, byte: 0, signed: false },
       { kind: "text", name: "reason", tag: -1, slot: 0 },
+      { kind: "text", name: "code", tag: -1, slot: 1 },
     ],
   },
 };
@@ -489,7 +491,7 @@ export const clientStatusAnswerLayout: StructLayout = {
 export const clientErrorAnswerLayout: StructLayout = {
   name: "ErrorAnswer",
   dataWords: 3,
-  pointers: 5,
+  pointers: 7,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -504,6 +506,8 @@ export const clientErrorAnswerLayout: StructLayout = {
       { kind: "textList", name: "fix", tag: -1, slot: 3 },
       { kind: "textList", name: "fixInProgram", tag: -1, slot: 4 },
       { kind: "enum", name: "lacks", tag: -1, byte: 6, count: 4 },
+      { kind: "text", name: "reasonCode", tag: -1, slot: 5 },
+      { kind: "textList", name: "reasonArgs", tag: -1, slot: 6 },
     ],
   },
 };

@@ -17,10 +17,10 @@ import { SimulatedWorld } from "../../../../src/simulator/world/simulated_runtim
 import { encodeKvCommand, encodeKvResult } from "../../../../src/wire/messages/kv_codec.ts";
 import {
   type KvCommand,
-  NEWER_COMMAND,
   NO_CONDITION,
   PLAIN_RANGE,
 } from "../../../../src/wire/messages/kv_messages.ts";
+import { NEWER_COMMAND } from "../../../../src/wire/messages/legacy_text.ts";
 import { drain } from "../../../microtask_drain.ts";
 import { ManualBackend } from "../../../node/clients/client_service_world.ts";
 

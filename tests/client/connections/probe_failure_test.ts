@@ -1,0 +1,108 @@
+/** The codes by which `statusOfAll` and request reports state why a node did not respond. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { ProbeFailure } from "../../../src/client/connections/probe_failure.ts";
+import { requestReportOf } from "../../../src/client/pending/request_report.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
+import { detectRuntime } from "../../../src/runtime/detect.ts";
+import type { HelloReply } from "../../../src/wire/messages/hello.ts";
+import { withUninitializedPrefix } from "../../../src/wire/messages/legacy_text.ts";
+import { TestAuthority } from "../../e2e/kit/certificates.ts";
+import { addressOf, ScriptedCluster } from "../scripted_node.ts";
+
+/** The failure of node 3, after `prepare` has changed a healthy cluster. */
+async function failureAfter(
+  prepare: (cluster: ScriptedCluster) => void,
+): Promise<ProbeFailure | null> {
+  const cluster = await ScriptedCluster.start();
+  prepare(cluster);
+  const client = new RaftClient(cluster.runtime, { endpoints: [addressOf(1)] });
+  const all = await cluster.settle(client.statusOfAll());
+  client.close();
+  return all.find(({ id }) => id === 3)!.failure;
+}
+
+function failureOfReply(reply: Partial<HelloReply>): Promise<ProbeFailure | null> {
+  return failureAfter((cluster) => cluster.node(3).helloReply = reply);
+}
+
+describe("MemberStatus.failure", () => {
+  it("is null for a node that responds", async () => {
+    assert.equal(await failureAfter(() => {}), null);
+  });
+
+  it("distinguishes a crashed node from a partitioned or hanging one", async () => {
+    const crashed = await failureAfter((cluster) => cluster.node(3).kill());
+    assert.deepEqual(crashed, { code: "connection_refused", detail: "connection refused" });
+    const partitioned = await failureAfter((cluster) => {
+      cluster.node(3).kill();
+      cluster.world.network.cut({ from: ["n3"], to: ["client"] });
+    });
+    assert.equal(partitioned?.code, "no_response");
+    const hanging = await failureAfter((cluster) => cluster.node(3).script = () => true);
+    assert.equal(hanging?.code, "no_response");
+  });
+
+  it("reports an unknown host name, and an address that another member has now", async () => {
+    const movedTo = (address: string): Promise<ProbeFailure | null> =>
+      failureAfter((cluster) => {
+        const members = cluster.node(1).statusAnswer.members.map((member) =>
+          member.id === 3 ? { ...member, address, reachable: false } : member
+        );
+        for (const node of cluster.nodes) node.status = { members };
+      });
+    assert.equal((await movedTo("nowhere:1"))?.code, "name_not_resolved");
+    assert.equal((await movedTo(addressOf(2)))?.code, "address_reused");
+  });
+
+  it("classifies a refusal by its code", async () => {
+    const reason = withUninitializedPrefix("no leader");
+    assert.deepEqual(
+      await failureOfReply({ refusal: "notReady", reason, reasonCode: "uninitialized" }),
+      { code: "uninitialized", detail: "no leader" },
+    );
+    assert.equal((await failureOfReply({ refusal: "notReady", reason }))?.code, "not_ready");
+    const absent = await failureOfReply({ refusal: "notReady", reasonCode: "cluster_not_on_port" });
+    assert.equal(absent?.code, "cluster_not_on_port");
+    const tls = { refusal: "noCommonVersion", nodeId: 0, reason: "x" } as const;
+    assert.deepEqual(
+      await failureOfReply({ ...tls, reasonCode: "tls_required" }),
+      { code: "denied", detail: "x", reasonCode: "tls_required" },
+    );
+  });
+
+  it("is connection_refused for a closed port of this machine, with and without TLS", async () => {
+    const runtime = await detectRuntime();
+    const host = "127.0.0.1";
+    const listener = await runtime.network.listen({ host, port: 0, onConnection: () => {} });
+    await listener.close();
+    const tls = await (await TestAuthority.create()).issue({ name: "alice" });
+    for (const options of [{}, { tls }]) {
+      const client = new RaftClient(runtime, {
+        endpoints: [`${host}:${listener.port}`],
+        ...options,
+      });
+      // Other tests in this process can block the event loop for longer than the default timeout.
+      const all = await client.statusOfAll({ timeoutMs: 120_000 }).finally(() => client.close());
+      assert.deepEqual(all.map(({ failure }) => failure?.code), ["connection_refused"]);
+    }
+  });
+});
+
+describe("EndpointObservation", () => {
+  it("marks the leader, and has the failure of a node that is down", async () => {
+    const cluster = await ScriptedCluster.start();
+    cluster.node(3).kill();
+    cluster.node(1).script = ({ request }) => request.type === "propose";
+    const client = new RaftClient(cluster.runtime, { endpoints: cluster.endpoints });
+    await cluster.settle(client.statusOfAll());
+    const error = await cluster.settle(client.propose(new Uint8Array(1)).catch((error) => error));
+    client.close();
+    assert.deepEqual(
+      requestReportOf(error)?.observations.map((
+        { isLeader, failure },
+      ) => [isLeader, failure?.code]),
+      [[true, undefined], [undefined, undefined], [undefined, "connection_refused"]],
+    );
+  });
+});
