@@ -90,6 +90,36 @@ groups:
           description: >-
             "raft status" says what is wrong and the way out.
 
+      # The next two rules render the health verdict of the nodes: see docs/HEALTH.md. Each node
+      # knows only some faults, so the worst report counts.
+      - alert: RaftNoFaultTolerance
+        expr: >-
+          group by (job, namespace, cluster) (
+            instance:raft:up and on (job, namespace, instance) (
+              raft_failures_tolerated == 0 and on (job, namespace, instance) raft_voters >= 3
+            )
+          )
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "One more failure stops writes in {{ or $labels.cluster $labels.job }}"
+          description: >-
+            Do not stop or restart a voter. "raft health" shows the cause and what to do.
+
+      - alert: RaftDegraded
+        expr: >-
+          group by (job, namespace, cluster, code) (
+            instance:raft:up * on (job, namespace, instance) group_right (cluster)
+            raft_health_finding{severity!="info"}
+          )
+          and on (job, namespace, cluster) cluster:raft:has_leader
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ or $labels.cluster $labels.job }} is degraded: {{ $labels.code }}"
+          description: >-
+            "raft health" shows the cause and what to do.
+
       - alert: RaftNodeDown
         expr: >-
           up{job=~"raft.*"} == 0

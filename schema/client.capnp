@@ -341,6 +341,9 @@ struct StatusAnswer {
 
   backup @40 :BackupStatus;
   # Null unless the node writes scheduled backups.
+
+  incomingVoters @41 :List(Storage.MemberId);
+  # Together with outgoingVoters: the voters after the change.
 }
 
 struct PendingReplacement {

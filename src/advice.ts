@@ -574,20 +574,6 @@ export function mistakenFounderFix(
   ];
 }
 
-/** How each note of a node begins that says that it was told of another cluster than its own. */
-export const TWO_CLUSTERS = "two clusters: ";
-
-/** How each begins that is a step of the way out of that. */
-export const TWO_CLUSTERS_FIX = "two clusters, fix: ";
-
-/** How each begins where certificates keep the node from finding out. */
-export const TWO_CLUSTERS_PERHAPS = "two clusters, perhaps: ";
-
-/** Whether a note of a node is one of those. */
-export function isOfTwoClusters(note: string): boolean {
-  return [TWO_CLUSTERS, TWO_CLUSTERS_FIX, TWO_CLUSTERS_PERHAPS].some((one) => note.includes(one));
-}
-
 /** A cluster, as people tell it from others. */
 interface NamedCluster {
   readonly clusterId: ClusterId;

@@ -53,10 +53,6 @@ const errors: readonly (readonly [library.RaftError, string, library.Applied])[]
 type InCommandsOnly =
   | "ADVERTISE_FIX"
   | "AUTHORITY_RENEWAL_FIX"
-  | "TWO_CLUSTERS"
-  | "TWO_CLUSTERS_FIX"
-  | "TWO_CLUSTERS_PERHAPS"
-  | "isOfTwoClusters"
   | "freeId"
   | "certificateRenewalFix"
   | "commandWords"

@@ -130,10 +130,11 @@ spec:
           lifecycle:
             # Readiness means that a pod has data, not that it counts toward the quorum. A restarted
             # voter is ready before its peers reach it, and a pod with a new volume is ready before
-            # it gets a vote. The next pod therefore waits for a healthy cluster before it stops.
+            # it gets a vote. Before a pod stops, it therefore waits until the others form a quorum.
+            # The command finds this pod's node by RAFT_ADVERTISE.
             preStop:
               exec:
-                command: [raft, wait, healthy, --timeout, 2m]
+                command: [raft, wait, safe-to-stop, --timeout, 2m]
           resources:
             requests: { cpu: 100m, memory: 256Mi }
           securityContext:

@@ -88,6 +88,7 @@ export const catalogue: Catalogue = [
   ...entries("COORDINATION", () => import("./commands/watch/wait_command.ts"), [
     "wait leader",
     "wait healthy",
+    "wait safe-to-stop",
     "wait key",
     "wait absent",
     "wait index",

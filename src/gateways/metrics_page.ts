@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { assessFromNode } from "../client/health/verdict.ts";
 import type { Metric } from "../observability/metric_catalogue.ts";
 import type { NodeReadings } from "../observability/node_readings.ts";
 import {
@@ -37,6 +38,7 @@ export class MetricsPage {
     this.#metrics ??= loadPrometheusMetrics(() => ({
       ...this.#readings!,
       process: this.#options.usage(),
+      health: assessFromNode(this.#readings!.status),
     }), this.#options.moreMetrics);
     const metrics = await this.#metrics;
     this.#readings = readings;

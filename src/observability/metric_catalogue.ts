@@ -13,6 +13,7 @@ import type {
   NodeReadings,
   RaftReadings,
 } from "./node_readings.ts";
+import type { HealthVerdict } from "../wire/messages/health_verdict.ts";
 import {
   hasOneCopy,
   isFilling,
@@ -25,6 +26,8 @@ import {
 export interface MetricReadings extends NodeReadings {
   /** Null where nobody can tell. */
   readonly process: ProcessUsage | null;
+  /** The verdict on the cluster, from this node's status alone. */
+  readonly health: HealthVerdict;
 }
 
 /** One value of a metric. */
@@ -276,6 +279,22 @@ export const metricCatalogue: readonly Metric[] = [
       }));
     },
   },
+  {
+    type: "gauge",
+    name: "raft_health_finding",
+    help: "1 for each reason code in the health verdict of this node",
+    worry: "the severity is warning or critical for long",
+    labels: ["code", "severity"],
+    read: ({ health }) =>
+      [...new Map(health.findings.map(({ code, severity }) => [code, severity]))].map((
+        [code, severity],
+      ) => ({ labels: { code, severity }, value: 1 })),
+  },
+  gauge("raft_failures_tolerated", {
+    help: "How many more nodes can fail, as far as this node knows; absent without a leader",
+    worry: "0 with three or more voters",
+    value: ({ health }) => health.status === "no_quorum" ? null : health.failuresTolerated,
+  }),
   gauge("raft_notes", {
     help: "Notes of the node for people; raft status shows them",
     worry: "not 0 for long",

@@ -11,6 +11,7 @@
  *
  * @module
  */
+import { unknownVerdict } from "../client/health/verdict.ts";
 import { JSON_TYPE } from "../gateways/http/calls.ts";
 import type { Clock, PeerCertificate } from "../runtime/runtime.ts";
 import type { LiveView } from "../wire/messages/live_view.ts";
@@ -123,6 +124,8 @@ function startingView(atMs: number, note: string): LiveView {
     servedBy: null,
     endpoints: [],
     members: [],
+    health: unknownVerdict(note, []),
+    leaderId: null,
     alarms: [],
     notes: [note],
     events: null,

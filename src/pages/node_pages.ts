@@ -2,9 +2,8 @@
  * The pages that a node shows of itself over HTTP: `/metrics`, `/health` and `/status`, and behind
  * a guard `/events`. Whatever tells more than these belongs behind it, too.
  *
- * `/health` answers with 200 where the node serves, and 503 where it serves nobody: for what
- * decides whom to send clients to. What is wrong with a node that serves all the same is in its
- * text. A witness serves nobody, however well it is.
+ * The status code of `/health` is for load balancers: 200 if this node serves clients, otherwise
+ * 503. A witness never serves clients. The body is the cluster's verdict as this node sees it.
  *
  * `/readyz` and `/livez` are for orchestrators, and do not require a leader: an ordered start would
  * deadlock, and a restart does not restore a quorum. A node is ready if it accepts connections, is
@@ -14,14 +13,10 @@
  *
  * @module
  */
-import { alarmMessages } from "../client/administration/cluster_alarms.ts";
-import {
-  isWitnessNote,
-  viewWitness,
-  witnessFields,
-  witnessReasons,
-} from "../client/administration/witness_view.ts";
+import { viewWitness, witnessFields } from "../client/administration/witness_view.ts";
 import { heardLeader } from "../client/connections/heard_leader.ts";
+import { assessFromNode, unknownVerdict } from "../client/health/verdict.ts";
+import { type VerdictFields, verdictFields } from "../client/health/verdict_text.ts";
 import { type HttpAnswer, JSON_TYPE, TEXT_TYPE } from "../gateways/http/calls.ts";
 import { MetricsPage } from "../gateways/metrics_page.ts";
 import type { NodeReadings } from "../observability/node_readings.ts";
@@ -31,19 +26,12 @@ import type { ToldEvent } from "../wire/messages/client_messages.ts";
 import {
   isOfWitness,
   isStuckAlarm,
+  knownMatchIndex,
   lagOf,
   type StatusMember,
 } from "../wire/messages/node_status.ts";
 import { PageGuard } from "./page_guard.ts";
 import type { PageRequest } from "./page_server.ts";
-
-/** How a node is, in the words of `raft health`. */
-export interface NodeHealth {
-  readonly status: "healthy" | "degraded" | "no_quorum" | "unknown";
-  readonly reasons: readonly string[];
-  /** Whether it serves. */
-  readonly serves: boolean;
-}
 
 /** What the pages are made of. */
 export interface NodePagesOptions {
@@ -68,6 +56,7 @@ const NOBODY: PageRequest = { authorization: "" };
 /** What is said of a node before it is there. */
 export const STARTING = "the node is starting: it reads what it has on disk";
 
+const RESTORING = "a snapshot of the leader replaces the state";
 const WITNESS = "this is the witness: it serves no clients";
 
 export class NodePages {
@@ -128,10 +117,8 @@ export class NodePages {
 
   #healthPage(): HttpAnswer {
     const readings = this.#options.readings();
-    const { serves, ...health }: NodeHealth = readings === null
-      ? { status: "unknown", reasons: [this.#starting], serves: false }
-      : judgeNode(readings);
-    return json(serves ? 200 : 503, health);
+    if (readings === null) return json(503, verdictFields(unknownVerdict(this.#starting, [])));
+    return json(isServing(readings) ? 200 : 503, healthDocument(readings));
   }
 
   #probePage(objection: string | null): HttpAnswer {
@@ -162,18 +149,22 @@ function json(status: number, document: unknown): HttpAnswer {
   return { status, contentType: JSON_TYPE, body: `${JSON.stringify(document)}\n` };
 }
 
-/** How a node is, as far as it can say alone. */
-function judgeNode({ status, raft }: NodeReadings): NodeHealth {
-  const notes = status.notes.filter((note) => !isWitnessNote(note));
-  const reasons = [...witnessReasons(viewWitness([status])), ...alarmMessages([status]), ...notes];
-  if (raft === null) return { status: "no_quorum", reasons, serves: false };
-  if (heardLeader(status) === 0) {
-    return { status: "no_quorum", reasons: ["no leader is known", ...reasons], serves: false };
-  }
-  if (raft.isRestoring) reasons.unshift("a snapshot of the leader replaces the state");
-  const health = reasons.length === 0 ? "healthy" : "degraded";
-  if (isOfWitness(status)) return { status: health, reasons: [...reasons, WITNESS], serves: false };
-  return { status: health, reasons, serves: !raft.deviates && !raft.isStuck && !raft.isRestoring };
+/** True if the node can serve clients. This decides the status code of `/health`. */
+function isServing({ status, raft }: NodeReadings): boolean {
+  return raft !== null && heardLeader(status) !== 0 && !isOfWitness(status) && !raft.deviates &&
+    !raft.isStuck && !raft.isRestoring;
+}
+
+/** The verdict, and why this node serves no clients if the verdict does not show that. */
+function healthDocument({ status, raft }: NodeReadings): VerdictFields {
+  const fields = verdictFields(assessFromNode(status));
+  const own = [...raft?.isRestoring ? [RESTORING] : [], ...isOfWitness(status) ? [WITNESS] : []];
+  const isDegraded = fields.status === "healthy" && raft?.isRestoring;
+  return {
+    ...fields,
+    status: isDegraded ? "degraded" : fields.status,
+    reasons: [...fields.reasons, ...own],
+  };
 }
 
 /** The status of one node in the form of `raft status -o json`, which asks all of them. */
@@ -205,6 +196,9 @@ function statusDocument(status: NodeReadings["status"]): Readonly<Record<string,
     format: status.format,
     formatWaits: status.formatWaits,
     drained: status.drained,
+    ...(status.backup && { backup: status.backup }),
+    ...(status.replacements && { replacements: status.replacements }),
+    health: assessFromNode(status),
   };
 }
 
@@ -239,7 +233,7 @@ function memberDocument(
   const { nodeId, role, leaderId, lastIndex, snapshotIndex, promotions, witness, spares } = status;
   const isSelf = id === nodeId;
   const isLed = role === "leader";
-  const match = isSelf ? lastIndex : isLed ? matchIndex : null;
+  const match = isSelf ? lastIndex : isLed ? knownMatchIndex({ matchIndex, reachable }) : null;
   return {
     id,
     address,

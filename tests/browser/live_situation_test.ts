@@ -3,22 +3,25 @@ import { describe, it } from "node:test";
 import { LivePicture } from "../../src/browser/live/live_picture.ts";
 import { sayRate } from "../../src/browser/live/measures.ts";
 import { sayMissing } from "../../src/browser/live/missing_logs.ts";
-import { commandsIn, judge } from "../../src/browser/live/situation.ts";
+import { commandsIn, situationOf } from "../../src/browser/live/situation.ts";
 import { PaperCluster } from "./kit/live_views.ts";
 
 describe("the state in one sentence", () => {
   const stories: Record<string, [string, (cluster: PaperCluster) => void]> = {
     "of a healthy cluster": ["Node 2 leads, all is well", () => {}],
     "where a member is silent": [
-      "Node 2 leads, but node 3 does not answer",
+      "Node 2 leads, but node 3 is down",
       (cluster) => cluster.silence([3]),
     ],
     "just after the leader died": [
-      "Node 2 led, and does not answer",
+      "Election in progress",
       (cluster) => cluster.silence([2]),
     ],
-    "in an election": ["An election: nobody leads now", (cluster) => cluster.elect(null)],
-    "without a majority": ["Nobody can lead", (cluster) => cluster.silence([1, 2])],
+    "in an election": ["Election in progress", (cluster) => cluster.elect(null)],
+    "without a majority": [
+      "No quorum: writes are unavailable",
+      (cluster) => cluster.silence([1, 2]),
+    ],
     "where a member is cut off": [
       "Node 2 leads, but node 3 is cut off",
       (cluster) => cluster.split([[1, 2], [3]]),
@@ -32,12 +35,15 @@ describe("the state in one sentence", () => {
       },
     ],
     "where nobody reaches anybody": [
-      "Nobody can lead",
+      "No quorum: writes are unavailable",
       (cluster) => cluster.split([[1], [2], [3]]),
     ],
-    "where there is a note": ["Node 2 leads", (cluster) => cluster.also = { notes: ["a note"] }],
+    "where there is a note": [
+      "Node 2 leads, all is well",
+      (cluster) => cluster.also = { notes: ["a note"] },
+    ],
     "where there is an alarm": [
-      "Node 2 leads, but something needs you",
+      "Node 2 leads, but there is an alarm",
       (cluster) => cluster.also = { alarms: ["an alarm"] },
     ],
     "before there is a cluster": ["No cluster yet", (cluster) => cluster.also = { members: [] }],
@@ -47,7 +53,7 @@ describe("the state in one sentence", () => {
       const cluster = new PaperCluster();
       happens(cluster);
       const view = cluster.view();
-      assert.equal(judge(view, new LivePicture().take(view, 0, 1)).headline, headline);
+      assert.equal(situationOf(view).headline, headline);
     });
   }
 
@@ -60,7 +66,7 @@ describe("the state in one sentence", () => {
       status: member.status && { ...member.status, term: 0 },
     }));
     const view = { ...cluster.view(), members: unborn };
-    const { headline, troubles } = judge(view, new LivePicture().take(view, 0, 1));
+    const { headline, troubles } = situationOf(view);
     assert.equal(headline, "No cluster yet");
     const peers = "1=10.0.0.1:7238,2=10.0.0.2:7238,3=10.0.0.3:7238";
     assert.deepEqual(troubles.map(({ remedies }) => remedies[0]!.command), [
@@ -84,7 +90,7 @@ describe("the state in one sentence", () => {
       happens(cluster);
       cluster.also = { servedBy: null };
       const view = cluster.view();
-      const { troubles } = judge(view, new LivePicture().take(view, 0, 1));
+      const { troubles } = situationOf(view);
       const commands = troubles.flatMap(({ remedies }) => remedies.map(({ command }) => command));
       assert.deepEqual(commands, wanted);
     });
@@ -95,8 +101,9 @@ describe("the state in one sentence", () => {
     const { members: before } = cluster.view();
     cluster.silence([3]);
     const remedies = (members: typeof before): string => {
-      const view = { ...cluster.view(), members };
-      return JSON.stringify(judge(view, new LivePicture().take(view, 0, 1)).troubles);
+      cluster.also = { members };
+      const view = cluster.view();
+      return JSON.stringify(situationOf(view).troubles);
     };
     const { members } = cluster.view();
     assert.match(remedies(members), /member replace 3/);

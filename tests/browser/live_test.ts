@@ -41,13 +41,13 @@ function* deaths(cluster: PaperCluster): Generator<RegExp> {
   yield /An election/;
   // It stands at the foot of the picture.
   cluster.elect(3);
-  yield /Node.3 leads, but node.2 does/;
+  yield /Node.3 leads, but node.2 is down/;
   const isLarge = cluster.ids.length > 3;
   cluster.silence(isLarge ? [1, 2] : [1]);
   yield /Node.3 leads, but nodes?.1/;
   cluster.silence(isLarge ? [1, 2, 4] : [1, 2]);
   cluster.also = { alarms: ["an alarm"], notes: ["a note"] };
-  yield /Nobody can lead/;
+  yield /No quorum/;
 }
 
 describeInBrowser("the live page", (test) => {
@@ -110,7 +110,7 @@ describeInBrowser("the live page", (test) => {
     cluster.elect(null);
     await page.getByRole("heading", { level: 1, name: "An election" }).waitFor();
     cluster.elect(3);
-    await page.getByRole("heading", { name: "Node 3 leads, but node 2 does not answer" }).waitFor();
+    await page.getByRole("heading", { name: "Node 3 leads, but node 2 is down" }).waitFor();
     await page.getByRole("button", { name: "Node 3: leader, term 9" }).waitFor();
     await page.getByRole("button", { name: "Copy: raft start --id 2" }).waitFor();
     cluster.silence([]);
@@ -126,7 +126,7 @@ describeInBrowser("the live page", (test) => {
       .waitFor();
     await page.getByText("nodes 1, 2 and 3 | nodes 4 and 5").first().waitFor();
     cluster.split([[1, 2], [3], [4, 5]]);
-    await page.getByRole("heading", { name: "Nobody can lead" }).waitFor();
+    await page.getByRole("heading", { name: "No quorum" }).waitFor();
     await close();
   });
 

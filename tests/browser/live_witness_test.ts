@@ -3,7 +3,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { LivePicture } from "../../src/browser/live/live_picture.ts";
 import { sayMissing } from "../../src/browser/live/missing_logs.ts";
-import { atCluster, judge, type Situation } from "../../src/browser/live/situation.ts";
+import {
+  atCluster,
+  type Situation,
+  situationOf as situationIn,
+} from "../../src/browser/live/situation.ts";
 import { gridOf } from "../../src/browser/parts/log_grid.ts";
 import type { Picture } from "../../src/browser/parts/picture.ts";
 import type { LiveWitness } from "../../src/wire/messages/live_view.ts";
@@ -22,21 +26,21 @@ function pictureOf(cluster: PaperCluster): Picture {
 }
 
 function situationOf(cluster: PaperCluster): Situation {
-  return judge(cluster.view(), pictureOf(cluster));
+  return situationIn(cluster.view());
 }
 
 describe("the live page with a witness", () => {
   const risk = "the words of health";
   const stories: readonly (readonly [string, string, PaperCluster])[] = [
-    ["warning", "node 2 does not answer", clusterOf({ risk, isCalled: true }, [2])],
-    ["warning", "the witness stands in", clusterOf({ risk, isCalled: true })],
-    ["warning", "the witness does not answer", clusterOf({ risk }, [3])],
+    ["warning", "node 2 is down", clusterOf({ risk, isCalled: true }, [2])],
+    ["warning", "the witness is active", clusterOf({ risk, isCalled: true })],
+    ["warning", "the witness is down", clusterOf({ risk }, [3])],
     ["alarm", "there is only one copy", clusterOf({ risk, hasOneCopy: true })],
   ];
   for (const [tone, but, cluster] of stories) {
-    it(`says that ${but}, and what health says`, () => {
+    it(`says that ${but}, and that no failure is tolerated`, () => {
       const { troubles: _, ...said } = situationOf(cluster);
-      const meaning = "The words of health.";
+      const meaning = "Writes are available, but one more failure can stop them.";
       assert.deepEqual(said, { tone, headline: `Node 1 leads, but ${but}`, meaning });
     });
   }
@@ -64,7 +68,7 @@ describe("the live page with a witness", () => {
   });
 
   it("offers no server in the place of a witness that is lost", () => {
-    const { remedies } = situationOf(clusterOf({}, [3])).troubles[0]!;
+    const remedies = situationOf(clusterOf({}, [3])).troubles.flatMap((one) => one.remedies);
     assert.equal(remedies[1]!.command, "raft member remove 3 -e 10.0.0.1:7238");
   });
 

@@ -1,11 +1,7 @@
 /** Runs ops/raft_alerts.yml in promtool, and checks which availability alerts fire. */
-import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
 import { describe, it } from "node:test";
 import { needsTool } from "../tools.ts";
+import { assertAlerts, type Series } from "./promtool.ts";
 
 /** The state of a node from the fifth minute on. Before that, it is a healthy follower. */
 type State = "leader" | "follower" | "no_leader" | "stale_learner" | "down" | "gone" | "never_up";
@@ -14,11 +10,6 @@ interface Cluster {
   readonly job: string;
   readonly name: string;
   readonly nodes: readonly State[];
-}
-
-interface Series {
-  readonly series: string;
-  readonly values: string;
 }
 
 function seriesOf({ job, name, nodes }: Cluster): Series[] {
@@ -80,26 +71,7 @@ const cases: readonly (readonly [string, readonly Cluster[], readonly string[]])
 describe("the alert rules", () => {
   for (const [title, clusters, alerts] of cases) {
     it(`raise [${alerts.join(", ")}] for ${title}`, { skip: needsTool("promtool") }, () => {
-      const check = {
-        "expr": 'group by (alertname) (ALERTS{alertstate="firing"})',
-        "eval_time": "12m",
-        "exp_samples": alerts.map((name) => ({ labels: `{alertname="Raft${name}"}`, value: 1 })),
-      };
-      const test = {
-        "interval": "1m",
-        "input_series": clusters.flatMap(seriesOf),
-        "promql_expr_test": [check],
-      };
-      const folder = mkdtempSync(join(tmpdir(), "raft-alerts-"));
-      try {
-        const file = join(folder, "test.yml");
-        const rules = [resolve("ops/raft_alerts.yml")];
-        writeFileSync(file, JSON.stringify({ "rule_files": rules, "tests": [test] }));
-        const result = spawnSync("promtool", ["test", "rules", file], { encoding: "utf8" });
-        assert.equal(result.status, 0, result.stdout + result.stderr);
-      } finally {
-        rmSync(folder, { recursive: true });
-      }
+      assertAlerts(clusters.flatMap(seriesOf), alerts);
     });
   }
 });

@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { etcdMetrics } from "../../src/observability/etcd_metrics.ts";
 import { loadPrometheusMetrics } from "../../src/observability/prometheus_metrics.ts";
-import { nodeReadings } from "./fake_readings.ts";
+import { nodeReadings, withHealth } from "./fake_readings.ts";
 import { sampleOf } from "./prometheus_text.ts";
 
 describe("etcdMetrics", () => {
   it("has what etcd's own alerts ask for", async () => {
     const readings = {
-      ...nodeReadings({ status: { role: "follower", leaderId: 0 } }),
+      ...withHealth(nodeReadings({ status: { role: "follower", leaderId: 0 } })),
       process: null,
     };
     const text = await (await loadPrometheusMetrics(() => readings, etcdMetrics)).text();
@@ -49,7 +49,7 @@ describe("etcdMetrics", () => {
         receivedBytes: 0,
       }
     ));
-    const readings = { ...nodeReadings({ etcdCalls }), process: null };
+    const readings = { ...withHealth(nodeReadings({ etcdCalls })), process: null };
     const text = await (await loadPrometheusMetrics(() => readings)).text();
     for (const [method, type] of Object.entries(names)) {
       const labels = `grpc_type="${type}",grpc_service="s",grpc_method="${method}"`;
@@ -59,7 +59,7 @@ describe("etcdMetrics", () => {
 
   it("has an endless quota where there is none: to an alert 0 is a full database", async () => {
     const quota = { usedBytes: 5, quotaBytes: 0, fullness: 0 } as const;
-    const readings = { ...nodeReadings({ quota }), process: null };
+    const readings = { ...withHealth(nodeReadings({ quota })), process: null };
     const text = await (await loadPrometheusMetrics(() => readings, etcdMetrics)).text();
     assert.equal(sampleOf(text, "etcd_server_quota_backend_bytes"), Infinity);
   });

@@ -1,4 +1,6 @@
+import { assessFromNode } from "../../src/client/health/verdict.ts";
 import { NO_REFUSALS } from "../../src/observability/limit_reports.ts";
+import type { MetricReadings } from "../../src/observability/metric_catalogue.ts";
 import {
   DurationHistogram,
   type NodeReadings,
@@ -88,4 +90,9 @@ export function nodeReadings(
     backups: { ageMs: 1_500, isLate: false, failedCount: 0 },
     ...fields,
   };
+}
+
+/** The readings with their verdict, as the metrics page passes them on. */
+export function withHealth(readings: NodeReadings): NodeReadings & Pick<MetricReadings, "health"> {
+  return { ...readings, health: assessFromNode(readings.status) };
 }

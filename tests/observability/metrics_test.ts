@@ -9,7 +9,7 @@ import {
   type SnapshotReadings,
 } from "../../src/observability/node_readings.ts";
 import { loadPrometheusMetrics } from "../../src/observability/prometheus_metrics.ts";
-import { nodeReadings, raftReadings } from "./fake_readings.ts";
+import { nodeReadings, raftReadings, withHealth } from "./fake_readings.ts";
 import { parsePrometheusText, sampleOf } from "./prometheus_text.ts";
 import { UNKNOWN_WITNESS } from "../../src/node/status/witness_watch.ts";
 import { memberOf } from "../cli/fake_status.ts";
@@ -17,7 +17,7 @@ import { memberOf } from "../cli/fake_status.ts";
 const usage = { residentBytes: 2 ** 26, cpuSeconds: 1.25 };
 
 async function textOf(readings: NodeReadings): Promise<string> {
-  const metrics = await loadPrometheusMetrics(() => ({ ...readings, process: usage }));
+  const metrics = await loadPrometheusMetrics(() => ({ ...withHealth(readings), process: usage }));
   return await metrics.text();
 }
 
@@ -95,7 +95,7 @@ describe("loadPrometheusMetrics", () => {
   it("reads anew for each text", async () => {
     let commitIndex = 1;
     const metrics = await loadPrometheusMetrics(() => ({
-      ...nodeReadings({ status: { commitIndex } }),
+      ...withHealth(nodeReadings({ status: { commitIndex } })),
       process: usage,
     }));
     assert.equal(sampleOf(await metrics.text(), "raft_commit_index"), 1);

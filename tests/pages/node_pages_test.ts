@@ -5,8 +5,17 @@ import { NodePages } from "../../src/pages/node_pages.ts";
 import type { NodeReadings } from "../../src/observability/node_readings.ts";
 import { UNKNOWN_WITNESS } from "../../src/node/status/witness_watch.ts";
 import { memberOf } from "../cli/fake_status.ts";
-import { nodeReadings, raftReadings } from "../observability/fake_readings.ts";
+import {
+  nodeReadings as readingsWithOneDown,
+  raftReadings,
+} from "../observability/fake_readings.ts";
 import { sampleOf } from "../observability/prometheus_text.ts";
+
+/** The readings of the leader of three connected nodes. */
+function nodeReadings(fields: Parameters<typeof readingsWithOneDown>[0] = {}): NodeReadings {
+  const members = [1, 2, 3].map((id) => memberOf(id));
+  return readingsWithOneDown({ ...fields, status: { members, ...fields.status } });
+}
 
 function pagesOf(readings: NodeReadings | null): NodePages {
   const usage = () => ({ residentBytes: 1, cpuSeconds: 1 });
@@ -24,7 +33,7 @@ describe("NodePages", () => {
     assert.deepEqual(await healthOf(nodeReadings()), [200, "healthy", []]);
     const notes = ["no room for more of the log"];
     const full = nodeReadings({ status: { notes }, raft: raftReadings({ isFull: true }) });
-    assert.deepEqual(await healthOf(full), [200, "degraded", notes]);
+    assert.deepEqual(await healthOf(full), [200, "degraded", [`node 1: ${notes[0]}`]]);
   });
 
   it("answers 503 while it serves nobody", async () => {
@@ -34,9 +43,13 @@ describe("NodePages", () => {
     const restoring = nodeReadings({ raft: raftReadings({ isRestoring: true }) });
     assert.deepEqual((await healthOf(restoring)).slice(0, 2), [503, "degraded"]);
     const leaderless = nodeReadings({ status: { role: "follower", leaderId: 0 } });
-    assert.deepEqual(await healthOf(leaderless), [503, "no_quorum", ["no leader is known"]]);
-    const forming = nodeReadings({ status: { leaderId: 0, notes: ["waits for 2"] }, raft: null });
-    assert.deepEqual(await healthOf(forming), [503, "no_quorum", ["waits for 2"]]);
+    assert.deepEqual(await healthOf(leaderless), [503, "no_quorum", ["no leader"]]);
+    const forming = nodeReadings({
+      status: { role: "follower", leaderId: 0, notes: ["waits for 2"] },
+      raft: null,
+    });
+    const reasons = ["no leader", "node 1: waits for 2"];
+    assert.deepEqual(await healthOf(forming), [503, "no_quorum", reasons]);
   });
 
   const witness = { ...UNKNOWN_WITNESS, id: 3 };
@@ -50,13 +63,17 @@ describe("NodePages", () => {
   });
 
   it("says at a server what it means that the witness is gone", async () => {
-    const reasons = ["the witness does not answer: if a server fails, nobody can write"];
-    const readings = nodeReadings({ status: { witness } });
+    const unreachable = "witness 3 at 127.0.0.1:7258 is unreachable";
+    const reasons = [
+      "the witness does not answer: if a server fails, nobody can write",
+      unreachable,
+    ];
+    const readings = readingsWithOneDown({ status: { witness } });
     assert.deepEqual(await healthOf(readings), [200, "degraded", reasons]);
     // Of four servers one may fail all the same.
     const members = [1, 2, 3, 4, 5].map((id) => memberOf(id, { reachable: id !== 3 }));
     const ofFive = await healthOf(nodeReadings({ status: { witness, members } }));
-    assert.deepEqual(ofFive[2], ["the witness does not answer"]);
+    assert.deepEqual(ofFive[2], ["the witness does not answer", unreachable]);
   });
 
   it("tells no lag of a witness at rest, and at a follower not that it rests", async () => {
@@ -102,13 +119,21 @@ describe("NodePages", () => {
   });
 
   it("has a status with what a node knows of the others", async () => {
-    const { members, leader } = JSON.parse((await pagesOf(nodeReadings()).answer("/status")).body);
+    const { members, leader } = JSON.parse(
+      (await pagesOf(readingsWithOneDown()).answer("/status")).body,
+    );
     assert.deepEqual(leader, { id: 1, address: "127.0.0.1:7238" });
     assert.deepEqual(
       members.map((
         { id, role, reachable, matchIndex, lag }: Record<string, unknown>,
       ) => [id, role, reachable, matchIndex, lag]),
-      [[1, "leader", true, 100, 0], [2, "unknown", true, 90, 10], [3, "unknown", false, 0, 100]],
+      [[1, "leader", true, 100, 0], [2, "unknown", true, 90, 10], [
+        3,
+        "unknown",
+        false,
+        null,
+        null,
+      ]],
     );
     const follower = nodeReadings({ status: { nodeId: 2, role: "follower", leaderId: 1 } });
     const seen = JSON.parse((await pagesOf(follower).answer("/status")).body).members;

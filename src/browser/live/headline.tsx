@@ -82,9 +82,9 @@ function Remedies({ remedies }: { readonly remedies: readonly Remedy[] }): JSX.E
   return (
     <>
       {remedies.map(({ text, command }) => (
-        <div key={command} class="remedy">
+        <div key={command ?? text} class="remedy">
           {text !== "" && <span>{text}</span>}
-          <Command text={command} />
+          {command !== null && <Command text={command} />}
         </div>
       ))}
     </>

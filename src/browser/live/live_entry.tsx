@@ -16,7 +16,7 @@ import { Members } from "./members.tsx";
 import { NodeDetails } from "./node_details.tsx";
 import { Numbers } from "./numbers.tsx";
 import { Observer, type Seen } from "./observer.ts";
-import { atCluster, leaderOf, serverSilent } from "./situation.ts";
+import { atCluster, leaderOf, notesBesideTroubles, serverSilent } from "./situation.ts";
 import { Changes, Events, timeOf, TokenForm } from "./story.tsx";
 import { useTab } from "./tab.ts";
 import { useToken } from "./token.ts";
@@ -84,7 +84,7 @@ function Cluster({ seen, isSilent, token, setToken }: ClusterProps): JSX.Element
         <div class="column">
           <LiveLogs {...{ view, picture, entriesPerBox }} />
           <Troubles {...situation} />
-          <Notes notes={view.notes} />
+          <Notes notes={notesBesideTroubles(view)} />
           <Numbers samples={samples} selected={selected} command={commandFor("raft top")} />
           <div class="story">
             {view.events !== null && <Events events={view.events} command={follow} />}

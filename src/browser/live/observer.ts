@@ -8,7 +8,7 @@ import type { LiveView } from "../../wire/messages/live_view.ts";
 import type { Picture } from "../parts/picture.ts";
 import { LivePicture } from "./live_picture.ts";
 import { Measures, type Sample } from "./measures.ts";
-import { judge, type Situation } from "./situation.ts";
+import { type Situation, situationOf } from "./situation.ts";
 
 /** What the page shows of an answer, and of those before. */
 export interface Seen {
@@ -36,7 +36,7 @@ export class Observer {
     const samples = this.#measures.take(view, nowMs);
     const entriesPerBox = this.#fitBox(samples.at(-1)?.entriesPerSecond ?? 0);
     const picture = this.#picture.take(view, nowMs, entriesPerBox);
-    return { view, picture, situation: judge(view, picture), samples, entriesPerBox };
+    return { view, picture, situation: situationOf(view), samples, entriesPerBox };
   }
 
   #fitBox(entriesPerSecond: number): number {

@@ -1,21 +1,24 @@
 /**
- * The situation of the cluster, in the words that a person needs first: who leads, whether all is
- * well, and what mends it where it is not.
+ * Renders the health verdict of `/live` as a headline and a list of things to do. This module
+ * chooses words and commands; the server has already decided whether the cluster is healthy.
  *
  * @module
  */
+import type {
+  FindingCode,
+  HealthAction,
+  HealthFinding,
+} from "../../wire/messages/health_verdict.ts";
 import type { LiveMember, LiveView } from "../../wire/messages/live_view.ts";
-import type { Picture } from "../parts/picture.ts";
-import { sidesOf } from "../parts/picture.ts";
 import { capital, nodesOf } from "../parts/sentences.ts";
 
-/** How bad it is: well; to look after soon; wait a moment; nobody can write. */
+/** `waiting`: writes pause for a moment. `alarm`: writes fail, or data is at risk. */
 export type Tone = "well" | "warning" | "waiting" | "alarm";
 
-/** Something to do, with the command line that does it. */
+/** Something to do, with its command line if there is one. */
 export interface Remedy {
   readonly text: string;
-  readonly command: string;
+  readonly command: string | null;
 }
 
 /** Something that is wrong. */
@@ -35,46 +38,30 @@ export interface Situation {
   readonly troubles: readonly Trouble[];
 }
 
-/** What was seen of the voters. */
-interface Votes {
-  readonly voters: readonly LiveMember[];
-  readonly needed: number;
-  /** Those that reach each other, the largest side of them. */
-  readonly together: readonly number[];
-  readonly sides: readonly (readonly number[])[];
-  readonly silent: readonly LiveMember[];
-}
+type Summary = Omit<Situation, "troubles">;
 
-/** A headline names so many nodes, and counts more. */
+/** A headline names at most this many nodes. It counts them if there are more. */
 const NAMED_MAX = 2;
 
-/** Judges what was seen. */
-export function judge(view: LiveView, { nodes }: Pick<Picture, "nodes">): Situation {
-  const voters = view.members.filter(({ isVoter }) => isVoter);
-  const sides = sidesOf({ nodes });
-  const votersOf = (side: readonly number[]) => voters.filter(({ id }) => side.includes(id));
-  const largest = [...sides].sort((a, b) => votersOf(b).length - votersOf(a).length)[0] ?? [];
-  const votes: Votes = {
-    voters,
-    needed: Math.floor(voters.length / 2) + 1,
-    together: votersOf(largest).map(({ id }) => id),
-    sides,
-    silent: view.members.filter(({ status }) => status === null),
-  };
-  if (isForming(view)) return forming(votes);
-  const leader = leaderOf(view);
-  const isLed = leader !== null && votes.together.includes(leader.id) &&
-    votes.together.length >= votes.needed;
-  const troubles = [
-    // That of the witness stands beneath the headline.
-    ...view.alarms.filter((alarm) => !isLed || alarm !== view.witness?.risk).map(sayAlarm),
-    ...cutOff(view, votes),
-    ...votes.silent.map((member) => silence(member, view, isLed)),
-    ...lostMajority(view, votes),
-  ];
-  return isLed
-    ? { ...led(leader, votes, { view, troubles }), troubles }
-    : { ...leaderless(view, votes), troubles };
+/** The headline already reports these findings, and they need no action. */
+const IN_HEADLINE: readonly FindingCode[] = ["no_response", "no_leader", "witness_leading"];
+
+/** The headline and the things to do for a view. */
+export function situationOf(view: LiveView): Situation {
+  if (isForming(view)) return forming(view);
+  const troubles = view.health.findings
+    .filter(({ code, severity }) => severity !== "info" && !IN_HEADLINE.includes(code))
+    .map((finding) => troubleOf(finding, view));
+  return { ...summaryOf(view), troubles };
+}
+
+/** The notes and findings that need no action. */
+export function notesBesideTroubles({ notes, health }: LiveView): string[] {
+  const messagesOf = (isInfo: boolean): string[] =>
+    health.findings.filter(({ severity }) => (severity === "info") === isInfo)
+      .map(({ message }) => message);
+  const troubles = health.status === "unknown" ? [] : messagesOf(false);
+  return [...new Set([...notes, ...messagesOf(true)])].filter((note) => !troubles.includes(note));
 }
 
 /** The situation where the server of the page has not answered since `view`, seen at `time`. */
@@ -102,22 +89,24 @@ function isDemo({ servedBy, endpoints }: LiveView): boolean {
   return servedBy === null && endpoints.length > 0;
 }
 
-/** Whether the nodes wait for each other: there was no term yet. */
+/** True if nodes respond, but none of them has seen a term yet. */
 function isForming({ members }: LiveView): boolean {
   return members.some(({ status }) => status !== null) &&
     members.every(({ status }) => status === null || status.term === 0);
 }
 
-function forming({ voters, silent }: Votes): Situation {
-  const peers = voters.map(({ id, address }) => `${id}=${address}`).join(",");
-  const missing = silent.length === 0
+function forming({ members }: LiveView): Situation {
+  const peers = members.filter(({ isVoter }) => isVoter)
+    .map(({ id, address }) => `${id}=${address}`).join(",");
+  const absent = members.filter(({ status }) => status === null);
+  const missing = absent.length === 0
     ? ""
-    : ` It waits for ${nodesOf(silent.map(({ id }) => id))}.`;
+    : ` It waits for ${nodesOf(absent.map(({ id }) => id))}.`;
   return {
     tone: "waiting",
     headline: "No cluster yet",
     meaning: `It forms as soon as all its nodes are there.${missing}`,
-    troubles: silent.map(({ id, address }) => ({
+    troubles: absent.map(({ id, address }) => ({
       key: `missing ${id}`,
       what: `Node ${id} at ${address} has not come yet.`,
       remedies: [{
@@ -126,11 +115,6 @@ function forming({ voters, silent }: Votes): Situation {
       }],
     })),
   };
-}
-
-function sayAlarm(alarm: string): Trouble {
-  const remedies = commandsIn(alarm).map((command) => ({ text: "", command }));
-  return { key: alarm, what: alarm, remedies };
 }
 
 /** The command lines that a sentence names: in quotes, or up to the end of its part. */
@@ -146,165 +130,109 @@ export function leaderOf({ members }: Pick<LiveView, "members">): LiveMember | n
     .sort((a, b) => b.status!.term - a.status!.term)[0] ?? null;
 }
 
-type Judgement = Omit<Situation, "troubles">;
-
-const HANDING_OVER: Judgement = {
-  tone: "waiting",
-  headline: "The witness leads, and hands over",
-  meaning: "It brings a server up to date, which then leads. Writes wait, and nothing is lost.",
-};
-
-function led(
-  leader: LiveMember,
-  votes: Votes,
-  { view, troubles }: { readonly view: LiveView; readonly troubles: readonly Trouble[] },
-): Judgement {
-  const { witness } = view;
-  if (leader.id === witness?.id) return HANDING_OVER;
-  const leads = `Node ${leader.id} leads`;
-  const meaning = witness?.risk ? `${capital(witness.risk)}.` : sayMargin(votes);
-  if (witness?.hasOneCopy) {
-    return { tone: "alarm", headline: `${leads}, but there is only one copy`, meaning };
-  }
-  if (troubles.length === 0 && witness?.risk) {
-    const but = witness.isCalled ? "the witness stands in" : "not all is well";
-    return { tone: "warning", headline: `${leads}, but ${but}`, meaning };
-  }
-  if (troubles.length === 0) {
-    const headline = view.notes.length === 0 ? `${leads}, all is well` : leads;
-    return { tone: "well", headline, meaning };
-  }
-  if (view.alarms.length > 0) {
-    return { tone: "alarm", headline: `${leads}, but something needs you`, meaning };
-  }
-  const { sides, silent } = votes;
-  const apart = sides.filter((side) => !side.includes(leader.id)).flat().sort((a, b) => a - b);
-  const [who, what] = silent.length > 0
-    ? [silent.map(({ id }) => id), ["does not answer", "do not answer"]]
-    : [apart, ["is cut off", "are cut off"]];
-  const isWitness = who.length === 1 && who[0] === witness?.id;
-  const subject = isWitness
-    ? "the witness"
-    : who.length > NAMED_MAX
-    ? `${who.length} nodes`
-    : nodesOf(who);
-  const but = `${subject} ${what[who.length === 1 ? 0 : 1]}`;
-  return { tone: "warning", headline: `${leads}, but ${but}`, meaning };
-}
-
-/** How many voters there are to lose. */
-function sayMargin({ voters, needed, together }: Votes): string {
-  const spare = together.length - needed;
-  const count = together.length < voters.length
-    ? `${together.length} of ${voters.length} voters are together`
-    : voters.length === 2
-    ? "Both voters answer"
-    : `All ${voters.length} voters answer`;
-  return voters.length === 1
-    ? "It is the only voter: each write is on one disk."
-    : spare === 0
-    ? `${count}: the loss of one${
-      together.length < voters.length ? " more" : ""
-    } would stop all writes.`
-    : `${count}: the cluster would survive the loss of ${spare === 1 ? "one" : spare}.`;
-}
-
-function leaderless({ members }: LiveView, votes: Votes): Judgement {
-  const { voters, needed, together, sides, silent } = votes;
-  if (voters.length === 0) {
+function summaryOf(view: LiveView): Summary {
+  const { health, leaderId, members } = view;
+  const has = (code: FindingCode): boolean => health.findings.some((one) => one.code === code);
+  if (members.length === 0) {
     const meaning = "The nodes have not formed a cluster yet.";
     return { tone: "waiting", headline: "No cluster yet", meaning };
   }
-  const followed = silent.find(({ id }) =>
-    members.some(({ status }) => status !== null && status.leaderId === id)
-  );
-  if (together.length >= needed && followed !== undefined) {
-    return {
-      tone: "waiting",
-      headline: `Node ${followed.id} led, and does not answer`,
-      meaning: "The others follow it still. If it is gone, they elect another one in a moment.",
-    };
+  if (health.status === "unknown") {
+    const meaning = "The server of this page cannot reach any node.";
+    return { tone: "alarm", headline: "No node responds", meaning };
   }
-  if (together.length >= needed) {
-    const standing = members.filter(({ status }) => status?.role === "candidate")
-      .map(({ id }) => id);
-    const who = standing.length === 0
-      ? "A new leader is about to be elected"
-      : `${capital(nodesOf(standing))} ${standing.length === 1 ? "asks" : "ask"} for votes`;
-    const meaning = `${who}. Writes wait for a moment, and nothing is lost.`;
-    return { tone: "waiting", headline: "An election: nobody leads now", meaning };
+  if (has("witness_leading")) {
+    const meaning = "It brings a server up to date, which then leads. Writes are delayed.";
+    return { tone: "waiting", headline: "The witness leads, and hands over", meaning };
   }
-  const why = sides.length > 1 && sides.flat().length >= needed
-    ? `the cluster is split, and no side has ${needed} of ${voters.length} voters`
-    : voters.length === 1
-    ? "the only voter does not answer"
-    : `${together.length} of ${voters.length} voters ${
-      together.length === 1 ? "answers" : "answer"
-    }, and ${needed} are needed`;
+  if (has("no_leader") && !has("no_quorum")) {
+    const meaning = "A majority of the voters is connected. Writes are delayed for a moment.";
+    return { tone: "waiting", headline: "Election in progress", meaning };
+  }
+  if (health.canWrite !== true) {
+    const cause = health.findings.find(({ code }) => code !== "no_leader")!;
+    const headline = has("no_quorum")
+      ? "No quorum: writes are unavailable"
+      : "Writes are unavailable";
+    return { tone: "alarm", headline, meaning: `${capital(cause.message)}.` };
+  }
+  const leads = `Node ${leaderId} leads`;
+  const meaning = toleranceText(health.failuresTolerated);
+  if (health.status === "healthy") {
+    return { tone: "well", headline: `${leads}, all is well`, meaning };
+  }
+  const tone = health.findings[0]!.severity === "critical" ? "alarm" : "warning";
+  return { tone, headline: `${leads}, but ${problemText(view)}`, meaning };
+}
+
+function toleranceText(failures: number | null): string {
+  if (failures === null) return "Writes are available. The fault tolerance is unknown.";
+  if (failures === 0) return "Writes are available, but one more failure can stop them.";
+  const more = failures === 1 ? "one more failure" : `${failures} more failures`;
+  return `Writes are available, and the cluster survives ${more}.`;
+}
+
+/** The findings that a headline names, each with its predicate for one node and for several. */
+const PREDICATES: readonly (readonly [FindingCode, string, string])[] = [
+  ["member_down", "is down", "are down"],
+  ["member_unreachable", "is unreachable", "are unreachable"],
+  ["member_disconnected", "is cut off", "are cut off"],
+  ["unreachable_from_client", "does not respond here", "do not respond here"],
+];
+
+/** The most severe finding of a cluster that accepts writes, in a few words. */
+function problemText({ health: { findings }, witness }: LiveView): string {
+  const nodesWith = (code: FindingCode): number[] =>
+    findings.filter((one) => one.code === code).flatMap(({ nodes }) => nodes);
+  if (nodesWith("one_copy").length > 0) return "there is only one copy";
+  if (findings[0]!.severity === "critical") return "there is an alarm";
+  for (const [code, one, several] of PREDICATES) {
+    const nodes = nodesWith(code);
+    if (nodes.length === 0) continue;
+    if (nodes.length > NAMED_MAX) return `${nodes.length} nodes ${several}`;
+    if (nodes.length > 1) return `${nodesOf(nodes)} ${several}`;
+    return `${nodes[0] === witness?.id ? "the witness" : nodesOf(nodes)} ${one}`;
+  }
+  return nodesWith("witness_active").length > 0 ? "the witness is active" : "it is degraded";
+}
+
+function troubleOf(finding: HealthFinding, view: LiveView): Trouble {
+  const { code, nodes, message, actions } = finding;
+  const named = commandsIn(message).map((command) => ({ text: "", command }));
+  const remedies = isDemo(view)
+    ? demoRemedies(finding)
+    : [...named, ...actions.map((action) => remedyOf(action, view))];
+  // Several notes of one node can have the same code.
+  return { key: `${code} ${nodes.join()} ${message}`, what: capital(message), remedies };
+}
+
+function remedyOf({ code, text, command }: HealthAction, view: LiveView): Remedy {
+  // These two commands work on a data directory, and take no endpoints.
+  const isLocal = code === "start_node" || code === "recover_cluster";
   return {
-    tone: "alarm",
-    headline: "Nobody can lead",
-    meaning: `${capital(why)}. Nothing can be written; what was written is kept.`,
+    text: capital(text),
+    command: command === null || isLocal ? command : atCluster(command, view),
   };
 }
 
-/** What brings a silent node of the demo back. A paused one keeps its connections, and is mute. */
-function atPrompt({ id, problem }: LiveMember): Remedy {
-  return /^no (?:answer|hello|sign of life)/.test(problem ?? "")
-    ? { text: "Paused? Have it go on, at the prompt of the demo", command: `resume ${id}` }
-    : { text: "Bring it back, at the prompt of the demo", command: `restart ${id}` };
-}
-
-function silence(member: LiveMember, view: LiveView, isLed: boolean): Trouble {
-  const { id, address, problem } = member;
-  const isWitness = id === view.witness?.id;
-  const remedies = isDemo(view) ? [atPrompt(member)] : [{
-    text: "Start it again on its data directory: it catches up by itself",
-    command: `raft start --id ${id} --data DIR`,
-  }];
-  // Where nobody leads, none can be replaced; and whom another member reaches is not lost.
-  const isReached = view.members.some(({ status }) => status?.reaches.includes(id));
-  if (isLed && !isDemo(view) && !isReached) {
-    const [what, command] = isWitness
-      ? ["remove it, and have a new witness join", `raft member remove ${id}`]
-      : ["put a new node in its place", `raft member replace ${id} NEW HOST:PORT`];
-    remedies.push({
-      text: `Only if its disk is lost for good, ${what}`,
-      command: atCluster(command, view),
-    });
+/** The demo's nodes fail only because of commands at its prompt, which other commands undo. */
+function demoRemedies({ code, nodes }: HealthFinding): Remedy[] {
+  const atPrompt = (text: string, command: string): Remedy => ({
+    text: `${text}, at the prompt of the demo`,
+    command,
+  });
+  switch (code) {
+    case "member_down":
+      return nodes.map((id) => atPrompt("Start it again", `restart ${id}`));
+    case "member_unreachable":
+    case "unreachable_from_client":
+      return nodes.map((id) => atPrompt("If it is paused, resume it", `resume ${id}`));
+    case "member_disconnected":
+    case "link_down":
+      return [atPrompt("Reconnect the nodes", "heal")];
+    default:
+      return [];
   }
-  const who = isWitness ? `Node ${id}, the witness,` : `Node ${id}`;
-  return {
-    key: `silent ${id}`,
-    what: `${who} at ${address} does not answer${problem === null ? "" : `: ${problem}`}.`,
-    remedies,
-  };
-}
-
-function cutOff(view: LiveView, { sides }: Votes): Trouble[] {
-  if (sides.length < 2) return [];
-  const groups = sides.map((side) => nodesOf(side)).join(" | ");
-  return [{
-    key: "split",
-    what: `The cluster is split: ${groups}. They answer here, and do not reach each other.`,
-    remedies: isDemo(view)
-      ? [{ text: "Connect them again, at the prompt of the demo", command: "heal" }]
-      : [{ text: "See to the network between them", command: atCluster("raft doctor", view) }],
-  }];
-}
-
-function lostMajority(view: LiveView, { voters, silent, needed }: Votes): Trouble[] {
-  const left = voters.length - silent.filter(({ isVoter }) => isVoter).length;
-  // A demo loses no disks.
-  if (left >= needed || left === 0 || isDemo(view)) return [];
-  return [{
-    key: "majority",
-    what: "A majority of the voters is away. Bring them back with their disks if you can.",
-    remedies: [{
-      text: "Their disks are gone for good? Stop the others, and compare what is left",
-      command: "raft recover plan DIR",
-    }],
-  }];
 }
 
 /** Where a client asks unless it is told otherwise. */

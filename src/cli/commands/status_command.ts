@@ -9,16 +9,27 @@ import {
   witnessOf,
   witnessReasons,
 } from "../../client/administration/witness_view.ts";
+import { assessCluster } from "../../client/health/verdict.ts";
+import { capacityText, fixLines, verdictFields } from "../../client/health/verdict_text.ts";
 import type { StatusOfAllOptions } from "../../client/raft_client.ts";
 import { settings, toggle } from "../../config/settings.ts";
+import { formatDuration } from "../../config/units.ts";
+import type { FindingCode, HealthVerdict } from "../../wire/messages/health_verdict.ts";
+import type { BackupStatus } from "../../wire/messages/node_status.ts";
+import { NOTE_CODES } from "../../wire/messages/note_codes.ts";
+import { notesOf } from "../../wire/messages/status_notes.ts";
 import { doubtClock } from "../certificate_dates.ts";
-import { checkHealth, type Health, HEALTH_EXITS } from "../cluster/cluster_health.ts";
+import {
+  checkHealth,
+  confirmVerdict,
+  HEALTH_EXITS,
+  leavingTimeForRead,
+} from "../cluster/cluster_health.ts";
 import {
   changesUnderWay,
   type ClusterView,
   isStuck,
   type MemberView,
-  quorumFix,
   roleOf,
   viewCluster,
   voteOf,
@@ -50,7 +61,7 @@ const COLUMNS = [
 
 /** What the state machine of a member can act as, and what its data need. */
 function machineCells(machine: MemberMachine | undefined): string[] {
-  if (machine === undefined) return ["?", "?"];
+  if (machine === undefined) return ["-", "-"];
   const { oldest, newest, needed } = machine;
   return [oldest === newest ? `${oldest}` : `${oldest}-${newest}`, `${needed}`];
 }
@@ -77,7 +88,7 @@ function rowOf(member: MemberView, view: ClusterView): string[] {
     address,
     isStuck(view, id) ? `${role} (STUCK)` : roleOf(view, member),
     voteOf(member),
-    reachable ? "yes" : "NO",
+    reachable ? "yes" : member.presence === "connected" ? "indirect" : "NO",
     String(matchIndex ?? "-"),
     String(lag ?? "-"),
     String(snapshotIndex ?? "-"),
@@ -88,7 +99,7 @@ function rowOf(member: MemberView, view: ClusterView): string[] {
 /** A member with the fields of the contract first. */
 function documentOf(member: MemberView, { machine, witness }: ClusterView) {
   const { id, address, role, voter, reachable, matchIndex, lag, version } = member;
-  const { promotion, snapshotIndex, applyLag } = member;
+  const { promotion, snapshotIndex, applyLag, presence } = member;
   const contract = { id, address, role, voter, reachable, matchIndex, lag, version };
   const own = machine?.members.get(id);
   const versions = machine && { machine: own === undefined ? null : { ...own } };
@@ -97,43 +108,76 @@ function documentOf(member: MemberView, { machine, witness }: ClusterView) {
     promotion,
     snapshotIndex,
     applyLag,
+    presence,
     ...versions,
     ...(id === witness?.id && { witness: true }),
     ...(member.isSpare && { spare: true }),
   };
 }
 
-/** Why two lines of the table have one address. */
-function heirNotes({ members }: ClusterView): string[] {
-  return members.flatMap(({ id, address, trouble }) =>
-    members.some((one) => one.id !== id && one.address === address && one.reachable)
-      ? trouble ?? []
-      : []
+/** The scheduled backups, according to the node that knows the newest one. */
+function backupOf({ state }: ClusterView): BackupStatus | undefined {
+  const known = state.statuses.flatMap(({ backup }) => backup ?? []);
+  return known.toSorted((a, b) => (a.ageMs ?? Infinity) - (b.ageMs ?? Infinity) || 0)[0];
+}
+
+function backupText({ ageMs, everyMs }: BackupStatus): string {
+  const age = ageMs === null ? "-" : `${formatDuration(ageMs - ageMs % 1000)} ago`;
+  return `last backup: ${age} (every ${formatDuration(everyMs)})`;
+}
+
+/** The steps that nodes report for an address of another cluster. They are not findings. */
+function otherClusterSteps({ state }: ClusterView): string[] {
+  return state.statuses.flatMap((status) =>
+    notesOf(status).filter(({ code }) => code === "other_cluster_fix")
+      .map(({ message }) => `node ${status.nodeId}: ${message}`)
   );
 }
 
-/** The page for people: the cluster in one line, then a line a member. */
-function pageOf(view: ClusterView, style: Style): string[] {
+/** The findings that the field `notes` contains, in addition to those from nodes' notes. */
+const NOTED: readonly FindingCode[] = [
+  "client_denied",
+  "unreachable_from_client",
+  "link_down",
+  "state_machine_mismatch",
+  "uninitialized_node",
+  ...NOTE_CODES.filter((code) => code !== "one_copy" && code !== "witness_filling"),
+];
+
+/** The page for people: the cluster, a line for each member, then the verdict. */
+function pageOf(view: ClusterView, verdict: HealthVerdict, style: Style): string[] {
   const { cluster, clusterId, leader, term, commitIndex, machine } = view;
-  const risks = view.witness?.risks ?? [];
-  const notes = [...risks, ...view.notes, ...view.warnings, ...changesUnderWay(view)];
-  notes.push(...heirNotes(view), ...view.newcomers, ...quorumFix(view));
-  if (machine !== null) notes.push(...waitNotes(machine), ...needNotes(machine));
+  // The first line shows a missing leader, alarms have their own lines, and `changesUnderWay`
+  // shows a membership change.
+  const findings = verdict.findings.filter(({ code, message }) =>
+    code !== "no_leader" && !(code === "membership_change" && view.joint) &&
+    !view.alarmMessages.includes(message)
+  );
+  const notes = new Set([
+    ...findings.map(({ message }) => message),
+    ...otherClusterSteps(view),
+    ...view.warnings,
+    ...changesUnderWay(view),
+    ...machine === null ? [] : [...waitNotes(machine), ...needNotes(machine)],
+  ]);
   const leads = leader === null
     ? style.red("no leader")
     : `leader ${style.green(`${leader.id}`)} at ${leader.address}`;
   const data = view.formatWaits.length === 0 ? "" : `, format ${view.format}`;
   const inForce = machine === null ? "" : `, state machine version ${machine.version}`;
   const { columns, rows } = tableOf(view);
-  const table = alignColumns([columns.map((name) => name.toUpperCase()), ...rows]);
-  const alarms = view.alarmMessages.map((message) => style.red(`ALARM: ${message}`));
+  const backup = backupOf(view);
   return [
     `cluster ${style.bold(cluster || "(no name)")} ${style.dim(clusterId)}`,
     `${leads}, term ${term}, commit index ${commitIndex}${data}${inForce}`,
     "",
-    table,
-    ...alarms,
-    ...notes.map((note) => style.yellow(`note: ${note}`)),
+    alignColumns([columns.map((name) => name.toUpperCase()), ...rows]),
+    "",
+    `${colored(verdict.status, style)}; ${capacityText(verdict)}`,
+    ...backup === undefined ? [] : [backupText(backup)],
+    ...view.alarmMessages.map((message) => style.red(`ALARM: ${message}`)),
+    ...[...notes].map((note) => style.yellow(`note: ${note}`)),
+    ...fixLines(verdict).map((step) => `fix: ${step}`),
   ];
 }
 
@@ -142,9 +186,9 @@ export const status = declareCommand({
   name: "status",
   summary: "Show the members, who leads, and how far each log is",
   description:
-    "Asks every member; one that does not answer, or that the leader has no connection to, is " +
-    "shown as not reachable. What is said about other members comes from the leader of the " +
-    "highest term.\n\nWhere the state machine says its versions, MACHINE is those that a node " +
+    "Requests the status of every member. REACHABLE is NO if the member does not respond or the " +
+    "leader has no connection to it, and indirect if only other members reach it. Unknown " +
+    "values are shown as -. The line below the table is the verdict of raft health.\n\nWhere the state machine says its versions, MACHINE is those that a node " +
     "has, and NEEDS the oldest one that its log or snapshot still needs.",
   examples: {
     "raft status": "the cluster at a glance",
@@ -157,7 +201,7 @@ export const status = declareCommand({
   }),
   run(context, { options: { watch, intervalMs, count } }) {
     const isRepeated = watch || intervalMs !== undefined || count !== undefined;
-    if (!isRepeated) return lookAtStatus(context, surveyTimes(context));
+    if (!isRepeated) return lookAtStatus(context, leavingTimeForRead(surveyTimes(context)));
     return showRepeatedly(context, {
       intervalMs,
       count,
@@ -173,14 +217,31 @@ export const status = declareCommand({
 /** The cluster as it is now. */
 async function lookAtStatus(context: CommandContext, times: StatusOfAllOptions) {
   const cluster = await context.cluster();
-  const view = viewCluster(await cluster.statusOfAll(times));
-  const { voters: _voters, leaderContactAgeMs: _age, alarmMessages: _messages, ...rest } = view;
-  const { stuck, warnings, machine, witness, newcomers, isLed: _isLed, ...document } = rest;
+  const probes = await cluster.statusOfAll(times);
+  const view = viewCluster(probes);
+  const { state, stuck, machine, witness } = view;
+  // Only a read can confirm a leader that did not respond itself.
+  const verdict = state.leader === null
+    ? await confirmVerdict(context, { view, probes, times })
+    : assessCluster(state);
+  const backup = backupOf(view);
+  const replacements = state.leader?.replacements;
   return {
     document: {
-      ...document,
+      cluster: view.cluster,
+      clusterId: view.clusterId,
+      leader: view.leader,
+      term: view.term,
+      commitIndex: view.commitIndex,
       members: view.members.map((member) => documentOf(member, view)),
-      notes: [...view.notes, ...warnings, ...newcomers],
+      configurationIndex: view.configurationIndex,
+      joint: view.joint,
+      transferTarget: view.transferTarget,
+      notes: [
+        ...verdict.findings.flatMap(({ code, message }) => NOTED.includes(code) ? message : []),
+        ...otherClusterSteps(view),
+        ...view.warnings,
+      ],
       alarms: view.alarms.map(({ node, index, message }) => ({
         node,
         index,
@@ -188,12 +249,17 @@ async function lookAtStatus(context: CommandContext, times: StatusOfAllOptions) 
         ...(stuck.some((one) => one.index === index && one.nodes.includes(node!)) &&
           { stuck: true }),
       })),
+      format: view.format,
       formatWaits: view.formatWaits.map((wait) => ({ ...wait })),
+      drained: view.drained,
       ...(stuck.length > 0 && { stuck: stuck.map((entry) => ({ ...entry })) }),
       ...(machine && { machine: machineFields(machine) }),
       ...(witness && { witness: witnessFields(witness) }),
+      ...(backup && { backup: { ...backup } }),
+      ...(replacements && { replacements: replacements.map((pending) => ({ ...pending })) }),
+      health: verdict,
     },
-    text: pageOf(view, context.style),
+    text: pageOf(view, verdict, context.style),
     table: tableOf(view),
   };
 }
@@ -202,7 +268,7 @@ function machineFields({ members: _, waits, ...versions }: MachineView): JsonObj
   return { ...versions, waits: waits.map((wait) => ({ ...wait })) };
 }
 
-function colored(status: Health["status"], style: Style): string {
+function colored(status: HealthVerdict["status"], style: Style): string {
   if (status === "healthy") return style.green(status);
   return status === "degraded" ? style.yellow(status) : style.red(status);
 }
@@ -219,27 +285,35 @@ async function clockDoubts({ globals, runtime }: CommandContext): Promise<readon
 export const health = declareCommand({
   name: "health",
   summary: "Is the cluster healthy? The exit code says so too",
-  description: "healthy (exit 0): a majority confirms the leader, and every member answers and " +
-    "follows it.\ndegraded (exit 4): it works, but a member is missing, far behind, or not " +
-    "reached by the leader or from here; there are fewer voters than --voters; a witness stands " +
-    "in, or there is one copy." +
-    "\nno_quorum (exit 6): no leader, no majority, or " +
-    "every voter is stuck: writes are refused.\nunknown (exit 5): nobody answers.",
+  description: "Shows whether the cluster accepts writes, how many more failures it survives, " +
+    "and what to do.\n\nhealthy (exit 0): a majority confirms the leader, and every member " +
+    "responds and follows it.\ndegraded (exit 4): the cluster has a quorum, but needs attention; " +
+    "for example, a member is down or behind, the voters are changing, or a backup is late." +
+    "\nno_quorum (exit 6): there is no leader or no majority, or every voter is stuck." +
+    "\nunknown (exit 5): no node responds.",
   examples: {
     "raft health && echo fine": "for scripts",
-    "raft health -o json": "with the reasons",
+    "raft health -o json": "with the reason codes",
+    "raft health --field failuresTolerated": "how many more nodes can fail",
   },
   async run(context) {
-    const { status, reasons: found, view } = await checkHealth(context);
-    const fix = status === "no_quorum" ? quorumFix(view!) : [];
-    const reasons = status === "unknown" ? [...found, ...await clockDoubts(context)] : found;
+    const { verdict, failures } = await checkHealth(context);
+    const { status } = verdict;
+    const fields = verdictFields(verdict);
+    const doubts = status === "unknown" ? await clockDoubts(context) : [];
+    const reasons = [...fields.reasons, ...failures, ...doubts];
+    const fix = fixLines(verdict);
+    const isHealthy = status === "healthy";
     return {
-      document: { status, reasons, ...(fix.length > 0 && { fix }) },
+      document: { ...fields, reasons, ...(fix.length > 0 && { fix }) },
       text: [
         colored(status, context.style),
         ...reasons.map((reason) => `  - ${reason}`),
+        ...isHealthy || status === "unknown" ? [] : [capacityText(verdict)],
         ...fix.map((step) => `fix: ${step}`),
       ],
+      // Scripts compare the output for a healthy cluster with the single word.
+      notes: isHealthy && !context.isJson ? [capacityText(verdict)] : [],
       exit: HEALTH_EXITS[status],
     };
   },

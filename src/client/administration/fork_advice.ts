@@ -46,15 +46,6 @@ export function describeLast(what: "write" | "backup", last: ForkSide["last"]): 
   return `last ${what} ${last.isReplayed === true ? "before" : "at"} ${time}, index ${last.index}`;
 }
 
-/** True if a status note offers the command that retires this cluster. */
-export function offersRetirement(note: string, clusterId: ClusterId): boolean {
-  return note.includes(confirmation(clusterId));
-}
-
-function confirmation(clusterId: ClusterId): string {
-  return `--confirm ${clusterId}`;
-}
-
 /** The command that retires one side. */
 export function retireCommand(
   { clusterId, addresses }: Pick<ForkSide, "clusterId" | "addresses">,
@@ -62,7 +53,7 @@ export function retireCommand(
   const endpoints = addresses.join(",") || "HOST:PORT";
   // A shell would expand the brackets of an IPv6 address.
   const quoted = endpoints.includes("[") ? `'${endpoints}'` : endpoints;
-  return `raft recover retire ${clusterId} -e ${quoted} ${confirmation(clusterId)}`;
+  return `raft recover retire ${clusterId} -e ${quoted} --confirm ${clusterId}`;
 }
 
 /** Why a retired node stops, and does not start again. */

@@ -7,6 +7,7 @@
 import { formatDuration, formatSize } from "../../config/units.ts";
 import { isOrAre, namedNodes } from "../../counted.ts";
 import type { Index, JsonObject, NodeId } from "../../types.ts";
+import { NOTE_PREFIXES } from "../../wire/messages/legacy_text.ts";
 import {
   hasOneCopy,
   isFilling,
@@ -20,14 +21,6 @@ interface Answer
   extends Pick<ToldStatus, "nodeId" | "role" | "term" | "promotions" | "drained" | "witness"> {
   readonly commitIndex: Index;
   readonly members: readonly Pick<StatusMember, "id" | "voter" | "reachable">[];
-}
-
-const ONE_COPY = "one copy: ";
-const WITNESS_STORES = "the witness has used ";
-
-/** Whether a note of a node is one of these alarms, which it tells so for older clients. */
-export function isWitnessNote(note: string): boolean {
-  return note.startsWith(ONE_COPY) || note.startsWith(WITNESS_STORES);
 }
 
 /** Something about a witness that somebody must act upon; it ends with its cause. */
@@ -97,7 +90,9 @@ export function viewWitness(answers: readonly Answer[]): WitnessView | null {
   const alarms: WitnessAlarm[] = hasOneCopy(chosen) ? [oneCopy(chosen)] : [];
   if (own !== undefined && isFilling(own)) {
     const message =
-      `${WITNESS_STORES}${formatSize(storedBytes!)} of ${formatSize(storeBytesMax!)}: ` +
+      `${NOTE_PREFIXES["witness_filling"]}${formatSize(storedBytes!)} of ${
+        formatSize(storeBytesMax!)
+      }: ` +
       "when it is full, a server that is away loses its vote";
     alarms.push({ name: "witness_filling", node: id, message });
   }
@@ -118,8 +113,8 @@ function oneCopy({ members, witness }: Answer): WitnessAlarm {
   const writes = oneCopySinceMs === 0
     ? "the last writes"
     : `all writes since ${time} UTC${isOneCopyOlder ? " or earlier" : ""}`;
-  const message =
-    `${ONE_COPY}only node ${node} has everything: if its disk is lost, so are ${writes}`;
+  const message = `${NOTE_PREFIXES["one_copy"]}only node ${node} has everything: ` +
+    `if its disk is lost, so are ${writes}`;
   return { name: "one_copy", node, message };
 }
 

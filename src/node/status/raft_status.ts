@@ -75,7 +75,10 @@ export function runningStatus(
     ...(lastWrite && { lastWrite }),
     ...(stuck.length > 0 && { stuck }),
     ...(applyBehind.length > 0 && { applyBehind }),
-    ...(outgoingVoters.length > 0 && { outgoingVoters }),
+    ...(outgoingVoters.length > 0 && {
+      outgoingVoters,
+      incomingVoters: core.configuration.voters.map(({ id }) => id),
+    }),
     ...(witness && { witness }),
     ...(warnings.length > 0 && { warnings }),
     drained: core.configuration.drained,

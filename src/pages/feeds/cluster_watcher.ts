@@ -11,12 +11,16 @@
  * @module
  */
 import { alarmMessages } from "../../client/administration/cluster_alarms.ts";
+import type { ProbeFailure } from "../../client/connections/probe_failure.ts";
+import { type Probe, readSurvey } from "../../client/health/survey.ts";
+import { assessCluster } from "../../client/health/verdict.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import type { Clock, TimerHandle } from "../../runtime/runtime.ts";
 import type { Address, NodeId } from "../../types.ts";
 import { type LiveMember, liveStatusOf, type LiveView } from "../../wire/messages/live_view.ts";
 import {
   isOfWitness,
+  knownMatchIndex,
   type NodeStatus,
   type StatusMember,
 } from "../../wire/messages/node_status.ts";
@@ -44,6 +48,9 @@ const LATE_MS = 250;
 
 /** When a question is given up, in milliseconds. */
 const ANSWER_MS = 2_000;
+
+/** The failure of a node whose connection is open, but whose status is overdue. */
+const OVERDUE: ProbeFailure = { code: "no_response", detail: "no answer in time" };
 
 /** What it is made of. */
 export interface ClusterWatcherOptions {
@@ -283,6 +290,7 @@ export class ClusterWatcher {
     const leader =
       statuses.filter(({ role }) => role === "leader").sort((a, b) => b.term - a.term)[0];
     const { witness, alarms } = liveWitnessOf(statuses);
+    const state = readSurvey(this.#probes);
     return {
       look: this.#look,
       atMs: clock.wallMs(),
@@ -294,6 +302,8 @@ export class ClusterWatcher {
         lag: leader === undefined ? null : lagOf(member.id, leader),
       })).sort((a, b) => a.id - b.id),
       ...(witness && { witness }),
+      health: assessCluster(state),
+      leaderId: state?.leaderId ?? null,
       alarms: [...alarmMessages(statuses), ...alarms],
       notes: statuses.flatMap((status) =>
         notesBesideWitness(status).map((note) => `node ${status.nodeId}: ${note}`)
@@ -303,6 +313,19 @@ export class ClusterWatcher {
       refusal: null,
       takesToken: false,
     };
+  }
+
+  /** One probe for each address that failed, and one for each node that responded. */
+  get #probes(): Probe[] {
+    const { observations } = this.#options.client;
+    const probes = [...this.#answerers].map(([address, { status }]): Probe => {
+      if (this.#isThere(address)) return { address, id: status!.nodeId, status, failure: null };
+      const seen = observations.find((one) => one.address === address && !one.reached);
+      return { address, id: null, status: null, failure: seen?.failure ?? OVERDUE };
+    });
+    return probes.filter(({ id }, at) =>
+      id === null || probes.findIndex((other) => other.id === id) === at
+    );
   }
 
   #drawMember(
@@ -327,7 +350,7 @@ export class ClusterWatcher {
     }
     const { observations } = this.#options.client;
     const seen = observations.find((one) => one.address === address && !one.reached);
-    return { ...known, status: null, activity: null, problem: seen?.text ?? "no answer in time" };
+    return { ...known, status: null, activity: null, problem: seen?.text ?? OVERDUE.detail };
   }
 }
 
@@ -337,7 +360,6 @@ function lagOf(id: NodeId, { nodeId, lastIndex, members, witness }: NodeStatus):
   const member = members.find((member) => member.id === id);
   // A witness lacks nothing that it is not sent.
   if (id === witness?.id && !(witness.isCalled && member?.reachable)) return null;
-  // A new leader has not heard yet what the log of a silent member holds.
-  if (member === undefined || (member.matchIndex === 0 && !member.reachable)) return null;
+  if (member === undefined || knownMatchIndex(member) === null) return null;
   return Math.max(0, lastIndex - member.matchIndex);
 }

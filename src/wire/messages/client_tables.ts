@@ -377,6 +377,7 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
       hasSpare: bool(128),
     })),
     backup: optional(nullable(23, BACKUP), null) as Field<BackupStatus | undefined>,
+    incomingVoters: unlessEmpty(integers(24, layouts.storageMemberIdLayout)),
   },
 );
 

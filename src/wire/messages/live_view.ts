@@ -5,6 +5,7 @@
  * @module
  */
 import type { Address, Index, NodeId } from "../../types.ts";
+import type { HealthVerdict } from "./health_verdict.ts";
 import type { NodeActivity } from "./node_activity.ts";
 import type { NodeStatus } from "./node_status.ts";
 
@@ -111,6 +112,10 @@ export interface LiveView {
   readonly members: readonly LiveMember[];
   /** Left out where there is none. */
   readonly witness?: LiveWitness;
+  /** The same verdict as that of `raft health`. The page renders it. */
+  readonly health: HealthVerdict;
+  /** The leader, also if only its followers respond; null if there is none. */
+  readonly leaderId: NodeId | null;
   /** What somebody must act upon, for people. */
   readonly alarms: readonly string[];
   /** What a person should know, for people. */

@@ -83,6 +83,8 @@ export interface NodeStatus {
    * entry is not committed. A write can need a majority of them too. Older versions send none.
    */
   readonly outgoingVoters?: readonly NodeId[] | undefined;
+  /** Together with `outgoingVoters`: the voters after the change. */
+  readonly incomingVoters?: readonly NodeId[] | undefined;
   /**
    * At a leader with `--voters` and a quorum: the unreachable voters that it will replace, earliest
    * first. Left out for none.
@@ -328,6 +330,16 @@ export function hasOneCopy(
 ): boolean {
   if (witness === undefined || members.filter(({ voter }) => voter).length !== 1) return false;
   return promotions.length + drained.length + witness.oneCopySinceMs > 0;
+}
+
+/**
+ * A member's `matchIndex` in a leader's status, or null if it is unknown. A new leader starts at 0
+ * and learns the real value from the member's first response.
+ */
+export function knownMatchIndex(
+  { matchIndex, reachable }: Pick<StatusMember, "matchIndex" | "reachable">,
+): Index | null {
+  return matchIndex === 0 && !reachable ? null : matchIndex;
 }
 
 /** By a leader's status: how many entries a member lacks. A witness at rest is to have none. */

@@ -4,6 +4,9 @@
  *
  * @module
  */
+import { type Probe, readSurvey } from "../../../src/client/health/survey.ts";
+import { assessCluster } from "../../../src/client/health/verdict.ts";
+import { UNKNOWN_WITNESS } from "../../../src/node/status/witness_watch.ts";
 import type {
   LiveEvent,
   LiveMember,
@@ -11,6 +14,7 @@ import type {
   LiveWitness,
 } from "../../../src/wire/messages/live_view.ts";
 import type { ShownMessage } from "../../../src/wire/messages/node_activity.ts";
+import { memberOf, statusOf } from "../../cli/fake_status.ts";
 
 /** What a paper cluster does. */
 export interface PaperOptions {
@@ -19,6 +23,7 @@ export interface PaperOptions {
   readonly entriesPerSecond?: number;
 }
 
+const REFUSED = "no connection: connection refused";
 const HEARTBEAT_MS = 100;
 const HOUR_MS = 3_600_000;
 
@@ -58,7 +63,7 @@ export class PaperCluster {
   }
 
   /** These answer no more; no node for all answer again. */
-  silence(ids: readonly number[], problem = "no connection: connection refused"): void {
+  silence(ids: readonly number[], problem = REFUSED): void {
     this.#silent.clear();
     for (const id of ids) this.#silent.set(id, problem);
     for (const id of ids) {
@@ -80,7 +85,7 @@ export class PaperCluster {
   /** What `/live` answers now. */
   view(): LiveView {
     this.#look += 1;
-    return {
+    const view = {
       look: this.#look,
       atMs: Date.now(),
       clusterName: "orders",
@@ -96,6 +101,8 @@ export class PaperCluster {
       takesToken: false,
       ...this.also,
     };
+    const state = readSurvey(view.members.map((member) => probeOf(member, view)));
+    return { ...view, health: assessCluster(state), leaderId: state?.leaderId ?? null };
   }
 
   #lastIndex(): number {
@@ -211,4 +218,41 @@ export class PaperCluster {
 
 function addressOf(id: number): string {
   return `10.0.0.${id}:7238`;
+}
+
+/** The status that a member of this view would report, as the input of the verdict. */
+function probeOf(
+  { id, address, status, problem }: LiveMember,
+  { members, witness, alarms }: Omit<LiveView, "health" | "leaderId">,
+): Probe {
+  if (status === null) {
+    const code = problem === REFUSED ? "connection_refused" : "no_response";
+    return { id, address, status: null, failure: { code, detail: problem ?? "" } };
+  }
+  const { role, term, leaderId, reaches } = status;
+  const hasOneCopy = witness?.hasOneCopy === true;
+  const reported = statusOf({
+    nodeId: id,
+    role,
+    term,
+    leaderId,
+    members: members.map((one) =>
+      memberOf(one.id, {
+        address: one.address,
+        voter: hasOneCopy ? one.id === leaderId : one.isVoter,
+        reachable: one.id === id || reaches.includes(one.id),
+      })
+    ),
+    alarms: alarms.map((message) => ({ nodeId: 0, index: 1, message })),
+    ...(witness && {
+      witness: {
+        ...UNKNOWN_WITNESS,
+        id: witness.id,
+        isCalled: witness.isCalled,
+        standsInFor: witness.isCalled ? [2] : [],
+        oneCopySinceMs: Number(hasOneCopy),
+      },
+    }),
+  });
+  return { ...reported, address };
 }

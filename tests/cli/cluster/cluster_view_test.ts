@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { judgeHealth } from "../../../src/cli/cluster/cluster_health.ts";
-import { viewCluster } from "../../../src/cli/cluster/cluster_view.ts";
+import { viewCluster, voteOf } from "../../../src/cli/cluster/cluster_view.ts";
 import { DeniedError } from "../../../src/errors.ts";
-import { silentNode, statusOf } from "../fake_status.ts";
+import { memberOf, silentNode, statusOf } from "../fake_status.ts";
+import { survey } from "../../client/health/sample_states.ts";
 import { runLine } from "../run_line.ts";
 import { clusterOf, follower, leader, members, whole } from "../sample_cluster.ts";
 
@@ -21,7 +21,7 @@ describe("viewCluster", () => {
         "3 unknown false 50 50 1.0.0",
       ],
     );
-    assert.deepEqual(view.voters, { count: 3, reachable: 2, needed: 2 });
+    assert.equal(view.voterCount, 3);
   });
 
   it("believes the leader of the highest term", () => {
@@ -38,23 +38,27 @@ describe("viewCluster", () => {
   });
 
   it("names the leader that a node follows and this client does not reach", () => {
-    const { leader, notes } = viewCluster([silentNode(1), follower, silentNode(3)]);
-    assert.equal(leader, null);
-    assert.deepEqual(notes, ["node 2 follows leader 1, which does not answer here"]);
+    const view = viewCluster([silentNode(1), follower, silentNode(3)]);
+    assert.deepEqual(view.leader, { id: 1, address: "127.0.0.1:7238" });
+    assert.deepEqual(view.members.map(({ role }) => role), ["leader", "follower", "unknown"]);
   });
 
   it("shows a node that is in nobody's configuration", () => {
     const stranger = statusOf({ nodeId: 9, role: "learner", members: [], term: 0 });
     const view = viewCluster([...whole, stranger]);
     assert.deepEqual(view.members.map(({ id }) => id), [1, 2, 3, 9]);
-    assert.equal(view.voters.count, 3);
+    assert.equal(view.voterCount, 3);
   });
 
-  it("notes whoever refuses this client, such as a node of another cluster", () => {
-    const error = new DeniedError("Cannot ask n3:7238: it belongs to another cluster");
-    const view = viewCluster([leader, follower, { ...silentNode(3), error }]);
-    assert.deepEqual(view.notes, [error.message]);
-    assert.equal(judgeHealth(view).status, "degraded");
+  it("shows no lag for a member that the leader has not reached in its term", () => {
+    const listed = [memberOf(1), memberOf(2, { reachable: false, matchIndex: 0 })];
+    const view = viewCluster([statusOf({ nodeId: 1, role: "leader", members: listed })]);
+    assert.deepEqual([view.members[1]!.matchIndex, view.members[1]!.lag], [null, null]);
+  });
+
+  it("shows that a voter without a configuration has no vote yet", () => {
+    const waiting = statusOf({ nodeId: 2, role: "follower", configurationIndex: 0, term: 0 });
+    assert.deepEqual(viewCluster([leader, waiting]).members.map(voteOf), ["yes", "soon", "yes"]);
   });
 
   it("fails where nobody answers, and says so for each", () => {
@@ -89,10 +93,25 @@ describe("raft status", () => {
   });
 
   it("shows who does not answer, and ends with 5 where nobody does", async () => {
-    const { output } = await runLine(["status"], {
-      cluster: clusterOf([leader, follower, silentNode(3)]),
-    });
+    const { output } = await runLine(["status"], { cluster: clusterOf(survey({ down: [3] })) });
     assert.match(output, /3 +127\.0\.0\.1:7258 +unknown +yes +NO/);
     assert.equal((await runLine(["status"], { cluster: clusterOf([silentNode(1)]) })).exit, 5);
+  });
+
+  it("shows the age of the newest backup, and when a replacement is due", async () => {
+    const everyMs = 600_000;
+    const replacements = [{ id: 3, dueInMs: 44_100, hasSpare: true }];
+    const cluster = clusterOf(survey({
+      down: [3],
+      fields: {
+        1: { replacements, backup: { ageMs: null, everyMs } },
+        2: { backup: { ageMs: 180_400, everyMs } },
+      },
+    }));
+    const { output } = await runLine(["status"], { cluster });
+    assert.match(output, /^last backup: 3m ago/m);
+    assert.match(output, /node 3 in 45s/);
+    const document = JSON.parse((await runLine(["status", "--json"], { cluster })).output);
+    assert.deepEqual([document.backup.ageMs, document.replacements], [180_400, replacements]);
   });
 });

@@ -2,14 +2,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { OTHER_CODE_FIX, stuckMessage, UNREACHED } from "../../../src/advice.ts";
-import { judgeHealth } from "../../../src/cli/cluster/cluster_health.ts";
-import { viewCluster } from "../../../src/cli/cluster/cluster_view.ts";
 import { reportError } from "../../../src/cli/errors/error_report.ts";
 import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
 import { RefusedError } from "../../../src/errors.ts";
 import type { StatusAnswer } from "../../../src/wire/messages/client_messages.ts";
 import { legacyErrorArgs, legacyErrorCode } from "../../../src/wire/messages/legacy_text.ts";
 import { silentNode, statusOf } from "../fake_status.ts";
+import { survey, verdictOf } from "../../client/health/sample_states.ts";
 import { runLine } from "../run_line.ts";
 import { clusterOf, members, whole } from "../sample_cluster.ts";
 
@@ -31,7 +30,10 @@ describe("the versions of a state machine", () => {
       silentNode(3),
     ];
     const text = await status(statuses);
-    assert.match(text, /state machine version 2\n[^]*MACHINE +NEEDS\n.* 1-3 +2\n.* 1-3 +1\n.*\?\n/);
+    assert.match(
+      text,
+      /state machine version 2\n[^]*MACHINE +NEEDS\n.* 1-3 +2\n.* 1-3 +1\n.* - +-\n/,
+    );
     assert.match(text, /version 3 waits for node 3: .*raft member remove 3/);
     assert.match(text, /version 1 on .* of node 2; to end that: raft snapshot trigger 2\n/);
     assert.match(text, /needed by node 3 is not known/);
@@ -53,30 +55,30 @@ describe("other code", () => {
         ...(id < 3 && { code: `way ${id} bank`, warnings: [`of ${id}; ${OTHER_CODE_FIX}`] }),
       })
     );
-    assert.deepEqual(judgeHealth(viewCluster(statuses)), { status: "healthy", reasons: [] });
+    assert.deepEqual(verdictOf(statuses).findings, []);
     assert.match(await status(statuses), /note: node 1: of 1\nnote: node 2: of 2\nnote: if the/);
   });
 });
 
 describe("stuck nodes", () => {
-  const stuck = (nodeId: number, reason: string, passed: number[] = []): MemberStatus =>
-    node(nodeId, {
-      appliedIndex: 6,
-      alarms: [{ nodeId, index: 7, message: "its own words" }],
-      stuck: [{ nodeId, index: 7, reason, passed }],
-    });
+  const stuck = (nodeId: number, reason: string): MemberStatus =>
+    node(nodeId, stuckFields(nodeId, reason));
+  const stuckFields = (nodeId: number, reason: string, passed: number[] = []) => ({
+    appliedIndex: 6,
+    alarms: [{ nodeId, index: 7, message: "its own words" }],
+    stuck: [{ nodeId, index: 7, reason, passed }],
+  });
 
   it("are told once, with the most that anybody knows", () => {
-    const health = judgeHealth(
-      viewCluster([stuck(1, "Why"), stuck(2, "Why, from ann", [3]), silentNode(3)]),
-    );
+    const fields = { 1: stuckFields(1, "Why"), 2: stuckFields(2, "Why, from ann", [3]) };
+    const health = verdictOf(survey({ down: [3], fields }));
     assert.equal(health.status, "no_quorum");
     const alarms = health.reasons.filter((reason) => /entry|words/.test(reason));
     assert.match(alarms.join("\n"), /^Nodes 1, 2 are stuck. Why, from ann. Node 3 has got past.*$/);
   });
 
   it("leave a cluster degraded in which another one serves", () => {
-    const { status, reasons } = judgeHealth(viewCluster([...whole.slice(0, 2), stuck(3, "Why")]));
+    const { status, reasons } = verdictOf([...whole.slice(0, 2), stuck(3, "Why")]);
     assert.equal(status, "degraded");
     assert.match(reasons[0]!, /^Node 3 is stuck. Why. Nodes 1, 2 have got past/);
   });

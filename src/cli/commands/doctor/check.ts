@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { HealthVerdict } from "../../../wire/messages/health_verdict.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 
 /** One thing that `raft doctor` looked at. */
@@ -15,6 +16,8 @@ export interface Check {
   readonly fix: readonly string[];
   /** The exit code that a problem of this kind ends with. */
   readonly exit: ExitCode;
+  /** The verdict on the cluster, in the one check that renders it. */
+  readonly health?: HealthVerdict;
 }
 
 /** Something that is as it should be. */

@@ -44,6 +44,7 @@ export function reportChecks(checks: readonly Check[], style: Style): CommandRes
   const problems = checks.filter(({ status }) => status === "problem");
   const warnings = checks.filter(({ status }) => status === "warning").length;
   const exits = new Set(problems.map(({ exit }) => exit));
+  const health = checks.find((check) => check.health !== undefined)?.health;
   const lines = [
     ...checks.flatMap((check) => checkLines(check, style)),
     `${counted(problems.length, "problem")}, ${counted(warnings, "warning")}`,
@@ -54,6 +55,7 @@ export function reportChecks(checks: readonly Check[], style: Style): CommandRes
       problems: problems.length,
       warnings,
       checks: checks.map(checkFields),
+      ...(health && { health }),
     },
     text: lines.join("\n"),
     exit: GRAVITY.find((code) => exits.has(code)) ?? ExitCode.ok,

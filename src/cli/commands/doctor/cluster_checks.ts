@@ -4,20 +4,20 @@
  *
  * @module
  */
-import {
-  OTHER_CODE_FIX,
-  stuckAdvice,
-  TWO_CLUSTERS,
-  TWO_CLUSTERS_FIX,
-  TWO_CLUSTERS_PERHAPS,
-} from "../../../advice.ts";
+import { OTHER_CODE_FIX, stuckAdvice } from "../../../advice.ts";
 import type { MemberStatus } from "../../../client/administration/ask_every_member.ts";
+import { unknownVerdict } from "../../../client/health/verdict.ts";
+import { actionText, capacityText, fixLines } from "../../../client/health/verdict_text.ts";
+import { votersText } from "../../../client/health/write_findings.ts";
 import { formatDuration } from "../../../config/units.ts";
 import { isOrAre, namedNodes } from "../../../counted.ts";
 import { DeniedError } from "../../../errors.ts";
 import { describeVersions } from "../../../state_machine/versioned_state_machine.ts";
+import type { FindingCode, HealthVerdict } from "../../../wire/messages/health_verdict.ts";
 import { isOfWitness, type NodeStatus } from "../../../wire/messages/node_status.ts";
-import { isAllStuck, judgeHealth, votersText } from "../../cluster/cluster_health.ts";
+import type { NoteCode } from "../../../wire/messages/note_codes.ts";
+import { noteDetail, notesOf } from "../../../wire/messages/status_notes.ts";
+import { confirmVerdict, leavingTimeForRead } from "../../cluster/cluster_health.ts";
 import { type ClusterView, viewCluster } from "../../cluster/cluster_view.ts";
 import { needNotes, waitNotes } from "../../cluster/machine_view.ts";
 import { surveyTimes } from "../../cluster/survey_times.ts";
@@ -62,8 +62,9 @@ export async function checkCluster(
 ): Promise<Check[]> {
   const cluster = await context.cluster();
   // Twice: the first answer has the time for dialing in it.
-  await cluster.statusOfAll(surveyTimes(context));
-  const statuses = await cluster.statusOfAll(surveyTimes(context));
+  await cluster.statusOfAll(leavingTimeForRead(surveyTimes(context)));
+  const times = leavingTimeForRead(surveyTimes(context));
+  const statuses = await cluster.statusOfAll(times);
   const answers = statuses.flatMap(({ status, address, roundTripMs, clockAheadMs }) =>
     status === null ? [] : [{ status, address, roundTripMs: roundTripMs ?? 0, clockAheadMs }]
   );
@@ -73,24 +74,28 @@ export async function checkCluster(
     ...answers.flatMap(({ status }) => status.members.map(({ address }) => address)),
     ...answers.length === 0 ? addresses : [],
   ]);
-  if (answers.length === 0) return [nobody(context, silent), ...names];
+  if (answers.length === 0) {
+    const check = nobody(context, silent);
+    return [{ ...check, health: unknownVerdict(check.message, check.fix) }, ...names];
+  }
   const view = viewCluster(statuses);
+  const verdict = await confirmVerdict(context, { view, probes: statuses, times });
   return [
     ...answers.map(checkAnswer),
     ...await checkAddresses(context, { answers, view }),
-    ...silent.map((one) => checkSilence(one, view)),
+    ...silent.map((one) => checkUnanswered(one, verdict)),
     ...names,
     checkIdentity(answers, clusterId),
     ...answers.flatMap(checkNamedNodes),
     checkVersions(answers),
     ...checkMachine(view),
     ...checkCode(view),
-    ...checkStuck(view),
+    ...checkStuck(view, verdict),
     checkLogTime(answers),
     ...checkClocks(answers),
-    ...checkDrained(view),
-    ...checkWitness(view, answers.map(({ status }) => status)),
-    checkQuorum(view),
+    ...checkDrained(verdict),
+    ...checkWitness(view, verdict),
+    checkQuorum(view, verdict),
   ];
 }
 
@@ -148,22 +153,32 @@ async function checkAddresses(
   return (await Promise.all(checks)).flat();
 }
 
-function checkSilence(
-  { id, address, voter, error, failure }: MemberStatus,
-  { members }: ClusterView,
+/** The findings about a member that did not respond. */
+const UNANSWERED: readonly FindingCode[] = [
+  "member_down",
+  "member_unreachable",
+  "unreachable_from_client",
+];
+
+function checkUnanswered(
+  { id, address, error, failure }: MemberStatus,
+  { findings }: HealthVerdict,
 ): Check {
   const name = id === null ? "endpoint" : `node ${id}`;
-  const waits = failure?.code === "uninitialized" ? failure.detail : null;
-  if (waits !== null) return warning(name, `the node at ${address} has no id yet: ${waits}`, []);
-  const learner = members.some((one) => one.id === id && one.isSpare) ? "spare" : "learner";
-  const what = voter === null ? "" : `, a ${voter ? "voter" : learner},`;
-  const message = `${address}${what} does not answer: ${error?.message ?? "no reason is known"}`;
-  const hasHeir = members.some((one) => one.id !== id && one.address === address && one.reachable);
-  return warning(name, message, [
-    id !== null && hasHeir
-      ? `with --voters it is replaced by itself, after --replace-after; at once: raft leave ${id}`
-      : "start it, or see to the network between",
-  ]);
+  if (failure?.code === "uninitialized") {
+    return warning(name, `the node at ${address} has no id yet: ${failure.detail}`, []);
+  }
+  const reason = failure?.detail ?? error?.message ?? "no reason is known";
+  const found = findings.find(({ code, nodes }) =>
+    UNANSWERED.includes(code) && nodes.includes(id!)
+  );
+  if (found === undefined) {
+    return warning(name, `${address} does not answer: ${reason}`, ["check the address"]);
+  }
+  const message = found.code === "unreachable_from_client"
+    ? `this client cannot reach ${address}, but the cluster is connected to it: ${reason}`
+    : found.message;
+  return warning(name, message, found.actions.map(actionText));
 }
 
 /** Whether all nodes, and the data directory, are of one cluster. */
@@ -190,15 +205,15 @@ function checkIdentity(answers: readonly Answer[], own: string | null): Check {
 }
 
 /** Whether a node was started with nodes of another cluster than its own. */
-function checkNamedNodes({ status: { notes } }: Answer): Check[] {
-  const behind = (start: string): string[] =>
-    notes.filter((note) => note.startsWith(start)).map((note) => note.slice(start.length));
-  const message = behind(TWO_CLUSTERS).join("; ");
+function checkNamedNodes({ status }: Answer): Check[] {
+  const details = (code: NoteCode): string[] =>
+    notesOf(status).filter((note) => note.code === code).map(noteDetail);
+  const message = details("other_cluster").join("; ");
   const name = "two clusters";
-  if (message === "") return behind(TWO_CLUSTERS_PERHAPS).map((note) => warning(name, note, []));
-  return [
-    problem(name, { message, fix: behind(TWO_CLUSTERS_FIX), exit: ExitCode.denied }),
-  ];
+  if (message === "") {
+    return details("other_cluster_suspected").map((note) => warning(name, note, []));
+  }
+  return [problem(name, { message, fix: details("other_cluster_fix"), exit: ExitCode.denied })];
 }
 
 function checkVersions(answers: readonly Answer[]): Check {
@@ -239,8 +254,8 @@ function checkCode({ warnings }: ClusterView): Check[] {
   );
 }
 
-function checkStuck(view: ClusterView): Check[] {
-  const exit = isAllStuck(view) ? ExitCode.noQuorum : ExitCode.condition;
+function checkStuck(view: ClusterView, { status }: HealthVerdict): Check[] {
+  const exit = status === "no_quorum" ? ExitCode.noQuorum : ExitCode.condition;
   return view.stuck.map(({ nodes, reason, ...past }) => {
     const message = `${namedNodes(nodes)} ${isOrAre(nodes.length)} stuck. ${reason}`;
     return problem("stuck", { message, fix: [stuckAdvice(past)], exit });
@@ -289,27 +304,43 @@ function checkClocks(answers: readonly Answer[]): Check[] {
   ])];
 }
 
-/** Each is a vote that somebody may have forgotten to give back. */
-function checkDrained({ drained }: ClusterView): Check[] {
-  return drained.map((id) =>
-    warning(`node ${id}`, "it is drained: it has no vote", [
-      `after the maintenance: raft undrain ${id}`,
-    ])
+/** An operator may have forgotten to give these nodes their votes back. */
+function checkDrained({ findings }: HealthVerdict): Check[] {
+  return findings.filter(({ code }) => code === "drained").map(({ nodes, actions }) =>
+    warning(`node ${nodes[0]}`, "it is drained: it has no vote", actions.map(actionText))
   );
 }
 
-function checkQuorum(view: ClusterView): Check {
-  // Stuck nodes vote, and have a check of their own, as the alarms of a witness have.
-  const end = view.alarmMessages.length - view.stuck.length;
-  const alarmMessages = view.alarmMessages.slice(view.witness?.alarms.length ?? 0, end);
-  const { status, reasons } = judgeHealth({ ...view, alarmMessages, stuck: [] });
-  const text = votersText(view.voters);
-  if (status === "healthy") return fine("quorum", `${text}; leader ${view.leader?.id}`);
-  const message = `${text}: ${reasons.filter((reason) => reason !== text).join("; ")}`;
-  if (status === "degraded") return warning("quorum", message, ["see: raft status"]);
-  return problem("quorum", {
-    message,
-    fix: ["start voters that are down; are their disks lost? compare the survivors: raft recover"],
-    exit: ExitCode.noQuorum,
+/** Other checks show these findings, with their actions. */
+const SHOWN_ELSEWHERE: readonly FindingCode[] = [
+  "stuck",
+  "all_stuck",
+  "one_copy",
+  "witness_filling",
+  "witness_disk",
+  "drained",
+  "other_cluster",
+  "other_cluster_suspected",
+  "uninitialized_node",
+];
+
+/** The verdict, with the findings that no other check shows. */
+function checkQuorum({ state, leader }: ClusterView, health: HealthVerdict): Check {
+  const voters = votersText(state);
+  const summary = `${voters}; ${capacityText(health)}`;
+  if (health.status === "healthy") {
+    return { ...fine("quorum", `${summary}; leader ${leader?.id}`), health };
+  }
+  const findings = health.findings.filter(({ code }) => !SHOWN_ELSEWHERE.includes(code));
+  const reasons = findings.map(({ message }) => message).filter((reason) => reason !== voters);
+  const message = [summary, ...reasons].join("; ");
+  const steps = fixLines({
+    ...health,
+    findings: findings.filter(({ code }) => !UNANSWERED.includes(code)),
   });
+  const fix = steps.length > 0 ? steps : ["see: raft status"];
+  const isCritical = findings.some(({ severity }) => severity === "critical");
+  const exit = health.status === "no_quorum" ? ExitCode.noQuorum : ExitCode.condition;
+  if (isCritical) return { ...problem("quorum", { message, fix, exit }), health };
+  return { ...warning("quorum", message, fix), health };
 }

@@ -6,8 +6,10 @@
  */
 import { isSameBytes } from "../../../bytes.ts";
 import type { Membership } from "../../../client/administration/membership.ts";
+import { isSafeToStop } from "../../../client/health/safe_to_stop.ts";
+import { verdictFields } from "../../../client/health/verdict_text.ts";
 import type { KeyValueWatch } from "../../../client/key_value/key_value_watch.ts";
-import { choice, data, integer, optional, settings } from "../../../config/settings.ts";
+import { choice, data, integer, optional, settings, text } from "../../../config/settings.ts";
 import { formatDuration } from "../../../config/units.ts";
 import { counted } from "../../../counted.ts";
 import { DeniedError, RaftError } from "../../../errors.ts";
@@ -15,7 +17,7 @@ import { sleep } from "../../../runtime/next_turn.ts";
 import { isFarAbove } from "../../../state_machine/key_value/undone_revisions.ts";
 import type { Index, NodeId } from "../../../types.ts";
 import { keyBytes, keyFields, printable, toBytes, valueFields } from "../../bytes_text.ts";
-import { checkHealth } from "../../cluster/cluster_health.ts";
+import { checkHealth, type HealthCheck } from "../../cluster/cluster_health.ts";
 import { viewCluster } from "../../cluster/cluster_view.ts";
 import { lastRevision } from "../../cluster/last_revision.ts";
 import { ownStatusOf } from "../../cluster/own_status.ts";
@@ -68,14 +70,57 @@ export const waitHealthy = declareCommand({
     return waitUntil(context, {
       what: `a healthy cluster${voters}`,
       look: async () => {
-        const { status, reasons, view } = await checkHealth(context, lookTimes(context));
-        const count = view?.voters.count ?? 0;
-        if (status !== "healthy") return { missing: `${status}: ${reasons.join("; ")}` };
+        const check = await checkHealth(context, lookTimes(context));
+        const count = check.view?.voterCount ?? 0;
+        if (check.verdict.status !== "healthy") return { missing: verdictText(check) };
         if (wanted !== undefined && count !== wanted) {
           return { missing: `it has ${counted(count, "voter")}, want ${wanted}` };
         }
-        const document = { status, reasons, voters: count };
+        const document = { ...verdictFields(check.verdict), voters: count };
         return { result: { document, text: `healthy, ${counted(count, "voter")}` } };
+      },
+    });
+  },
+});
+
+function verdictText({ verdict, failures }: HealthCheck): string {
+  return `${verdict.status}: ${[...verdictFields(verdict).reasons, ...failures].join("; ")}`;
+}
+
+/** `raft wait safe-to-stop [NODE]` */
+export const waitSafeToStop = declareCommand({
+  name: "wait safe-to-stop",
+  confirms: true,
+  summary: "Wait until a node can be stopped without stopping writes",
+  description: "Succeeds if the other voters have caught up, are connected to each other, and " +
+    "form a quorum. Problems that do not affect the quorum, such as a late backup, are ignored." +
+    "\n\nNODE is an id or an advertised address; the default is RAFT_ADVERTISE. If NODE is not " +
+    "given or is not a member, it must be safe to stop any one node. At the deadline: exit code 4.",
+  examples: {
+    "raft wait safe-to-stop 2 --timeout 5m": "before node 2 is restarted",
+    "raft wait safe-to-stop": "before any one node is restarted",
+  },
+  arguments: settings({
+    node: optional(text({ placeholder: "NODE", summary: "The id or address of the node" })),
+  }),
+  run(context, { arguments: { node: given } }) {
+    const node = given ?? (context.host.environment["RAFT_ADVERTISE"] || undefined);
+    return waitUntil(context, {
+      what: `a quorum without ${node === undefined ? "any one node" : `node ${node}`}`,
+      look: async (): Promise<Look> => {
+        const check = await checkHealth(context, lookTimes(context));
+        const { verdict, view } = check;
+        const id = view?.members.find((member) =>
+          member.isMember && (String(member.id) === node || member.address === node)
+        )?.id ?? null;
+        if (view === null || !isSafeToStop(view.state, verdict, id)) {
+          const voters =
+            `the remaining voters would not be a quorum (${view?.voterCount} in total)`;
+          return { missing: verdict.status === "healthy" ? voters : verdictText(check) };
+        }
+        const document = { node: id, ...verdictFields(verdict) };
+        const which = id === null ? "any one node" : `node ${id}`;
+        return { result: { document, text: `it is safe to stop ${which}` } };
       },
     });
   },

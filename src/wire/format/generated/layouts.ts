@@ -440,7 +440,7 @@ export const clientPendingReplacementLayout: StructLayout = {
 export const clientStatusAnswerLayout: StructLayout = {
   name: "StatusAnswer",
   dataWords: 15,
-  pointers: 24,
+  pointers: 25,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -484,6 +484,7 @@ export const clientStatusAnswerLayout: StructLayout = {
       { kind: "structList", name: "outgoingVoters", tag: -1, slot: 21, layout: storageMemberIdLayout },
       { kind: "structList", name: "replacements", tag: -1, slot: 22, layout: clientPendingReplacementLayout },
       { kind: "struct", name: "backup", tag: -1, slot: 23, layout: clientBackupStatusLayout },
+      { kind: "structList", name: "incomingVoters", tag: -1, slot: 24, layout: storageMemberIdLayout },
     ],
   },
 };

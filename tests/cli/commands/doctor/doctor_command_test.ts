@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { readdir } from "node:fs/promises";
 import { describe, it } from "node:test";
-import { TWO_CLUSTERS, TWO_CLUSTERS_FIX } from "../../../../src/advice.ts";
 import { encodeConfiguration } from "../../../../src/wire/messages/storage_codec.ts";
 import { FakeCluster } from "../../fake_cluster.ts";
 import { FakeHost } from "../../fake_host.ts";
@@ -48,7 +47,7 @@ describe("raft doctor", () => {
   });
 
   it("says two clusters with the way out, which leave this one healthy", async () => {
-    const notes = [`${TWO_CLUSTERS}a and b`, `${TWO_CLUSTERS_FIX}leave it out`];
+    const notes = ["two clusters: a and b", "two clusters, fix: leave it out"];
     const cluster = clusterOf(
       statusOf({ nodeId: 1, role: "leader", notes, members: [memberOf(1)] }),
     );
@@ -84,7 +83,8 @@ describe("raft doctor", () => {
     const stuck = [{ nodeId: 1, index: 101, reason: "Rust", passed: [] }];
     const cluster = clusterOf(statusOf({ nodeId: 1, role: "leader", stuck }));
     const { exit, statuses, text } = await examine([], { cluster });
-    assert.deepEqual([exit, statuses["stuck"], text.split("Rust").length - 1], [6, "problem", 1]);
+    const checks = JSON.stringify(JSON.parse(text).checks);
+    assert.deepEqual([exit, statuses["stuck"], checks.split("Rust").length - 1], [6, "problem", 1]);
   });
 
   it("looks at a data directory and leaves nothing in it", async () => {

@@ -1,0 +1,140 @@
+/**
+ * The findings that nodes report themselves: alarms, notes, and the state of the witness.
+ *
+ * @module
+ */
+import { stuckMessage } from "../../advice.ts";
+import type { NodeId } from "../../types.ts";
+import type { HealthAction, HealthFinding } from "../../wire/messages/health_verdict.ts";
+import { isOfWitness, type NodeStatus } from "../../wire/messages/node_status.ts";
+import type { NoteCode } from "../../wire/messages/note_codes.ts";
+import { notesOf } from "../../wire/messages/status_notes.ts";
+import { differenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
+import { viewWitness, type WitnessView } from "../administration/witness_view.ts";
+import { action, finding } from "./finding.ts";
+import type { ClusterState } from "./survey.ts";
+
+/** Each fact appears once, even if several nodes report it. */
+export function reportedFindings(state: ClusterState): HealthFinding[] {
+  const { statuses } = state;
+  return [
+    ...witnessFindings(state),
+    ...differenceAlarms(statuses).map(({ nodeId, message }) =>
+      finding("state_divergence", message, { nodes: nodeId === 0 ? [] : [nodeId] })
+    ),
+    ...stuckEntries(statuses).map((entry) =>
+      finding("stuck", stuckMessage(entry.nodes, entry), { nodes: entry.nodes })
+    ),
+    ...statuses.flatMap((status, at) => noteFindings(status, statuses.slice(0, at))),
+    ...applyFindings(state),
+    ...mismatchFindings(state),
+  ];
+}
+
+/** The witness, according to the reference node and the witness itself; null if there is none. */
+export function witnessOfState({ statuses, reference }: ClusterState): WitnessView | null {
+  return viewWitness(statuses.filter(({ term }) => term <= reference.term));
+}
+
+function witnessFindings(state: ClusterState): HealthFinding[] {
+  const witness = witnessOfState(state);
+  if (witness === null) return [];
+  const code = witness.state === "unknown" ? "witness_unreachable" : "witness_active";
+  return [
+    ...witness.alarms.map(({ name, node, message }) =>
+      finding(name, message, { nodes: [node], actions: actionsFor(name, node) })
+    ),
+    ...witness.risks.map((risk) => finding(code, risk, { nodes: [witness.id] })),
+  ];
+}
+
+/** `witnessFindings` covers the first two, and the last is a step of another note. */
+const SKIPPED_NOTES: readonly NoteCode[] = ["one_copy", "witness_filling", "other_cluster_fix"];
+
+function noteFindings(status: NodeStatus, earlier: readonly NodeStatus[]): HealthFinding[] {
+  const { nodeId, forkedClusterIds = [] } = status;
+  const notes = notesOf(status);
+  // A fork is described in several lines by every node. The notes are in the order of the ids.
+  const repeatedForks = notes.filter(({ code }) => code === "forked_cluster").filter((_, at) =>
+    earlier.some((other) => other.forkedClusterIds?.includes(forkedClusterIds[at]!))
+  );
+  return notes.filter((note) => !SKIPPED_NOTES.includes(note.code) && !repeatedForks.includes(note))
+    .map(({ code, message }) =>
+      finding(code, `node ${nodeId}: ${message}`, {
+        nodes: [nodeId],
+        actions: actionsFor(code, nodeId),
+      })
+    );
+}
+
+/** The messages of the other codes contain their own advice. */
+function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
+  switch (code) {
+    case "one_copy":
+      return [
+        action(
+          "start_node",
+          "start the other server: it and the witness get their votes when it has caught up",
+        ),
+        action("save_backup", "until then save backups elsewhere", "raft snapshot save FILE"),
+      ];
+    case "witness_filling":
+      return [action(
+        "start_node",
+        "start the server that is down, or start the witness with a larger --witness-store",
+      )];
+    case "witness_disk":
+      return [
+        action("check_disk", "repair its disk, or replace the witness", "raft member replace"),
+      ];
+    case "disk_full":
+      return [action("check_disk", `free disk space on node ${id}`)];
+    case "disk_stalled":
+    case "snapshot_failed":
+      return [action("check_disk", `check the disk of node ${id}`)];
+    case "apply_behind":
+      return [action("wait", `wait until node ${id} has applied its log`)];
+    case "backup_late":
+      return [action("check_backups", "look for the cause in the events", "raft events")];
+    default:
+      return [];
+  }
+}
+
+/** The leader knows about the state machines of members that did not respond. */
+function applyFindings({ leader, members, statuses }: ClusterState): HealthFinding[] {
+  const stuck = stuckEntries(statuses).flatMap(({ nodes }) => nodes);
+  return members.filter(({ id, own }) =>
+    own === null && leader?.applyBehind?.includes(id) && !stuck.includes(id)
+  ).map(({ id }) =>
+    finding("apply_behind", `node ${id}: its state machine is behind`, {
+      nodes: [id],
+      actions: actionsFor("apply_behind", id),
+    })
+  );
+}
+
+/** A version has the form `PROGRAM`, or `PROGRAM+MACHINE` for a custom state machine. */
+function machineOf({ version }: NodeStatus): { readonly program: string; readonly name: string } {
+  const [program = "", name = "the key-value store"] = version.split("+");
+  return { program, name };
+}
+
+/** The servers that run another state machine than the reference node. */
+function mismatchFindings({ reference, statuses }: ClusterState): HealthFinding[] {
+  if (isOfWitness(reference)) return [];
+  const expected = machineOf(reference);
+  return statuses.filter((status) => !isOfWitness(status)).flatMap((status) => {
+    const { program, name } = machineOf(status);
+    // Programs that use the library choose their own version strings.
+    if (program !== expected.program || name === expected.name) return [];
+    // Nodes that report their code compare it themselves. Older nodes use another checksum.
+    const withCode = [status, reference].filter(({ code }) => code !== undefined).length;
+    const fileOf = (machine: string): string => machine.replace(/\.[0-9a-f]{8}$/, "");
+    if (withCode === 2 || withCode === 1 && fileOf(name) === fileOf(expected.name)) return [];
+    const message = `node ${status.nodeId} runs ${name}, and node ${reference.nodeId} ` +
+      `${expected.name}: their states differ unless both do the same; start all with the same ` +
+      "--state-machine";
+    return finding("state_machine_mismatch", message, { nodes: [status.nodeId] });
+  });
+}

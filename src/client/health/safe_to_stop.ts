@@ -1,0 +1,21 @@
+/**
+ * Decides whether a node can be stopped without stopping writes. Findings that do not affect the
+ * quorum, such as a late backup, are ignored.
+ *
+ * @module
+ */
+import type { NodeId } from "../../types.ts";
+import type { HealthVerdict } from "../../wire/messages/health_verdict.ts";
+import type { ClusterState } from "./survey.ts";
+import { survivesLossOf } from "./tolerance.ts";
+
+/** True if the cluster has a quorum now, and keeps it without `id`, or without any one node. */
+export function isSafeToStop(
+  state: ClusterState,
+  verdict: HealthVerdict,
+  id: NodeId | null,
+): boolean {
+  if (verdict.status === "no_quorum") return false;
+  const ids = id === null ? state.members.map((member) => member.id) : [id];
+  return ids.every((one) => survivesLossOf(state, one));
+}

@@ -1,0 +1,112 @@
+/**
+ * Counts how many more failures a cluster survives.
+ *
+ * The count is conservative. A voter counts only if the cluster could depend on it right now: it
+ * stores entries, it has caught up, it could serve as the leader, and it is connected to all other
+ * voters that count. The simulator checks the result by destroying nodes.
+ *
+ * @module
+ */
+import { majority } from "../../consensus/quorum.ts";
+import type { NodeId } from "../../types.ts";
+import { lagOf } from "../../wire/messages/node_status.ts";
+import type { NoteCode } from "../../wire/messages/note_codes.ts";
+import { notesOf } from "../../wire/messages/status_notes.ts";
+import { differenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
+import { type ClusterState, lacksConnection, type MemberState } from "./survey.ts";
+
+/** A follower that lacks more entries than this has not caught up. */
+export const LAG_MAX = 100_000;
+
+/** A node with one of these notes cannot store entries. */
+const STORAGE_FAULTS: readonly NoteCode[] = [
+  "disk_full",
+  "disk_stalled",
+  "data_directory_lost",
+  "witness_disk",
+];
+
+/**
+ * How many of `ids` can be removed while the rest still form a quorum. Negative if `ids` are no
+ * quorum. During a membership change, a quorum is a majority of the old and of the new voters.
+ */
+export function quorumMargin({ reference }: ClusterState, ids: readonly NodeId[]): number {
+  const voters = reference.members.filter(({ voter }) => voter).map(({ id }) => id);
+  const sets = [reference.incomingVoters ?? voters, reference.outgoingVoters ?? voters];
+  return Math.min(
+    ...sets.map((set) =>
+      set.length === 0 ? -1 : set.filter((id) => ids.includes(id)).length - majority(set.length)
+    ),
+  );
+}
+
+/** The running voters that the reference node is connected to, and the node itself. */
+export function connectedVoters({ members }: ClusterState): MemberState[] {
+  return members.filter(({ voter, reachable, isAdmitted }) => voter && reachable && isAdmitted);
+}
+
+/** False if the member reports a fault of its disk. */
+export function canStore({ own }: MemberState): boolean {
+  return own === null || !notesOf(own).some(({ code }) => STORAGE_FAULTS.includes(code));
+}
+
+/** The members whose state machine is stuck at an entry or has diverged. */
+function failedStateMachines({ statuses }: ClusterState): NodeId[] {
+  return [
+    ...differenceAlarms(statuses).map(({ nodeId }) => nodeId),
+    ...stuckEntries(statuses).flatMap(({ nodes }) => nodes),
+  ];
+}
+
+/** The number for the verdict; null if it depends on members that did not respond. */
+export function failuresTolerated(state: ClusterState): number | null {
+  const { reference } = state;
+  if (state.leaderId === null) return 0;
+  // An older version does not report the two sets of voters, so any failure may stop writes.
+  if (reference.joint && reference.outgoingVoters === undefined) return 0;
+  const candidates = dependableVoters(state);
+  const tolerated = (voters: readonly MemberState[]): number =>
+    Math.max(0, quorumMargin(state, fullyConnected(voters)));
+  const confirmed = tolerated(candidates.filter(({ failure }) => failure === null));
+  return confirmed >= tolerated(candidates) ? confirmed : null;
+}
+
+/** True if the voters other than `id` can elect a leader and commit entries on their own. */
+export function survivesLossOf(state: ClusterState, id: NodeId): boolean {
+  const { leader, reference } = state;
+  if (leader === null || (reference.joint && reference.outgoingVoters === undefined)) return false;
+  const others = dependableVoters(state).filter((voter) => voter.id !== id && voter.own !== null);
+  return quorumMargin(state, fullyConnected(others)) >= 0;
+}
+
+function dependableVoters(state: ClusterState): MemberState[] {
+  const { leader, leaderId, reference, statuses } = state;
+  const { witness } = reference;
+  const excluded = [
+    ...failedStateMachines(state),
+    ...statuses.flatMap(({ applyBehind = [] }) => applyBehind),
+    ...witness?.standsInFor ?? [],
+    // A witness that leads or is full cannot cover for a server.
+    ...witness !== undefined && (witness.isFull || witness.id === leaderId) ? [witness.id] : [],
+  ];
+  return connectedVoters(state).filter((voter) =>
+    !excluded.includes(voter.id) && canStore(voter) &&
+    (voter.own === null || voter.own.leaderId === leaderId) &&
+    (leader === null || lagOf(leader, voter) <= LAG_MAX)
+  );
+}
+
+/**
+ * Drops the voter with the most missing connections until none is missing. Two followers do not
+ * need their connection while the leader runs, but they need it to elect the next leader.
+ */
+function fullyConnected(voters: readonly MemberState[]): NodeId[] {
+  const isBroken = (a: MemberState, b: MemberState): boolean =>
+    a.own !== null && lacksConnection(a.own, b.id);
+  const missing = voters.map((one) =>
+    voters.filter((other) => isBroken(one, other) || isBroken(other, one)).length
+  );
+  const most = Math.max(0, ...missing);
+  if (most === 0) return voters.map(({ id }) => id);
+  return fullyConnected(voters.toSpliced(missing.lastIndexOf(most), 1));
+}

@@ -1,0 +1,133 @@
+/**
+ * The findings that explain why a cluster accepts no writes.
+ *
+ * @module
+ */
+import { counted, namedNodes } from "../../counted.ts";
+import type { NodeId } from "../../types.ts";
+import type { HealthAction, HealthFinding } from "../../wire/messages/health_verdict.ts";
+import { stuckEntries } from "../administration/cluster_alarms.ts";
+import { action, finding } from "./finding.ts";
+import {
+  type ClusterState,
+  CONTACT_AGE_MS_MAX,
+  hasConnection,
+  type MemberState,
+} from "./survey.ts";
+import { canStore, connectedVoters, quorumMargin } from "./tolerance.ts";
+
+/** Empty if the cluster has a leader and a quorum that can store entries. */
+export function writeFindings(state: ClusterState): HealthFinding[] {
+  const { leader, leaderId, reference } = state;
+  if (leaderId === null) return leaderlessFindings(state);
+  const connected = connectedVoters(state);
+  // Only the leader's connections matter for a commit. A follower's do not.
+  if (leader !== null && quorumMargin(state, idsOf(connected)) < 0) {
+    return [
+      finding("no_quorum", `leader ${leaderId} is not connected to a majority of the voters`),
+    ];
+  }
+  if (leader !== null && leader.leaderContactAgeMs > CONTACT_AGE_MS_MAX) {
+    const message = `leader ${leaderId} heard from no majority for ${leader.leaderContactAgeMs}ms`;
+    return [finding("leader_unconfirmed", message)];
+  }
+  if (isAllStuck(state)) {
+    return [finding("all_stuck", "every voter that answers is stuck: nobody can write")];
+  }
+  if (leaderId === reference.witness?.id) {
+    return [finding("witness_leading", "the witness is the leader: writes are delayed", {
+      nodes: [leaderId],
+      actions: [action("wait", "wait until the witness has transferred leadership to a server")],
+    })];
+  }
+  if (leader !== null && quorumMargin(state, idsOf(connected.filter(canStore))) < 0) {
+    const nodes = idsOf(connected.filter((voter) => !canStore(voter)));
+    const message = `writes fail, because ${namedNodes(nodes)} cannot store entries`;
+    return [finding("writes_blocked", message, { nodes })];
+  }
+  return [];
+}
+
+/** How many voters are running, out of how many. */
+export function votersText({ members }: ClusterState): string {
+  const count = members.filter(({ voter }) => voter).length;
+  const running = members.filter(isRunningVoter).length;
+  if (count === 1) return `the only voter is ${running === 1 ? "running" : "unavailable"}`;
+  const are = running === 1 ? "is" : "are";
+  return `${running} of ${count} voters ${are} available, ${Math.floor(count / 2) + 1} are needed`;
+}
+
+function isRunningVoter({ voter, isAdmitted, presence }: MemberState): boolean {
+  return voter && isAdmitted && (presence === "responding" || presence === "connected");
+}
+
+function idsOf(members: readonly MemberState[]): NodeId[] {
+  return members.map(({ id }) => id);
+}
+
+function isAllStuck(state: ClusterState): boolean {
+  const stuck = stuckEntries(state.statuses).flatMap(({ nodes }) => nodes);
+  const servers = connectedVoters(state).filter(({ id }) => id !== state.reference.witness?.id);
+  return stuck.length > 0 && servers.every(({ id }) => stuck.includes(id));
+}
+
+function leaderlessFindings(state: ClusterState): HealthFinding[] {
+  const { members, reference, statuses } = state;
+  // The nodes' own notes explain what a cluster that has not formed waits for.
+  if (reference.configurationIndex === 0) return [finding("no_leader", "no leader")];
+  const running = members.filter(isRunningVoter);
+  const canElect = statuses.some((status) =>
+    quorumMargin(state, idsOf(running).filter((id) => hasConnection(status, id))) >= 0
+  );
+  if (canElect) {
+    const wait = action("wait", "a majority of the voters is connected: wait for the election");
+    return [finding("no_leader", "no leader", { actions: [wait] })];
+  }
+  const missing = members.filter((member) => member.voter && !isRunningVoter(member));
+  const quorum = quorumMargin(state, idsOf(running)) >= 0
+    ? finding("no_quorum", "the voters are running, but no majority of them is connected", {
+      actions: [action("check_network", "check the network between the voters")],
+    })
+    : finding("no_quorum", votersText(state), {
+      nodes: idsOf(missing),
+      actions: quorumActions(state, missing),
+    });
+  return [finding("no_leader", "no leader"), quorum];
+}
+
+/**
+ * Recovery creates a second cluster if the missing voters are still running. It is therefore
+ * offered only if the voters that are known to be down make a quorum impossible.
+ */
+function quorumActions(state: ClusterState, missing: readonly MemberState[]): HealthAction[] {
+  const running = idsOf(state.members.filter(isRunningVoter));
+  const unreachable = idsOf(missing.filter(({ presence }) => presence === "unreachable"));
+  if (quorumMargin(state, [...running, ...unreachable]) >= 0) {
+    return [action(
+      "check_node",
+      `check ${namedNodes(unreachable)} on ${
+        unreachable.length === 1 ? "its host" : "their hosts"
+      }` +
+        ": an unreachable node can still be running, and a majority can be serving behind a " +
+        'partition. If the hosts are permanently lost, see "A majority is lost" in ' +
+        "docs/OPERATIONS.md",
+    )];
+  }
+  const lacking = -quorumMargin(state, running);
+  const which = `${lacking < missing.length ? `${lacking} of ` : ""}${namedNodes(idsOf(missing))}`;
+  return [
+    action(
+      "start_node",
+      `start ${which} with ${lacking === 1 ? "its" : "their"} data: without a leader no node is ` +
+        "replaced, and an empty node gets no vote",
+    ),
+    action(
+      "recover_cluster",
+      `only if the disks are permanently lost and ${
+        counted(lacking, "voter")
+      } cannot be started, ` +
+        "stop the nodes that have data, and compare their directories",
+      "raft recover plan DIR…",
+    ),
+  ];
+}

@@ -1,0 +1,69 @@
+/** Builds the statuses that the nodes of a cluster would report in a given state. */
+import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
+import { readSurvey } from "../../../src/client/health/survey.ts";
+import { assessCluster } from "../../../src/client/health/verdict.ts";
+import { type VerdictFields, verdictFields } from "../../../src/client/health/verdict_text.ts";
+import type { StatusAnswer } from "../../../src/wire/messages/client_messages.ts";
+import type { NoteCode } from "../../../src/wire/messages/note_codes.ts";
+import { memberOf, silentNode, statusOf } from "../../cli/fake_status.ts";
+
+/** The differences from a healthy cluster of three voters whose leader is node 1. */
+export interface StateOptions {
+  readonly count?: number;
+  /** 0 for none. */
+  readonly leader?: number;
+  readonly learners?: readonly number[];
+  /** Their processes have ended, and their hosts refuse connections. */
+  readonly down?: readonly number[];
+  /** Neither the client nor any other node reaches them. */
+  readonly unreachable?: readonly number[];
+  /** They are healthy, but the client cannot reach them. */
+  readonly hidden?: readonly number[];
+  /** Pairs of running nodes without a connection. */
+  readonly cuts?: readonly (readonly [number, number])[];
+  /** Fields of every node's status. */
+  readonly all?: Partial<StatusAnswer>;
+  /** Fields of single nodes' statuses, by id. */
+  readonly fields?: Readonly<Record<number, Partial<StatusAnswer>>>;
+}
+
+/** What a client gets when it requests the status of every member. */
+export function survey(options: StateOptions = {}): MemberStatus[] {
+  const { count = 3, leader = 1, learners = [], down = [], unreachable = [], cuts = [] } = options;
+  const ids = Array.from({ length: count }, (_, at) => at + 1);
+  const reaches = (from: number, to: number): boolean =>
+    from === to || !down.includes(to) && !unreachable.includes(to) &&
+      !cuts.some((pair) => pair.includes(from) && pair.includes(to));
+  return ids.map((id) => {
+    if (down.includes(id)) return silentNode(id);
+    if (unreachable.includes(id) || options.hidden?.includes(id)) {
+      return { ...silentNode(id), failure: { code: "no_response", detail: "timed out" } };
+    }
+    const leaderId = leader !== 0 && reaches(id, leader) ? leader : 0;
+    const voterRole = leaderId === 0 ? "candidate" : "follower";
+    return statusOf({
+      nodeId: id,
+      role: id === leader ? "leader" : learners.includes(id) ? "learner" : voterRole,
+      leaderId,
+      members: ids.map((other) =>
+        memberOf(other, {
+          voter: !learners.includes(other),
+          reachable: reaches(id, other),
+          matchIndex: id === leader ? 100 : 0,
+        })
+      ),
+      ...options.all,
+      ...options.fields?.[id],
+    });
+  });
+}
+
+/** The status fields of a node with one note. */
+export function note(code: NoteCode): Partial<StatusAnswer> {
+  return { notes: [`a note about ${code}`], noteCodes: [code] };
+}
+
+/** The verdict for these probes. */
+export function verdictOf(probes: readonly MemberStatus[]): VerdictFields {
+  return verdictFields(assessCluster(readSurvey(probes)));
+}

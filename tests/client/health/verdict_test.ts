@@ -1,0 +1,176 @@
+/** The rules of the verdict. tests/cli/cluster/health_surfaces_test.ts covers its renderers. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
+import { UNKNOWN_WITNESS } from "../../../src/node/status/witness_watch.ts";
+import { memberOf, silentNode, statusOf } from "../../cli/fake_status.ts";
+import { note, type StateOptions, survey, verdictOf } from "./sample_states.ts";
+
+/** The status, whether writes work, the tolerated failures, and the codes, in one line. */
+function summaryOf(probes: readonly MemberStatus[]): string {
+  const { status, canWrite, failuresTolerated, findings } = verdictOf(probes);
+  return [status, `${canWrite}`, `${failuresTolerated}`, ...findings.map(({ code }) => code)]
+    .join(" ");
+}
+
+function actionsOf(probes: readonly MemberStatus[]): string[] {
+  return verdictOf(probes).findings.flatMap(({ actions }) => actions.map(({ code }) => code));
+}
+
+const witness = { ...UNKNOWN_WITNESS, id: 3 };
+const alarmOf = (nodeId: number) => ({ alarms: [{ nodeId, index: 7, message: "differs" }] });
+const stuckAt = (nodeId: number) => ({
+  ...alarmOf(nodeId),
+  stuck: [{ nodeId, index: 7, reason: "Why", passed: [] }],
+});
+const change = (outgoingVoters: number[], incomingVoters: number[]) => ({
+  outgoingVoters,
+  incomingVoters,
+});
+
+const states: Record<string, readonly [string, StateOptions]> = {
+  "one voter": ["healthy true 0", { count: 1 }],
+  "two voters": ["healthy true 0", { count: 2 }],
+  "four voters": ["healthy true 1", { count: 4 }],
+  "five voters": ["healthy true 2", { count: 5 }],
+  "a learner that is down": ["degraded true 1 member_down", { count: 4, learners: [4], down: [4] }],
+  "one of five voters down": ["degraded true 1 member_down", { count: 5, down: [2] }],
+  "a follower that the leader cannot reach": [
+    "degraded true 0 member_disconnected",
+    { cuts: [[1, 3]] },
+  ],
+  "a voter that follows no leader": [
+    "degraded true 0 member_not_following",
+    { fields: { 3: { leaderId: 0 } } },
+  ],
+  "five voters with one missing connection": [
+    "degraded true 1 link_down",
+    { count: 5, cuts: [[2, 3]] },
+  ],
+  "five voters of which one reaches only the leader": [
+    "degraded true 1 link_down link_down link_down",
+    { count: 5, cuts: [[2, 3], [2, 4], [2, 5]] },
+  ],
+  "followers that are far behind": [
+    "degraded true 0 member_lagging member_lagging",
+    { fields: { 1: { lastIndex: 200_000 } } },
+  ],
+  "a leader without a majority": ["no_quorum false 0 no_quorum member_down member_down", {
+    down: [2, 3],
+  }],
+  "a leader whose last contact is old": [
+    "no_quorum false 0 leader_unconfirmed",
+    { count: 1, all: { leaderContactAgeMs: 20_000 } },
+  ],
+  "an election": ["no_quorum false 0 no_leader member_down", { leader: 0, down: [1] }],
+  "followers that still name a leader that is down": [
+    "no_quorum false 0 no_leader member_down",
+    { down: [1], all: { leaderId: 1, role: "follower" } },
+  ],
+  "running voters without any connection": [
+    "no_quorum false 0 no_leader no_quorum link_down link_down link_down",
+    { leader: 0, cuts: [[1, 2], [1, 3], [2, 3]] },
+  ],
+  "a change from five voters to five others": [
+    "degraded true 2 membership_change",
+    { count: 6, all: { joint: true, ...change([1, 2, 3, 4, 5], [1, 2, 3, 4, 6]) } },
+  ],
+  "a change to three voters whose last entry is not committed": [
+    "degraded true 0 membership_change",
+    { all: change([1, 2], [1, 2, 3]) },
+  ],
+  "a change from three voters to two": [
+    "degraded true 0 membership_change",
+    { all: { joint: true, ...change([1, 2, 3], [1, 2]) } },
+  ],
+  "a joint configuration at an older leader": [
+    "degraded true 0 membership_change",
+    { all: { joint: true } },
+  ],
+  "one drained node": ["healthy true 0 drained", { learners: [3], all: { drained: [3] } }],
+  "two drained nodes": [
+    "degraded true 0 single_voter drained drained",
+    { learners: [2, 3], all: { drained: [2, 3] } },
+  ],
+  "a diverged follower": ["degraded true 0 state_divergence", { all: alarmOf(2) }],
+  "a stuck follower": ["degraded true 0 stuck", { fields: { 3: stuckAt(3) } }],
+  "only stuck voters": [
+    "no_quorum false 0 all_stuck stuck",
+    { fields: { 1: stuckAt(1), 2: stuckAt(2), 3: stuckAt(3) } },
+  ],
+  "a majority of full disks": [
+    "degraded false 0 writes_blocked disk_full disk_full",
+    { fields: { 2: note("disk_full"), 3: note("disk_full") } },
+  ],
+  "a full disk at an older node": [
+    "degraded true 0 disk_full",
+    { fields: { 2: { notes: ["no room for more of the log: ENOSPC"] } } },
+  ],
+  "a full store": ["degraded false 1 store_full", { fields: { 1: note("store_full") } }],
+  "a note without a known code": ["degraded true 1 other", { fields: { 1: { notes: ["new"] } } }],
+  "an address of another cluster": [
+    "healthy true 1 other_cluster",
+    { fields: { 1: note("other_cluster"), 2: note("other_cluster_fix") } },
+  ],
+  "a fork that every node reports": [
+    "degraded true 1 forked_cluster",
+    { all: { ...note("forked_cluster"), forkedClusterIds: ["f".repeat(32)] } },
+  ],
+  "a hidden follower that is replaying its log": [
+    "degraded true 0 apply_behind unreachable_from_client",
+    { hidden: [3], fields: { 1: { applyBehind: [3] } } },
+  ],
+  "a witness that covers for a slow server": [
+    "degraded true 0 witness_active",
+    { all: { witness: { ...witness, isCalled: true, standsInFor: [2] } } },
+  ],
+  "a witness that leads": ["degraded false 0 witness_leading", { leader: 3, all: { witness } }],
+};
+
+describe("the health verdict", () => {
+  for (const [title, [expected, options]] of Object.entries(states)) {
+    it(`is right for ${title}`, () => assert.equal(summaryOf(survey(options)), expected));
+  }
+
+  it("ignores the higher term of a removed node", () => {
+    const members = [memberOf(7, { reachable: false }), memberOf(9)];
+    const removed = statusOf({ nodeId: 9, role: "candidate", term: 8, leaderId: 0, members });
+    assert.equal(summaryOf([...survey(), silentNode(7), removed]), "healthy true 1");
+  });
+
+  it("reports a node that refuses this client", () => {
+    const failure = { code: "denied", detail: "another cluster" } as const;
+    const other = { ...silentNode(9), failure };
+    assert.equal(summaryOf([...survey(), other]), "degraded true 1 client_denied");
+  });
+
+  it("does not count a voter that has lost its data", () => {
+    const empty = { configurationIndex: 0, term: 0, members: [memberOf(2)] };
+    const probes = survey({ leader: 0, down: [3], fields: { 2: empty } });
+    const codes = "no_leader no_quorum member_not_admitted member_down";
+    assert.equal(summaryOf(probes), `no_quorum false 0 ${codes}`);
+    assert.ok(actionsOf(probes).includes("recover_cluster"));
+  });
+
+  it("offers recovery only if the voters that are known to be down prevent a quorum", () => {
+    const offers = (options: StateOptions): boolean =>
+      actionsOf(survey({ leader: 0, ...options })).includes("recover_cluster");
+    assert.equal(offers({ down: [2, 3] }), true);
+    assert.equal(offers({ count: 5, down: [2, 3, 4], unreachable: [5] }), true);
+    assert.equal(offers({ unreachable: [2, 3] }), false);
+    assert.equal(offers({ down: [2], unreachable: [3] }), false);
+    assert.equal(offers({ hidden: [2, 3] }), false);
+    assert.equal(offers({ down: [2] }), false);
+  });
+
+  it("offers to replace a member only if the leader cannot reach it either", () => {
+    assert.ok(actionsOf(survey({ unreachable: [3] })).includes("replace_member"));
+    assert.ok(!actionsOf(survey({ hidden: [3] })).includes("replace_member"));
+    assert.ok(!actionsOf(survey({ hidden: [1], unreachable: [3] })).includes("replace_member"));
+  });
+
+  it("suspects an older program if the leader cannot reach a member with an older format", () => {
+    const probes = survey({ cuts: [[1, 2]], fields: { 1: { format: 4 }, 2: { format: 1 } } });
+    assert.match(verdictOf(probes).reasons[0]!, /format 4/);
+  });
+});
