@@ -201,7 +201,10 @@ describe("a cluster with spares", () => {
       assert.deepEqual(spares, [undefined, undefined, undefined, true], line);
     }
     fleet.kill(4);
-    assert.match(await fleet.says("health", 4), /- spare 4 at m4:7238 does not answer\n$/);
+    assert.match(
+      await fleet.says("health", 4),
+      /- spare 4 at m4:7238 is down: [^]* raft member remove 4\n$/,
+    );
     await fleet.says("wait healthy -t 20s");
     const events = await fleet.says("events");
     assert.match(events, /node 4 at m4:7238 is a member now, as a spare/);
@@ -240,7 +243,7 @@ describe("a cluster with spares", () => {
     fleet.kill(3);
     fleet.up(3, "empty");
     await fleet.says("wait member 4 caught-up");
-    const trouble = /voter 3 at m3:7238 does not answer: node 4 has its address now/;
+    const trouble = /voter 3 at m3:7238 is down: node 4 has its address now/;
     const status = await fleet.says("status -e m3:7238");
     assert.match(status, /^3 +m3:7238 +unknown +yes +NO.*\n4 +m3:7238 +spare +no +yes/m);
     assert.match(status, trouble);

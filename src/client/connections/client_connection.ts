@@ -812,6 +812,7 @@ function foreignAnswer(error: ProtocolError): Reason {
 /** The words for the codes that dialing meets most. */
 const REASONS: ReadonlyMap<string, string> = new Map([
   ["EACCES", "permission denied"],
+  ["EAI_AGAIN", "host name lookup failed"],
   ["ECONNREFUSED", "connection refused"],
   ["ECONNRESET", "connection reset"],
   ["EHOSTUNREACH", "host unreachable"],

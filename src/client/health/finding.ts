@@ -38,7 +38,7 @@ const INFO: readonly FindingCode[] = [
 ];
 
 /** The severity of every finding with this code. */
-export function severityOf(code: FindingCode): HealthFinding["severity"] {
+function severityOf(code: FindingCode): HealthFinding["severity"] {
   return CRITICAL.includes(code) ? "critical" : INFO.includes(code) ? "info" : "warning";
 }
 

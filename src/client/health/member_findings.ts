@@ -9,6 +9,7 @@ import type { NodeId } from "../../types.ts";
 import type { HealthAction, HealthFinding } from "../../wire/messages/health_verdict.ts";
 import { lagOf, type PendingReplacement } from "../../wire/messages/node_status.ts";
 import { action, finding } from "./finding.ts";
+import { replaceAction, startAction, undrainAction } from "./health_advice.ts";
 import { type ClusterState, lacksConnection, type MemberState } from "./survey.ts";
 import { LAG_MAX } from "./tolerance.ts";
 
@@ -28,7 +29,7 @@ export function drainedText(id: NodeId): string {
 }
 
 /** States when the leader will replace an unreachable voter. */
-export function replacementText({ id, dueInMs, hasSpare }: PendingReplacement): string {
+function replacementText({ id, dueInMs, hasSpare }: PendingReplacement): string {
   const when = dueInMs === 0 ? "now" : `in ${formatDuration(Math.ceil(dueInMs / 1000) * 1000)}`;
   return hasSpare
     ? `a spare replaces node ${id} ${when}, unless it returns`
@@ -40,14 +41,16 @@ function configurationFindings({ reference, members }: ClusterState): HealthFind
   const findings = drained.map((id) =>
     finding("drained", drainedText(id), {
       nodes: [id],
-      actions: [action("undrain", "after the maintenance", `raft undrain ${id}`)],
+      actions: [undrainAction(id)],
     })
   );
   // One drained node is maintenance. Several that leave a single voter were probably forgotten.
   if (drained.length >= 2 && members.filter(({ voter }) => voter).length <= 1) {
     const message =
       `one voter is left, and ${drained.length} nodes are drained: if it fails, nobody can write`;
-    findings.push(finding("single_voter", message, { nodes: drained }));
+    findings.push(
+      finding("single_voter", message, { nodes: drained, actions: drained.map(undrainAction) }),
+    );
   }
   if (joint || outgoingVoters !== undefined) {
     const message = "a change of the voters is under way: writes need a majority of the old " +
@@ -102,7 +105,7 @@ function absenceFinding(member: MemberState, state: ClusterState): HealthFinding
   const detail = failure === null ? "" : `: ${failure.detail}`;
   const message = `${nameOf(member, state)} is ${isDown ? "down" : "unreachable"}${detail}`;
   const first = isDown
-    ? action("start_node", `start node ${id} with its data`, `raft start --id ${id} --data DIR`)
+    ? startAction(id)
     : action("check_node", `check that node ${id} is running, and check the network to it`);
   // Another process runs at the address, so the member cannot be started there.
   const isOccupied = isDown && failure?.code !== "connection_refused";
@@ -114,20 +117,20 @@ function absenceFinding(member: MemberState, state: ClusterState): HealthFinding
 
 /** A replacement needs a quorum, and only the leader knows that it cannot reach the member. */
 function replacementActions(
-  { id, failure }: MemberState,
+  { id, voter, failure }: MemberState,
   { leader }: ClusterState,
 ): HealthAction[] {
   if (leader === null) return [];
   const pending = leader.replacements?.find((one) => one.id === id);
   const automatic = pending === undefined ? [] : [action("wait", replacementText(pending))];
   if (failure?.code === "address_reused") {
-    return [...automatic, action("replace_member", "remove it at once", `raft leave ${id}`)];
+    return [
+      ...automatic,
+      action("replace_member", `to remove node ${id} at once`, `raft leave ${id}`),
+    ];
   }
   if (pending !== undefined) return automatic;
-  const [step, command] = id === leader.witness?.id
-    ? ["remove it, and let a new witness join", `raft member remove ${id}`]
-    : ["replace it with a new node", `raft member replace ${id} NEW HOST:PORT`];
-  return [action("replace_member", `only if its disk is permanently lost, ${step}`, command)];
+  return [replaceAction(id, id === leader.witness?.id ? "witness" : voter ? "voter" : "learner")];
 }
 
 /** Problems of the observer's own access, which are no evidence of an outage. */

@@ -4,14 +4,14 @@
  * @module
  */
 import { stuckMessage } from "../../advice.ts";
-import type { NodeId } from "../../types.ts";
-import type { HealthAction, HealthFinding } from "../../wire/messages/health_verdict.ts";
+import type { HealthFinding } from "../../wire/messages/health_verdict.ts";
 import { isOfWitness, type NodeStatus } from "../../wire/messages/node_status.ts";
 import type { NoteCode } from "../../wire/messages/note_codes.ts";
 import { notesOf } from "../../wire/messages/status_notes.ts";
 import { differenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
 import { viewWitness, type WitnessView } from "../administration/witness_view.ts";
-import { action, finding } from "./finding.ts";
+import { finding } from "./finding.ts";
+import { actionsFor, SAME_MACHINE_FIX } from "./health_advice.ts";
 import type { ClusterState } from "./survey.ts";
 
 /** Each fact appears once, even if several nodes report it. */
@@ -67,40 +67,6 @@ function noteFindings(status: NodeStatus, earlier: readonly NodeStatus[]): Healt
     );
 }
 
-/** The messages of the other codes contain their own advice. */
-function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
-  switch (code) {
-    case "one_copy":
-      return [
-        action(
-          "start_node",
-          "start the other server: it and the witness get their votes when it has caught up",
-        ),
-        action("save_backup", "until then save backups elsewhere", "raft snapshot save FILE"),
-      ];
-    case "witness_filling":
-      return [action(
-        "start_node",
-        "start the server that is down, or start the witness with a larger --witness-store",
-      )];
-    case "witness_disk":
-      return [
-        action("check_disk", "repair its disk, or replace the witness", "raft member replace"),
-      ];
-    case "disk_full":
-      return [action("check_disk", `free disk space on node ${id}`)];
-    case "disk_stalled":
-    case "snapshot_failed":
-      return [action("check_disk", `check the disk of node ${id}`)];
-    case "apply_behind":
-      return [action("wait", `wait until node ${id} has applied its log`)];
-    case "backup_late":
-      return [action("check_backups", "look for the cause in the events", "raft events")];
-    default:
-      return [];
-  }
-}
-
 /** The leader knows about the state machines of members that did not respond. */
 function applyFindings({ leader, members, statuses }: ClusterState): HealthFinding[] {
   const stuck = stuckEntries(statuses).flatMap(({ nodes }) => nodes);
@@ -133,8 +99,7 @@ function mismatchFindings({ reference, statuses }: ClusterState): HealthFinding[
     const fileOf = (machine: string): string => machine.replace(/\.[0-9a-f]{8}$/, "");
     if (withCode === 2 || withCode === 1 && fileOf(name) === fileOf(expected.name)) return [];
     const message = `node ${status.nodeId} runs ${name}, and node ${reference.nodeId} ` +
-      `${expected.name}: their states differ unless both do the same; start all with the same ` +
-      "--state-machine";
+      `${expected.name}: their states differ unless both do the same; ${SAME_MACHINE_FIX}`;
     return finding("state_machine_mismatch", message, { nodes: [status.nodeId] });
   });
 }

@@ -7,7 +7,6 @@
  *
  * @module
  */
-import { majority } from "../../consensus/quorum.ts";
 import type { NodeId } from "../../types.ts";
 import { lagOf } from "../../wire/messages/node_status.ts";
 import type { NoteCode } from "../../wire/messages/note_codes.ts";
@@ -25,6 +24,10 @@ const STORAGE_FAULTS: readonly NoteCode[] = [
   "data_directory_lost",
   "witness_disk",
 ];
+
+function majority(count: number): number {
+  return Math.floor(count / 2) + 1;
+}
 
 /**
  * How many of `ids` can be removed while the rest still form a quorum. Negative if `ids` are no

@@ -3,11 +3,12 @@
  *
  * @module
  */
-import { counted, namedNodes } from "../../counted.ts";
+import { namedNodes } from "../../counted.ts";
 import type { NodeId } from "../../types.ts";
 import type { HealthAction, HealthFinding } from "../../wire/messages/health_verdict.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
 import { action, finding } from "./finding.ts";
+import { checkHostsAction, recoverAction } from "./health_advice.ts";
 import {
   type ClusterState,
   CONTACT_AGE_MS_MAX,
@@ -103,15 +104,7 @@ function quorumActions(state: ClusterState, missing: readonly MemberState[]): He
   const running = idsOf(state.members.filter(isRunningVoter));
   const unreachable = idsOf(missing.filter(({ presence }) => presence === "unreachable"));
   if (quorumMargin(state, [...running, ...unreachable]) >= 0) {
-    return [action(
-      "check_node",
-      `check ${namedNodes(unreachable)} on ${
-        unreachable.length === 1 ? "its host" : "their hosts"
-      }` +
-        ": an unreachable node can still be running, and a majority can be serving behind a " +
-        'partition. If the hosts are permanently lost, see "A majority is lost" in ' +
-        "docs/OPERATIONS.md",
-    )];
+    return [checkHostsAction(unreachable)];
   }
   const lacking = -quorumMargin(state, running);
   const which = `${lacking < missing.length ? `${lacking} of ` : ""}${namedNodes(idsOf(missing))}`;
@@ -121,13 +114,6 @@ function quorumActions(state: ClusterState, missing: readonly MemberState[]): He
       `start ${which} with ${lacking === 1 ? "its" : "their"} data: without a leader no node is ` +
         "replaced, and an empty node gets no vote",
     ),
-    action(
-      "recover_cluster",
-      `only if the disks are permanently lost and ${
-        counted(lacking, "voter")
-      } cannot be started, ` +
-        "stop the nodes that have data, and compare their directories",
-      "raft recover plan DIR…",
-    ),
+    recoverAction(lacking),
   ];
 }

@@ -20,6 +20,7 @@ describe("completeLine", () => {
     assert.deepEqual(await complete("wait "), [
       "leader",
       "healthy",
+      "safe-to-stop",
       "key",
       "absent",
       "index",

@@ -119,7 +119,10 @@ describe("parser", () => {
   });
 
   it("refuses half a command and says what may follow", async () => {
-    assert.match((await refusal("wait")).fix.join("\n"), /leader, healthy, key, absent, index/);
+    assert.match(
+      (await refusal("wait")).fix.join("\n"),
+      /leader, healthy, safe-to-stop, key, absent, index/,
+    );
     assert.match((await refusal("wait leder")).fix.join("\n"), /did you mean raft wait leader/);
   });
 

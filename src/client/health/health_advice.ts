@@ -1,0 +1,88 @@
+/**
+ * The recommended actions that name a command or a flag.
+ *
+ * @module
+ */
+import { counted, namedNodes } from "../../counted.ts";
+import type { NodeId } from "../../types.ts";
+import type { HealthAction } from "../../wire/messages/health_verdict.ts";
+import type { NoteCode } from "../../wire/messages/note_codes.ts";
+import { action } from "./finding.ts";
+
+/** For servers that run different state machines. */
+export const SAME_MACHINE_FIX = "start all with the same --state-machine";
+
+/** For a member whose process is not running. */
+export function startAction(id: NodeId): HealthAction {
+  return action("start_node", `start node ${id} with its data`, `raft start --id ${id} --data DIR`);
+}
+
+/** For a drained node. */
+export function undrainAction(id: NodeId): HealthAction {
+  return action("undrain", "after the maintenance", `raft undrain ${id}`);
+}
+
+/** For a member that the leader cannot reach, and that is not replaced automatically. */
+export function replaceAction(id: NodeId, kind: "voter" | "witness" | "learner"): HealthAction {
+  const steps = {
+    voter: ["replace it with a new node", `raft member replace ${id} NEW HOST:PORT`],
+    witness: ["remove it, and let a new witness join", `raft member remove ${id}`],
+    learner: ["remove it", `raft member remove ${id}`],
+  } as const;
+  const [step, command] = steps[kind];
+  return action("replace_member", `only if its disk is permanently lost, ${step}`, command);
+}
+
+/** For voters that are needed for a quorum, and that may be running. */
+export function checkHostsAction(ids: readonly NodeId[]): HealthAction {
+  return action(
+    "check_node",
+    `check ${namedNodes(ids)} on ${ids.length === 1 ? "its host" : "their hosts"}: an ` +
+      "unreachable node can still be running, and a majority can be serving behind a partition. " +
+      'Only if you confirm that a majority of the hosts is permanently lost, read "raft help recover"',
+  );
+}
+
+/** For a cluster that lacks this many voters for a quorum, all known to be down. */
+export function recoverAction(lacking: number): HealthAction {
+  return action(
+    "recover_cluster",
+    `only if the disks are permanently lost and ${counted(lacking, "voter")} cannot be started, ` +
+      "stop the nodes that have data, and compare their directories",
+    "raft recover plan DIR…",
+  );
+}
+
+/** The actions for a note of node `id`. The other notes contain their own advice. */
+export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
+  switch (code) {
+    case "one_copy":
+      return [
+        action(
+          "start_node",
+          "start the other server: it and the witness get their votes when it has caught up",
+        ),
+        action("save_backup", "until then save backups elsewhere", "raft snapshot save FILE"),
+      ];
+    case "witness_filling":
+      return [action(
+        "start_node",
+        "start the server that is down, or start the witness with a larger --witness-store",
+      )];
+    case "witness_disk":
+      return [
+        action("check_disk", "repair its disk, or replace the witness", "raft member replace"),
+      ];
+    case "disk_full":
+      return [action("check_disk", `free disk space on node ${id}`)];
+    case "disk_stalled":
+    case "snapshot_failed":
+      return [action("check_disk", `check the disk of node ${id}`)];
+    case "apply_behind":
+      return [action("wait", `wait until node ${id} has applied its log`)];
+    case "backup_late":
+      return [action("check_backups", "look for the cause in the events", "raft events")];
+    default:
+      return [];
+  }
+}

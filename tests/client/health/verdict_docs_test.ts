@@ -1,0 +1,18 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { it } from "node:test";
+import { finding } from "../../../src/client/health/finding.ts";
+import { DERIVED_CODES } from "../../../src/wire/messages/health_verdict.ts";
+import { NOTE_CODES } from "../../../src/wire/messages/note_codes.ts";
+
+it("docs/HEALTH.md lists every reason code with its severity", () => {
+  const rows = readFileSync("docs/HEALTH.md", "utf8")
+    .matchAll(/^\| (.+?) \| (critical|warning|info) \|/gm);
+  const listed = [...rows].flatMap(([, codes, severity]) =>
+    codes!.split(", ").map((code) => `${code} ${severity}`)
+  );
+  // A step of the fix for `other_cluster` is a note, but not a finding.
+  const expected = [...DERIVED_CODES, ...NOTE_CODES].filter((code) => code !== "other_cluster_fix")
+    .map((code) => `\`${code}\` ${finding(code, "").severity}`);
+  assert.deepEqual(new Set(listed), new Set(expected));
+});
