@@ -36,7 +36,7 @@ function replacementText({ id, dueInMs, hasSpare }: PendingReplacement): string 
     : `node ${id} is due for replacement ${when}, but no spare is ready: start an empty node`;
 }
 
-function configurationFindings({ reference, members }: ClusterState): HealthFinding[] {
+function configurationFindings({ reference, members, leaderId }: ClusterState): HealthFinding[] {
   const { joint, outgoingVoters, drained } = reference;
   const findings = drained.map((id) =>
     finding("drained", drainedText(id), {
@@ -52,7 +52,8 @@ function configurationFindings({ reference, members }: ClusterState): HealthFind
       finding("single_voter", message, { nodes: drained, actions: drained.map(undrainAction) }),
     );
   }
-  if (joint || outgoingVoters !== undefined) {
+  // A restarted node learns only from a leader that the last change was committed.
+  if (joint || (outgoingVoters !== undefined && leaderId !== null)) {
     const message = "a change of the voters is under way: writes need a majority of the old " +
       "voters and of the new voters";
     const wait = action("wait", "do not stop a voter until the change is complete");

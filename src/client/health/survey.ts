@@ -90,8 +90,10 @@ export function hasConnection(from: NodeStatus, to: NodeId): boolean {
   return from.members.some(({ id, reachable }) => id === to && reachable);
 }
 
+/** The commit index comes last, because it is low after a restart. */
 function byRecency(a: NodeStatus, b: NodeStatus): number {
-  return b.term - a.term || b.commitIndex - a.commitIndex;
+  return b.term - a.term || b.configurationIndex - a.configurationIndex ||
+    b.commitIndex - a.commitIndex;
 }
 
 /** A higher term at a member deposes a leader. A higher term at a removed node does not. */

@@ -31,16 +31,31 @@ function majority(count: number): number {
 
 /**
  * How many of `ids` can be removed while the rest still form a quorum. Negative if `ids` are no
- * quorum. During a membership change, a quorum is a majority of the old and of the new voters.
+ * quorum. In a joint configuration, a quorum is a majority of the old and of the new voters.
  */
-export function quorumMargin({ reference }: ClusterState, ids: readonly NodeId[]): number {
+export function quorumMargin(state: ClusterState, ids: readonly NodeId[]): number {
+  return state.reference.joint ? failoverMargin(state, ids) : incomingMargin(state, ids);
+}
+
+/** The same for the voters after the current membership change, or for all if there is none. */
+function incomingMargin({ reference }: ClusterState, ids: readonly NodeId[]): number {
   const voters = reference.members.filter(({ voter }) => voter).map(({ id }) => id);
-  const sets = [reference.incomingVoters ?? voters, reference.outgoingVoters ?? voters];
-  return Math.min(
-    ...sets.map((set) =>
-      set.length === 0 ? -1 : set.filter((id) => ids.includes(id)).length - majority(set.length)
-    ),
-  );
+  return majorityMargin(reference.incomingVoters ?? voters, ids);
+}
+
+/**
+ * The margin that holds under any leader. Until the last entry of a change is committed, the next
+ * leader can lack that entry, and then needs a majority of the old voters too.
+ */
+function failoverMargin(state: ClusterState, ids: readonly NodeId[]): number {
+  const { outgoingVoters } = state.reference;
+  const outgoing = outgoingVoters === undefined ? Infinity : majorityMargin(outgoingVoters, ids);
+  return Math.min(incomingMargin(state, ids), outgoing);
+}
+
+function majorityMargin(voters: readonly NodeId[], ids: readonly NodeId[]): number {
+  if (voters.length === 0) return -1;
+  return voters.filter((id) => ids.includes(id)).length - majority(voters.length);
 }
 
 /** The running voters that the reference node is connected to, and the node itself. */
@@ -69,7 +84,7 @@ export function failuresTolerated(state: ClusterState): number | null {
   if (reference.joint && reference.outgoingVoters === undefined) return 0;
   const candidates = dependableVoters(state);
   const tolerated = (voters: readonly MemberState[]): number =>
-    Math.max(0, quorumMargin(state, fullyConnected(voters)));
+    Math.max(0, failoverMargin(state, fullyConnected(voters)));
   const confirmed = tolerated(candidates.filter(({ failure }) => failure === null));
   return confirmed >= tolerated(candidates) ? confirmed : null;
 }
@@ -79,7 +94,7 @@ export function survivesLossOf(state: ClusterState, id: NodeId): boolean {
   const { leader, reference } = state;
   if (leader === null || (reference.joint && reference.outgoingVoters === undefined)) return false;
   const others = dependableVoters(state).filter((voter) => voter.id !== id && voter.own !== null);
-  return quorumMargin(state, fullyConnected(others)) >= 0;
+  return failoverMargin(state, fullyConnected(others)) >= 0;
 }
 
 function dependableVoters(state: ClusterState): MemberState[] {

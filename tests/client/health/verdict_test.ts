@@ -79,6 +79,27 @@ const states: Record<string, readonly [string, StateOptions]> = {
     "degraded true 0 membership_change",
     { all: change([1, 2], [1, 2, 3]) },
   ],
+  "a leader that commits the last entry of a change without an old voter": [
+    "degraded true 0 membership_change member_down",
+    { down: [2], all: change([1, 2], [1, 2, 3]) },
+  ],
+  "restarted voters that do not know that the last change is committed": [
+    "no_quorum false 0 no_leader member_down",
+    { leader: 0, down: [1], all: change([1, 2], [1, 2, 3]) },
+  ],
+  "an election that only the voter with the last entry of a change can win": [
+    "no_quorum false 0 no_leader member_down",
+    {
+      leader: 0,
+      down: [1],
+      all: change([1, 2], [1, 2, 3]),
+      fields: { 2: { joint: true, configurationIndex: 8 }, 3: { configurationIndex: 9 } },
+    },
+  ],
+  "a joint configuration without a majority of the old voters": [
+    "no_quorum false 0 no_leader no_quorum membership_change member_down",
+    { leader: 0, down: [1], all: { joint: true, ...change([1, 2], [1, 2, 3]) } },
+  ],
   "a change from three voters to two": [
     "degraded true 0 membership_change",
     { all: { joint: true, ...change([1, 2, 3], [1, 2]) } },
