@@ -5,12 +5,12 @@
  *     bun scripts/mutate.ts [--only NAME,…] [--gates 10] [--slice FIRST] [--jobs N]
  *                           [--as-drawn] [--stop-at-first] [--timeout SECONDS] [--table]
  *
- * Each mutation names its simulator: whole clusters, releases, deployments, disasters, bare cores
- * or decoder inputs. Seeds come in batches, and `--gates` is the number of batches. The default
- * gives 300 seeds of clusters or disasters, and 2,000 of bare cores. `--slice` is the number of the
- * first batch; it is derived from the commit unless given. Some mutations also name the faults to
- * inject; `--as-drawn` uses the faults that each seed draws instead. A seed that exceeds the
- * timeout counts as caught.
+ * Each mutation names its simulator: whole clusters, releases, deployments, disasters, health, bare
+ * cores or decoder inputs. Seeds come in batches, and `--gates` is the number of batches. The
+ * default gives 300 seeds of clusters, disasters or health, and 2,000 of bare cores. `--slice` is
+ * the number of the first batch; it is derived from the commit unless given. Some mutations also
+ * name the faults to inject; `--as-drawn` uses the faults that each seed draws instead. A seed that
+ * exceeds the timeout counts as caught.
  *
  * `--jobs` mutations run in parallel, by default one for each core. `--stop-at-first` ends each
  * mutation at the first seed that catches it. `--table` prints a table at the end, with the commit
@@ -66,6 +66,7 @@ const run: MutantRun = {
     deployments: seedsOf(1),
     hastyDeployments: seedsOf(1),
     disasters: seedsOf(30),
+    health: seedsOf(30),
     cores: seedsOf(200),
     decoders: seedsOf(1),
   },

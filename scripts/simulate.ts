@@ -4,7 +4,7 @@
  *
  * Usage: bun scripts/simulate.ts [--seed FIRST] [--seeds COUNT] [--for DURATION] [--nodes N]
  *          [--clients N] [--kinds KIND,…] [--faults LIST] [--jobs N] [--resume FILE]
- *          [--trace FILE] [--witness] [--deployments [--hasty]] [--disasters]
+ *          [--trace FILE] [--witness] [--deployments [--hasty]] [--disasters] [--health]
  *
  * With `--resume` each seed appends a line of JSON to FILE, and without `--seed` the first is the
  * one behind the largest in FILE. The summary is that of the whole file. Ctrl-C ends the run; the
@@ -23,6 +23,7 @@ import { detectMicrotaskDrain, detectRuntime } from "../src/runtime/detect.ts";
 import { runDisasters } from "../src/simulator/disasters/run_disasters.ts";
 import { allFaultKinds } from "../src/simulator/faults/fault_table.ts";
 import { runDeployment } from "../src/simulator/fleet/deployment.ts";
+import { describeCoverage, runHealth } from "../src/simulator/health/run_health.ts";
 import {
   describeFailure,
   describePlan,
@@ -50,7 +51,18 @@ interface SeedRecord extends SeedResult {
   readonly durationMs: number;
   /** Milliseconds of processor time. */
   readonly cpuMs: number;
+  /** With `--health`: what the seed checked. */
+  readonly coverage?: Readonly<Record<string, number>>;
 }
+
+/** The outcome of one seed of any simulation. */
+interface Outcome extends Pick<SeedRecord, "coverage"> {
+  readonly result: SeedResult;
+  readonly lines: readonly string[];
+}
+
+/** The simulations in which the seed decides everything. They exclude each other. */
+const FLEET_MODES = ["deployments", "disasters", "health"] as const;
 
 const SHRINK_RUNS_MAX = 200;
 const own = fileURLToPath(import.meta.url);
@@ -63,6 +75,7 @@ const values = readOptions(import.meta.url, {
   witness: { type: "boolean", default: false },
   deployments: { type: "boolean", default: false },
   disasters: { type: "boolean", default: false },
+  health: { type: "boolean", default: false },
   hasty: { type: "boolean", default: false },
   clients: { type: "string" },
   kinds: { type: "string" },
@@ -158,9 +171,7 @@ function sharedWords(): string[] {
   const words = names.flatMap((name) =>
     values[name] === undefined ? [] : [`--${name}`, values[name]]
   );
-  const toggles = (["witness", "deployments", "hasty", "disasters"] as const).filter((name) =>
-    values[name]
-  );
+  const toggles = (["witness", "hasty", ...FLEET_MODES] as const).filter((name) => values[name]);
   return [...words, ...toggles.map((name) => `--${name}`)];
 }
 
@@ -168,11 +179,11 @@ function sharedWords(): string[] {
 function sharedOptions(): Omit<SimulationOptions, "seed"> {
   const { faults } = values;
   if (values.hasty && !values.deployments) refuse("--hasty: want --deployments with it");
+  const [mode, otherMode] = FLEET_MODES.filter((name) => values[name]);
   for (const name of ["nodes", "witness", "clients", "kinds", "faults", "trace"] as const) {
-    if (values.deployments && values[name]) refuse(`--${name}: want no --deployments with it`);
-    if (values.disasters && values[name]) refuse(`--${name}: want no --disasters with it`);
+    if (mode !== undefined && values[name]) refuse(`--${name}: want no --${mode} with it`);
   }
-  if (values.disasters && values.deployments) refuse("--deployments: want no --disasters with it");
+  if (otherMode !== undefined) refuse(`--${mode}: want no --${otherMode} with it`);
   const kinds = values.kinds?.split(",").filter((word) => word !== "").map((word) => {
     const kind = allFaultKinds.find((one) => one === word);
     return kind ?? refuse(`--kinds: want some of ${allFaultKinds.join(", ")}, not "${word}"`);
@@ -193,8 +204,8 @@ function sharedOptions(): Omit<SimulationOptions, "seed"> {
 
 async function runOne(seed: number): Promise<{ record: SeedRecord; text: string }> {
   const before = process.cpuUsage();
-  const isFleet = values.deployments || values.disasters;
-  const { result, lines } = await (isFleet ? runFleet(seed) : runCluster(seed));
+  const isFleet = FLEET_MODES.some((name) => values[name]);
+  const { result, lines, coverage } = await (isFleet ? runFleet(seed) : runCluster(seed));
   const { user, system } = process.cpuUsage(before);
   const cpuMs = Math.round((user + system) / 1000);
   const failed = result.isOk ? [] : [
@@ -202,16 +213,17 @@ async function runOne(seed: number): Promise<{ record: SeedRecord; text: string 
     `replay: bun scripts/simulate.ts ${result.replay?.join(" ")}`,
   ];
   const durationMs = isFleet ? result.virtualMs : shared.durationMs;
-  const record = { ...result, ...program, durationMs, cpuMs };
+  const record = { ...result, ...program, durationMs, cpuMs, ...(coverage && { coverage }) };
   return { record, text: [...failed, ...lines].join("\n") };
 }
 
-async function runFleet(seed: number): Promise<{ result: SeedResult; lines: readonly string[] }> {
+async function runFleet(seed: number): Promise<Outcome> {
+  if (values.health) return await runHealth(seed, { drain });
   if (values.disasters) return (await runDisasters(seed, { drain }))!;
   return (await runDeployment({ seed, isHasty: values.hasty }, { drain }))!;
 }
 
-async function runCluster(seed: number): Promise<{ result: SeedResult; lines: string[] }> {
+async function runCluster(seed: number): Promise<Outcome> {
   const outcome = await runSeed({
     options: { ...shared, seed },
     hooks: { drain, tracer: trace?.tracer },
@@ -229,7 +241,8 @@ async function runCluster(seed: number): Promise<{ result: SeedResult; lines: st
 
 function printSummary(seconds: number): void {
   const summary = summarize(records);
-  console.log(describeSummary(summary).join("\n"));
+  const coverage = describeCoverage(records.map((record) => record.coverage ?? {}));
+  console.log([...describeSummary(summary), ...coverage].join("\n"));
   const cpuHours = records.reduce((sum, { cpuMs }) => sum + cpuMs, 0) / 3_600_000;
   const perCpu = cpuHours === 0 ? 0 : summary.virtualHours / cpuHours;
   const events = cpuHours === 0 ? 0 : summary.events / (cpuHours * 3600);

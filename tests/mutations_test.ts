@@ -35,6 +35,7 @@ describe("mutation", () => {
       seeds: {
         ...{ clusters: none, releases: none, deployments: none, hastyDeployments: none },
         ...{ cores: { first: 1, count: 1_000 }, decoders: none, disasters: none },
+        health: none,
       },
       seconds: 0,
       inputs: 0,

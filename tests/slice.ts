@@ -70,6 +70,9 @@ export const WITNESS_SEEDS: Runs = { whole: 200, slice: 3 };
 /** How much virtual time each of those takes. */
 export const CLUSTER_MS = 20_000;
 
+/** The seeds of the health simulation. Each takes about 0.2 CPU-seconds with its replays. */
+export const HEALTH_SEEDS: Runs = { whole: 200, slice: 1 };
+
 /** The rolling deployments, each of a second or two. */
 export const DEPLOYMENT_SEEDS: Runs = { whole: 200, slice: 1 };
 

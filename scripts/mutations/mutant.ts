@@ -66,6 +66,7 @@ function wordsOf(mutation: Mutation | null, run: MutantRun): string[] {
     deployments: () => [],
     hastyDeployments: () => [],
     disasters: () => [],
+    health: () => [],
     cores: () => [JSON.stringify(cores)],
     decoders: () => [run.inputs],
   };

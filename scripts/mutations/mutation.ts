@@ -17,6 +17,7 @@ export type Simulator =
   | "deployments"
   | "hastyDeployments"
   | "disasters"
+  | "health"
   | "cores"
   | "decoders";
 

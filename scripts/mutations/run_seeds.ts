@@ -4,7 +4,7 @@
  *
  *     bun run_seeds.ts clusters FIRST COUNT SECONDS HAS_WITNESS [KIND…]
  *     bun run_seeds.ts releases FIRST COUNT [KIND…]
- *     bun run_seeds.ts deployments|hastyDeployments|disasters FIRST COUNT
+ *     bun run_seeds.ts deployments|hastyDeployments|disasters|health FIRST COUNT
  *     bun run_seeds.ts cores FIRST COUNT [JSON]
  *     bun run_seeds.ts decoders FIRST COUNT INPUTS
  *
@@ -17,6 +17,7 @@ import { detectMicrotaskDrain } from "../../src/runtime/detect.ts";
 import { runDisasters } from "../../src/simulator/disasters/run_disasters.ts";
 import type { FaultKind } from "../../src/simulator/faults/fault_table.ts";
 import { runDeployment } from "../../src/simulator/fleet/deployment.ts";
+import { runHealth } from "../../src/simulator/health/run_health.ts";
 import { simulateStateMachine } from "../../src/simulator/simulate_state_machine.ts";
 import { simulate } from "../../src/simulator/simulation.ts";
 import { type CorePlanOverrides, drawCorePlan } from "../../tests/kit/core_plan.ts";
@@ -55,6 +56,13 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
     const drain = await detectMicrotaskDrain();
     return async (seed) => {
       const { violation } = (await runDisasters(seed, { drain }))!.result;
+      if (violation !== null) throw new Error(`Seed ${seed} failed: ${violation}`);
+    };
+  },
+  health: async () => {
+    const drain = await detectMicrotaskDrain();
+    return async (seed) => {
+      const { violation } = (await runHealth(seed, { drain })).result;
       if (violation !== null) throw new Error(`Seed ${seed} failed: ${violation}`);
     };
   },
