@@ -110,7 +110,11 @@ function activeLeader(statuses: readonly NodeStatus[]): NodeStatus | null {
 function followedLeader(statuses: readonly NodeStatus[], reference: NodeStatus): NodeId | null {
   const follower = statuses.find((status) => {
     const id = heardLeader(status);
-    return id !== 0 && status.term === reference.term && !lacksConnection(status, id) &&
+    // A learner never forgets its leader, and lists no connection to one that was removed.
+    const isLost = status.role === "learner"
+      ? !hasConnection(status, id)
+      : lacksConnection(status, id);
+    return id !== 0 && status.term === reference.term && !isLost &&
       status.leaderContactAgeMs <= CONTACT_AGE_MS_MAX &&
       statuses.every(({ nodeId }) => nodeId !== id);
   });

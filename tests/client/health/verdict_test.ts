@@ -67,6 +67,10 @@ const states: Record<string, readonly [string, StateOptions]> = {
     "no_quorum false 0 no_leader member_down",
     { down: [1], all: { leaderId: 1, role: "follower" } },
   ],
+  "a learner that still names a leader that was removed": [
+    "no_quorum false 0 no_leader no_quorum member_down",
+    { leader: 0, learners: [3], down: [2], fields: { 3: { leaderId: 9 } } },
+  ],
   "running voters without any connection": [
     "no_quorum false 0 no_leader no_quorum link_down link_down link_down",
     { leader: 0, cuts: [[1, 2], [1, 3], [2, 3]] },
