@@ -112,9 +112,14 @@ function describe(part: Part, evidence: Evidence): Outage {
     : "exact";
   const durationMs = isConfirmed || certainty === "unconfirmed" ? totalMs : totalMs - unobservedMs;
 
+  const provenSpan = durationMs === totalMs ? span : observedSpan(intervals);
+
   const isUndated = !isStartKnown &&
     [...nodes.values()].some(({ starts }) => starts.includes(span[0]));
-  const causeSpan: Span = [(isUndated ? gap.at(-1)?.span[0] : null) ?? span[0], span[1]];
+  const causeSpan: Span = [
+    (isUndated ? gap.at(-1)?.span[0] : null) ?? provenSpan[0],
+    provenSpan[1],
+  ];
   const cause = causeOf(causeSpan, { leaderId: isStartKnown ? period.leaderId : null, evidence });
   const isBrief = certainty === "exact" && durationMs < electionTimeoutMs;
   const recorders = new Set(intervals.flatMap((one) => one.recorders));
@@ -138,7 +143,7 @@ function describe(part: Part, evidence: Evidence): Outage {
   const measure = { certainty, durationMs, isOngoing } as const;
   return {
     ...measure,
-    span,
+    span: provenSpan,
     isUndated,
     cause: cause.code,
     nodes: cause.nodes,
@@ -146,6 +151,18 @@ function describe(part: Part, evidence: Evidence): Outage {
     headline: impactOf(measure, { isBrief, recorders }) + becauseOf(cause, certainty),
     caveats: caveats.filter((sentence) => sentence !== false),
   };
+}
+
+/** The longest span without unobserved time, in which writes may have succeeded. */
+function observedSpan(intervals: readonly Interval[]): Span {
+  let longest: Span = [0, 0];
+  let startMs: number | null = null;
+  for (const interval of intervals) {
+    startMs = isObserved(interval) ? startMs ?? interval.span[0] : null;
+    const endMs = interval.span[1];
+    if (startMs !== null && endMs - startMs > lengthOf([longest])) longest = [startMs, endMs];
+  }
+  return longest;
 }
 
 function impactOf(

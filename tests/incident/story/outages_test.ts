@@ -246,4 +246,19 @@ describe("the report of an incident", () => {
     assert.equal(times.length, 3);
     assert.ok(Math.max(...times) - Math.min(...times) < 500, `${times}`);
   });
+
+  it("dates an outage only by the time that the recordings cover", async () => {
+    // With this seed, the power loss takes the last two seconds of the leader's recording.
+    const size = { nodeCount: 3, witness: true, segmentBytes: 65_536, blackBoxBytes: 4 << 20 };
+    const world = new StoryWorld(4, size);
+    await world.until(() => world.cluster.leader !== null, "a leader");
+    await world.write(3_000);
+    crash(world, [1], "power_loss");
+    await world.write(500);
+    await restart(world, [1]);
+    const { outages } = await storyOf(await world.save([world.node(2)]));
+    assert.equal(outages.length, 1);
+    const { span, durationMs } = outages[0]!;
+    assert.ok(span[1] - span[0] <= durationMs + 1, `${span} is longer than ${durationMs} ms`);
+  });
 });
