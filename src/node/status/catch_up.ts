@@ -54,6 +54,7 @@ export class CatchUp {
       this.#hasApplied = Number.isFinite(contact.ageMs);
       return false;
     }
+    if (running.driver.appliedIndex < running.consensus.commitIndex) return true;
     // Without a leader, the node cannot learn how much of its log is committed.
     const leaderlessMs = Math.min(contact.ageMs, clock.nowMs() - this.#startedAtMs);
     return leaderlessMs < LEADER_WAIT_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
