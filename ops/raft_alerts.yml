@@ -25,12 +25,16 @@ groups:
             )
           )
 
+      # Only members are remembered. A node that has not joined yet may have a wrong cluster name.
+      - record: instance:raft:member
+        expr: instance:raft:up unless on (job, namespace, instance) raft_term == 0
+
       # The three parts find a cluster that responded within the last day, a job named raft* that did
       # not, and a Prometheus without any node.
       - alert: RaftAllNodesDown
         expr: >-
           (
-            group by (job, namespace, cluster) (max_over_time(instance:raft:up[1d]))
+            group by (job, namespace, cluster) (max_over_time(instance:raft:member[1d]))
             unless on (job, namespace, cluster) instance:raft:up
           )
           or on (job, namespace) (

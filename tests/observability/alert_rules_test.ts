@@ -74,4 +74,13 @@ describe("the alert rules", () => {
       assertAlerts(clusters.flatMap(seriesOf), alerts);
     });
   }
+
+  it("forget a node that never joined a cluster", { skip: needsTool("promtool") }, () => {
+    const target = 'job="kv",instance="new"';
+    assertAlerts([
+      ...seriesOf(healthy("kv")),
+      { series: `raft_build_info{${target},cluster="mistyped"}`, values: "1x4 stale" },
+      { series: `raft_term{${target}}`, values: "0x4 stale" },
+    ], []);
+  });
 });
