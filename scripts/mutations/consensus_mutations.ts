@@ -201,6 +201,7 @@ const reads: readonly Mutation[] = [
     trap: 40,
     kinds: ["deposed_leader", "leader_isolation", "leader_swap"],
     file: "src/consensus/confirmation.ts",
+    seedFactor: 10,
     find: "isConfirmed(state, round.readSequence)",
     replace: "isConfirmed(state, round.readSequence - 1)",
   },

@@ -71,7 +71,7 @@ function wordsOf(mutation: Mutation | null, run: MutantRun): string[] {
     decoders: () => [run.inputs],
   };
   const { first, count } = run.seeds[simulator];
-  return [simulator, first, count, ...words[simulator]()].map(String);
+  return [simulator, first, count * (mutation?.seedFactor ?? 1), ...words[simulator]()].map(String);
 }
 
 function runSeeds(

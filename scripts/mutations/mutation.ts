@@ -39,6 +39,8 @@ export interface Mutation {
   readonly witness?: boolean;
   /** What bare cores are tried with; what the seeds draw unless given. */
   readonly cores?: CorePlanOverrides;
+  /** Multiplies the number of seeds, for a fault that only few seeds expose. The default is 1. */
+  readonly seedFactor?: number;
   /** A text that the file holds exactly once. */
   readonly find: string;
   /** What stands there instead. */

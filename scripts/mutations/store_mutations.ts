@@ -40,6 +40,7 @@ export const storeMutations: readonly Mutation[] = [
     name: "etcd_progress_before_start",
     fault: "a node that lags tells a watch of etcd's API a revision before that of its start",
     file: "src/gateways/etcd/services/watch_service.ts",
+    seedFactor: 10,
     find: "return request.startRevision <= Math.max(1, revision);",
     replace: "return request.startRevision <= Infinity || revision > 0;",
   },
