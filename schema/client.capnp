@@ -344,6 +344,9 @@ struct StatusAnswer {
 
   incomingVoters @41 :List(Storage.MemberId);
   # Together with outgoingVoters: the voters after the change.
+
+  withoutSpace @42 :List(Storage.MemberId);
+  # At a leader: the members that report that they cannot store entries.
 }
 
 struct PendingReplacement {

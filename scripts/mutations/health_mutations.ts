@@ -28,7 +28,7 @@ const mutations: readonly Mutation[] = [
     name: "verdict_ignores_disk_faults",
     fault: "a voter that cannot store entries counts toward the tolerance",
     file: TOLERANCE,
-    find: " && canStore(voter) &&",
+    find: " && canStore(voter, state) &&",
     replace: " &&",
   },
   {

@@ -306,6 +306,7 @@ test("the health fields of a status decode to what was encoded", () => {
       noteCodes: NOTE_CODES,
       outgoingVoters: [1, 2 ** 40],
       incomingVoters: [1, 3],
+      withoutSpace: [3],
       replacements: [{ id: 2, dueInMs: 0, hasSpare: true }, { id: 3, dueInMs: 7, hasSpare: false }],
       backup: { ageMs, everyMs: 60_000 },
     };

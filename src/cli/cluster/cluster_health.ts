@@ -38,7 +38,8 @@ const SURVEY_SHARE = 0.75;
 
 /** Shortens a survey, so that a member that never responds leaves time for the read. */
 export function leavingTimeForRead(times: StatusOfAllOptions): StatusOfAllOptions {
-  return { ...times, patienceMs: times.patienceMs ?? Math.ceil(times.timeoutMs! * SURVEY_SHARE) };
+  const shareMs = Math.ceil(times.timeoutMs! * SURVEY_SHARE);
+  return { ...times, patienceMs: Math.min(times.patienceMs ?? Infinity, shareMs) };
 }
 
 /** Throws only if every endpoint refuses this client. If none responds, the status is unknown. */

@@ -220,8 +220,8 @@ async function lookAtStatus(context: CommandContext, times: StatusOfAllOptions) 
   const probes = await cluster.statusOfAll(times);
   const view = viewCluster(probes);
   const { state, stuck, machine, witness } = view;
-  // Only a read can confirm a leader that did not respond itself.
-  const verdict = state.leader === null
+  // A voter that is connected but does not respond may be paused. Only a read shows a quorum then.
+  const verdict = state.members.some(({ voter, presence }) => voter && presence === "connected")
     ? await confirmVerdict(context, { view, probes, times })
     : assessCluster(state);
   const backup = backupOf(view);

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { counted, namedNodes } from "../../counted.ts";
+import { namedNodes } from "../../counted.ts";
 import type { NodeId } from "../../types.ts";
 import type { HealthAction } from "../../wire/messages/health_verdict.ts";
 import type { NoteCode } from "../../wire/messages/note_codes.ts";
@@ -43,12 +43,13 @@ export function checkHostsAction(ids: readonly NodeId[]): HealthAction {
   );
 }
 
-/** For a cluster that lacks this many voters for a quorum, all known to be down. */
-export function recoverAction(lacking: number): HealthAction {
+/** For a cluster without a quorum. A firewall can also refuse connections, hence the check. */
+export function recoverAction(missing: readonly NodeId[]): HealthAction {
   return action(
     "recover_cluster",
-    `only if the disks are permanently lost and ${counted(lacking, "voter")} cannot be started, ` +
-      "stop the nodes that have data, and compare their directories",
+    `check on the hosts that ${namedNodes(missing)} cannot be started: recovery while a majority ` +
+      "runs behind a firewall splits the cluster. Only if a majority of the disks is permanently " +
+      "lost, stop the nodes that have data, and compare their directories",
     "raft recover plan DIR…",
   );
 }
@@ -60,7 +61,7 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
       return [
         action(
           "start_node",
-          "start the other server: it and the witness get their votes when it has caught up",
+          "make sure that the other server runs: it and the witness get their votes when it has caught up",
         ),
         action("save_backup", "until then save backups elsewhere", "raft snapshot save FILE"),
       ];

@@ -4,7 +4,8 @@
  * @module
  */
 import { stuckMessage } from "../../advice.ts";
-import type { HealthFinding } from "../../wire/messages/health_verdict.ts";
+import type { NodeId } from "../../types.ts";
+import type { FindingCode, HealthFinding } from "../../wire/messages/health_verdict.ts";
 import { isOfWitness, type NodeStatus } from "../../wire/messages/node_status.ts";
 import type { NoteCode } from "../../wire/messages/note_codes.ts";
 import { notesOf } from "../../wire/messages/status_notes.ts";
@@ -13,6 +14,8 @@ import { viewWitness, type WitnessView } from "../administration/witness_view.ts
 import { finding } from "./finding.ts";
 import { actionsFor, SAME_MACHINE_FIX } from "./health_advice.ts";
 import type { ClusterState } from "./survey.ts";
+
+const STORE_NOTES: readonly FindingCode[] = ["store_full", "store_nearly_full"];
 
 /** Each fact appears once, even if several nodes report it. */
 export function reportedFindings(state: ClusterState): HealthFinding[] {
@@ -25,8 +28,13 @@ export function reportedFindings(state: ClusterState): HealthFinding[] {
     ...stuckEntries(statuses).map((entry) =>
       finding("stuck", stuckMessage(entry.nodes, entry), { nodes: entry.nodes })
     ),
-    ...statuses.flatMap((status, at) => noteFindings(status, statuses.slice(0, at))),
-    ...applyFindings(state),
+    // All servers have the same store, so the report of the most current node is enough.
+    ...statuses.flatMap((status, at) =>
+      noteFindings(status, statuses.slice(0, at)).filter(({ code }) =>
+        !STORE_NOTES.includes(code) || status === state.reference || isOfWitness(state.reference)
+      )
+    ),
+    ...relayedFindings(state),
     ...mismatchFindings(state),
   ];
 }
@@ -67,17 +75,21 @@ function noteFindings(status: NodeStatus, earlier: readonly NodeStatus[]): Healt
     );
 }
 
-/** The leader knows about the state machines of members that did not respond. */
-function applyFindings({ leader, members, statuses }: ClusterState): HealthFinding[] {
+/** What the leader knows about the servers that did not respond, or were not probed. */
+function relayedFindings({ leader, members, statuses }: ClusterState): HealthFinding[] {
+  if (leader === null) return [];
   const stuck = stuckEntries(statuses).flatMap(({ nodes }) => nodes);
-  return members.filter(({ id, own }) =>
-    own === null && leader?.applyBehind?.includes(id) && !stuck.includes(id)
-  ).map(({ id }) =>
-    finding("apply_behind", `node ${id}: its state machine is behind`, {
-      nodes: [id],
-      actions: actionsFor("apply_behind", id),
-    })
-  );
+  const relayed = (code: NoteCode, ids: readonly NodeId[], text: string): HealthFinding[] =>
+    members.filter(({ id, own, reachable }) =>
+      own === null && reachable && ids.includes(id) && id !== leader.witness?.id
+    ).map(({ id }) =>
+      finding(code, `node ${id}: ${text}`, { nodes: [id], actions: actionsFor(code, id) })
+    );
+  const behind = (leader.applyBehind ?? []).filter((id) => !stuck.includes(id));
+  return [
+    ...relayed("disk_full", leader.withoutSpace ?? [], "it has no space for more entries"),
+    ...relayed("apply_behind", behind, "its state machine is behind"),
+  ];
 }
 
 /** A version has the form `PROGRAM`, or `PROGRAM+MACHINE` for a custom state machine. */

@@ -63,9 +63,10 @@ export function connectedVoters({ members }: ClusterState): MemberState[] {
   return members.filter(({ voter, reachable, isAdmitted }) => voter && reachable && isAdmitted);
 }
 
-/** False if the member reports a fault of its disk. */
-export function canStore({ own }: MemberState): boolean {
-  return own === null || !notesOf(own).some(({ code }) => STORAGE_FAULTS.includes(code));
+/** False if the member reports a fault of its disk, to the observer or to the leader. */
+export function canStore({ id, own }: MemberState, { leader }: ClusterState): boolean {
+  if (own === null) return leader?.withoutSpace?.includes(id) !== true;
+  return !notesOf(own).some(({ code }) => STORAGE_FAULTS.includes(code));
 }
 
 /** The members whose state machine is stuck at an entry or has diverged. */
@@ -108,7 +109,7 @@ function dependableVoters(state: ClusterState): MemberState[] {
     ...witness !== undefined && (witness.isFull || witness.id === leaderId) ? [witness.id] : [],
   ];
   return connectedVoters(state).filter((voter) =>
-    !excluded.includes(voter.id) && canStore(voter) &&
+    !excluded.includes(voter.id) && canStore(voter, state) &&
     (voter.own === null || voter.own.leaderId === leaderId) &&
     (leader === null || lagOf(leader, voter) <= LAG_MAX)
   );

@@ -41,8 +41,11 @@ export function writeFindings(state: ClusterState): HealthFinding[] {
       actions: [action("wait", "wait until the witness has transferred leadership to a server")],
     })];
   }
-  if (leader !== null && quorumMargin(state, idsOf(connected.filter(canStore))) < 0) {
-    const nodes = idsOf(connected.filter((voter) => !canStore(voter)));
+  if (
+    leader !== null &&
+    quorumMargin(state, idsOf(connected.filter((voter) => canStore(voter, state)))) < 0
+  ) {
+    const nodes = idsOf(connected.filter((voter) => !canStore(voter, state)));
     const message = `writes fail, because ${namedNodes(nodes)} cannot store entries`;
     return [finding("writes_blocked", message, { nodes })];
   }
@@ -50,12 +53,15 @@ export function writeFindings(state: ClusterState): HealthFinding[] {
 }
 
 /** How many voters are running, out of how many. */
-export function votersText({ members }: ClusterState): string {
+export function votersText({ members, reference }: ClusterState): string {
   const count = members.filter(({ voter }) => voter).length;
   const running = members.filter(isRunningVoter).length;
   if (count === 1) return `the only voter is ${running === 1 ? "running" : "unavailable"}`;
   const are = running === 1 ? "is" : "are";
-  return `${running} of ${count} voters ${are} available, ${Math.floor(count / 2) + 1} are needed`;
+  const needed = reference.joint
+    ? "a majority of the old and of the new voters is"
+    : `${Math.floor(count / 2) + 1} are`;
+  return `${running} of ${count} voters ${are} available, ${needed} needed`;
 }
 
 function isRunningVoter({ voter, isAdmitted, presence }: MemberState): boolean {
@@ -81,7 +87,10 @@ function leaderlessFindings(state: ClusterState): HealthFinding[] {
     quorumMargin(state, idsOf(running).filter((id) => hasConnection(status, id))) >= 0
   );
   if (canElect) {
-    const wait = action("wait", "a majority of the voters is connected: wait for the election");
+    const wait = action(
+      "wait",
+      "wait for the election; if this persists, check the network between the voters",
+    );
     return [finding("no_leader", "no leader", { actions: [wait] })];
   }
   const missing = members.filter((member) => member.voter && !isRunningVoter(member));
@@ -114,6 +123,6 @@ function quorumActions(state: ClusterState, missing: readonly MemberState[]): He
       `start ${which} with ${lacking === 1 ? "its" : "their"} data: without a leader no node is ` +
         "replaced, and an empty node gets no vote",
     ),
-    recoverAction(lacking),
+    recoverAction(idsOf(missing)),
   ];
 }

@@ -75,6 +75,8 @@ export function runningStatus(
     ...(lastWrite && { lastWrite }),
     ...(stuck.length > 0 && { stuck }),
     ...(applyBehind.length > 0 && { applyBehind }),
+    ...(core.role === "leader" && core.withoutRoom.length > 0 &&
+      { withoutSpace: core.withoutRoom }),
     ...(outgoingVoters.length > 0 && {
       outgoingVoters,
       incomingVoters: core.configuration.voters.map(({ id }) => id),

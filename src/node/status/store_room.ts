@@ -1,7 +1,7 @@
 /**
  * The room that the key-value store has left below its quota. It is told in the log and
- * `raft events` when that changes, and in the status as long as it is so. All nodes know; who leads
- * says it, once for all.
+ * `raft events` when that changes, and in the status as long as it is so. Only the leader logs
+ * it. Every server has the note, because a client may reach only one of them.
  *
  * @module
  */
@@ -29,7 +29,7 @@ export class StoreRoom {
   /** What the status says. */
   get notes(): Note[] {
     const { fullness, usedBytes, quotaBytes } = this.#store.quota;
-    if (fullness === 0 || !this.#isLeader) return [];
+    if (fullness === 0) return [];
     const message = quotaNote(STATES[fullness], quotaUse(usedBytes, quotaBytes));
     return [{ code: fullness === 1 ? "store_nearly_full" : "store_full", message }];
   }

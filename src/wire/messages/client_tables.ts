@@ -378,6 +378,7 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
     })),
     backup: optional(nullable(23, BACKUP), null) as Field<BackupStatus | undefined>,
     incomingVoters: unlessEmpty(integers(24, layouts.storageMemberIdLayout)),
+    withoutSpace: unlessEmpty(integers(25, layouts.storageMemberIdLayout)),
   },
 );
 

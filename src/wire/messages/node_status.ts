@@ -90,6 +90,8 @@ export interface NodeStatus {
    * first. Left out for none.
    */
   readonly replacements?: readonly PendingReplacement[] | undefined;
+  /** At a leader: the members that report that they cannot store entries; left out for none. */
+  readonly withoutSpace?: readonly NodeId[] | undefined;
   /** Left out unless the node writes scheduled backups. */
   readonly backup?: BackupStatus | undefined;
   /** The learners that become voters once they have caught up. */

@@ -127,6 +127,13 @@ const states: Record<string, readonly [string, StateOptions]> = {
     "degraded false 0 writes_blocked disk_full disk_full",
     { fields: { 2: note("disk_full"), 3: note("disk_full") } },
   ],
+  "full disks that only the leader reports": [
+    "degraded false 0 writes_blocked disk_full disk_full unreachable_from_client",
+    { hidden: [2, 3], fields: { 1: { withoutSpace: [2, 3] } } },
+  ],
+  "a full store that every server reports": ["degraded false 1 store_full", {
+    all: note("store_full"),
+  }],
   "a full disk at an older node": [
     "degraded true 0 disk_full",
     { fields: { 2: { notes: ["no room for more of the log: ENOSPC"] } } },

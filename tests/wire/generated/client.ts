@@ -740,7 +740,7 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 25) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 26) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
@@ -752,6 +752,7 @@ export class StatusAnswer extends __S {
     static _OutgoingVoters: capnp.ListCtor<MemberId>;
     static _Replacements: capnp.ListCtor<PendingReplacement>;
     static _IncomingVoters: capnp.ListCtor<MemberId>;
+    static _WithoutSpace: capnp.ListCtor<MemberId>;
     getNodeId(): bigint { return __S.getUint64(0, this); }
     setNodeId(value: bigint): void { __S.setUint64(0, value, this); }
     getRole(): NodeRole { return __S.getUint16(8, this); }
@@ -920,6 +921,12 @@ export class StatusAnswer extends __S {
     hasIncomingVoters(): boolean { return !__S.isNull(__S.getPointer(24, this)); }
     initIncomingVoters(length: number): capnp.List<MemberId> { return __S.initList(24, StatusAnswer._IncomingVoters, length, this); }
     setIncomingVoters(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(24, this)); }
+    adoptWithoutSpace(value: capnp.Orphan<capnp.List<MemberId>>): void { __S.adopt(value, __S.getPointer(25, this)); }
+    disownWithoutSpace(): capnp.Orphan<capnp.List<MemberId>> { return __S.disown(this.getWithoutSpace()); }
+    getWithoutSpace(): capnp.List<MemberId> { return __S.getList(25, StatusAnswer._WithoutSpace, this); }
+    hasWithoutSpace(): boolean { return !__S.isNull(__S.getPointer(25, this)); }
+    initWithoutSpace(length: number): capnp.List<MemberId> { return __S.initList(25, StatusAnswer._WithoutSpace, length, this); }
+    setWithoutSpace(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(25, this)); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
 }
 export class PendingReplacement extends __S {
@@ -1457,6 +1464,7 @@ StatusAnswer._ApplyBehind = capnp.CompositeList(MemberId);
 StatusAnswer._OutgoingVoters = capnp.CompositeList(MemberId);
 StatusAnswer._Replacements = capnp.CompositeList(PendingReplacement);
 StatusAnswer._IncomingVoters = capnp.CompositeList(MemberId);
+StatusAnswer._WithoutSpace = capnp.CompositeList(MemberId);
 WitnessStatus._StandsInFor = capnp.CompositeList(MemberId);
 StuckNode._Passed = capnp.CompositeList(MemberId);
 MachineStatus._Waits = capnp.CompositeList(FormatWait);

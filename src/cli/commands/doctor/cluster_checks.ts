@@ -339,8 +339,8 @@ function checkQuorum({ state, leader }: ClusterView, health: HealthVerdict): Che
     findings: findings.filter(({ code }) => !UNANSWERED.includes(code)),
   });
   const fix = steps.length > 0 ? steps : ["see: raft status"];
-  const isCritical = findings.some(({ severity }) => severity === "critical");
-  const exit = health.status === "no_quorum" ? ExitCode.noQuorum : ExitCode.condition;
-  if (isCritical) return { ...problem("quorum", { message, fix, exit }), health };
+  if (health.status === "no_quorum" && findings.some(({ severity }) => severity === "critical")) {
+    return { ...problem("quorum", { message, fix, exit: ExitCode.noQuorum }), health };
+  }
   return { ...warning("quorum", message, fix), health };
 }

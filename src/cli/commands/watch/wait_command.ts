@@ -17,7 +17,7 @@ import { sleep } from "../../../runtime/next_turn.ts";
 import { isFarAbove } from "../../../state_machine/key_value/undone_revisions.ts";
 import type { Index, NodeId } from "../../../types.ts";
 import { keyBytes, keyFields, printable, toBytes, valueFields } from "../../bytes_text.ts";
-import { checkHealth, type HealthCheck } from "../../cluster/cluster_health.ts";
+import { checkHealth, type HealthCheck, leavingTimeForRead } from "../../cluster/cluster_health.ts";
 import { viewCluster } from "../../cluster/cluster_view.ts";
 import { lastRevision } from "../../cluster/last_revision.ts";
 import { ownStatusOf } from "../../cluster/own_status.ts";
@@ -70,7 +70,7 @@ export const waitHealthy = declareCommand({
     return waitUntil(context, {
       what: `a healthy cluster${voters}`,
       look: async () => {
-        const check = await checkHealth(context, lookTimes(context));
+        const check = await checkHealth(context, leavingTimeForRead(lookTimes(context)));
         const count = check.view?.voterCount ?? 0;
         if (check.verdict.status !== "healthy") return { missing: verdictText(check) };
         if (wanted !== undefined && count !== wanted) {
@@ -108,7 +108,7 @@ export const waitSafeToStop = declareCommand({
     return waitUntil(context, {
       what: `a quorum without ${node === undefined ? "any one node" : `node ${node}`}`,
       look: async (): Promise<Look> => {
-        const check = await checkHealth(context, lookTimes(context));
+        const check = await checkHealth(context, leavingTimeForRead(lookTimes(context)));
         const { verdict, view } = check;
         const id = view?.members.find((member) =>
           member.isMember && (String(member.id) === node || member.address === node)
@@ -367,8 +367,8 @@ async function waitUntil(
       context.detail(`not yet: ${seen.missing}`);
       context.waitsFor(what, seen.missing);
       // The last look may have failed for lack of time alone: then the one before it says more.
-      if (!isLast || missing === "") missing = seen.missing;
       const leftMs = context.remainingMs() - PAUSE_MS_MIN;
+      if ((!isLast && leftMs > 0) || missing === "") missing = seen.missing;
       if (leftMs <= 0) throw notInTime(context, what, missing);
       isLast = leftMs <= pauseMs;
       if (watch === undefined) {

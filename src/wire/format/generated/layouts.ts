@@ -440,7 +440,7 @@ export const clientPendingReplacementLayout: StructLayout = {
 export const clientStatusAnswerLayout: StructLayout = {
   name: "StatusAnswer",
   dataWords: 15,
-  pointers: 25,
+  pointers: 26,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -485,6 +485,7 @@ export const clientStatusAnswerLayout: StructLayout = {
       { kind: "structList", name: "replacements", tag: -1, slot: 22, layout: clientPendingReplacementLayout },
       { kind: "struct", name: "backup", tag: -1, slot: 23, layout: clientBackupStatusLayout },
       { kind: "structList", name: "incomingVoters", tag: -1, slot: 24, layout: storageMemberIdLayout },
+      { kind: "structList", name: "withoutSpace", tag: -1, slot: 25, layout: storageMemberIdLayout },
     ],
   },
 };
