@@ -15,6 +15,7 @@
  */
 import { viewWitness, witnessFields } from "../client/administration/witness_view.ts";
 import { heardLeader } from "../client/connections/heard_leader.ts";
+import type { Presence } from "../client/health/survey.ts";
 import { assessFromNode, unknownVerdict } from "../client/health/verdict.ts";
 import { type VerdictFields, verdictFields } from "../client/health/verdict_text.ts";
 import { type HttpAnswer, JSON_TYPE, TEXT_TYPE } from "../gateways/http/calls.ts";
@@ -221,6 +222,7 @@ interface MemberDocument {
   readonly promotion: boolean;
   readonly snapshotIndex: number | null;
   readonly applyLag: number | null;
+  readonly presence: Presence;
   readonly witness?: true;
   readonly spare?: true;
 }
@@ -248,6 +250,7 @@ function memberDocument(
     applyLag: isSelf && isLed && id !== witness?.id
       ? Math.max(0, status.commitIndex - status.appliedIndex)
       : null,
+    presence: isSelf ? "responding" : reachable ? "connected" : "unreachable",
     ...(id === witness?.id && { witness: true }),
     ...(spares?.includes(id) && { spare: true }),
   };

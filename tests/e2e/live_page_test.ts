@@ -39,18 +39,18 @@ describeInBrowser("the live page of raft demo", (test) => {
 
     // By its id: on a busy machine another one may lead by now.
     demo.write(`kill ${leader}\n`);
-    await headline(new RegExp(`Node (?!${leader})\\d leads, but node ${leader} does not answer`));
+    await headline(new RegExp(`Node (?!${leader})\\d leads, but node ${leader} is down`));
     demo.write(`restart ${leader}\n`);
     await headline(isWell);
 
     demo.write(`isolate ${leader}\n`);
     await headline(new RegExp(`leads, but node ${leader} is cut off`));
-    await page.getByText(new RegExp(`split: .*node ${leader}\\b`)).waitFor();
+    await page.getByText(new RegExp(`voter ${leader} .* has no connection to it`, "i")).waitFor();
     demo.write("heal\n");
     await headline(isWell);
 
     demo.write(`pause ${leader}\n`);
-    await headline(new RegExp(`leads, but node ${leader} does not answer`));
+    await headline(new RegExp(`leads, but node ${leader} is unreachable`));
     demo.write(`resume ${leader}\n`);
     await headline(isWell);
 
