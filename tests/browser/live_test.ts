@@ -38,7 +38,7 @@ const windows = [[1280, 720], [360, 560], [1280, 560], [740, 340]] as const;
 function* deaths(cluster: PaperCluster): Generator<RegExp> {
   cluster.silence([2]);
   cluster.elect(null);
-  yield /An election/;
+  yield /Election in progress/;
   // It stands at the foot of the picture.
   cluster.elect(3);
   yield /Node.3 leads, but node.2 is down/;
@@ -108,7 +108,7 @@ describeInBrowser("the live page", (test) => {
     await page.getByRole("heading", { level: 1, name: "Node 2 leads, all is well" }).waitFor();
     cluster.silence([2]);
     cluster.elect(null);
-    await page.getByRole("heading", { level: 1, name: "An election" }).waitFor();
+    await page.getByRole("heading", { level: 1, name: "Election in progress" }).waitFor();
     cluster.elect(3);
     await page.getByRole("heading", { name: "Node 3 leads, but node 2 is down" }).waitFor();
     await page.getByRole("button", { name: "Node 3: leader, term 9" }).waitFor();
@@ -124,7 +124,9 @@ describeInBrowser("the live page", (test) => {
     cluster.split([[1, 2, 3], [4, 5]]);
     await page.getByRole("heading", { name: "Node 2 leads, but nodes 4 and 5 are cut off" })
       .waitFor();
-    await page.getByText("nodes 1, 2 and 3 | nodes 4 and 5").first().waitFor();
+    for (const id of [4, 5]) {
+      await page.getByText(new RegExp(`Voter ${id} .* leader 2 has no connection`)).waitFor();
+    }
     cluster.split([[1, 2], [3], [4, 5]]);
     await page.getByRole("heading", { name: "No quorum" }).waitFor();
     await close();
