@@ -128,7 +128,7 @@ function saidBy(message: Message): (number | string | boolean | null)[] | null {
     case "appendEntriesResponse": {
       const round = [term, message.readSequence, message.session, +message.storageFull];
       return message.accepted
-        ? ["y", ...round, message.matchIndex, message.ageToken]
+        ? ["y", ...round, message.matchIndex, message.ageToken, message.isApplyBehind === true]
         : ["n", ...round, message.prevLogIndex, message.hintIndex, message.hintTerm];
     }
     case "requestVoteRequest":
