@@ -15,7 +15,10 @@ const SAMPLES_MAX = 1_000;
 /** By so many milliseconds the time of day may differ from a monotonic clock without any jump. */
 const WALL_DOUBT_MS = 100;
 
-/** A longer delay of every message is less likely than a step of the wall clock. */
+/** Wall clocks are recorded in whole milliseconds, and a guess combines several readings. */
+const ROUNDING_MS = 5;
+
+/** If the wall clock implies a longer delay of the messages, it is assumed to have been stepped. */
 const DELAY_MS_MAX = 5_000;
 
 /** How long each message from one run to another took, if their clocks were the same. */
@@ -49,9 +52,28 @@ function byMessages(delays: Delays, offsets: ReadonlyMap<Run, number>): [Run, nu
   if (best === null) return null;
   const { other, there, back } = best;
   if (there.length > 0 && back.length > 0) {
-    return [other, best.offsetMs - (Math.min(...there) - Math.min(...back)) / 2];
+    const bounds = [best.offsetMs - Math.min(...there), best.offsetMs + Math.min(...back)] as const;
+    return [other, betweenBounds(other, bounds, offsets)];
   }
   return [other, byOneDirection(other, { delays, offsets, isReceiver: there.length > 0 })];
+}
+
+/**
+ * The offset of a run between the bounds that messages in both directions give. The bounds are far
+ * apart if all messages in one direction were delayed. The node's wall clock then decides, if it
+ * agrees with them.
+ */
+function betweenBounds(
+  run: Run,
+  [lowMs, highMs]: readonly [number, number],
+  offsets: ReadonlyMap<Run, number>,
+): number {
+  const middleMs = (lowMs + highMs) / 2;
+  if (highMs - lowMs <= WALL_DOUBT_MS) return middleMs;
+  const agreeing = guessesOf([run.track], offsets).find((guess) =>
+    guess.run === run && Math.abs(guess.offsetMs - middleMs) <= (highMs - lowMs) / 2 + ROUNDING_MS
+  );
+  return agreeing === undefined ? middleMs : Math.min(highMs, Math.max(lowMs, agreeing.offsetMs));
 }
 
 /**
