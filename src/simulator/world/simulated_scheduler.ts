@@ -28,7 +28,7 @@ import { EventQueue, type ScheduledEvent } from "./event_queue.ts";
 import { SimulatedProcess } from "./simulated_process.ts";
 
 /** How often the loop hops after the last sign of activity. */
-const QUIET_HOPS_DEFAULT = 96;
+const QUIET_HOPS_DEFAULT = 192;
 
 /** More events than this within one instant are taken for a loop that never ends. */
 const EVENTS_PER_INSTANT_MAX = 1_000_000;
