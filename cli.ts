@@ -6,9 +6,9 @@
 import {
   applyEngineSettings,
   endReluctanceToCompile,
-} from "./src/runtime/shared/engine_settings.ts";
-import { endAtUncaughtErrors } from "./src/runtime/shared/uncaught_errors.ts";
-import { exitIfRuntimeUnsupported } from "./src/runtime/shared/unsupported_runtime.ts";
+} from "./src/base/runtime/shared/engine_settings.ts";
+import { endAtUncaughtErrors } from "./src/base/runtime/shared/uncaught_errors.ts";
+import { exitIfRuntimeUnsupported } from "./src/base/runtime/shared/unsupported_runtime.ts";
 
 /** Set by scripts/compile.ts; not defined when this runs from source. */
 declare const RAFT_BUILD_VERSION: string | undefined;
@@ -20,8 +20,8 @@ applyEngineSettings();
 endReluctanceToCompile();
 endAtUncaughtErrors();
 
-const { main } = await import("./src/cli/main.ts");
-const { SystemProcess } = await import("./src/runtime/shared/system_process.ts");
+const { main } = await import("./src/tools/cli/main.ts");
+const { SystemProcess } = await import("./src/base/runtime/shared/system_process.ts");
 
 await main(new SystemProcess(), {
   version: typeof RAFT_BUILD_VERSION === "string" ? RAFT_BUILD_VERSION : "0.0.0-source",

@@ -83,7 +83,7 @@ export type {
   TransferOutcome,
 } from "./src/client/administration/membership.ts";
 export type { Leader } from "./src/client/operations/leader_operation.ts";
-export { detectRuntime } from "./src/runtime/detect.ts";
+export { detectRuntime } from "./src/base/runtime/detect.ts";
 export type {
   ByteStream,
   ByteStreamHandler,
@@ -105,17 +105,17 @@ export type {
   TimerHandle,
   TlsFacts,
   TlsOptions,
-} from "./src/runtime/runtime.ts";
-export { FileError, LockedError, NetworkError } from "./src/runtime/runtime.ts";
-export type { TlsFiles, TlsSource } from "./src/transport/credentials.ts";
+} from "./src/base/runtime/runtime.ts";
+export { FileError, LockedError, NetworkError } from "./src/base/runtime/runtime.ts";
+export type { TlsFiles, TlsSource } from "./src/core/transport/credentials.ts";
 
-export { Raft } from "./src/library/raft.ts";
-export type { Readiness } from "./src/node/status/readiness.ts";
-export type { TransferResult } from "./src/driver/requests/requests.ts";
-export type { NodeSettings } from "./src/driver/driver_options.ts";
-export type { ClientBounds } from "./src/driver/requests/client_shares.ts";
-export type { ConnectionBounds } from "./src/node/port/connection_limits.ts";
-export type { StopOptions, StopReason } from "./src/node/raft_node.ts";
+export { Raft } from "./src/server/library/raft.ts";
+export type { Readiness } from "./src/server/node/status/readiness.ts";
+export type { TransferResult } from "./src/core/driver/requests/requests.ts";
+export type { NodeSettings } from "./src/core/driver/driver_options.ts";
+export type { ClientBounds } from "./src/core/driver/requests/client_shares.ts";
+export type { ConnectionBounds } from "./src/server/node/port/connection_limits.ts";
+export type { StopOptions, StopReason } from "./src/server/node/raft_node.ts";
 export type {
   AlarmEvent,
   AppliedEvent,
@@ -125,19 +125,19 @@ export type {
   RaftEventName,
   RaftEvents,
   RaftListener,
-} from "./src/node/status/node_events.ts";
-export type { WaitOptions } from "./src/node/patience.ts";
+} from "./src/server/node/status/node_events.ts";
+export type { WaitOptions } from "./src/server/node/patience.ts";
 export type {
   ClusterFormation,
   EtcdOptions,
   NodeOptions,
   RaftOptions,
   StartOptions,
-} from "./src/node/raft_options.ts";
-export { RaftPort } from "./src/library/raft_port.ts";
-export type { GroupOptions, RaftPortOptions } from "./src/library/raft_port.ts";
-export { startNode } from "./src/library/start_node.ts";
-export type { RunningNode } from "./src/library/start_node.ts";
+} from "./src/server/node/raft_options.ts";
+export { RaftPort } from "./src/server/library/raft_port.ts";
+export type { GroupOptions, RaftPortOptions } from "./src/server/library/raft_port.ts";
+export { startNode } from "./src/server/library/start_node.ts";
+export type { RunningNode } from "./src/server/library/start_node.ts";
 
 export { RaftClient } from "./src/client/raft_client.ts";
 export type {
@@ -163,7 +163,7 @@ export type {
   Consistency,
   QueryFreshness,
   QueryOutcome,
-} from "./src/wire/messages/client_messages.ts";
+} from "./src/core/wire/messages/client_messages.ts";
 export type {
   Alarm,
   BackupStatus,
@@ -178,13 +178,13 @@ export type {
   StuckNode,
   WitnessDiskFault,
   WitnessStatus,
-} from "./src/wire/messages/node_status.ts";
-export type { NoteCode } from "./src/wire/messages/note_codes.ts";
+} from "./src/core/wire/messages/node_status.ts";
+export type { NoteCode } from "./src/core/wire/messages/note_codes.ts";
 export type {
   NodeActivity,
   ShownMessage,
   ShownMessageKind,
-} from "./src/wire/messages/node_activity.ts";
+} from "./src/core/wire/messages/node_activity.ts";
 export { Session } from "./src/client/session.ts";
 export type { ProposeOutcome, Proposer } from "./src/client/proposer.ts";
 export {
@@ -249,7 +249,7 @@ export type {
   KvOrder,
   KvPutResult,
   KvQuotaResult,
-} from "./src/wire/messages/kv_messages.ts";
+} from "./src/core/wire/messages/kv_messages.ts";
 
 export type {
   ApplyContext,
@@ -258,33 +258,38 @@ export type {
   StateHash,
   StateMachine,
   VersionContext,
-} from "./src/state_machine/state_machine.ts";
+} from "./src/core/state_machine/state_machine.ts";
 export type {
   Versioned,
   VersionedStateMachine,
-} from "./src/state_machine/versioned_state_machine.ts";
-export type { MachineVersion, MachineVersions } from "./src/types.ts";
-export { joinChunks } from "./src/state_machine/machine_snapshot.ts";
-export type { HookedStateMachine } from "./src/state_machine/hooked_state_machine.ts";
-export { KeyValueStore } from "./src/state_machine/key_value/key_value_store.ts";
-export type { HardState, HardStateStore } from "./src/storage/directory/hard_state_store.ts";
+} from "./src/core/state_machine/versioned_state_machine.ts";
+export type { MachineVersion, MachineVersions } from "./src/base/types.ts";
+export { joinChunks } from "./src/core/state_machine/machine_snapshot.ts";
+export type { HookedStateMachine } from "./src/core/state_machine/hooked_state_machine.ts";
+export { KeyValueStore } from "./src/core/state_machine/key_value/key_value_store.ts";
+export type { HardState, HardStateStore } from "./src/core/storage/directory/hard_state_store.ts";
 export type {
   EntryHeader,
   Log,
   LogRecovery,
   LogShortage,
   RecordBatch,
-} from "./src/storage/log/log.ts";
-export { recordEnd, recordHeader, recordPayload, verifyRecords } from "./src/storage/log/record.ts";
-export type { VerifiedRecords } from "./src/storage/log/record.ts";
-export { MemoryLog } from "./src/storage/log/memory_log.ts";
-export { SegmentedLog } from "./src/storage/log/segmented_log.ts";
-export type { ObjectStore } from "./src/storage/snapshots/object_store.ts";
-export type { DataDirectory } from "./src/storage/directory/data_directory.ts";
-export { silentLogger } from "./src/observability/logger.ts";
-export type { LogFields, Logger } from "./src/observability/logger.ts";
+} from "./src/core/storage/log/log.ts";
+export {
+  recordEnd,
+  recordHeader,
+  recordPayload,
+  verifyRecords,
+} from "./src/core/storage/log/record.ts";
+export type { VerifiedRecords } from "./src/core/storage/log/record.ts";
+export { MemoryLog } from "./src/core/storage/log/memory_log.ts";
+export { SegmentedLog } from "./src/core/storage/log/segmented_log.ts";
+export type { ObjectStore } from "./src/core/storage/snapshots/object_store.ts";
+export type { DataDirectory } from "./src/core/storage/directory/data_directory.ts";
+export { silentLogger } from "./src/core/observability/logger.ts";
+export type { LogFields, Logger } from "./src/core/observability/logger.ts";
 
-export { AssertionError } from "./src/assert.ts";
+export { AssertionError } from "./src/base/assert.ts";
 export { RequestReport, requestReportOf } from "./src/client/pending/request_report.ts";
 export type { RequestReportFields } from "./src/client/pending/request_report.ts";
 export {
@@ -314,10 +319,15 @@ export {
   TransferUnderWayError,
   UnknownOutcomeError,
   UnreachableError,
-} from "./src/errors.ts";
-export type { CodedReason, ConnectionCode, ReasonCode, RefusalCode } from "./src/reason_codes.ts";
-export type { Applied, Lack, RaftErrorOptions } from "./src/errors.ts";
-export type { Words } from "./src/advice.ts";
+} from "./src/base/errors.ts";
+export type {
+  CodedReason,
+  ConnectionCode,
+  ReasonCode,
+  RefusalCode,
+} from "./src/base/reason_codes.ts";
+export type { Applied, Lack, RaftErrorOptions } from "./src/base/errors.ts";
+export type { Words } from "./src/base/advice.ts";
 export type {
   Address,
   Bytes,
@@ -336,5 +346,5 @@ export type {
   SnapshotId,
   Term,
   TermRun,
-} from "./src/types.ts";
-export { EntryKind } from "./src/types.ts";
+} from "./src/base/types.ts";
+export { EntryKind } from "./src/base/types.ts";

@@ -1,1 +1,1 @@
-export * from "../src/testing/hard_state_contract.ts";
+export * from "../src/tools/testing/hard_state_contract.ts";

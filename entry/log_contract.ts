@@ -1,1 +1,1 @@
-export * from "../src/testing/log_contract.ts";
+export * from "../src/tools/testing/log_contract.ts";

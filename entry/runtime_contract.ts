@@ -1,1 +1,1 @@
-export * from "../src/testing/runtime_contract.ts";
+export * from "../src/tools/testing/runtime_contract.ts";

@@ -1,1 +1,1 @@
-export * from "../src/testing/snapshot_contract.ts";
+export * from "../src/tools/testing/snapshot_contract.ts";

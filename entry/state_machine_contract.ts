@@ -1,1 +1,1 @@
-export * from "../src/testing/state_machine_contract.ts";
+export * from "../src/tools/testing/state_machine_contract.ts";

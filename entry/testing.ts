@@ -1,1 +1,1 @@
-export * from "../src/testing/mod.ts";
+export * from "../src/tools/testing/mod.ts";

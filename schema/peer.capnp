@@ -260,7 +260,7 @@ struct HelloReply {
   # Acknowledges the cloneNotice of the hello, or null.
 
   reasonCode @22 :Text;
-  # The reason for programs: a code of src/reason_codes.ts, or "other". The receiver treats an
+  # The reason for programs: a code of src/base/reason_codes.ts, or "other". The receiver treats an
   # unknown code as "other". Empty if the sender is a version without reason codes.
 }
 

@@ -12,7 +12,7 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { currentCommit } from "./build_constants.ts";
 import { readOptions } from "./command_line.ts";
-import { findFiles } from "./gate/find_files.ts";
+import { findFiles } from "./test_runner/find_files.ts";
 import { compileBinary } from "./release/compile_binary.ts";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));

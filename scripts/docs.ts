@@ -14,24 +14,24 @@ import { basename, dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { readOptions } from "./command_line.ts";
-import { findFiles } from "./gate/find_files.ts";
+import { findFiles } from "./test_runner/find_files.ts";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const target = join(root, "dist", "docs");
 
 /** What a name is about, by the file that it comes from: the first that fits. */
 const topics: readonly (readonly [topic: string, files: RegExp])[] = [
-  ["A node in your program", /^src\/(?:library|node|driver)\//],
-  ["Clients", /^src\/(?:client|wire\/messages)\/(?!key_value|kv_)/],
+  ["A node in your program", /^src\/(?:server\/(?:library|node)|core\/driver)\//],
+  ["Clients", /^src\/(?:client|core\/wire\/messages)\/(?!key_value|kv_)/],
   ["Keys and values", /key_value|kv_messages/],
-  ["State machines of your own", /^src\/state_machine\//],
-  ["Storage of your own", /^src\/storage\//],
-  ["Errors", /^src\/errors\.ts/],
-  ["Runtimes and log lines", /^src\/(?:runtime|observability)\//],
-  ["Words of the field", /^src\/types\.ts/],
+  ["State machines of your own", /^src\/core\/state_machine\//],
+  ["Storage of your own", /^src\/core\/storage\//],
+  ["Errors", /^src\/base\/errors\.ts/],
+  ["Runtimes and log lines", /^src\/(?:base\/runtime|core\/observability)\//],
+  ["Words of the field", /^src\/base\/types\.ts/],
   ["Contracts, as tests of your own parts", /_contract\.ts$/],
-  ["The simulator", /^src\/(?:simulator|testing)\/[^/]+$/],
-  ["Checkers and faults", /^src\/simulator\//],
+  ["The simulator", /^src\/tools\/(?:simulator|testing)\/[^/]+$/],
+  ["Checkers and faults", /^src\/tools\/simulator\//],
 ];
 
 /** What a topic begins with. */
@@ -144,14 +144,14 @@ readOptions(import.meta.url, {});
 rmSync(target, { recursive: true, force: true });
 // Deno makes only the last folder of a path.
 mkdirSync(dirname(target), { recursive: true });
-const suites = findFiles(root, "src/testing").filter((path) =>
+const suites = findFiles(root, "src/tools/testing").filter((path) =>
   /\/[a-z]\w+_contract\.ts$/.test(path)
 );
 const isClean = writePages(["mod.ts"], {
   name: "raft",
   target,
   more: "[raft/testing](testing/index.html) has the simulator, and the tests of parts of your own.",
-}) && writePages(["src/testing/mod.ts", ...suites], {
+}) && writePages(["src/tools/testing/mod.ts", ...suites], {
   name: "raft/testing",
   target: join(target, "testing"),
 });

@@ -4,9 +4,9 @@
  *
  * Usage: npm run schema [-- --check]
  *
- * `capnp compile` parses the schema. In src/wire/format/generated are the tables by which untrusted
- * bytes are checked before they are read (src/wire/format/message_check.ts), and the tags of the
- * unions. In tests/wire/generated are the classes that capnpc-ts prints, by which the tests read
+ * `capnp compile` parses the schema. In src/core/wire/format/generated are the tables by which untrusted
+ * bytes are checked before they are read (src/core/wire/format/message_check.ts), and the tags of the
+ * unions. In tests/core/wire/generated are the classes that capnpc-ts prints, by which the tests read
  * what our own code has written; they are adapted here to the newer capnp-ts that we use: 64-bit
  * integers are bigint, overriding members say so, imports name files. `--check` writes nothing and
  * ends with exit code 1 where the checked-in files differ. capnpc-ts 0.7.0 crashes on enums with
@@ -23,8 +23,8 @@ import type { CodeGeneratorRequest } from "./schema/schema_node.ts";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 /** Where the code of the program goes, and where that of its tests. */
-const PROGRAM = "src/wire/format/generated";
-const TESTS = "tests/wire/generated";
+const PROGRAM = "src/core/wire/format/generated";
+const TESTS = "tests/core/wire/generated";
 /** In the order in which their structs depend on each other. */
 const schemas = ["peer", "client", "storage", "kv"];
 const toolVersionWanted = "Cap'n Proto version";

@@ -26,7 +26,7 @@ import { runRaft } from "../tests/e2e/kit/run_raft.ts";
 import { mountSkip, SmallDisk } from "../tests/e2e/kit/small_disk.ts";
 import { TestCluster } from "../tests/e2e/kit/test_cluster.ts";
 import type { TestNode } from "../tests/e2e/kit/test_node.ts";
-import { needsTool } from "../tests/tools.ts";
+import { needsTool } from "../tests/kit/tools.ts";
 import { endOnSignal } from "./bench/end_on_signal.ts";
 import { readOptions, readWholeNumber, refuse } from "./command_line.ts";
 

@@ -8,10 +8,10 @@
 import { Buffer } from "node:buffer";
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
-import { launchBrowser, openLink } from "../tests/browser/kit/browser.ts";
+import { launchBrowser, openLink } from "../tests/tools/browser/kit/browser.ts";
 import { eventually } from "../tests/e2e/kit/eventually.ts";
 import { startRaft } from "../tests/e2e/kit/run_raft.ts";
-import { findTool } from "../tests/tools.ts";
+import { findTool } from "../tests/kit/tools.ts";
 import { readOptions, refuse } from "./command_line.ts";
 
 /** About as wide as a README is shown, with more points for screens that have them. */

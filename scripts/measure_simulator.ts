@@ -10,8 +10,8 @@
  */
 import { Session } from "node:inspector";
 import process from "node:process";
-import { detectMicrotaskDrain } from "../src/runtime/detect.ts";
-import { simulate } from "../src/simulator/simulation.ts";
+import { detectMicrotaskDrain } from "../src/base/runtime/detect.ts";
+import { simulate } from "../src/tools/simulator/simulation.ts";
 import { readOptions, readPositive, readWholeNumber } from "./command_line.ts";
 
 /** The parts by the paths of their files; the first that matches counts. */
@@ -26,15 +26,15 @@ const parts: readonly (readonly [name: string, path: RegExp])[] = [
   ["simulator: checkers", /simulator\/(checkers|cluster)\//],
   ["simulator: the rest", /simulator\//],
   ["client", /src\/client\//],
-  ["consensus", /src\/consensus\//],
-  ["driver", /src\/driver\//],
-  ["node", /src\/(node|gateways|library)\//],
-  ["state machine", /src\/state_machine\//],
-  ["storage", /src\/storage\//],
-  ["transport", /src\/transport\//],
-  ["wire", /src\/wire\/|node_modules\/(capnp-ts|debug|tslib)/],
-  ["runtime", /src\/runtime\//],
-  ["base", /src\/([a-z]+\.ts|observability|config)|node_modules\//],
+  ["consensus", /src\/core\/consensus\//],
+  ["driver", /src\/core\/driver\//],
+  ["node", /src\/server\/(node|gateways|library)\//],
+  ["state machine", /src\/core\/state_machine\//],
+  ["storage", /src\/core\/storage\//],
+  ["transport", /src\/core\/transport\//],
+  ["wire", /src\/core\/wire\/|node_modules\/(capnp-ts|debug|tslib)/],
+  ["runtime", /src\/base\/runtime\//],
+  ["base", /src\/(base|core\/(observability|config))|node_modules\//],
 ];
 
 const values = readOptions(import.meta.url, {

@@ -23,7 +23,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import process from "node:process";
 import { detectRuntime, RaftClient } from "../mod.ts";
-import type { LoadDocument } from "../src/cli/commands/bench/load_generator.ts";
+import type { LoadDocument } from "../src/tools/cli/commands/bench/load_generator.ts";
 import {
   ELECTION_TIMEOUT_MS_DEFAULT,
   HEARTBEAT_MS_DEFAULT,
@@ -31,8 +31,8 @@ import {
   SNAPSHOT_BYTES_APART_MIN,
   SNAPSHOT_BYTES_LARGE,
   SNAPSHOT_EVERY_DEFAULT,
-} from "../src/limits.ts";
-import { unitBytes } from "../src/storage/log/unit.ts";
+} from "../src/base/limits.ts";
+import { unitBytes } from "../src/core/storage/log/unit.ts";
 import { elapse, eventually } from "../tests/e2e/kit/eventually.ts";
 import { OwnProcess } from "../tests/e2e/kit/own_process.ts";
 import { cleanEnvironment } from "../tests/e2e/kit/run_raft.ts";

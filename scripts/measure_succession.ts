@@ -11,9 +11,9 @@
  */
 import type { Page } from "playwright-core";
 import type { RaftClient } from "../mod.ts";
-import { openClusterPages } from "../src/pages/cluster_pages.ts";
-import { detectRuntime } from "../src/runtime/detect.ts";
-import { launchBrowser, openLink } from "../tests/browser/kit/browser.ts";
+import { openClusterPages } from "../src/server/pages/cluster_pages.ts";
+import { detectRuntime } from "../src/base/runtime/detect.ts";
+import { launchBrowser, openLink } from "../tests/tools/browser/kit/browser.ts";
 import { elapse } from "../tests/e2e/kit/eventually.ts";
 import { TestCluster } from "../tests/e2e/kit/test_cluster.ts";
 import type { TestNode } from "../tests/e2e/kit/test_node.ts";

@@ -15,7 +15,7 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { followView } from "../src/browser/live/follow_view.ts";
+import { followView } from "../src/tools/browser/live/follow_view.ts";
 import { elapse } from "../tests/e2e/kit/eventually.ts";
 import { findFreePorts } from "../tests/e2e/kit/free_ports.ts";
 import { startRaft } from "../tests/e2e/kit/run_raft.ts";

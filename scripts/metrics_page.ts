@@ -7,7 +7,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { alarms, metricCatalogue } from "../src/observability/metric_catalogue.ts";
+import { alarms, metricCatalogue } from "../src/core/observability/metric_catalogue.ts";
 
 /** A table that `deno fmt` leaves as narrow as it is. */
 const table = /(?<=<!-- deno-fmt-ignore-start -->\n\n)[^]*?(?=\n\n<!-- deno-fmt-ignore-end -->)/g;

@@ -34,7 +34,7 @@ import {
   readWholeNumber,
   refuse,
 } from "./command_line.ts";
-import { sliceOfCommit } from "./gate/slice.ts";
+import { sliceOfCommit } from "./test_runner/slice.ts";
 import { catalogue } from "./mutations/catalogue.ts";
 import { type MutantRun, runMutant, type SeedRange, type SeedResult } from "./mutations/mutant.ts";
 import type { Mutation } from "./mutations/mutation.ts";
@@ -59,7 +59,7 @@ const jobs = readOptionalNumber(values, "jobs") ?? availableParallelism();
 /** The seeds of all batches, for a simulator with this batch size. */
 const seedsOf = (count: number): SeedRange => ({ first: slice * count + 1, count: gates * count });
 
-// These sizes are independent of tests/slice.ts: a shorter test suite must not miss mutations.
+// These sizes are independent of tests/kit/slice.ts: a shorter test suite must not miss mutations.
 const run: MutantRun = {
   seeds: {
     clusters: seedsOf(30),

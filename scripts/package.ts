@@ -35,12 +35,12 @@ const commonJs = join(target, "commonjs");
 /** What package.json exports, by the names that it has there. */
 const library = {
   mod: join(root, "mod.ts"),
-  testing: join(root, "src/testing/mod.ts"),
-  "hard_state_contract": join(root, "src/testing/hard_state_contract.ts"),
-  "log_contract": join(root, "src/testing/log_contract.ts"),
-  "runtime_contract": join(root, "src/testing/runtime_contract.ts"),
-  "snapshot_contract": join(root, "src/testing/snapshot_contract.ts"),
-  "state_machine_contract": join(root, "src/testing/state_machine_contract.ts"),
+  testing: join(root, "src/tools/testing/mod.ts"),
+  "hard_state_contract": join(root, "src/tools/testing/hard_state_contract.ts"),
+  "log_contract": join(root, "src/tools/testing/log_contract.ts"),
+  "runtime_contract": join(root, "src/tools/testing/runtime_contract.ts"),
+  "snapshot_contract": join(root, "src/tools/testing/snapshot_contract.ts"),
+  "state_machine_contract": join(root, "src/tools/testing/state_machine_contract.ts"),
 };
 
 /**

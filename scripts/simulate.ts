@@ -16,25 +16,25 @@ import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { silentLogger } from "../src/observability/logger.ts";
-import { TraceWriter } from "../src/observability/trace_writer.ts";
-import { detectMicrotaskDrain, detectRuntime } from "../src/runtime/detect.ts";
-import { runDisasters } from "../src/simulator/disasters/run_disasters.ts";
-import { allFaultKinds } from "../src/simulator/faults/fault_table.ts";
-import { runDeployment } from "../src/simulator/fleet/deployment.ts";
-import { describeCoverage, runHealth } from "../src/simulator/health/run_health.ts";
+import { silentLogger } from "../src/core/observability/logger.ts";
+import { TraceWriter } from "../src/core/observability/trace_writer.ts";
+import { detectMicrotaskDrain, detectRuntime } from "../src/base/runtime/detect.ts";
+import { runDisasters } from "../src/tools/simulator/disasters/run_disasters.ts";
+import { allFaultKinds } from "../src/tools/simulator/faults/fault_table.ts";
+import { runDeployment } from "../src/tools/simulator/fleet/deployment.ts";
+import { describeCoverage, runHealth } from "../src/tools/simulator/health/run_health.ts";
 import {
   describeFailure,
   describePlan,
   parseFaultNumbers,
   type SimulationOptions,
-} from "../src/simulator/simulation_report.ts";
+} from "../src/tools/simulator/simulation_report.ts";
 import {
   describeSummary,
   runSeed,
   type SeedResult,
   summarize,
-} from "../src/simulator/simulation_series.ts";
+} from "../src/tools/simulator/simulation_series.ts";
 import {
   readDuration,
   readOptionalNumber,

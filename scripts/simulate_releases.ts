@@ -1,5 +1,5 @@
 /**
- * Long runs of clusters that go through the releases of tests/simulator/release_trials.ts under
+ * Long runs of clusters that go through the releases of tests/tools/simulator/release_trials.ts under
  * faults, with how often each thing happened on the way. Ends with 1 if a seed fails.
  *
  *     bun scripts/simulate_releases.ts [--seed 1] [--seeds 1000]
@@ -9,8 +9,8 @@
  * @module
  */
 import process from "node:process";
-import { simulateStateMachine, StateMachineSimulationError } from "../src/testing/mod.ts";
-import { trialOf } from "../tests/simulator/release_trials.ts";
+import { simulateStateMachine, StateMachineSimulationError } from "../src/tools/testing/mod.ts";
+import { trialOf } from "../tests/tools/simulator/release_trials.ts";
 import { readOptions, readWholeNumber } from "./command_line.ts";
 
 const values = readOptions(import.meta.url, {

@@ -19,12 +19,12 @@ import { dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { readOptionalNumber, readOptions, refuse } from "./command_line.ts";
-import { killRunningCommands } from "./gate/run_command.ts";
-import { runStages } from "./gate/scheduler.ts";
-import { type Coverage, sliceOfCommit } from "./gate/slice.ts";
-import { type Stage, type Tier, tiers } from "./gate/stage.ts";
-import { stages } from "./gate/stages.ts";
-import { describeStage, describeTotals } from "./gate/summary.ts";
+import { killRunningCommands } from "./test_runner/run_command.ts";
+import { runStages } from "./test_runner/scheduler.ts";
+import { type Coverage, sliceOfCommit } from "./test_runner/slice.ts";
+import { type Stage, type Tier, tiers } from "./test_runner/stage.ts";
+import { stages } from "./test_runner/stages.ts";
+import { describeStage, describeTotals } from "./test_runner/summary.ts";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 

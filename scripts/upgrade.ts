@@ -31,7 +31,7 @@ import {
 } from "../tests/e2e/kit/run_raft.ts";
 import { TestCluster } from "../tests/e2e/kit/test_cluster.ts";
 import { TestNode } from "../tests/e2e/kit/test_node.ts";
-import { FORMAT_MAX } from "../src/types.ts";
+import { FORMAT_MAX } from "../src/base/types.ts";
 import { readOptions } from "./command_line.ts";
 
 const { older: binary, witness: hasWitness } = readOptions(import.meta.url, {

@@ -15,27 +15,27 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { KeyValueClient } from "../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../src/client/raft_client.ts";
-import { randomHexId, type Runtime } from "../src/runtime/runtime.ts";
+import { randomHexId, type Runtime } from "../src/base/runtime/runtime.ts";
 import {
   SimulatedCluster,
   type SimulatedNode,
-} from "../src/simulator/cluster/simulated_cluster.ts";
-import { SimulatedWorld } from "../src/simulator/world/simulated_runtime.ts";
+} from "../src/tools/simulator/cluster/simulated_cluster.ts";
+import { SimulatedWorld } from "../src/tools/simulator/world/simulated_runtime.ts";
 import {
   NEWCOMER_FILE,
   readNewcomer,
   writeNewcomer,
-} from "../src/storage/directory/newcomer_file.ts";
-import { FORMAT_MAX } from "../src/types.ts";
+} from "../src/core/storage/directory/newcomer_file.ts";
+import { FORMAT_MAX } from "../src/base/types.ts";
 import { CrashDisk } from "../tests/kit/crash_disk.ts";
-import { decodeKvResult, encodeKvCommand } from "../src/wire/messages/kv_codec.ts";
-import type { KvAccessResult, KvCommand, KvResult } from "../src/wire/messages/kv_messages.ts";
-import { drain } from "../tests/microtask_drain.ts";
+import { decodeKvResult, encodeKvCommand } from "../src/core/wire/messages/kv_codec.ts";
+import type { KvAccessResult, KvCommand, KvResult } from "../src/core/wire/messages/kv_messages.ts";
+import { drain } from "../tests/kit/microtask_drain.ts";
 import {
   describeDirectory,
   describeWitness,
   FIXTURE_SEGMENT_BYTES,
-} from "../tests/storage/format_fixture.ts";
+} from "../tests/core/storage/format_fixture.ts";
 import { readOptions } from "./command_line.ts";
 
 /** The longest run, in milliseconds of the simulation. */

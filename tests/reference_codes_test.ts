@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import { namedExitCodes } from "../src/cli/errors/exit_codes.ts";
-import { alarms } from "../src/observability/metric_catalogue.ts";
-import { DERIVED_CODES } from "../src/wire/messages/health_verdict.ts";
-import { NOTE_CODES } from "../src/wire/messages/note_codes.ts";
+import { namedExitCodes } from "../src/tools/cli/errors/exit_codes.ts";
+import { alarms } from "../src/core/observability/metric_catalogue.ts";
+import { DERIVED_CODES } from "../src/core/wire/messages/health_verdict.ts";
+import { NOTE_CODES } from "../src/core/wire/messages/note_codes.ts";
 
 function read(path: string): string {
   return readFileSync(path, "utf8");
@@ -48,7 +48,10 @@ describe("docs/reference/troubleshooting.md", () => {
 
   it("has an entry for every reason code of an error", () => {
     // These codes exist only as a union type, so the test reads them from the source.
-    assertListed(itemsOf("Reason code"), extract(read("src/reason_codes.ts"), /^ +\| "(\w+)"/gm));
+    assertListed(
+      itemsOf("Reason code"),
+      extract(read("src/base/reason_codes.ts"), /^ +\| "(\w+)"/gm),
+    );
   });
 
   it("has an entry for every reason code of the health report", () => {

@@ -9,7 +9,7 @@ import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { findFiles } from "../scripts/gate/find_files.ts";
+import { findFiles } from "../scripts/test_runner/find_files.ts";
 import { checkNewBuiltins } from "../scripts/tidy/builtin_rules.ts";
 import {
   checkCommentPaths,
@@ -80,42 +80,48 @@ const rules: Rule[] = [
   {
     name: "only the runtime adapters name globals of a runtime",
     check: checkRuntimeGlobals,
-    brokenBy: { path: "src/storage/log/a.ts", text: 'Deno.readFile("a");\n' },
+    brokenBy: { path: "src/core/storage/log/a.ts", text: 'Deno.readFile("a");\n' },
   },
   {
     name: "only the runtime adapters import built-ins",
     check: checkLayers,
-    brokenBy: { path: "src/storage/log/a.ts", text: 'import { open } from "node:fs";\n' },
+    brokenBy: { path: "src/core/storage/log/a.ts", text: 'import { open } from "node:fs";\n' },
   },
   {
     name: "imports point down",
     check: checkLayers,
-    brokenBy: { path: "src/storage/log/a.ts", text: 'import { b } from "../../driver/b.ts";\n' },
+    brokenBy: {
+      path: "src/core/storage/log/a.ts",
+      text: 'import { b } from "../../driver/b.ts";\n',
+    },
   },
   {
     name: "nothing but the command line imports testing",
     check: checkLayers,
-    brokenBy: { path: "src/node/a.ts", text: 'import { b } from "../testing/b.ts";\n' },
+    brokenBy: { path: "src/server/node/a.ts", text: 'import { b } from "../testing/b.ts";\n' },
   },
   {
     name: "the wire imports only types from consensus",
     check: checkLayers,
-    brokenBy: { path: "src/wire/a.ts", text: 'import { b } from "../consensus/b.ts";\n' },
+    brokenBy: { path: "src/core/wire/a.ts", text: 'import { b } from "../consensus/b.ts";\n' },
   },
   {
     name: "the core and the state machine read no clock, no chance and no global object",
     check: checkImpureNames,
-    brokenBy: { path: "src/consensus/a.ts", text: "Date.now();\n// Date.now is fine here.\n" },
+    brokenBy: { path: "src/core/consensus/a.ts", text: "Date.now();\n// Date.now is fine here.\n" },
   },
   {
     name: "what the library says names no flag and no command",
     check: checkCommandWords,
-    brokenBy: { path: "src/node/a.ts", text: 'fail("want --join");\n// raft start --join\n' },
+    brokenBy: {
+      path: "src/server/node/a.ts",
+      text: 'fail("want --join");\n// raft start --join\n',
+    },
   },
   {
     name: "libraries with a home are imported only there",
     check: checkLayers,
-    brokenBy: { path: "src/cli/put.ts", text: 'import { Command } from "commander";\n' },
+    brokenBy: { path: "src/tools/cli/put.ts", text: 'import { Command } from "commander";\n' },
   },
 ];
 

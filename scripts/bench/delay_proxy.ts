@@ -4,8 +4,8 @@
  * @module
  */
 import { connect, createServer, type Server, type Socket } from "node:net";
-import { FrameDecoder } from "../../src/wire/format/frame.ts";
-import { decodeHelloFrame } from "../../src/wire/messages/hello_codec.ts";
+import { FrameDecoder } from "../../src/core/wire/format/frame.ts";
+import { decodeHelloFrame } from "../../src/core/wire/messages/hello_codec.ts";
 
 /** How late the words of the node with this id arrive, in milliseconds. */
 type Delay = (dialerId: number) => number;

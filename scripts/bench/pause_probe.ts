@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { Histogram } from "../../src/cli/commands/bench/histogram.ts";
-import type { Clock } from "../../src/runtime/runtime.ts";
+import { Histogram } from "../../src/tools/cli/commands/bench/histogram.ts";
+import type { Clock } from "../../src/base/runtime/runtime.ts";
 
 /** A node that is asked. */
 export interface ProbedNode {

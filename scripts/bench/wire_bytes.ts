@@ -7,14 +7,20 @@
  *
  * @module
  */
-import { benchKey } from "../../src/cli/commands/bench/bench_keys.ts";
-import type { AppendEntriesAccepted, AppendEntriesRequest } from "../../src/consensus/messages.ts";
-import { encodeProposals } from "../../src/driver/requests/proposals.ts";
-import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
-import { writeClientMessage } from "../../src/wire/messages/client_codec.ts";
-import type { ProposeAnswer, ProposeRequest } from "../../src/wire/messages/client_messages.ts";
-import { encodePlainPut, encodePutResult } from "../../src/wire/messages/kv_codec.ts";
-import { encodePeerMessage } from "../../src/wire/messages/peer_codec.ts";
+import { benchKey } from "../../src/tools/cli/commands/bench/bench_keys.ts";
+import type {
+  AppendEntriesAccepted,
+  AppendEntriesRequest,
+} from "../../src/core/consensus/messages.ts";
+import { encodeProposals } from "../../src/core/driver/requests/proposals.ts";
+import { ByteBuilder } from "../../src/core/wire/format/byte_builder.ts";
+import { writeClientMessage } from "../../src/core/wire/messages/client_codec.ts";
+import type {
+  ProposeAnswer,
+  ProposeRequest,
+} from "../../src/core/wire/messages/client_messages.ts";
+import { encodePlainPut, encodePutResult } from "../../src/core/wire/messages/kv_codec.ts";
+import { encodePeerMessage } from "../../src/core/wire/messages/peer_codec.ts";
 
 const VALUE_BYTES = 128;
 const LETTER_V = 118;

@@ -6,7 +6,11 @@
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { readableAnswer, readStory, toGateway } from "../../tests/gateways/etcd/etcd_story.ts";
+import {
+  readableAnswer,
+  readStory,
+  toGateway,
+} from "../../tests/server/gateways/etcd/etcd_story.ts";
 import { readWords } from "../command_line.ts";
 
 const [endpoint] = readWords(import.meta.url);

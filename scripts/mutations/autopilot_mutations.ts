@@ -5,7 +5,7 @@
  */
 import type { Mutation } from "./mutation.ts";
 
-const CHANGE = "src/consensus/configuration_change.ts";
+const CHANGE = "src/core/consensus/configuration_change.ts";
 
 const mutations: readonly Mutation[] = [
   {
@@ -32,7 +32,7 @@ const mutations: readonly Mutation[] = [
   {
     name: "joiner_asks_as_another",
     fault: "a joiner that crashed before it stored its id asks again as another data directory",
-    file: "src/autopilot/startup_loop.ts",
+    file: "src/server/autopilot/startup_loop.ts",
     find: "const stored = finding && await readNewcomer(runtime, dataPath);",
     replace: "const read = await readNewcomer(runtime, dataPath);\n" +
       "    const stored = read?.knownClusterId\n" +
@@ -41,7 +41,7 @@ const mutations: readonly Mutation[] = [
   {
     name: "founded_beside_silent_address",
     fault: "newcomers found a cluster though an address of their name does not answer",
-    file: "src/startup/decide_startup.ts",
+    file: "src/server/startup/decide_startup.ts",
     find: 'return { code: "unreachable", address, detail: result.detail };',
     replace: "continue;",
   },
@@ -49,14 +49,14 @@ const mutations: readonly Mutation[] = [
     name: "founded_without_patience",
     fault:
       "newcomers that see a part of their name found a cluster before a member has greeted them",
-    file: "src/autopilot/startup_loop.ts",
+    file: "src/server/autopilot/startup_loop.ts",
     find: ">= FOUNDING_PATIENCE_MS",
     replace: ">= 0",
   },
   {
     name: "cluster_forgotten",
     fault: "a newcomer forgets the cluster that it has met, and founds another when that is gone",
-    file: "src/autopilot/startup_loop.ts",
+    file: "src/server/autopilot/startup_loop.ts",
     simulator: "hastyDeployments",
     find: 'if (this.#own.knownClusterId === "") {',
     replace: "if (false) {",
@@ -64,7 +64,7 @@ const mutations: readonly Mutation[] = [
   {
     name: "repaired_with_vote",
     fault: "a node repairs itself before the leader has committed that it has no vote",
-    file: "src/autopilot/self_repair.ts",
+    file: "src/server/autopilot/self_repair.ts",
     find: "if (!identity.born) return { clusterId }",
     replace: "if (true) return { clusterId }",
   },

@@ -5,16 +5,16 @@
  */
 import type { Mutation } from "./mutation.ts";
 
-const FORKS = "src/node/cluster/fork_watch.ts";
-const REPLACEMENT = "src/node/cluster/replacement_plan.ts";
+const FORKS = "src/server/node/cluster/fork_watch.ts";
+const REPLACEMENT = "src/server/node/cluster/replacement_plan.ts";
 
-const STARTUP = "src/startup/decide_startup.ts";
+const STARTUP = "src/server/startup/decide_startup.ts";
 
 const mutations: readonly Mutation[] = [
   {
     name: "recorded_members_not_probed",
     fault: "an empty node probes only its configured addresses before it restores",
-    file: "src/autopilot/startup_loop.ts",
+    file: "src/server/autopilot/startup_loop.ts",
     find: "recordedClusters(backups).flatMap(({ addresses }) => addresses)",
     replace: "[]",
   },
@@ -28,11 +28,11 @@ const mutations: readonly Mutation[] = [
   {
     name: "empty_beside_unmarked_snapshots",
     fault: "snapshots without their marks count as no backup, and the cluster starts empty",
-    file: "src/startup/choose_origin.ts",
+    file: "src/server/startup/choose_origin.ts",
     find: "const { latest } = listing;",
     replace: 'const latest = listing.latest === "unusable" ? "none" : listing.latest;',
     also: [{
-      file: "src/backup/destination_survey.ts",
+      file: "src/server/backup/destination_survey.ts",
       find: "await verifyUnmarked(visit, listed, { runtime, cache })",
       replace: "listed",
     }],
@@ -40,21 +40,21 @@ const mutations: readonly Mutation[] = [
   {
     name: "empty_cluster_displaces_backups",
     fault: "a cluster that began on an unmounted share replaces the real backups",
-    file: "src/backup/histories.ts",
+    file: "src/server/backup/histories.ts",
     find: '  if (origin === "empty") {\n',
     replace: '  if (origin === "empty") {\n    return lineage(others, []);\n',
   },
   {
     name: "interleaved_history_restored",
     fault: "a restore chooses between two clusters that wrote at the same time",
-    file: "src/backup/histories.ts",
+    file: "src/server/backup/histories.ts",
     find: "rivals.length > 1",
     replace: "false",
   },
   {
     name: "learner_outlives_recovery",
     fault: "a learner keeps its dead leader, and so keeps running after a recovery",
-    file: "src/node/cluster/superseded_cluster.ts",
+    file: "src/server/node/cluster/superseded_cluster.ts",
     find: " && (running?.driver.contact.ageMs ?? 0) < patienceMs",
     replace: "",
   },
@@ -75,14 +75,14 @@ const mutations: readonly Mutation[] = [
   {
     name: "automatic_restore_retires_original",
     fault: "an automatically restored cluster declares that it has replaced the original",
-    file: "src/node/port/hello_policy.ts",
+    file: "src/server/node/port/hello_policy.ts",
     find: " && hello.clusterId !== policy.automaticOriginId",
     replace: "",
   },
   {
     name: "original_yields_to_fork",
     fault: "a node with data exits if an automatically restored cluster has its peers' addresses",
-    file: "src/node/cluster/superseded_cluster.ts",
+    file: "src/server/node/cluster/superseded_cluster.ts",
     find: "if (clusterId !== this.successorId) return null;",
     replace: "",
   },
@@ -96,11 +96,11 @@ const mutations: readonly Mutation[] = [
   {
     name: "clone_not_detected",
     fault: "two processes run as one member, and neither stops",
-    file: "src/node/port/peer_service.ts",
+    file: "src/server/node/port/peer_service.ts",
     find: "      process: this.ownProcess.current,\n",
     replace: "",
     also: [{
-      file: "src/node/raft_node.ts",
+      file: "src/server/node/raft_node.ts",
       find: "await node.#peers.ownProcess.checkRecordedAddress();",
       replace: "",
     }],

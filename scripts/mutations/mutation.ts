@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { FaultKind } from "../../src/simulator/faults/fault_table.ts";
+import type { FaultKind } from "../../src/tools/simulator/faults/fault_table.ts";
 import type { CorePlanOverrides } from "../../tests/kit/core_plan.ts";
 
 /**

@@ -13,17 +13,17 @@
  *
  * @module
  */
-import { detectMicrotaskDrain } from "../../src/runtime/detect.ts";
-import { runDisasters } from "../../src/simulator/disasters/run_disasters.ts";
-import type { FaultKind } from "../../src/simulator/faults/fault_table.ts";
-import { runDeployment } from "../../src/simulator/fleet/deployment.ts";
-import { runHealth } from "../../src/simulator/health/run_health.ts";
-import { simulateStateMachine } from "../../src/simulator/simulate_state_machine.ts";
-import { simulate } from "../../src/simulator/simulation.ts";
+import { detectMicrotaskDrain } from "../../src/base/runtime/detect.ts";
+import { runDisasters } from "../../src/tools/simulator/disasters/run_disasters.ts";
+import type { FaultKind } from "../../src/tools/simulator/faults/fault_table.ts";
+import { runDeployment } from "../../src/tools/simulator/fleet/deployment.ts";
+import { runHealth } from "../../src/tools/simulator/health/run_health.ts";
+import { simulateStateMachine } from "../../src/tools/simulator/simulate_state_machine.ts";
+import { simulate } from "../../src/tools/simulator/simulation.ts";
 import { type CorePlanOverrides, drawCorePlan } from "../../tests/kit/core_plan.ts";
 import { runCores } from "../../tests/kit/core_run.ts";
 import { fuzz } from "../../tests/fuzz/fuzzer.ts";
-import { trialOf } from "../../tests/simulator/release_trials.ts";
+import { trialOf } from "../../tests/tools/simulator/release_trials.ts";
 import type { Simulator } from "./mutation.ts";
 
 /** More than a run has. */

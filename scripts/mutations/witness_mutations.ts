@@ -1,5 +1,5 @@
 /**
- * Wrong changes of the core's rules for a witness (src/consensus/witness.ts), tried on bare cores.
+ * Wrong changes of the core's rules for a witness (src/core/consensus/witness.ts), tried on bare cores.
  * Assertions of the core that would notice one first go with it: a checker has to find each.
  *
  * @module
@@ -8,7 +8,7 @@ import type { Mutation } from "./mutation.ts";
 
 /** The invariant that the base of a witness rises only to an entry that it lacked. */
 const withoutBaseInvariant = {
-  file: "src/consensus/invariants.ts",
+  file: "src/core/consensus/invariants.ts",
   find: "baseIndex === lastIndex && !wasHeld,",
   replace: "lastIndex >= 0 || !wasHeld,",
 };
@@ -18,14 +18,14 @@ const storing: readonly Mutation[] = [
   {
     name: "witness_early",
     fault: "a base is made of the leader's last entry, committed or not",
-    file: "src/consensus/witness_replication.ts",
+    file: "src/core/consensus/witness_replication.ts",
     find: "const index = state.commitIndex;",
     replace: "const index = state.log.lastIndex;",
   },
   {
     name: "witness_drops",
     fault: "a witness takes a base in place of entries that it holds",
-    file: "src/consensus/install_snapshot.ts",
+    file: "src/core/consensus/install_snapshot.ts",
     find: "  // What is committed is equal everywhere;",
     replace: "  const known = Math.max(state.log.baseIndex, state.commitIndex - 1);\n" +
       "  if (state.isWitness && lastIncludedIndex > known) return false;\n  //",
@@ -34,18 +34,18 @@ const storing: readonly Mutation[] = [
   {
     name: "witness_stores_held_base",
     fault: "a witness stores a base before it sees that it holds the entry, and restarts from it",
-    file: "src/consensus/install_snapshot.ts",
+    file: "src/core/consensus/install_snapshot.ts",
     find: "if (!holds(state, request)) {",
     replace: "if (state.isWitness || !holds(state, request)) {",
   },
   {
     name: "witness_compacts",
     fault: "a witness takes snapshots and compacts its log, as a server does",
-    file: "src/consensus/consensus.ts",
+    file: "src/core/consensus/consensus.ts",
     find: "if (this.isWitness) return log.baseIndex;",
     replace: "",
     also: [withoutBaseInvariant, {
-      file: "src/consensus/install_snapshot.ts",
+      file: "src/core/consensus/install_snapshot.ts",
       find: "assert(!state.isWitness, () => `a witness compacts its log up to ${index}`);",
       replace: "",
     }],
@@ -53,7 +53,7 @@ const storing: readonly Mutation[] = [
   {
     name: "witness_card",
     fault: "a witness acknowledges what a crash takes from it",
-    file: "src/consensus/append_entries.ts",
+    file: "src/core/consensus/append_entries.ts",
     find: "  if (state.restoringIndex === 0) return index;",
     replace:
       "  if (state.restoringIndex === 0) return state.isWitness ? state.verifiedIndex : index;",
@@ -62,7 +62,7 @@ const storing: readonly Mutation[] = [
     name: "witness_card_keeps_vote",
     fault: "a witness that comes back on another disk is taken for the same voter",
     cores: { replacements: true },
-    file: "src/consensus/member_draft.ts",
+    file: "src/core/consensus/member_draft.ts",
     find: "    voter: false,\n    promote: !known.isWitness &&",
     replace: "    voter: voter && known.isWitness === true,\n    promote: !known.isWitness &&",
   },
@@ -70,7 +70,7 @@ const storing: readonly Mutation[] = [
     name: "witness_is_sent_snapshot",
     fault: "a witness that lacks compacted entries is sent a snapshot",
     cores: { snapshots: true },
-    file: "src/consensus/progress.ts",
+    file: "src/core/consensus/progress.ts",
     find: "if (this.witness !== null) return this.rest();",
     replace: 'if (this.mode === "rest") return;',
   },
@@ -81,7 +81,7 @@ const counting: readonly Mutation[] = [
   {
     name: "witness_counted",
     fault: "a witness counts for every entry while it is there",
-    file: "src/consensus/followers.ts",
+    file: "src/core/consensus/followers.ts",
     find: "  return state.progress.get(id)?.matchIndex ?? 0;",
     replace: "  const progress = state.progress.get(id);\n" +
       "  if (progress?.witness && progress.isUp) return state.log.durableIndex;\n" +
@@ -90,18 +90,18 @@ const counting: readonly Mutation[] = [
   {
     name: "witness_ballot",
     fault: "a witness votes without a look at the candidate's log",
-    file: "src/consensus/request_vote.ts",
+    file: "src/core/consensus/request_vote.ts",
     find: "  const { lastTerm, lastIndex } = state.log;",
     replace: "  if (state.isWitness) return true;\n  const { lastTerm, lastIndex } = state.log;",
   },
   {
     name: "witness_never_called",
     fault: "a leader never calls the witness",
-    file: "src/consensus/witness_replication.ts",
+    file: "src/core/consensus/witness_replication.ts",
     find: "  duty.isCalled = true;\n",
     replace: "",
     also: [{
-      file: "src/consensus/followers.ts",
+      file: "src/core/consensus/followers.ts",
       find: "isVoter(latest.configuration, id));",
       replace: "false);",
     }],
@@ -109,7 +109,7 @@ const counting: readonly Mutation[] = [
   {
     name: "witness_called_only_at_first",
     fault: "a leader calls the witness when it is elected, and never again",
-    file: "src/consensus/witness_replication.ts",
+    file: "src/core/consensus/witness_replication.ts",
     find: "  duty.isCalled = true;\n",
     replace: "",
   },
@@ -120,7 +120,7 @@ const leading: readonly Mutation[] = [
   {
     name: "witness_hand",
     fault: "a witness never stands for election",
-    file: "src/consensus/state.ts",
+    file: "src/core/consensus/state.ts",
     find: "return this.hasJoined && !this.stateDeviates &&",
     replace: "return this.hasJoined && !this.stateDeviates && !this.isWitness &&",
   },
@@ -128,21 +128,21 @@ const leading: readonly Mutation[] = [
     name: "witness_waits_for_commit",
     fault: "a witness that leads hands over only when it has committed an entry",
     cores: { nodes: 4 },
-    file: "src/consensus/witness.ts",
+    file: "src/core/consensus/witness.ts",
     find: "if (state.handedOverAt === state.heartbeatCount) return;",
     replace: "if (state.handedOverAt === state.heartbeatCount || !state.committedInTerm) return;",
   },
   {
     name: "witness_takes_commands",
     fault: "a witness that leads takes commands",
-    file: "src/consensus/own_entries.ts",
+    file: "src/core/consensus/own_entries.ts",
     find: ' || state.isWitness) return "not_leader";',
     replace: ') return "not_leader";',
   },
   {
     name: "witness_takes_reads",
     fault: "a witness that leads gives a read of a server its index",
-    file: "src/consensus/confirmation.ts",
+    file: "src/core/consensus/confirmation.ts",
     find: "if (state.isWitness || state.reads.waiting.length",
     replace: "if (state.reads.waiting.length",
   },
@@ -154,7 +154,7 @@ const changing: readonly Mutation[] = [
     name: "witness_change",
     fault: "servers that lack committed entries become a quorum with the witness",
     cores: { members: true },
-    file: "src/consensus/membership_change.ts",
+    file: "src/core/consensus/membership_change.ts",
     find: "if (!isBacked) return false;",
     replace: "void isBacked;",
   },
@@ -162,12 +162,12 @@ const changing: readonly Mutation[] = [
     name: "witness_soon",
     fault: "a new leader judges by a commit index of an earlier term who has all that is committed",
     cores: { nodes: 3, members: true, snapshots: false },
-    file: "src/consensus/membership_change.ts",
+    file: "src/core/consensus/membership_change.ts",
     find: "if (state.committedInTerm) return null;",
     replace:
       "if (state.committedInTerm || state.membership.latest.configuration.witness) return null;",
     also: [{
-      file: "src/consensus/membership_change.ts",
+      file: "src/core/consensus/membership_change.ts",
       find:
         "assert(state.committedInTerm, () => `nothing is committed in term ${state.currentTerm}`);",
       replace: "",
@@ -177,14 +177,14 @@ const changing: readonly Mutation[] = [
     name: "witness_never_caught_up",
     fault: "a witness at rest has to keep up as a server does to get its vote",
     cores: { members: true },
-    file: "src/consensus/membership_change.ts",
+    file: "src/core/consensus/membership_change.ts",
     find: "if (progress.witness !== null) return progress.matchIndex >=",
     replace: "if (progress.witness?.isCalled) return progress.matchIndex >=",
   },
   {
     name: "witness_always_votes",
     fault: "a witness keeps its vote beside an odd number of servers",
-    file: "src/consensus/configuration_change.ts",
+    file: "src/core/consensus/configuration_change.ts",
     find: "serverCount > 0 && serverCount % 2 === 0;",
     replace: "serverCount > 0;",
   },

@@ -9,14 +9,14 @@ const mutations: readonly Mutation[] = [
   {
     name: "base_without_log_time",
     fault: "a base has no log time, from which a witness that leads would go on",
-    file: "src/driver/snapshots/base_sender.ts",
+    file: "src/core/driver/snapshots/base_sender.ts",
     find: "logTimeMs: logTime.lastEntryMs",
     replace: "logTimeMs: 0",
   },
   {
     name: "base_stored_before_judged",
     fault: "a witness stores a base for an entry that it holds, and begins there after a restart",
-    file: "src/consensus/install_snapshot.ts",
+    file: "src/core/consensus/install_snapshot.ts",
     kinds: ["witness_rest"],
     find: "  if (!holds(state, request)) {",
     replace:
@@ -26,21 +26,21 @@ const mutations: readonly Mutation[] = [
   {
     name: "witness_left_at_rest",
     fault: "a leader never calls a witness that rests",
-    file: "src/consensus/witness_replication.ts",
+    file: "src/core/consensus/witness_replication.ts",
     find: "  duty.isCalled = true;\n",
     replace: "",
   },
   {
     name: "witness_applies",
     fault: "a witness applies what is committed",
-    file: "src/driver/driver_loop.ts",
+    file: "src/core/driver/driver_loop.ts",
     find: "if (this.witness === null) applyLoop.advance(",
     replace: "applyLoop.advance(",
   },
   {
     name: "witness_counts_before_sync",
     fault: "a witness that is called counts for entries before they are on its disk",
-    file: "src/driver/log_writer.ts",
+    file: "src/core/driver/log_writer.ts",
     find: "    const synced = observer?.syncing?.();\n",
     replace: "    const synced = observer?.syncing?.();\n" +
       '    if (this.#written.witness) this.#driver.push({ type: "durable", sequence });\n',

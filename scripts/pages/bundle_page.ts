@@ -1,5 +1,5 @@
 /**
- * The bundler that makes one file of a page of src/browser: markup, style and program. The page
+ * The bundler that makes one file of a page of src/tools/browser: markup, style and program. The page
  * asks nobody for anything but what its own server tells, which its content security policy has the
  * browser enforce.
  *
@@ -12,7 +12,7 @@ import { fileURLToPath } from "node:url";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
-/** The pages that ship, by the name of their folder in src/browser, with their titles. */
+/** The pages that ship, by the name of their folder in src/tools/browser, with their titles. */
 export const pages = {
   live: "Raft: the cluster",
   learn: "Raft: learn",
@@ -29,7 +29,7 @@ export type PageName = keyof typeof titles;
 export async function bundlePage(name: PageName): Promise<string> {
   const { outputFiles } = await build({
     absWorkingDir: root,
-    entryPoints: [`src/browser/${name}/${name}_entry.tsx`],
+    entryPoints: [`src/tools/browser/${name}/${name}_entry.tsx`],
     outdir: "out",
     write: false,
     bundle: true,

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { catalogue } from "../../src/cli/catalogue.ts";
-import { flagSections } from "../../src/cli/line/flag_sections.ts";
-import { globalSettings } from "../../src/config/global_settings.ts";
-import { type SettingField, shownFields } from "../../src/config/settings.ts";
-import { CREDENTIAL_VARIABLES } from "../../src/config/store_settings.ts";
+import { catalogue } from "../../src/tools/cli/catalogue.ts";
+import { flagSections } from "../../src/tools/cli/line/flag_sections.ts";
+import { globalSettings } from "../../src/core/config/global_settings.ts";
+import { type SettingField, shownFields } from "../../src/core/config/settings.ts";
+import { CREDENTIAL_VARIABLES } from "../../src/core/config/store_settings.ts";
 import { codeBlock, table } from "./markdown.ts";
 import { settingTable } from "./setting_tables.ts";
 

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { catalogue } from "../../src/cli/catalogue.ts";
-import { wrapText } from "../../src/cli/output/style.ts";
+import { catalogue } from "../../src/tools/cli/catalogue.ts";
+import { wrapText } from "../../src/tools/cli/output/style.ts";
 
 const LINE_WIDTH = 100;
 

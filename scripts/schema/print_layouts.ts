@@ -1,5 +1,5 @@
 /**
- * The printer of the tables of src/wire/format/message_check.ts for a parsed schema.
+ * The printer of the tables of src/core/wire/format/message_check.ts for a parsed schema.
  *
  * @module
  */

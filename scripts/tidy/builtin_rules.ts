@@ -34,7 +34,7 @@ function isIterator(node: ts.Node): boolean {
  * @param source The file to check.
  */
 export function checkNewBuiltins(source: SourceFile): Problem[] {
-  if (!/^src\/(?!browser\/)/.test(source.path)) return [];
+  if (!/^src\/(?!tools\/browser\/)/.test(source.path)) return [];
   return source.nodes.calls.flatMap((node) => {
     const call = readCall(node);
     if (call === null) return [];

@@ -71,24 +71,23 @@ const layers: Readonly<Record<string, readonly string[]>> = {
 
 /** Packages that one file or folder hides from the rest. */
 const packageHomes: readonly { name: string; home: string }[] = [
-  { name: "zod", home: "src/config/settings.ts" },
-  { name: "commander", home: "src/cli/line/parser.ts" },
-  { name: "cliffy", home: "src/cli/" },
-  { name: "cli-progress", home: "src/cli/output/progress_bar.ts" },
-  { name: "capnp-ts", home: "src/wire/messages/kv_request_decoder.ts" },
-  { name: "@peculiar/x509", home: "src/cli/commands/tls/x509_library.ts" },
-  { name: "aws4fetch", home: "src/backup/s3_client.ts" },
-  { name: "preact", home: "src/browser/" },
-  { name: "prom-client", home: "src/observability/prometheus_metrics.ts" },
+  { name: "zod", home: "src/core/config/settings.ts" },
+  { name: "commander", home: "src/tools/cli/line/parser.ts" },
+  { name: "cliffy", home: "src/tools/cli/" },
+  { name: "cli-progress", home: "src/tools/cli/output/progress_bar.ts" },
+  { name: "capnp-ts", home: "src/core/wire/messages/kv_request_decoder.ts" },
+  { name: "@peculiar/x509", home: "src/tools/cli/commands/tls/x509_library.ts" },
+  { name: "aws4fetch", home: "src/server/backup/s3_client.ts" },
+  { name: "preact", home: "src/tools/browser/" },
+  { name: "prom-client", home: "src/core/observability/prometheus_metrics.ts" },
 ];
 
-const baseFiles =
-  /^src\/(?:assert|types|limits|errors|bytes|address|checks|counted|advice|reason_codes)\.ts$/;
-/** What is the same everywhere lies directly in src/runtime, and in a folder what is not. */
-const adapterFiles = /^src\/runtime\/[^/]+\//;
+const baseFiles = /^src\/base\/[^/]+$/;
+/** What is the same everywhere lies directly in src/base/runtime, and in a folder what is not. */
+const adapterFiles = /^src\/base\/runtime\/[^/]+\//;
 
 /** Contract suites register tests, so that whoever implements an interface can run them. */
-const contractFiles = /^src\/testing\/(?:_\w+|\w+_contract)\.ts$/;
+const contractFiles = /^src\/tools\/testing\/(?:_\w+|\w+_contract)\.ts$/;
 const testBuiltins = new Set(["node:test", "node:assert/strict"]);
 
 /**
@@ -100,9 +99,9 @@ function layerOf(path: string): string | undefined {
   if (path === "cli.ts" || path === "mod.ts") return "entry";
   if (!path.startsWith("src/")) return undefined;
   if (baseFiles.test(path)) return "base";
-  if (path === "src/runtime/detect.ts") return "detection";
+  if (path === "src/base/runtime/detect.ts") return "detection";
   if (adapterFiles.test(path)) return "adapters";
-  return path.split("/")[1];
+  return path.startsWith("src/client/") ? "client" : path.split("/")[2];
 }
 
 function checkLocal(from: string, path: string, imported: Import): string | undefined {
@@ -125,9 +124,9 @@ function checkLocal(from: string, path: string, imported: Import): string | unde
 function checkPackage(path: string, imported: Import): string | undefined {
   const { target } = imported;
   if (target.startsWith("node:") || target.startsWith("bun:") || target === "bun") {
-    if (path.startsWith("src/runtime/")) return undefined;
+    if (path.startsWith("src/base/runtime/")) return undefined;
     if (contractFiles.test(path) && testBuiltins.has(target)) return undefined;
-    return `Do not import "${target}" here: want it behind an interface in src/runtime`;
+    return `Do not import "${target}" here: want it behind an interface in src/base/runtime`;
   }
   const owned = packageHomes.find(({ name }) => target === name || target.startsWith(`${name}/`));
   if (!owned || path.startsWith(owned.home)) return undefined;
@@ -156,7 +155,7 @@ export function checkLayers(source: SourceFile): Problem[] {
 const runtimeGlobals = new Set(["Deno", "Bun", "process", "Buffer"]);
 
 /** The runtime adapters, and code that is not part of the product. */
-const runtimeSpecificFolders = /^(?:src\/runtime|scripts|tests|examples)\//;
+const runtimeSpecificFolders = /^(?:src\/base\/runtime|scripts|tests|examples)\//;
 
 /** Only the runtime adapters use `Deno`, `Bun` and Node's globals. */
 export function checkRuntimeGlobals(source: SourceFile): Problem[] {

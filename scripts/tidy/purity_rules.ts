@@ -2,7 +2,7 @@ import ts from "typescript";
 import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
 /** The folders whose code must be deterministic. */
-const pureFolders = ["src/consensus/", "src/state_machine/"];
+const pureFolders = ["src/core/consensus/", "src/core/state_machine/"];
 
 /** Parts of the language that are not functions of their arguments. */
 const impureProperties = new Set(["Date.now", "Math.random"]);

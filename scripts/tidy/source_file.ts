@@ -30,7 +30,8 @@ export interface Problem {
   message: string;
 }
 
-const generatedFolders = /^(?:src\/wire\/format|src\/pages|tests\/wire)\/generated\//;
+const generatedFolders =
+  /^(?:src\/core\/wire\/format|src\/server\/pages|tests\/core\/wire)\/generated\//;
 
 function collectNodes(tree: ts.SourceFile): Nodes {
   const nodes: Nodes = { calls: [], propertyAccesses: [], importTypes: [], strings: [] };

@@ -37,7 +37,7 @@ export function checkMachinePaths(path: string, text: string): Problem[] {
 
 /** Parts that are the command line, show its commands to people, or run other programs. */
 const speaksInCommands =
-  /^src\/(?:advice|backup|browser|config|cli\/|simulator|testing|runtime|observability)|^(?!src\/)/;
+  /^src\/\w+\/(?:advice|backup|browser|config|cli|simulator|testing|runtime|observability)\b|^(?!src\/)/;
 
 /** A feature keeps its messages in a file of this name, next to its code. */
 const adviceFile = /_advice\.ts$/;
@@ -79,8 +79,8 @@ export function checkBareSort(source: SourceFile): Problem[] {
  * @param source The file to check.
  */
 export function checkSeededProperties(source: SourceFile): Problem[] {
-  if (source.path === "tests/fast_check.ts") return [];
-  const message = "Import fc from tests/fast_check.ts, which gives it a seed";
+  if (source.path === "tests/kit/fast_check.ts") return [];
+  const message = "Import fc from tests/kit/fast_check.ts, which gives it a seed";
   return readImports(source).filter(({ target }) => target === "fast-check")
     .map(({ node }) => problemAt(source, node, message));
 }

@@ -9,10 +9,10 @@
  *
  * @module
  */
-import { checkNames, type KnownOptions } from "../checks.ts";
-import { nearestMatch } from "../config/nearest_match.ts";
-import { InvalidRequestError } from "../errors.ts";
-import { OPTION_WARNINGS_MAX } from "../limits.ts";
+import { checkNames, type KnownOptions } from "../base/checks.ts";
+import { nearestMatch } from "../core/config/nearest_match.ts";
+import { InvalidRequestError } from "../base/errors.ts";
+import { OPTION_WARNINGS_MAX } from "../base/limits.ts";
 
 /** A wish that may do harm where a write passes over it. */
 interface Wish {

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { invalid } from "../checks.ts";
-import type { Address, Bytes, Index, Term } from "../types.ts";
-import type { Consistency, QueryOutcome } from "../wire/messages/client_messages.ts";
+import { invalid } from "../base/checks.ts";
+import type { Address, Bytes, Index, Term } from "../base/types.ts";
+import type { Consistency, QueryOutcome } from "../core/wire/messages/client_messages.ts";
 
 /** What every request takes. */
 export interface RequestOptions {

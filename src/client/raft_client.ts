@@ -18,27 +18,27 @@ import {
   invalid,
   isBytes,
   type KnownOptions,
-} from "../checks.ts";
-import { InvalidRequestError, ShutdownError, TooLargeError } from "../errors.ts";
-import { ENTRY_BYTES_MAX, SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from "../limits.ts";
-import { detectDialingRuntime } from "../runtime/detect.ts";
-import type { DialingRuntime, Runtime } from "../runtime/runtime.ts";
+} from "../base/checks.ts";
+import { InvalidRequestError, ShutdownError, TooLargeError } from "../base/errors.ts";
+import { ENTRY_BYTES_MAX, SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from "../base/limits.ts";
+import { detectDialingRuntime } from "../base/runtime/detect.ts";
+import type { DialingRuntime, Runtime } from "../base/runtime/runtime.ts";
 import {
   COMMAND_ID_BYTES,
   encodeOpenSession,
   makeOpenSessionId,
   SESSION_NONCE_BYTES,
-} from "../state_machine/exactly_once/command_id.ts";
-import { checkTlsSource, type TlsSource } from "../transport/credentials.ts";
-import type { Address, ClusterId, Index, MemberChangeRequest, NodeId } from "../types.ts";
+} from "../core/state_machine/exactly_once/command_id.ts";
+import { checkTlsSource, type TlsSource } from "../core/transport/credentials.ts";
+import type { Address, ClusterId, Index, MemberChangeRequest, NodeId } from "../base/types.ts";
 import type {
   Consistency,
   EventsAnswer,
   QueryOutcome,
   SnapshotAnswer,
-} from "../wire/messages/client_messages.ts";
-import { EVENTS_PROTOCOL } from "../wire/messages/hello.ts";
-import { type NodeStatus, nodeStatusOf } from "../wire/messages/node_status.ts";
+} from "../core/wire/messages/client_messages.ts";
+import { EVENTS_PROTOCOL } from "../core/wire/messages/hello.ts";
+import { type NodeStatus, nodeStatusOf } from "../core/wire/messages/node_status.ts";
 import { askEveryMember, type MemberStatus } from "./administration/ask_every_member.ts";
 import {
   changeMembership,

@@ -16,12 +16,12 @@ import {
   SessionExpiredError,
   ShutdownError,
   UnknownOutcomeError,
-} from "../errors.ts";
-import { codedReasonOf } from "../reason_codes.ts";
+} from "../base/errors.ts";
+import { codedReasonOf } from "../base/reason_codes.ts";
 import {
   isSessionCommand,
   readSessionCommandId,
-} from "../state_machine/exactly_once/command_id.ts";
+} from "../core/state_machine/exactly_once/command_id.ts";
 
 /**
  * An internal option of `RaftClient.propose`. If it is true, an error describes only this attempt,

@@ -8,28 +8,28 @@
  *
  * @module
  */
-import { checkOptions, isBytes, takeBytes } from "../checks.ts";
+import { checkOptions, isBytes, takeBytes } from "../base/checks.ts";
 import {
   AbortedError,
   InvalidRequestError,
   OverloadedError,
   SessionExpiredError,
   ShutdownError,
-} from "../errors.ts";
-import { REQUESTS_QUEUED_MAX, SESSION_ANSWERS_MAX } from "../limits.ts";
-import type { Clock, TimerHandle } from "../runtime/runtime.ts";
+} from "../base/errors.ts";
+import { REQUESTS_QUEUED_MAX, SESSION_ANSWERS_MAX } from "../base/limits.ts";
+import type { Clock, TimerHandle } from "../base/runtime/runtime.ts";
 import {
   COMMAND_ID_BYTES,
   isSessionCommand,
   makeSessionCommandId,
   readSessionCommandId,
   SessionControl,
-} from "../state_machine/exactly_once/command_id.ts";
-import type { Index } from "../types.ts";
-import type { QueryOutcome } from "../wire/messages/client_messages.ts";
+} from "../core/state_machine/exactly_once/command_id.ts";
+import type { Index } from "../base/types.ts";
+import type { QueryOutcome } from "../core/wire/messages/client_messages.ts";
 import { OPTIONS, tellOfOptions } from "./known_options.ts";
 import type { Abortable, AbortWatch } from "./pending/abort_watch.ts";
-import { Fifo } from "../collections/fifo.ts";
+import { Fifo } from "../base/collections/fifo.ts";
 import { formatSpan } from "./pending/request_report.ts";
 import type {
   ProposeOptions,

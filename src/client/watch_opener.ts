@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { InvalidRequestError } from "../errors.ts";
-import type { RaftError } from "../errors.ts";
-import type { Bytes } from "../types.ts";
+import { InvalidRequestError } from "../base/errors.ts";
+import type { RaftError } from "../base/errors.ts";
+import type { Bytes } from "../base/types.ts";
 import type { ProcessHold } from "./pending/process_hold.ts";
 import type { Proposer, QueryOptions } from "./proposer.ts";
 

@@ -4,8 +4,8 @@ import { describe, it } from "node:test";
 import { requestReportOf } from "../../src/client/pending/request_report.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
 import type { RequestOptions } from "../../src/client/raft_client.ts";
-import { AbortedError } from "../../src/errors.ts";
-import type { ProposeRequest } from "../../src/wire/messages/client_messages.ts";
+import { AbortedError } from "../../src/base/errors.ts";
+import type { ProposeRequest } from "../../src/core/wire/messages/client_messages.ts";
 import { ScriptedCluster } from "./scripted_node.ts";
 
 const COMMAND = new Uint8Array([1, 2, 3]);

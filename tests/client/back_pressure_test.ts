@@ -8,12 +8,12 @@ import {
   RaftError,
   ShutdownError,
   UnreachableError,
-} from "../../src/errors.ts";
+} from "../../src/base/errors.ts";
 import {
   CLIENT_REQUESTS_MAX,
   PROPOSALS_WAITING_BYTES_MAX,
   REQUESTS_QUEUED_BYTES_MAX,
-} from "../../src/limits.ts";
+} from "../../src/base/limits.ts";
 import { type Exchange, ScriptedCluster } from "./scripted_node.ts";
 
 /** So large that few are enough; all are the same bytes. */

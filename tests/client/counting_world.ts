@@ -2,14 +2,14 @@
 import assert from "node:assert/strict";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
-import { RaftError } from "../../src/errors.ts";
-import { startNode } from "../../src/library/start_node.ts";
+import { RaftError } from "../../src/base/errors.ts";
+import { startNode } from "../../src/server/library/start_node.ts";
 import {
   type SimulatedMachine,
   SimulatedWorld,
-} from "../../src/simulator/world/simulated_runtime.ts";
-import { drain } from "../microtask_drain.ts";
-import { settle } from "../settle.ts";
+} from "../../src/tools/simulator/world/simulated_runtime.ts";
+import { drain } from "../kit/microtask_drain.ts";
+import { settle } from "../kit/settle.ts";
 
 /** The nodes of {@linkcode CountingWorld}. */
 export const PEERS = [1, 2, 3].map((id) => ({ id, address: `n${id}:7238` }));

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RaftClient } from "../../src/client/raft_client.ts";
-import { NoQuorumError } from "../../src/errors.ts";
+import { NoQuorumError } from "../../src/base/errors.ts";
 import { addressOf, ScriptedCluster, type ScriptedNode } from "./scripted_node.ts";
 
 const COMMAND = Uint8Array.of(1, 2, 3);

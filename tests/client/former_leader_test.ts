@@ -3,8 +3,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
-import { machineName, type SimulatedNode } from "../../src/simulator/cluster/simulated_cluster.ts";
-import { ClusterWorld } from "../node/cluster_world.ts";
+import {
+  machineName,
+  type SimulatedNode,
+} from "../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { ClusterWorld } from "../server/node/cluster_world.ts";
 
 const READERS = 8;
 

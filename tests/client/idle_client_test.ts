@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
-import { InvalidRequestError } from "../../src/errors.ts";
-import { requestIssueTimeMs } from "../../src/state_machine/exactly_once/command_id.ts";
+import { InvalidRequestError } from "../../src/base/errors.ts";
+import { requestIssueTimeMs } from "../../src/core/state_machine/exactly_once/command_id.ts";
 import { addressOf, type Exchange, ScriptedCluster } from "./scripted_node.ts";
 
 const IDLE_MS = 17 * 60 * 1000;

@@ -8,7 +8,7 @@ import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { detectRuntime, startNode } from "../../mod.ts";
 import { findFreePorts } from "../e2e/kit/free_ports.ts";
-import { runtimeCommand } from "../runtime_command.ts";
+import { runtimeCommand } from "../kit/runtime_command.ts";
 
 const PROGRAM = fileURLToPath(new URL("./unclosed_client.ts", import.meta.url));
 

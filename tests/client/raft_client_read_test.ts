@@ -7,8 +7,8 @@ import {
   NoQuorumError,
   StaleReadError,
   UnreachableError,
-} from "../../src/errors.ts";
-import { NO_ACTIVITY } from "../../src/driver/activity.ts";
+} from "../../src/base/errors.ts";
+import { NO_ACTIVITY } from "../../src/core/driver/activity.ts";
 import { addressOf, ScriptedCluster } from "./scripted_node.ts";
 
 const QUERY = new Uint8Array([9]);

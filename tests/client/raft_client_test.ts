@@ -12,9 +12,9 @@ import {
   TooLargeError,
   UnknownOutcomeError,
   UnreachableError,
-} from "../../src/errors.ts";
-import { ENTRY_BYTES_MAX } from "../../src/limits.ts";
-import { requestIssueTimeMs } from "../../src/state_machine/exactly_once/command_id.ts";
+} from "../../src/base/errors.ts";
+import { ENTRY_BYTES_MAX } from "../../src/base/limits.ts";
+import { requestIssueTimeMs } from "../../src/core/state_machine/exactly_once/command_id.ts";
 import { addressOf, type Exchange, ScriptedCluster } from "./scripted_node.ts";
 
 const COMMAND = new Uint8Array([1, 2, 3]);

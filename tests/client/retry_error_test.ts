@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { requestReportOf } from "../../src/client/pending/request_report.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
-import { DeniedError, RaftError, UnknownOutcomeError } from "../../src/errors.ts";
+import { DeniedError, RaftError, UnknownOutcomeError } from "../../src/base/errors.ts";
 import { RecipeWorld } from "./recipes/recipe_world.ts";
 import { ScriptedCluster } from "./scripted_node.ts";
 

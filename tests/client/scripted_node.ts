@@ -5,16 +5,19 @@
  * @module
  */
 import assert from "node:assert/strict";
-import type { ByteStream, Listener } from "../../src/runtime/runtime.ts";
+import type { ByteStream, Listener } from "../../src/base/runtime/runtime.ts";
 import {
   type SimulatedMachine,
   type SimulatedRuntime,
   SimulatedWorld,
-} from "../../src/simulator/world/simulated_runtime.ts";
-import type { Address, NodeId } from "../../src/types.ts";
-import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
-import { FrameDecoder } from "../../src/wire/format/frame.ts";
-import { decodeClientMessage, writeClientMessage } from "../../src/wire/messages/client_codec.ts";
+} from "../../src/tools/simulator/world/simulated_runtime.ts";
+import type { Address, NodeId } from "../../src/base/types.ts";
+import { ByteBuilder } from "../../src/core/wire/format/byte_builder.ts";
+import { FrameDecoder } from "../../src/core/wire/format/frame.ts";
+import {
+  decodeClientMessage,
+  writeClientMessage,
+} from "../../src/core/wire/messages/client_codec.ts";
 import type {
   ClientAnswer,
   ClientMessage,
@@ -23,11 +26,11 @@ import type {
   ErrorCode,
   ProposeRequest,
   StatusAnswer,
-} from "../../src/wire/messages/client_messages.ts";
-import type { Hello, HelloReply } from "../../src/wire/messages/hello.ts";
-import { drain } from "../microtask_drain.ts";
-import { plainReply, plainStatus } from "../plain_messages.ts";
-import { settle } from "../settle.ts";
+} from "../../src/core/wire/messages/client_messages.ts";
+import type { Hello, HelloReply } from "../../src/core/wire/messages/hello.ts";
+import { drain } from "../kit/microtask_drain.ts";
+import { plainReply, plainStatus } from "../kit/plain_messages.ts";
+import { settle } from "../kit/settle.ts";
 
 /** The cluster of all scripted nodes. */
 export const CLUSTER_ID = "0123456789abcdef0123456789abcdef";

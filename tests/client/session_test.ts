@@ -10,12 +10,12 @@ import {
   SessionExpiredError,
   ShutdownError,
   UnknownOutcomeError,
-} from "../../src/errors.ts";
-import { SESSION_ANSWERS_MAX } from "../../src/limits.ts";
+} from "../../src/base/errors.ts";
+import { SESSION_ANSWERS_MAX } from "../../src/base/limits.ts";
 import {
   readSessionCommandId,
   SessionControl,
-} from "../../src/state_machine/exactly_once/command_id.ts";
+} from "../../src/core/state_machine/exactly_once/command_id.ts";
 import { openWatch } from "../../src/client/watch_opener.ts";
 import { CountingWorld, disturb, PEERS } from "./counting_world.ts";
 

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { requestReportOf } from "../../src/client/pending/request_report.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
-import { NoQuorumError } from "../../src/errors.ts";
-import type { StatusMember } from "../../src/wire/messages/node_status.ts";
+import { NoQuorumError } from "../../src/base/errors.ts";
+import type { StatusMember } from "../../src/core/wire/messages/node_status.ts";
 import { addressOf, ScriptedCluster } from "./scripted_node.ts";
 
 const COMMAND = new Uint8Array([1, 2, 3]);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { requestReportOf } from "../../src/client/pending/request_report.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
-import { UnreachableError } from "../../src/errors.ts";
+import { UnreachableError } from "../../src/base/errors.ts";
 import { ScriptedCluster } from "./scripted_node.ts";
 
 describe("a client that is turned away until its deadline", () => {

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { pathToFileURL } from "node:url";
 import { KeyValueClient, MemoryLog, Raft } from "../../mod.ts";
-import type { ListedExample } from "../../scripts/gate/write_examples.ts";
+import type { ListedExample } from "../../scripts/test_runner/write_examples.ts";
 
 /** Runs an example in a folder of its own. */
 async function inFolder(run: () => Promise<unknown>): Promise<void> {

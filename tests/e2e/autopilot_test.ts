@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { KeyValueClient, RaftClient } from "../../mod.ts";
-import { sliceOf } from "../slice.ts";
+import { sliceOf } from "../kit/slice.ts";
 import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import type { OwnProcess } from "./kit/own_process.ts";

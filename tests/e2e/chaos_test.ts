@@ -1,7 +1,7 @@
 /** Nothing is lost while members change, leadership moves and nodes crash, all at the same time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { SEED as seed, valuesOf } from "../slice.ts";
+import { SEED as seed, valuesOf } from "../kit/slice.ts";
 import { runChaos } from "./kit/chaos.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 

@@ -5,7 +5,7 @@ import process from "node:process";
 import { after, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { BINARY_FORM } from "../../scripts/release/compile_binary.ts";
-import { SYNC_THREADS_MAX } from "../../src/limits.ts";
+import { SYNC_THREADS_MAX } from "../../src/base/limits.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { assertExit, documentOf, runRaft } from "./kit/run_raft.ts";
 import { Workbench } from "./kit/workbench.ts";

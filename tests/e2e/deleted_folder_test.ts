@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import process from "node:process";
 import { describe } from "node:test";
-import { needsTool } from "../tools.ts";
+import { needsTool } from "../kit/tools.ts";
 import { assertExit } from "./kit/run_raft.ts";
 import { itWithCluster } from "./kit/test_cluster.ts";
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { sliceOf, valuesOf } from "../slice.ts";
+import { sliceOf, valuesOf } from "../kit/slice.ts";
 import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { KeyWriter } from "./kit/key_writer.ts";
 import { runKillAll } from "./kit/kill_all.ts";

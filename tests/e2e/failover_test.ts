@@ -1,7 +1,7 @@
 /**
  * A leader whose process ends under load: nothing is lost, the others go on, and watches tell each
  * change once and in order. How long all of that may take is tested on virtual time:
- * tests/cli/commands/start/start_command_test.ts and tests/client/former_leader_test.ts.
+ * tests/tools/cli/commands/start/start_command_test.ts and tests/client/former_leader_test.ts.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";

@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import { needsTool } from "../tools.ts";
+import { needsTool } from "../kit/tools.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { needsNamespaces } from "./kit/guides/guide_machines.ts";
 import { parseGuide } from "./kit/guides/guide_page.ts";

@@ -5,13 +5,16 @@
  */
 import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
-import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
-import { FrameDecoder } from "../../src/wire/format/frame.ts";
-import { decodeClientMessage, writeClientMessage } from "../../src/wire/messages/client_codec.ts";
-import type { ClientMessage } from "../../src/wire/messages/client_messages.ts";
-import { FORMAT_MAX } from "../../src/types.ts";
-import type { Hello, HelloReply } from "../../src/wire/messages/hello.ts";
-import { plainHello } from "../plain_messages.ts";
+import { ByteBuilder } from "../../src/core/wire/format/byte_builder.ts";
+import { FrameDecoder } from "../../src/core/wire/format/frame.ts";
+import {
+  decodeClientMessage,
+  writeClientMessage,
+} from "../../src/core/wire/messages/client_codec.ts";
+import type { ClientMessage } from "../../src/core/wire/messages/client_messages.ts";
+import { FORMAT_MAX } from "../../src/base/types.ts";
+import type { Hello, HelloReply } from "../../src/core/wire/messages/hello.ts";
+import { plainHello } from "../kit/plain_messages.ts";
 
 /** What a client says that knows nothing of the cluster. */
 export const clientHello: Hello = { ...plainHello, formatMax: FORMAT_MAX };

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
-import { joinBytes } from "../../src/bytes.ts";
-import { Flag, FrameType, PREFACE } from "../../src/gateways/http/http2/frames.ts";
+import { joinBytes } from "../../src/base/bytes.ts";
+import { Flag, FrameType, PREFACE } from "../../src/server/gateways/http/http2/frames.ts";
 import {
   blockOf,
   callHeaders,
@@ -14,7 +14,7 @@ import {
   messageOf,
   numbers,
   setting,
-} from "../gateways/http/http2_peer.ts";
+} from "../server/gateways/http/http2_peer.ts";
 import { eventually } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { describeCluster, type TestCluster } from "./kit/test_cluster.ts";

@@ -1,12 +1,12 @@
 /**
  * The port of a node in the hands of strangers: whatever they send, their connection alone ends,
  * with a log line, and the process lives on in bounded memory. Which reason is given for each kind
- * of bytes and of hellos that lie depends on time, and is tested on virtual time: tests/node/port.
+ * of bytes and of hellos that lie depends on time, and is tested on virtual time: tests/server/node/port.
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { connect as connectTls } from "node:tls";
-import { putUint32 } from "../../src/bytes.ts";
+import { putUint32 } from "../../src/base/bytes.ts";
 import { Fuzzer } from "../fuzz/fuzzer.ts";
 import { targets } from "../fuzz/targets.ts";
 import { clientHello, helloBytes, HostileConnection } from "./hostile_connection.ts";

@@ -5,7 +5,7 @@ import { hostname } from "node:os";
 import { basename, join } from "node:path";
 import { describe } from "node:test";
 import { gunzipSync } from "node:zlib";
-import { readIdentity } from "../../src/storage/directory/identity_file.ts";
+import { readIdentity } from "../../src/core/storage/directory/identity_file.ts";
 import { detectRuntime } from "../../mod.ts";
 import { TestAuthority } from "./kit/certificates.ts";
 import { eventually } from "./kit/eventually.ts";

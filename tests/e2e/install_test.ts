@@ -20,7 +20,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { text } from "node:stream/consumers";
 import { after, before, beforeEach, describe, it } from "node:test";
-import { findTool, needsTool } from "../tools.ts";
+import { findTool, needsTool } from "../kit/tools.ts";
 import { mountSkip, SmallDisk } from "./kit/small_disk.ts";
 
 const script = join(import.meta.dirname!, "../../scripts/release/install.sh");

@@ -18,7 +18,7 @@ import {
   startNode,
   type StateMachine,
 } from "../../mod.ts";
-import { type Disk, MemoryHardState, MemoryObjects } from "../testing/memory_stores.ts";
+import { type Disk, MemoryHardState, MemoryObjects } from "../tools/testing/memory_stores.ts";
 import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 

@@ -6,7 +6,7 @@ import { Buffer } from "node:buffer";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { describeInBrowser, openLink } from "../browser/kit/browser.ts";
+import { describeInBrowser, openLink } from "../tools/browser/kit/browser.ts";
 import { eventually } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { startRaft } from "./kit/run_raft.ts";

@@ -12,7 +12,7 @@ import process from "node:process";
 import { after, before, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { detectRuntime, KeyValueClient, RaftClient } from "../../mod.ts";
-import { sliceOf } from "../slice.ts";
+import { sliceOf } from "../kit/slice.ts";
 import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { KeyWriter } from "./kit/key_writer.ts";

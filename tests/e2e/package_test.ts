@@ -112,7 +112,7 @@ function run(cwd: string, [program = "", ...words]: readonly string[]): string {
   return ended.stdout.trim();
 }
 
-const serverCode = /^src\/(?:consensus|driver|gateways|library|node|simulator|storage)\//;
+const serverCode = /^src\/(?:core\/(?:consensus|driver|storage)|server|tools)\//;
 
 /**
  * Bundles one export of the installed package. Returns the source files of the package's chunks

@@ -1,7 +1,7 @@
 /**
  * Programs that commands run. One that runs with a lock ends, with all that it has started, when
  * the lock is taken away or its holder is killed; no lock ends here by time, for each lives for an
- * hour. What time does to locks is in tests/cli/commands/lock/held_lock_test.ts.
+ * hour. What time does to locks is in tests/tools/cli/commands/lock/held_lock_test.ts.
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";

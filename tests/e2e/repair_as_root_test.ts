@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 import process from "node:process";
 import { after, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { needsRoot, needsTool } from "../tools.ts";
+import { needsRoot, needsTool } from "../kit/tools.ts";
 import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import {
@@ -165,7 +165,7 @@ describe("root in the directory of a service", () => {
   asRoot("needs no permission of Deno's but for that directory", async () => {
     const folder = serviceFolder("deno");
     const script = `
-      import { detectRuntime } from ${JSON.stringify(join(root, "src/runtime/detect.ts"))};
+      import { detectRuntime } from ${JSON.stringify(join(root, "src/base/runtime/detect.ts"))};
       const { files } = await detectRuntime();
       await files.makeDirectory("a/b");
       await (await files.open("a/b/c", "write")).close();

@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import process from "node:process";
 import { after, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { sliceOf } from "../slice.ts";
+import { sliceOf } from "../kit/slice.ts";
 import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { compileForNode, createProject, runners } from "./kit/installed_package.ts";
 import { OwnProcess } from "./kit/own_process.ts";

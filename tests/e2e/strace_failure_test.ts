@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { BLACK_BOX_FILE } from "../../src/storage/directory/data_directory.ts";
+import { BLACK_BOX_FILE } from "../../src/core/storage/directory/data_directory.ts";
 import { eventually } from "./kit/eventually.ts";
 import { OwnProcess } from "./kit/own_process.ts";
 import { type Answer, answerOf, assertExit, raftCommand, startRaft } from "./kit/run_raft.ts";

@@ -4,9 +4,9 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { InvalidRequestError } from "../../src/errors.ts";
-import { readPeerCertificate } from "../../src/runtime/shared/peer_certificate.ts";
-import { readPem } from "../../src/transport/pem_file.ts";
+import { InvalidRequestError } from "../../src/base/errors.ts";
+import { readPeerCertificate } from "../../src/base/runtime/shared/peer_certificate.ts";
+import { readPem } from "../../src/core/transport/pem_file.ts";
 import type { Target } from "./fuzzer.ts";
 
 /** A certificate for `node-2` with names, addresses and uses; nobody has its key. */

@@ -12,8 +12,8 @@
  * @module
  */
 import assert from "node:assert/strict";
-import { joinBytes } from "../../src/bytes.ts";
-import { Prng } from "../../src/simulator/prng.ts";
+import { joinBytes } from "../../src/base/bytes.ts";
+import { Prng } from "../../src/tools/simulator/prng.ts";
 import { type Ingredients, mutate } from "./mutate.ts";
 
 /** The class of an error. */

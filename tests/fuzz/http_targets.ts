@@ -4,13 +4,16 @@
  * @module
  */
 import assert from "node:assert/strict";
-import { joinBytes } from "../../src/bytes.ts";
-import { Flag, FrameType, PREFACE } from "../../src/gateways/http/http2/frames.ts";
-import { type HeaderList, HeaderReader } from "../../src/gateways/http/http2/header_reader.ts";
-import { Http2Error } from "../../src/gateways/http/http2/http2_error.ts";
-import { fromByteString } from "../../src/state_machine/byte_string.ts";
-import { Prng } from "../../src/simulator/prng.ts";
-import { HeaderPacker } from "../gateways/http/header_packer.ts";
+import { joinBytes } from "../../src/base/bytes.ts";
+import { Flag, FrameType, PREFACE } from "../../src/server/gateways/http/http2/frames.ts";
+import {
+  type HeaderList,
+  HeaderReader,
+} from "../../src/server/gateways/http/http2/header_reader.ts";
+import { Http2Error } from "../../src/server/gateways/http/http2/http2_error.ts";
+import { fromByteString } from "../../src/core/state_machine/byte_string.ts";
+import { Prng } from "../../src/tools/simulator/prng.ts";
+import { HeaderPacker } from "../server/gateways/http/header_packer.ts";
 import {
   blockOf,
   bytesOf,
@@ -21,7 +24,7 @@ import {
   messageOf,
   numbers,
   setting,
-} from "../gateways/http/http2_peer.ts";
+} from "../server/gateways/http/http2_peer.ts";
 import type { Target } from "./fuzzer.ts";
 
 const PAYLOAD_BYTES_MAX = 16_384;

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { Packer, unpack } from "../../src/black_box/packing.ts";
-import { findStretches, Pages } from "../../src/black_box/pages.ts";
-import { joinBytes } from "../../src/bytes.ts";
-import { BadDataError } from "../../src/errors.ts";
-import { replayIncident } from "../../src/incident/replay_incident.ts";
+import { Packer, unpack } from "../../src/core/black_box/packing.ts";
+import { findStretches, Pages } from "../../src/core/black_box/pages.ts";
+import { joinBytes } from "../../src/base/bytes.ts";
+import { BadDataError } from "../../src/base/errors.ts";
+import { replayIncident } from "../../src/tools/incident/replay_incident.ts";
 import type { Target } from "./fuzzer.ts";
 
 const ROWS = [[16, 2, 7, 7, 1, 3, 0, 0, 2, 2, 1, 2], [2, 5], [1, 7, 8, 8, 0, 3, 0]];

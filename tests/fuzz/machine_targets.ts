@@ -5,34 +5,34 @@
  * @module
  */
 import assert from "node:assert/strict";
-import { getUint32, joinBytes, putUint32 } from "../../src/bytes.ts";
+import { getUint32, joinBytes, putUint32 } from "../../src/base/bytes.ts";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import type { Proposer } from "../../src/client/proposer.ts";
-import { BadDataError, RaftError } from "../../src/errors.ts";
-import { crc32 } from "../../src/runtime/checksum.ts";
+import { BadDataError, RaftError } from "../../src/base/errors.ts";
+import { crc32 } from "../../src/base/runtime/checksum.ts";
 import {
   COMMAND_ID_BYTES,
   CommandGate,
   encodeCommandPayload,
-} from "../../src/state_machine/exactly_once/command_gate.ts";
+} from "../../src/core/state_machine/exactly_once/command_gate.ts";
 import {
   encodeOpenSession,
   makeOpenSessionId,
   makeRequestId,
   makeSessionCommandId,
   SessionControl,
-} from "../../src/state_machine/exactly_once/command_id.ts";
-import { KeyValueStore } from "../../src/state_machine/key_value/key_value_store.ts";
-import { SNAPSHOT_FRAME_HEADER_BYTES } from "../../src/state_machine/snapshot_frames.ts";
-import { FORMAT_MAX } from "../../src/types.ts";
+} from "../../src/core/state_machine/exactly_once/command_id.ts";
+import { KeyValueStore } from "../../src/core/state_machine/key_value/key_value_store.ts";
+import { SNAPSHOT_FRAME_HEADER_BYTES } from "../../src/core/state_machine/snapshot_frames.ts";
+import { FORMAT_MAX } from "../../src/base/types.ts";
 import {
   decodeKvResult,
   encodeKvCommand,
   encodeKvQuery,
   encodeKvResult,
   encodeKvWatch,
-} from "../../src/wire/messages/kv_codec.ts";
-import { kvCommands, kvQueries, kvResults, kvWatches } from "../wire/wire_samples.ts";
+} from "../../src/core/wire/messages/kv_codec.ts";
+import { kvCommands, kvQueries, kvResults, kvWatches } from "../core/wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
 
 /** A store behind its gate, as a node has them, in the newest format. */

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { putUint32, putUint64 } from "../../src/bytes.ts";
-import type { Prng } from "../../src/simulator/prng.ts";
+import { putUint32, putUint64 } from "../../src/base/bytes.ts";
+import type { Prng } from "../../src/tools/simulator/prng.ts";
 
 /** No input is longer: time that grows with the square of the length shows by then. */
 const INPUT_BYTES_MAX: number = 64 * 1024;

@@ -5,19 +5,29 @@
  * @module
  */
 import assert from "node:assert/strict";
-import { getUint32, joinBytes } from "../../src/bytes.ts";
+import { getUint32, joinBytes } from "../../src/base/bytes.ts";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
 
-import { RaftError } from "../../src/errors.ts";
-import { PropertyViolation } from "../../src/simulator/checkers/raft_properties.ts";
-import { FORMAT_MAX } from "../../src/types.ts";
-import type { ClientMessage } from "../../src/wire/messages/client_messages.ts";
-import { encodeKvCommand, encodeKvQuery, encodeKvWatch } from "../../src/wire/messages/kv_codec.ts";
-import { encodePeerMessage } from "../../src/wire/messages/peer_codec.ts";
+import { RaftError } from "../../src/base/errors.ts";
+import { PropertyViolation } from "../../src/tools/simulator/checkers/raft_properties.ts";
+import { FORMAT_MAX } from "../../src/base/types.ts";
+import type { ClientMessage } from "../../src/core/wire/messages/client_messages.ts";
+import {
+  encodeKvCommand,
+  encodeKvQuery,
+  encodeKvWatch,
+} from "../../src/core/wire/messages/kv_codec.ts";
+import { encodePeerMessage } from "../../src/core/wire/messages/peer_codec.ts";
 import { ScriptedCluster } from "../client/scripted_node.ts";
-import { ClusterWorld } from "../node/cluster_world.ts";
-import { clientMessages, hello, kvCommands, kvQueries, kvWatches } from "../wire/wire_samples.ts";
+import { ClusterWorld } from "../server/node/cluster_world.ts";
+import {
+  clientMessages,
+  hello,
+  kvCommands,
+  kvQueries,
+  kvWatches,
+} from "../core/wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
 import { clientFrame, peerFrames, repairFrame } from "./wire_targets.ts";
 

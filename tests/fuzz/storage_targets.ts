@@ -4,32 +4,39 @@
  *
  * @module
  */
-import { getUint32, putUint32, putUint64 } from "../../src/bytes.ts";
-import { decodeEntry } from "../../src/cli/commands/log/command_decoding.ts";
-import { BadDataError, ProtocolError } from "../../src/errors.ts";
-import { crc32 } from "../../src/runtime/checksum.ts";
-import { encodeCommandPayload } from "../../src/state_machine/exactly_once/command_gate.ts";
-import { CHECKED_HEADER_BYTES } from "../../src/storage/checked_message.ts";
-import { HardStateFile } from "../../src/storage/directory/hard_state_file.ts";
-import { readIdentity, writeIdentity } from "../../src/storage/directory/identity_file.ts";
-import { readNewcomer, writeNewcomer } from "../../src/storage/directory/newcomer_file.ts";
-import { verifyDirectory } from "../../src/storage/inspection/verify_directory.ts";
-import { recoverLog } from "../../src/storage/log/log_recovery.ts";
-import { recordBytes, verifyRecords } from "../../src/storage/log/record.ts";
-import { SEGMENT_HEADER_BYTES } from "../../src/storage/log/segment.ts";
-import { placeSeed, UNIT_HEADER_BYTES, unitBytes } from "../../src/storage/log/unit.ts";
-import { readBackup, readBackupEnds } from "../../src/storage/snapshots/snapshot_file.ts";
+import { getUint32, putUint32, putUint64 } from "../../src/base/bytes.ts";
+import { decodeEntry } from "../../src/tools/cli/commands/log/command_decoding.ts";
+import { BadDataError, ProtocolError } from "../../src/base/errors.ts";
+import { crc32 } from "../../src/base/runtime/checksum.ts";
+import { encodeCommandPayload } from "../../src/core/state_machine/exactly_once/command_gate.ts";
+import { CHECKED_HEADER_BYTES } from "../../src/core/storage/checked_message.ts";
+import { HardStateFile } from "../../src/core/storage/directory/hard_state_file.ts";
+import { readIdentity, writeIdentity } from "../../src/core/storage/directory/identity_file.ts";
+import { readNewcomer, writeNewcomer } from "../../src/core/storage/directory/newcomer_file.ts";
+import { verifyDirectory } from "../../src/core/storage/inspection/verify_directory.ts";
+import { recoverLog } from "../../src/core/storage/log/log_recovery.ts";
+import { recordBytes, verifyRecords } from "../../src/core/storage/log/record.ts";
+import { SEGMENT_HEADER_BYTES } from "../../src/core/storage/log/segment.ts";
+import { placeSeed, UNIT_HEADER_BYTES, unitBytes } from "../../src/core/storage/log/unit.ts";
+import { readBackup, readBackupEnds } from "../../src/core/storage/snapshots/snapshot_file.ts";
 import {
   PART_HEADER_BYTES,
   partChecksum,
   TRAILER_BYTES,
-} from "../../src/storage/snapshots/snapshot_format.ts";
-import { EntryKind } from "../../src/types.ts";
-import { encodeKvCommand } from "../../src/wire/messages/kv_codec.ts";
-import { decodeConfiguration, encodeConfiguration } from "../../src/wire/messages/storage_codec.ts";
-import { buildShapes, type BuiltShape, SHAPE_SEGMENT_BYTES } from "../storage/log/log_shapes.ts";
-import { MemoryFiles } from "../storage/memory_files.ts";
-import { fileOf, openStore, writeSnapshot } from "../storage/snapshots/snapshot_world.ts";
+} from "../../src/core/storage/snapshots/snapshot_format.ts";
+import { EntryKind } from "../../src/base/types.ts";
+import { encodeKvCommand } from "../../src/core/wire/messages/kv_codec.ts";
+import {
+  decodeConfiguration,
+  encodeConfiguration,
+} from "../../src/core/wire/messages/storage_codec.ts";
+import {
+  buildShapes,
+  type BuiltShape,
+  SHAPE_SEGMENT_BYTES,
+} from "../core/storage/log/log_shapes.ts";
+import { MemoryFiles } from "../core/storage/memory_files.ts";
+import { fileOf, openStore, writeSnapshot } from "../core/storage/snapshots/snapshot_world.ts";
 import {
   bytesOf,
   configuration,
@@ -40,7 +47,7 @@ import {
   records,
   spareConfiguration,
   witnessConfiguration,
-} from "../wire/wire_samples.ts";
+} from "../core/wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
 
 const DATA_PATH = "/data";

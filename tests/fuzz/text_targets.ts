@@ -4,41 +4,45 @@
  * @module
  */
 import assert from "node:assert/strict";
-import { parseEntries } from "../../src/autopilot/discovery.ts";
-import { parseCredentials } from "../../src/backup/s3_credentials.ts";
-import { openImport } from "../../src/cli/commands/import/import_file.ts";
-import { catalogue } from "../../src/cli/catalogue.ts";
-import { findDuplicateKeys, findRoundedNumber, sourceOfMember } from "../../src/cli/json_source.ts";
-import { parseCommandLine } from "../../src/cli/line/parser.ts";
+import { parseEntries } from "../../src/server/autopilot/discovery.ts";
+import { parseCredentials } from "../../src/server/backup/s3_credentials.ts";
+import { openImport } from "../../src/tools/cli/commands/import/import_file.ts";
+import { catalogue } from "../../src/tools/cli/catalogue.ts";
+import {
+  findDuplicateKeys,
+  findRoundedNumber,
+  sourceOfMember,
+} from "../../src/tools/cli/json_source.ts";
+import { parseCommandLine } from "../../src/tools/cli/line/parser.ts";
 import {
   checkArguments,
   checkConfigurationFile,
   readConfigurationFile,
   resolveSettings,
-} from "../../src/cli/line/resolve_settings.ts";
+} from "../../src/tools/cli/line/resolve_settings.ts";
 import {
   isJsonObject,
   type Json,
   type JsonObject,
   NoSuchFieldError,
   readField,
-} from "../../src/cli/output/json.ts";
-import { splitWords } from "../../src/cli/commands/shell/run_batch.ts";
-import { readAllLines } from "../../src/cli/terminal.ts";
-import { parseTransactionJson } from "../../src/cli/commands/txn/transaction_json.ts";
-import { parseTransactionText } from "../../src/cli/commands/txn/transaction_text.ts";
+} from "../../src/tools/cli/output/json.ts";
+import { splitWords } from "../../src/tools/cli/commands/shell/run_batch.ts";
+import { readAllLines } from "../../src/tools/cli/terminal.ts";
+import { parseTransactionJson } from "../../src/tools/cli/commands/txn/transaction_json.ts";
+import { parseTransactionText } from "../../src/tools/cli/commands/txn/transaction_text.ts";
 import { encodeTransaction } from "../../src/client/key_value/transaction.ts";
-import { normalAddress, parseAddressList, parsePeers } from "../../src/config/address.ts";
-import { globalSettings } from "../../src/config/global_settings.ts";
-import { parseDuration, parseSize } from "../../src/config/units.ts";
-import { UsageError } from "../../src/config/usage_error.ts";
-import { InvalidRequestError } from "../../src/errors.ts";
-import { parseLockRecord } from "../../src/runtime/shared/lock_record.ts";
+import { normalAddress, parseAddressList, parsePeers } from "../../src/core/config/address.ts";
+import { globalSettings } from "../../src/core/config/global_settings.ts";
+import { parseDuration, parseSize } from "../../src/core/config/units.ts";
+import { UsageError } from "../../src/core/config/usage_error.ts";
+import { InvalidRequestError } from "../../src/base/errors.ts";
+import { parseLockRecord } from "../../src/base/runtime/shared/lock_record.ts";
 import {
   formatRequestId,
   requestIdFromText,
-} from "../../src/state_machine/exactly_once/command_id.ts";
-import { encodeKvCommand } from "../../src/wire/messages/kv_codec.ts";
+} from "../../src/core/state_machine/exactly_once/command_id.ts";
+import { encodeKvCommand } from "../../src/core/wire/messages/kv_codec.ts";
 import type { Target } from "./fuzzer.ts";
 
 const encoder = new TextEncoder();

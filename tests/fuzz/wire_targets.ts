@@ -4,20 +4,26 @@
  * @module
  */
 import assert from "node:assert/strict";
-import { getUint32, putUint32 } from "../../src/bytes.ts";
-import { ProtocolError } from "../../src/errors.ts";
-import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
+import { getUint32, putUint32 } from "../../src/base/bytes.ts";
+import { ProtocolError } from "../../src/base/errors.ts";
+import { ByteBuilder } from "../../src/core/wire/format/byte_builder.ts";
 import {
   CHECKSUM_OFFSET,
   FRAME_HEADER_BYTES,
   FrameDecoder,
   rootOffset,
   sealFrame,
-} from "../../src/wire/format/frame.ts";
-import { decodeClientMessage, writeClientMessage } from "../../src/wire/messages/client_codec.ts";
-import type { ClientMessage } from "../../src/wire/messages/client_messages.ts";
-import type { Hello, HelloReply } from "../../src/wire/messages/hello.ts";
-import { decodeHelloFrame, decodeHelloReplyFrame } from "../../src/wire/messages/hello_codec.ts";
+} from "../../src/core/wire/format/frame.ts";
+import {
+  decodeClientMessage,
+  writeClientMessage,
+} from "../../src/core/wire/messages/client_codec.ts";
+import type { ClientMessage } from "../../src/core/wire/messages/client_messages.ts";
+import type { Hello, HelloReply } from "../../src/core/wire/messages/hello.ts";
+import {
+  decodeHelloFrame,
+  decodeHelloReplyFrame,
+} from "../../src/core/wire/messages/hello_codec.ts";
 import {
   decodeKvResult,
   decodeKvWatch,
@@ -25,10 +31,10 @@ import {
   encodeKvQuery,
   encodeKvResult,
   encodeKvWatch,
-} from "../../src/wire/messages/kv_codec.ts";
-import type { KvResult } from "../../src/wire/messages/kv_messages.ts";
-import { decodeKvCommand, decodeKvQuery } from "../../src/wire/messages/kv_request_decoder.ts";
-import { decodePeerFrame, encodePeerMessage } from "../../src/wire/messages/peer_codec.ts";
+} from "../../src/core/wire/messages/kv_codec.ts";
+import type { KvResult } from "../../src/core/wire/messages/kv_messages.ts";
+import { decodeKvCommand, decodeKvQuery } from "../../src/core/wire/messages/kv_request_decoder.ts";
+import { decodePeerFrame, encodePeerMessage } from "../../src/core/wire/messages/peer_codec.ts";
 import {
   appendEntries,
   bytesOf,
@@ -43,7 +49,7 @@ import {
   peerMessages,
   records,
   spareMessages,
-} from "../wire/wire_samples.ts";
+} from "../core/wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
 
 const refusals = [ProtocolError];

@@ -5,12 +5,12 @@
  *
  * @module
  */
-import { assert } from "../../src/assert.ts";
-import type { Timer } from "../../src/consensus/input.ts";
-import type { Prng } from "../../src/simulator/prng.ts";
-import type { NodeId } from "../../src/types.ts";
-import type { CoreCluster } from "../../src/simulator/cores/cluster.ts";
-import type { CoreNode } from "../../src/simulator/cores/node.ts";
+import { assert } from "../../src/base/assert.ts";
+import type { Timer } from "../../src/core/consensus/input.ts";
+import type { Prng } from "../../src/tools/simulator/prng.ts";
+import type { NodeId } from "../../src/base/types.ts";
+import type { CoreCluster } from "../../src/tools/simulator/cores/cluster.ts";
+import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";
 
 /** One election timeout. */
 export const ELECTION_TIMEOUT_TICKS = 20;

@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { assert } from "../../src/assert.ts";
-import type { Role } from "../../src/consensus/effects.ts";
-import type { Message } from "../../src/consensus/messages.ts";
-import type { Configuration, NodeId, Term } from "../../src/types.ts";
-import { configurationOf, entriesOfTerms } from "../../src/simulator/cores/log.ts";
+import { assert } from "../../src/base/assert.ts";
+import type { Role } from "../../src/core/consensus/effects.ts";
+import type { Message } from "../../src/core/consensus/messages.ts";
+import type { Configuration, NodeId, Term } from "../../src/base/types.ts";
+import { configurationOf, entriesOfTerms } from "../../src/tools/simulator/cores/log.ts";
 import { accepted, vote } from "./core_messages.ts";
-import { CoreNode, type CoreNodeOptions } from "../../src/simulator/cores/node.ts";
+import { CoreNode, type CoreNodeOptions } from "../../src/tools/simulator/cores/node.ts";
 
 /** What a {@linkcode loneNode} starts with. */
 export interface LoneNodeOptions extends Partial<Omit<CoreNodeOptions, "storage">> {

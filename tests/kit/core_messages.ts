@@ -11,14 +11,14 @@ import type {
   InstallSnapshotResponse,
   RequestVoteRequest,
   RequestVoteResponse,
-} from "../../src/consensus/messages.ts";
-import type { Index, Term } from "../../src/types.ts";
+} from "../../src/core/consensus/messages.ts";
+import type { Index, Term } from "../../src/base/types.ts";
 import {
   type CoreEntry,
   type CoreSnapshot,
   entriesOfTerms,
   sliceOf,
-} from "../../src/simulator/cores/log.ts";
+} from "../../src/tools/simulator/cores/log.ts";
 
 /** Fields of a message without its type. */
 type Fields<Message> = Partial<Omit<Message, "type" | "accepted">>;

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Prng } from "../../src/simulator/prng.ts";
+import { Prng } from "../../src/tools/simulator/prng.ts";
 import type { CoreRunOptions } from "./core_run.ts";
 
 /** How many random steps a seed takes. */

@@ -4,20 +4,24 @@
  *
  * @module
  */
-import { assert } from "../../src/assert.ts";
-import type { Timer } from "../../src/consensus/input.ts";
-import { allMembers } from "../../src/consensus/quorum.ts";
-import { Prng } from "../../src/simulator/prng.ts";
+import { assert } from "../../src/base/assert.ts";
+import type { Timer } from "../../src/core/consensus/input.ts";
+import { allMembers } from "../../src/core/consensus/quorum.ts";
+import { Prng } from "../../src/tools/simulator/prng.ts";
 import {
   type MemberAction,
   type MemberChange,
   type NodeId,
   SPARE_FORMAT,
-} from "../../src/types.ts";
+} from "../../src/base/types.ts";
 import { CoreClock, ELECTION_TIMEOUT_TICKS } from "./core_clock.ts";
-import { CoreCluster, type InFlight, memberChange } from "../../src/simulator/cores/cluster.ts";
-import { configurationOf } from "../../src/simulator/cores/log.ts";
-import type { CoreNode } from "../../src/simulator/cores/node.ts";
+import {
+  CoreCluster,
+  type InFlight,
+  memberChange,
+} from "../../src/tools/simulator/cores/cluster.ts";
+import { configurationOf } from "../../src/tools/simulator/cores/log.ts";
+import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";
 import { witnessMembers, type WitnessReport, WitnessRun } from "./core_witness_run.ts";
 
 /** How long a healed cluster may take; an election seldom needs more than two rounds. */

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { votingServers } from "../../src/consensus/quorum.ts";
-import { CoreCluster } from "../../src/simulator/cores/cluster.ts";
-import { configurationWithWitness } from "../../src/simulator/cores/log.ts";
-import type { NodeId } from "../../src/types.ts";
+import { votingServers } from "../../src/core/consensus/quorum.ts";
+import { CoreCluster } from "../../src/tools/simulator/cores/cluster.ts";
+import { configurationWithWitness } from "../../src/tools/simulator/cores/log.ts";
+import type { NodeId } from "../../src/base/types.ts";
 
 /** The servers from 1 on, then the witness, then nodes to spare; 1 leads, and the witness rests. */
 export function restingWitness(servers = 2, spares = 0): CoreCluster {

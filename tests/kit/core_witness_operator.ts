@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { allMembers, hasQuorum, memberOf, votingServers } from "../../src/consensus/quorum.ts";
-import { type CoreCluster, memberChange } from "../../src/simulator/cores/cluster.ts";
-import type { CoreNode } from "../../src/simulator/cores/node.ts";
-import type { Prng } from "../../src/simulator/prng.ts";
-import type { Configuration, InstanceId, MemberChange } from "../../src/types.ts";
+import { allMembers, hasQuorum, memberOf, votingServers } from "../../src/core/consensus/quorum.ts";
+import { type CoreCluster, memberChange } from "../../src/tools/simulator/cores/cluster.ts";
+import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";
+import type { Prng } from "../../src/tools/simulator/prng.ts";
+import type { Configuration, InstanceId, MemberChange } from "../../src/base/types.ts";
 
 /** Every method wants all effects performed before, and performs its own. */
 export class WitnessOperator {

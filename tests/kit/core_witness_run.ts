@@ -6,13 +6,13 @@
  *
  * @module
  */
-import { assert } from "../../src/assert.ts";
-import { allMembers, isVoter, votingServers } from "../../src/consensus/quorum.ts";
-import type { CoreCluster, CoreClusterOptions } from "../../src/simulator/cores/cluster.ts";
-import { configurationOf, configurationWithWitness } from "../../src/simulator/cores/log.ts";
-import type { CoreNode } from "../../src/simulator/cores/node.ts";
-import type { Prng } from "../../src/simulator/prng.ts";
-import { type Configuration, WITNESS_FORMAT } from "../../src/types.ts";
+import { assert } from "../../src/base/assert.ts";
+import { allMembers, isVoter, votingServers } from "../../src/core/consensus/quorum.ts";
+import type { CoreCluster, CoreClusterOptions } from "../../src/tools/simulator/cores/cluster.ts";
+import { configurationOf, configurationWithWitness } from "../../src/tools/simulator/cores/log.ts";
+import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";
+import type { Prng } from "../../src/tools/simulator/prng.ts";
+import { type Configuration, WITNESS_FORMAT } from "../../src/base/types.ts";
 import { CoreClock, ELECTION_TIMEOUT_TICKS } from "./core_clock.ts";
 import { WitnessOperator } from "./core_witness_operator.ts";
 

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { assert } from "../../src/assert.ts";
+import { assert } from "../../src/base/assert.ts";
 import {
   type Clock,
   type File,
@@ -15,12 +15,12 @@ import {
   type FileSystem,
   type Network,
   type Runtime,
-} from "../../src/runtime/runtime.ts";
-import { Prng } from "../../src/simulator/prng.ts";
-import type { PowerLoss } from "../../src/simulator/world/power_loss.ts";
-import type { DiskCallKind } from "../../src/simulator/world/simulated_disk.ts";
-import type { SimulatedInode } from "../../src/simulator/world/simulated_inode.ts";
-import { SimulatedNamespace } from "../../src/simulator/world/simulated_namespace.ts";
+} from "../../src/base/runtime/runtime.ts";
+import { Prng } from "../../src/tools/simulator/prng.ts";
+import type { PowerLoss } from "../../src/tools/simulator/world/power_loss.ts";
+import type { DiskCallKind } from "../../src/tools/simulator/world/simulated_disk.ts";
+import type { SimulatedInode } from "../../src/tools/simulator/world/simulated_inode.ts";
+import { SimulatedNamespace } from "../../src/tools/simulator/world/simulated_namespace.ts";
 
 /** A kernel takes what is written a page at a time. */
 const PAGE_BYTES = 4096;

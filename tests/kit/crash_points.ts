@@ -15,8 +15,8 @@
  *
  * @module
  */
-import { assert } from "../../src/assert.ts";
-import type { Runtime } from "../../src/runtime/runtime.ts";
+import { assert } from "../../src/base/assert.ts";
+import type { Runtime } from "../../src/base/runtime/runtime.ts";
 import { CrashDisk, type CrashInstant } from "./crash_disk.ts";
 import { LOSE_ALL, powerLosses, type SectorSets } from "./power_losses.ts";
 

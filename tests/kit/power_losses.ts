@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { FileLoss, PowerLoss } from "../../src/simulator/world/power_loss.ts";
+import type { FileLoss, PowerLoss } from "../../src/tools/simulator/world/power_loss.ts";
 import type { CrashDisk } from "./crash_disk.ts";
 
 /** Of so many changes every set is tried. */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { StateMachine } from "../../mod.ts";
-import { CommandGate } from "../../src/state_machine/exactly_once/command_gate.ts";
+import { CommandGate } from "../../src/core/state_machine/exactly_once/command_gate.ts";
 
 class Chunked implements StateMachine {
   readonly given: unknown[] = [];

@@ -239,7 +239,7 @@ logContract({
   createWorld: createLogWorld,
 });
 
-/** Where the contract of runtimes is tried; tests/runtime runs it. */
+/** Where the contract of runtimes is tried; tests/base/runtime runs it. */
 const harnessOf = (runtime: Runtime): RuntimeHarness => ({
   ...{ runtime, host: "127.0.0.1", directory: "data", run: (body) => body() },
   dispose: () => Promise.resolve(),

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { describe, it } from "node:test";
-import { linkOtherPrograms } from "../../scripts/gate/bare_stage.ts";
+import { linkOtherPrograms } from "../../scripts/test_runner/bare_stage.ts";
 
 describe("linkOtherPrograms", () => {
   it("leaves out the tools, and finds the first of every other program", () => {

@@ -7,7 +7,7 @@ import { drawPlot } from "../../scripts/bench/plot.ts";
 import { Results, tablesOf } from "../../scripts/bench/results.ts";
 import { checkWarmUp } from "../../scripts/bench/warm_up.ts";
 import { countJsonBytes, countWireBytes } from "../../scripts/bench/wire_bytes.ts";
-import type { Clock } from "../../src/runtime/runtime.ts";
+import type { Clock } from "../../src/base/runtime/runtime.ts";
 
 describe("median", () => {
   it("is the middle one, or the mean of the two in the middle", () => {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { runtimeCommand } from "../runtime_command.ts";
+import { runtimeCommand } from "../kit/runtime_command.ts";
 
 const script = fileURLToPath(new URL("../../scripts/enumerate_crashes.ts", import.meta.url));
 

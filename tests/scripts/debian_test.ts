@@ -8,7 +8,7 @@ import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { makeDebianPackages, serviceUnit } from "../../scripts/release/debian.ts";
 import { Release } from "../../scripts/release/release.ts";
-import { needsTool } from "../tools.ts";
+import { needsTool } from "../kit/tools.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 

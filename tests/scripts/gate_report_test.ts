@@ -5,11 +5,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { countCases } from "../../scripts/gate/count_cases.ts";
-import { parseJunit } from "../../scripts/gate/junit_report.ts";
-import { runTests, type RuntimeName, runtimes } from "../../scripts/gate/run_tests.ts";
-import { mergeResults, oneFailed, onePassed, type StageResult } from "../../scripts/gate/stage.ts";
-import { describeTotals } from "../../scripts/gate/summary.ts";
+import { countCases } from "../../scripts/test_runner/count_cases.ts";
+import { parseJunit } from "../../scripts/test_runner/junit_report.ts";
+import { runTests, type RuntimeName, runtimes } from "../../scripts/test_runner/run_tests.ts";
+import {
+  mergeResults,
+  oneFailed,
+  onePassed,
+  type StageResult,
+} from "../../scripts/test_runner/stage.ts";
+import { describeTotals } from "../../scripts/test_runner/summary.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 

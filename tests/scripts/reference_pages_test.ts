@@ -3,12 +3,12 @@ import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { inline } from "../../scripts/reference/markdown.ts";
 import { REFERENCE_FOLDER, referencePages } from "../../scripts/reference_pages.ts";
-import { catalogue } from "../../src/cli/catalogue.ts";
+import { catalogue } from "../../src/tools/cli/catalogue.ts";
 import {
   checkConfigurationFile,
   parseConfigurationFile,
-} from "../../src/cli/line/resolve_settings.ts";
-import { configurableFields } from "../../src/config/configuration_file.ts";
+} from "../../src/tools/cli/line/resolve_settings.ts";
+import { configurableFields } from "../../src/core/config/configuration_file.ts";
 
 const pages = await referencePages();
 

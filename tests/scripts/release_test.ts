@@ -14,7 +14,7 @@ import { packFolder } from "../../scripts/release/pack_folder.ts";
 import { Release } from "../../scripts/release/release.ts";
 import { signForMacos } from "../../scripts/release/sign_for_macos.ts";
 import { whyUnready } from "../../scripts/release/why_unready.ts";
-import { needsTool } from "../tools.ts";
+import { needsTool } from "../kit/tools.ts";
 
 /** A repository whose version 1.2.0 may be released. */
 function openRepository() {

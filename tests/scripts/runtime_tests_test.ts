@@ -2,16 +2,16 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import { findRuntimeTests } from "../../scripts/gate/runtime_tests.ts";
+import { findRuntimeTests } from "../../scripts/test_runner/runtime_tests.ts";
 
 const files: Record<string, string> = {
-  "tests/world.ts": 'import { detectRuntime } from "../src/runtime/detect.ts";',
+  "tests/world.ts": 'import { detectRuntime } from "../src/base/runtime/detect.ts";',
   "tests/by_helper_test.ts": 'import { world } from "./world.ts";',
   "tests/whole_test.ts": 'import { Raft } from "../mod.ts";',
   "tests/types_test.ts": 'import type { Raft } from "../mod.ts";',
-  "tests/plain_test.ts": 'import { encode } from "../src/wire/a.ts";',
-  "tests/cli/line_test.ts": 'import { world } from "../world.ts";',
-  "tests/runtime/own_test.ts": 'import { it } from "node:test";',
+  "tests/plain_test.ts": 'import { encode } from "../src/core/wire/a.ts";',
+  "tests/tools/cli/line_test.ts": 'import { world } from "../../world.ts";',
+  "tests/base/runtime/own_test.ts": 'import { it } from "node:test";',
 };
 
 describe("tests of the runtime", () => {
@@ -21,12 +21,15 @@ describe("tests of the runtime", () => {
     assert.deepEqual([...found], [
       "tests/by_helper_test.ts",
       "tests/whole_test.ts",
-      "tests/runtime/own_test.ts",
+      "tests/base/runtime/own_test.ts",
     ]);
   });
 
   it("findRuntimeTests knows where the runtimes are", () => {
-    const paths = ["tests/storage/log/real_log_contract_test.ts", "tests/consensus/commit_test.ts"];
+    const paths = [
+      "tests/core/storage/log/real_log_contract_test.ts",
+      "tests/core/consensus/commit_test.ts",
+    ];
     const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
     assert.deepEqual([...findRuntimeTests(paths, read)], paths.slice(0, 1));
   });

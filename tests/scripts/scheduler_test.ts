@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { runStages } from "../../scripts/gate/scheduler.ts";
-import { oneFailed, onePassed, type Stage } from "../../scripts/gate/stage.ts";
+import { runStages } from "../../scripts/test_runner/scheduler.ts";
+import { oneFailed, onePassed, type Stage } from "../../scripts/test_runner/stage.ts";
 
 const context = { root: ".", scratch: ".", coverage: { kind: "slice", number: 0 } } as const;
 const schedule = { context, jobs: 2, onEnd: () => {} };

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { describeSkips } from "../../scripts/gate/skip_summary.ts";
+import { describeSkips } from "../../scripts/test_runner/skip_summary.ts";
 
 describe("describeSkips", () => {
   it("prints nothing if nothing was skipped", () => {

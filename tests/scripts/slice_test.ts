@@ -4,9 +4,9 @@ import { execFileSync } from "node:child_process";
 import process from "node:process";
 import { describe, it } from "node:test";
 
-/** tests/slice.ts reads its variables when it is loaded, so each selection needs a process. */
+/** tests/kit/slice.ts reads its variables when it is loaded, so each selection needs a process. */
 function seedsWith(env: Record<string, string>, seeds = "seedsOf({ whole: 5, slice: 2 })") {
-  const module = JSON.stringify(new URL("../slice.ts", import.meta.url).href);
+  const module = JSON.stringify(new URL("../kit/slice.ts", import.meta.url).href);
   const program = `import { SEED, seedsOf } from ${module};
     console.log(JSON.stringify(${seeds}));`;
   return JSON.parse(execFileSync(process.execPath, ["-e", program], { env, encoding: "utf8" }));

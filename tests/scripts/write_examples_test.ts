@@ -1,7 +1,7 @@
 /** An example that is not found is not tested, and nothing else would tell. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { findExamples, usesWorld } from "../../scripts/gate/write_examples.ts";
+import { findExamples, usesWorld } from "../../scripts/test_runner/write_examples.ts";
 
 const page =
   "One\n\n```ts\nfirst();\n\nsecond();\n```\n\n```sh\nls\n```\n\n```ts ignore\nno();\n```\n";

@@ -10,7 +10,7 @@ import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import process from "node:process";
 import { connect as connectTls } from "node:tls";
-import { getUint32BigEndian, joinBytes, putUint32BigEndian } from "../../../src/bytes.ts";
+import { getUint32BigEndian, joinBytes, putUint32BigEndian } from "../../../src/base/bytes.ts";
 import {
   Flag,
   type Frame,
@@ -19,14 +19,14 @@ import {
   FrameType,
   PAYLOAD_BYTES_MAX,
   PREFACE,
-} from "../../../src/gateways/http/http2/frames.ts";
-import { HeaderReader } from "../../../src/gateways/http/http2/header_reader.ts";
+} from "../../../src/server/gateways/http/http2/frames.ts";
+import { HeaderReader } from "../../../src/server/gateways/http/http2/header_reader.ts";
 import {
   WINDOW_BYTES_FIRST,
   WINDOW_BYTES_MAX,
-} from "../../../src/gateways/http/http2/http2_sender.ts";
-import { OpenStreams } from "../../../src/gateways/http/http2/http2_stream.ts";
-import { ByteBuilder } from "../../../src/wire/format/byte_builder.ts";
+} from "../../../src/server/gateways/http/http2/http2_sender.ts";
+import { OpenStreams } from "../../../src/server/gateways/http/http2/http2_stream.ts";
+import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
 import { tlsOption } from "../../../tests/e2e/kit/tls_everywhere.ts";
 import { RequestHeaders } from "./request_headers.ts";
 

@@ -1,13 +1,13 @@
-import { FRAME_BYTES_MAX } from "../../../src/limits.ts";
-import type { ByteStream, Runtime } from "../../../src/runtime/runtime.ts";
-import { keyRange } from "../../../src/state_machine/key_value/key_range.ts";
-import { type AnsweredConnection, Dial, helloOfClient } from "../../../src/transport/dial.ts";
-import { ByteBuilder } from "../../../src/wire/format/byte_builder.ts";
+import { FRAME_BYTES_MAX } from "../../../src/base/limits.ts";
+import type { ByteStream, Runtime } from "../../../src/base/runtime/runtime.ts";
+import { keyRange } from "../../../src/core/state_machine/key_value/key_range.ts";
+import { type AnsweredConnection, Dial, helloOfClient } from "../../../src/core/transport/dial.ts";
+import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
 import {
   decodeClientMessage,
   writeClientMessage,
-} from "../../../src/wire/messages/client_codec.ts";
-import { decodeKvResult, encodeKvWatch } from "../../../src/wire/messages/kv_codec.ts";
+} from "../../../src/core/wire/messages/client_codec.ts";
+import { decodeKvResult, encodeKvWatch } from "../../../src/core/wire/messages/kv_codec.ts";
 import type { WatchConnection } from "../cluster.ts";
 
 const TIMEOUT_MS = 10_000;

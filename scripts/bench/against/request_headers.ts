@@ -1,4 +1,4 @@
-import { STATIC_TABLE } from "../../../src/gateways/http/http2/header_tables.ts";
+import { STATIC_TABLE } from "../../../src/server/gateways/http/http2/header_tables.ts";
 
 const METHOD_POST = indexOf(":method", "POST");
 

@@ -9,10 +9,10 @@ import {
   InternalError,
   type RaftError,
   UnreachableError,
-} from "../../errors.ts";
-import type { Address, NodeId } from "../../types.ts";
-import type { ClientAnswer, StatusAnswer } from "../../wire/messages/client_messages.ts";
-import { type NodeStatus, nodeStatusOf } from "../../wire/messages/node_status.ts";
+} from "../../base/errors.ts";
+import type { Address, NodeId } from "../../base/types.ts";
+import type { ClientAnswer, StatusAnswer } from "../../core/wire/messages/client_messages.ts";
+import { type NodeStatus, nodeStatusOf } from "../../core/wire/messages/node_status.ts";
 import type {
   ConnectionRequest,
   OutgoingRequest,

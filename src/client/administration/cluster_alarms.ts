@@ -4,9 +4,13 @@
  *
  * @module
  */
-import { type PastEntry, stuckMessage } from "../../advice.ts";
-import type { Index, NodeId } from "../../types.ts";
-import { isStuckAlarm, type ToldAlarm, type ToldStatus } from "../../wire/messages/node_status.ts";
+import { type PastEntry, stuckMessage } from "../../base/advice.ts";
+import type { Index, NodeId } from "../../base/types.ts";
+import {
+  isStuckAlarm,
+  type ToldAlarm,
+  type ToldStatus,
+} from "../../core/wire/messages/node_status.ts";
 
 type Answer = Pick<
   ToldStatus,

@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { InvalidRequestError } from "../../errors.ts";
-import type { Clock } from "../../runtime/runtime.ts";
-import type { Address } from "../../types.ts";
-import type { EventsAnswer } from "../../wire/messages/client_messages.ts";
+import { InvalidRequestError } from "../../base/errors.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+import type { Address } from "../../base/types.ts";
+import type { EventsAnswer } from "../../core/wire/messages/client_messages.ts";
 import type { RequestOptions } from "../proposer.ts";
 import { type ClusterEvent, EventMerger } from "./event_merger.ts";
 

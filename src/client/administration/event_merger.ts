@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { formatSize } from "../../config/units.ts";
+import { formatSize } from "../../core/config/units.ts";
 import type {
   Address,
   Format,
@@ -14,8 +14,8 @@ import type {
   MachineVersion,
   NodeId,
   Term,
-} from "../../types.ts";
-import type { EventsAnswer, ToldEvent } from "../../wire/messages/client_messages.ts";
+} from "../../base/types.ts";
+import type { EventsAnswer, ToldEvent } from "../../core/wire/messages/client_messages.ts";
 
 /** Something that happened, as it is printed. */
 export interface ClusterEvent {

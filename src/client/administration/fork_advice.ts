@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { Words } from "../../advice.ts";
-import type { Address, ClusterId } from "../../types.ts";
-import type { LastWrite } from "../../wire/messages/node_status.ts";
-import type { Identity } from "../../wire/messages/storage_codec.ts";
+import type { Words } from "../../base/advice.ts";
+import type { Address, ClusterId } from "../../base/types.ts";
+import type { LastWrite } from "../../core/wire/messages/node_status.ts";
+import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 
 /** What is known of one side of a fork. */
 export interface ForkSide {

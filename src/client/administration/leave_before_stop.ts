@@ -18,10 +18,10 @@ import {
   RefusedError,
   UnknownOutcomeError,
   UnreachableError,
-} from "../../errors.ts";
-import { pause } from "../../runtime/pause.ts";
-import type { Clock } from "../../runtime/runtime.ts";
-import type { Index, MemberChangeRequest, NodeId } from "../../types.ts";
+} from "../../base/errors.ts";
+import { pause } from "../../base/runtime/pause.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+import type { Index, MemberChangeRequest, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../raft_client.ts";
 import { furthestFirst, heirsOf } from "./leave_cluster.ts";
 import type { ClusterMember, Membership } from "./membership.ts";

@@ -6,10 +6,10 @@
  *
  * @module
  */
-import { NotFoundError, RefusedError } from "../../errors.ts";
-import { sleep } from "../../runtime/next_turn.ts";
-import type { Clock } from "../../runtime/runtime.ts";
-import type { Index, NodeId } from "../../types.ts";
+import { NotFoundError, RefusedError } from "../../base/errors.ts";
+import { sleep } from "../../base/runtime/next_turn.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+import type { Index, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../raft_client.ts";
 import type { ClusterMember, Membership } from "./membership.ts";
 

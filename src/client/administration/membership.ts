@@ -12,7 +12,7 @@ import {
   RefusedError,
   UnknownOutcomeError,
   UnreachableError,
-} from "../../errors.ts";
+} from "../../base/errors.ts";
 import {
   type Address,
   ANY_ID,
@@ -22,9 +22,9 @@ import {
   SPARE_FORMAT,
   type Term,
   WITNESS_FORMAT,
-} from "../../types.ts";
-import type { MemberChange } from "../../wire/messages/client_messages.ts";
-import type { WitnessStatus } from "../../wire/messages/node_status.ts";
+} from "../../base/types.ts";
+import type { MemberChange } from "../../core/wire/messages/client_messages.ts";
+import type { WitnessStatus } from "../../core/wire/messages/node_status.ts";
 import {
   FindLeaderOperation,
   type LeaderRequest,

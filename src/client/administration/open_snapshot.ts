@@ -5,10 +5,10 @@
  *
  * @module
  */
-import { NoQuorumError, ShutdownError, UnreachableError } from "../../errors.ts";
-import type { Address } from "../../types.ts";
-import type { Consistency } from "../../wire/messages/client_messages.ts";
-import { isOfWitness } from "../../wire/messages/node_status.ts";
+import { NoQuorumError, ShutdownError, UnreachableError } from "../../base/errors.ts";
+import type { Address } from "../../base/types.ts";
+import type { Consistency } from "../../core/wire/messages/client_messages.ts";
+import { isOfWitness } from "../../core/wire/messages/node_status.ts";
 import type { EndpointContext } from "../connections/endpoint.ts";
 import type { OperationHost, Place } from "../operations/operation.ts";
 import { askEveryMember } from "./ask_every_member.ts";

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { ProtocolError, RaftError, RefusedError } from "../../errors.ts";
-import { RETIRE_BACKUPS_MS } from "../../limits.ts";
-import type { DialingRuntime } from "../../runtime/runtime.ts";
-import type { Address, ClusterId, NodeId } from "../../types.ts";
-import type { StatusAnswer } from "../../wire/messages/client_messages.ts";
-import { RETIRE_PROTOCOL } from "../../wire/messages/hello.ts";
+import { ProtocolError, RaftError, RefusedError } from "../../base/errors.ts";
+import { RETIRE_BACKUPS_MS } from "../../base/limits.ts";
+import type { DialingRuntime } from "../../base/runtime/runtime.ts";
+import type { Address, ClusterId, NodeId } from "../../base/types.ts";
+import type { StatusAnswer } from "../../core/wire/messages/client_messages.ts";
+import { RETIRE_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import { Link } from "./snapshot_download.ts";
 
 /** The cluster to retire. */

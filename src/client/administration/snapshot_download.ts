@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { assert } from "../../assert.ts";
+import { assert } from "../../base/assert.ts";
 import {
   AbortedError,
   DeniedError,
@@ -15,16 +15,24 @@ import {
   type RaftError,
   ShutdownError,
   UnreachableError,
-} from "../../errors.ts";
-import { BACKUP_READS_AHEAD, SNAPSHOT_SEND_BYTES_MAX } from "../../limits.ts";
-import type { DialingRuntime } from "../../runtime/runtime.ts";
-import type { Address, Bytes, ClusterId, Index, NodeId, SnapshotId, Term } from "../../types.ts";
+} from "../../base/errors.ts";
+import { BACKUP_READS_AHEAD, SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
+import type { DialingRuntime } from "../../base/runtime/runtime.ts";
+import type {
+  Address,
+  Bytes,
+  ClusterId,
+  Index,
+  NodeId,
+  SnapshotId,
+  Term,
+} from "../../base/types.ts";
 import type {
   ClientAnswer,
   Consistency,
   ErrorAnswer,
   SnapshotDataAnswer,
-} from "../../wire/messages/client_messages.ts";
+} from "../../core/wire/messages/client_messages.ts";
 import {
   ClientConnection,
   CONNECT_TIMEOUT_MS,

@@ -4,17 +4,17 @@
  *
  * @module
  */
-import { formatDuration, formatSize } from "../../config/units.ts";
-import { isOrAre, namedNodes } from "../../counted.ts";
-import type { Index, JsonObject, NodeId } from "../../types.ts";
-import { NOTE_PREFIXES } from "../../wire/messages/legacy_text.ts";
+import { formatDuration, formatSize } from "../../core/config/units.ts";
+import { isOrAre, namedNodes } from "../../base/counted.ts";
+import type { Index, JsonObject, NodeId } from "../../base/types.ts";
+import { NOTE_PREFIXES } from "../../core/wire/messages/legacy_text.ts";
 import {
   hasOneCopy,
   isFilling,
   type StatusMember,
   type ToldStatus,
   type WitnessDiskFault,
-} from "../../wire/messages/node_status.ts";
+} from "../../core/wire/messages/node_status.ts";
 import type { Membership } from "./membership.ts";
 
 interface Answer

@@ -27,22 +27,22 @@
  *
  * @module
  */
-import { hostOf } from "../../address.ts";
-import { assert } from "../../assert.ts";
-import { InvalidRequestError, ProtocolError } from "../../errors.ts";
-import { CLIENT_REQUESTS_MAX, FRAME_BYTES_MAX } from "../../limits.ts";
-import type { ReasonCode } from "../../reason_codes.ts";
+import { hostOf } from "../../base/address.ts";
+import { assert } from "../../base/assert.ts";
+import { InvalidRequestError, ProtocolError } from "../../base/errors.ts";
+import { CLIENT_REQUESTS_MAX, FRAME_BYTES_MAX } from "../../base/limits.ts";
+import type { ReasonCode } from "../../base/reason_codes.ts";
 import {
   type ByteStream,
   type Clock,
   type DialingRuntime,
   NetworkError,
-} from "../../runtime/runtime.ts";
-import { type AnsweredConnection, Dial, helloOfClient } from "../../transport/dial.ts";
-import type { Address, ClusterId, NodeId } from "../../types.ts";
-import { ByteBuilder } from "../../wire/format/byte_builder.ts";
-import { ForeignBytesError, type FrameDecoder } from "../../wire/format/frame.ts";
-import { decodeClientMessage, writeClientMessage } from "../../wire/messages/client_codec.ts";
+} from "../../base/runtime/runtime.ts";
+import { type AnsweredConnection, Dial, helloOfClient } from "../../core/transport/dial.ts";
+import type { Address, ClusterId, NodeId } from "../../base/types.ts";
+import { ByteBuilder } from "../../core/wire/format/byte_builder.ts";
+import { ForeignBytesError, type FrameDecoder } from "../../core/wire/format/frame.ts";
+import { decodeClientMessage, writeClientMessage } from "../../core/wire/messages/client_codec.ts";
 import {
   type CancelWatchRequest,
   type ClientAnswer,
@@ -52,7 +52,7 @@ import {
   EVERY_WATCH,
   type StatusAnswer,
   type WatchAnswer,
-} from "../../wire/messages/client_messages.ts";
+} from "../../core/wire/messages/client_messages.ts";
 import {
   type Caller,
   type Forwarding,
@@ -61,12 +61,12 @@ import {
   type HelloReply,
   PROTOCOL_VERSION_MAX,
   PROTOCOL_VERSION_MIN,
-} from "../../wire/messages/hello.ts";
-import { withoutUninitializedPrefix } from "../../wire/messages/legacy_text.ts";
-import { isQueryNotice } from "../../wire/messages/query_notice.ts";
+} from "../../core/wire/messages/hello.ts";
+import { withoutUninitializedPrefix } from "../../core/wire/messages/legacy_text.ts";
+import { isQueryNotice } from "../../core/wire/messages/query_notice.ts";
 import { piecesOf } from "../pending/byte_slab.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
-import { RequestWindow } from "../../collections/request_window.ts";
+import { RequestWindow } from "../../base/collections/request_window.ts";
 import { HostCheck } from "./host_check.ts";
 
 /**

@@ -12,10 +12,10 @@
  *
  * @module
  */
-import { severalClustersFix } from "../../advice.ts";
-import { DeniedError } from "../../errors.ts";
-import type { Clock } from "../../runtime/runtime.ts";
-import type { ClusterId, NodeId } from "../../types.ts";
+import { severalClustersFix } from "../../base/advice.ts";
+import { DeniedError } from "../../base/errors.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+import type { ClusterId, NodeId } from "../../base/types.ts";
 import type { ClusterSeen } from "./client_connection.ts";
 import type { Endpoint } from "./endpoint.ts";
 

@@ -4,13 +4,13 @@
  *
  * @module
  */
-import { hostOf, splitAddress } from "../../address.ts";
-import { MEMBERS_MAX } from "../../limits.ts";
-import type { DialingRuntime } from "../../runtime/runtime.ts";
-import type { Address, ClusterId, NodeId } from "../../types.ts";
-import type { StatusAnswer } from "../../wire/messages/client_messages.ts";
-import { FORWARDING_PROTOCOL, type HelloReply } from "../../wire/messages/hello.ts";
-import type { StatusMember } from "../../wire/messages/node_status.ts";
+import { hostOf, splitAddress } from "../../base/address.ts";
+import { MEMBERS_MAX } from "../../base/limits.ts";
+import type { DialingRuntime } from "../../base/runtime/runtime.ts";
+import type { Address, ClusterId, NodeId } from "../../base/types.ts";
+import type { StatusAnswer } from "../../core/wire/messages/client_messages.ts";
+import { FORWARDING_PROTOCOL, type HelloReply } from "../../core/wire/messages/hello.ts";
+import type { StatusMember } from "../../core/wire/messages/node_status.ts";
 import type { Dialer } from "../pending/process_hold.ts";
 import { type EndpointObservation, formatSpan } from "../pending/request_report.ts";
 import {

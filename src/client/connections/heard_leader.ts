@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { NodeId } from "../../types.ts";
-import type { NodeStatus } from "../../wire/messages/node_status.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { NodeStatus } from "../../core/wire/messages/node_status.ts";
 
 /** Its id; 0 for none. */
 export function heardLeader(

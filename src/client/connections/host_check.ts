@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { splitAddress } from "../../address.ts";
-import type { DialingRuntime } from "../../runtime/runtime.ts";
-import type { Address } from "../../types.ts";
+import { splitAddress } from "../../base/address.ts";
+import type { DialingRuntime } from "../../base/runtime/runtime.ts";
+import type { Address } from "../../base/types.ts";
 
 /** One TCP connection attempt. It starts at once, and sends no data. */
 export class HostCheck {

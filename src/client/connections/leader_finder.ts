@@ -19,11 +19,11 @@
  *
  * @module
  */
-import { ELECTION_TIMEOUT_MS_DEFAULT } from "../../limits.ts";
-import type { Clock, DialingRuntime, Random } from "../../runtime/runtime.ts";
-import { Backoff } from "../../transport/backoff.ts";
-import type { Address, NodeId, Term } from "../../types.ts";
-import type { ClientAnswer, StatusAnswer } from "../../wire/messages/client_messages.ts";
+import { ELECTION_TIMEOUT_MS_DEFAULT } from "../../base/limits.ts";
+import type { Clock, DialingRuntime, Random } from "../../base/runtime/runtime.ts";
+import { Backoff } from "../../core/transport/backoff.ts";
+import type { Address, NodeId, Term } from "../../base/types.ts";
+import type { ClientAnswer, StatusAnswer } from "../../core/wire/messages/client_messages.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { CONNECT_TIMEOUT_MS_MAX } from "./client_connection.ts";
 import type { Endpoint, EndpointDirectory } from "./endpoint.ts";

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { joinAddress, splitAddress } from "../../address.ts";
-import { DeniedError } from "../../errors.ts";
-import { pause } from "../../runtime/pause.ts";
-import type { DialingRuntime } from "../../runtime/runtime.ts";
-import type { Address, ClusterId } from "../../types.ts";
+import { joinAddress, splitAddress } from "../../base/address.ts";
+import { DeniedError } from "../../base/errors.ts";
+import { pause } from "../../base/runtime/pause.ts";
+import type { DialingRuntime } from "../../base/runtime/runtime.ts";
+import type { Address, ClusterId } from "../../base/types.ts";
 import { Link } from "../administration/snapshot_download.ts";
 
 /** How long the first request waits for the check, in milliseconds. */

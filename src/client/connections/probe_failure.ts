@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ReasonCode } from "../../reason_codes.ts";
+import type { ReasonCode } from "../../base/reason_codes.ts";
 
 /** Why a node did not respond. Later versions may add codes. */
 export type ProbeFailureCode =

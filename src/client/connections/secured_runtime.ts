@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { detectReadableFiles } from "../../runtime/detect.ts";
-import type { DialingRuntime, Runtime } from "../../runtime/runtime.ts";
-import { Credentials, type TlsSource } from "../../transport/credentials.ts";
-import { connectSecured } from "../../transport/secured_network.ts";
+import { detectReadableFiles } from "../../base/runtime/detect.ts";
+import type { DialingRuntime, Runtime } from "../../base/runtime/runtime.ts";
+import { Credentials, type TlsSource } from "../../core/transport/credentials.ts";
+import { connectSecured } from "../../core/transport/secured_network.ts";
 
 /** The same runtime, with connections that are encrypted where there are credentials. */
 export function securedRuntime(

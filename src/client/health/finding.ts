@@ -8,7 +8,7 @@ import type {
   FindingCode,
   HealthAction,
   HealthFinding,
-} from "../../wire/messages/health_verdict.ts";
+} from "../../core/wire/messages/health_verdict.ts";
 
 const CRITICAL: readonly FindingCode[] = [
   "no_response",

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { namedNodes } from "../../counted.ts";
-import type { NodeId } from "../../types.ts";
-import type { HealthAction } from "../../wire/messages/health_verdict.ts";
-import type { NoteCode } from "../../wire/messages/note_codes.ts";
+import { namedNodes } from "../../base/counted.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { HealthAction } from "../../core/wire/messages/health_verdict.ts";
+import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
 import { action } from "./finding.ts";
 
 /** For servers that run different state machines. */

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { formatDuration } from "../../config/units.ts";
-import { namedNodes } from "../../counted.ts";
-import type { NodeId } from "../../types.ts";
-import type { HealthAction, HealthFinding } from "../../wire/messages/health_verdict.ts";
-import { lagOf, type PendingReplacement } from "../../wire/messages/node_status.ts";
+import { formatDuration } from "../../core/config/units.ts";
+import { namedNodes } from "../../base/counted.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { HealthAction, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
+import { lagOf, type PendingReplacement } from "../../core/wire/messages/node_status.ts";
 import { action, alternatives, finding } from "./finding.ts";
 import { replaceAction, startAction, undrainAction } from "./health_advice.ts";
 import { type ClusterState, lacksConnection, type MemberState } from "./survey.ts";

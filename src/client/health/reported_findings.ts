@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { stuckMessage } from "../../advice.ts";
-import type { NodeId } from "../../types.ts";
-import type { FindingCode, HealthFinding } from "../../wire/messages/health_verdict.ts";
-import { isOfWitness, type NodeStatus } from "../../wire/messages/node_status.ts";
-import type { NoteCode } from "../../wire/messages/note_codes.ts";
-import { notesOf } from "../../wire/messages/status_notes.ts";
+import { stuckMessage } from "../../base/advice.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { FindingCode, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
+import { isOfWitness, type NodeStatus } from "../../core/wire/messages/node_status.ts";
+import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
+import { notesOf } from "../../core/wire/messages/status_notes.ts";
 import { differenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
 import { viewWitness, type WitnessView } from "../administration/witness_view.ts";
 import { finding } from "./finding.ts";

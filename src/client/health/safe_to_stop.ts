@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { NodeId } from "../../types.ts";
-import type { HealthVerdict } from "../../wire/messages/health_verdict.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
 import type { ClusterState } from "./survey.ts";
 import { survivesLossOf } from "./tolerance.ts";
 

@@ -6,8 +6,8 @@
  *
  * @module
  */
-import type { Address, NodeId } from "../../types.ts";
-import type { NodeStatus, StatusMember } from "../../wire/messages/node_status.ts";
+import type { Address, NodeId } from "../../base/types.ts";
+import type { NodeStatus, StatusMember } from "../../core/wire/messages/node_status.ts";
 import type { MemberStatus } from "../administration/ask_every_member.ts";
 import { heardLeader } from "../connections/heard_leader.ts";
 import type { ProbeFailure } from "../connections/probe_failure.ts";

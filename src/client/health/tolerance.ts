@@ -7,10 +7,10 @@
  *
  * @module
  */
-import type { NodeId } from "../../types.ts";
-import { lagOf } from "../../wire/messages/node_status.ts";
-import type { NoteCode } from "../../wire/messages/note_codes.ts";
-import { notesOf } from "../../wire/messages/status_notes.ts";
+import type { NodeId } from "../../base/types.ts";
+import { lagOf } from "../../core/wire/messages/node_status.ts";
+import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
+import { notesOf } from "../../core/wire/messages/status_notes.ts";
 import { differenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
 import { type ClusterState, lacksConnection, type MemberState } from "./survey.ts";
 

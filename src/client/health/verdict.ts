@@ -8,8 +8,8 @@ import type {
   FindingCode,
   HealthFinding,
   HealthVerdict,
-} from "../../wire/messages/health_verdict.ts";
-import { nodeStatusOf, type ToldStatus } from "../../wire/messages/node_status.ts";
+} from "../../core/wire/messages/health_verdict.ts";
+import { nodeStatusOf, type ToldStatus } from "../../core/wire/messages/node_status.ts";
 import { action, finding } from "./finding.ts";
 import { memberFindings } from "./member_findings.ts";
 import { reportedFindings } from "./reported_findings.ts";

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { namedNodes } from "../../counted.ts";
-import type { NodeId } from "../../types.ts";
-import type { HealthAction, HealthFinding } from "../../wire/messages/health_verdict.ts";
+import { namedNodes } from "../../base/counted.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { HealthAction, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
 import { action, alternatives, finding } from "./finding.ts";
 import { checkHostsAction, recoverAction } from "./health_advice.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { OTHER_MACHINE_FIX } from "../../advice.ts";
+import { OTHER_MACHINE_FIX } from "../../base/advice.ts";
 import {
   InternalError,
   InvalidRequestError,
@@ -13,12 +13,12 @@ import {
   RaftError,
   RefusedError,
   RevisionCompactedError,
-} from "../../errors.ts";
-import type { Index } from "../../types.ts";
-import type { QueryOutcome } from "../../wire/messages/client_messages.ts";
-import { decodeKvResult } from "../../wire/messages/kv_codec.ts";
-import type { KvItem, KvResult } from "../../wire/messages/kv_messages.ts";
-import { isUnknownQuery } from "../../wire/messages/legacy_text.ts";
+} from "../../base/errors.ts";
+import type { Index } from "../../base/types.ts";
+import type { QueryOutcome } from "../../core/wire/messages/client_messages.ts";
+import { decodeKvResult } from "../../core/wire/messages/kv_codec.ts";
+import type { KvItem, KvResult } from "../../core/wire/messages/kv_messages.ts";
+import { isUnknownQuery } from "../../core/wire/messages/legacy_text.ts";
 import type { ProposeOutcome } from "../proposer.ts";
 
 /** The condition of a command does not hold: nothing was changed. */

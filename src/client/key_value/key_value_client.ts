@@ -13,14 +13,18 @@ import {
   checkWord,
   invalid,
   toBytes,
-} from "../../checks.ts";
-import { InvalidRequestError, RefusedError, RevisionCompactedError } from "../../errors.ts";
-import { LEASE_GRANT_TRIES } from "../../limits.ts";
-import { comesBefore } from "../../state_machine/byte_string.ts";
-import { keyRange, prefixRange, rangeOfList } from "../../state_machine/key_value/key_range.ts";
-import type { Bytes, BytesOrText, Index, NodeId, Term } from "../../types.ts";
-import type { Consistency, QueryOutcome } from "../../wire/messages/client_messages.ts";
-import { encodeKvCommand, encodeKvQuery } from "../../wire/messages/kv_codec.ts";
+} from "../../base/checks.ts";
+import { InvalidRequestError, RefusedError, RevisionCompactedError } from "../../base/errors.ts";
+import { LEASE_GRANT_TRIES } from "../../base/limits.ts";
+import { comesBefore } from "../../core/state_machine/byte_string.ts";
+import {
+  keyRange,
+  prefixRange,
+  rangeOfList,
+} from "../../core/state_machine/key_value/key_range.ts";
+import type { Bytes, BytesOrText, Index, NodeId, Term } from "../../base/types.ts";
+import type { Consistency, QueryOutcome } from "../../core/wire/messages/client_messages.ts";
+import { encodeKvCommand, encodeKvQuery } from "../../core/wire/messages/kv_codec.ts";
 import {
   type KvAccessResult,
   type KvCondition,
@@ -46,10 +50,10 @@ import {
   type KvRangeResult,
   NO_CONDITION,
   PLAIN_RANGE,
-} from "../../wire/messages/kv_messages.ts";
-import type { FirstCommand, LaterCommand } from "../../wire/messages/kv_tables.ts";
-import { isWriting } from "../../wire/messages/kv_transaction_codec.ts";
-import { isNewerCommand } from "../../wire/messages/legacy_text.ts";
+} from "../../core/wire/messages/kv_messages.ts";
+import type { FirstCommand, LaterCommand } from "../../core/wire/messages/kv_tables.ts";
+import { isWriting } from "../../core/wire/messages/kv_transaction_codec.ts";
+import { isNewerCommand } from "../../core/wire/messages/legacy_text.ts";
 import { OPTIONS, warnOnce } from "../known_options.ts";
 import {
   clusterOf,

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { checkNumber, checkOptions } from "../../checks.ts";
+import { checkNumber, checkOptions } from "../../base/checks.ts";
 import {
   AbortedError,
   InternalError,
@@ -15,17 +15,17 @@ import {
   ProtocolError,
   type RaftError,
   RevisionCompactedError,
-} from "../../errors.ts";
-import { WATCH_QUEUE_BYTES_MAX } from "../../limits.ts";
-import type { Bytes, Index } from "../../types.ts";
-import { decodeKvResult, encodeKvWatch } from "../../wire/messages/kv_codec.ts";
+} from "../../base/errors.ts";
+import { WATCH_QUEUE_BYTES_MAX } from "../../base/limits.ts";
+import type { Bytes, Index } from "../../base/types.ts";
+import { decodeKvResult, encodeKvWatch } from "../../core/wire/messages/kv_codec.ts";
 import type {
   KvChange,
   KvChanges,
   KvEntry,
   KvKeys,
   KvRangeResult,
-} from "../../wire/messages/kv_messages.ts";
+} from "../../core/wire/messages/kv_messages.ts";
 import { OPTIONS } from "../known_options.ts";
 import type { QueryOptions } from "../proposer.ts";
 import type { OpenWatch, WatchOpener, WatchReader } from "../watch_opener.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { unreachable } from "../../assert.ts";
+import { unreachable } from "../../base/assert.ts";
 import {
   checkIndex,
   checkNames,
@@ -12,16 +12,16 @@ import {
   checkWord,
   invalid,
   toBytes,
-} from "../../checks.ts";
+} from "../../base/checks.ts";
 import {
   AnswerForgottenError,
   InternalError,
   InvalidRequestError,
   type RaftError,
   TooLargeError,
-} from "../../errors.ts";
-import { keyRange, prefixRange } from "../../state_machine/key_value/key_range.ts";
-import type { BytesOrText, Index } from "../../types.ts";
+} from "../../base/errors.ts";
+import { keyRange, prefixRange } from "../../core/state_machine/key_value/key_range.ts";
+import type { BytesOrText, Index } from "../../base/types.ts";
 import {
   type KvCompare,
   type KvEntry,
@@ -34,7 +34,7 @@ import {
   type KvTransaction,
   type KvTransactionResult,
   PLAIN_RANGE,
-} from "../../wire/messages/kv_messages.ts";
+} from "../../core/wire/messages/kv_messages.ts";
 import { OPTIONS } from "../known_options.ts";
 
 /**

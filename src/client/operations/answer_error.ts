@@ -13,9 +13,9 @@ import {
   RefusedError,
   SessionExpiredError,
   TooLargeError,
-} from "../../errors.ts";
-import { codedReasonOf } from "../../reason_codes.ts";
-import type { ErrorAnswer } from "../../wire/messages/client_messages.ts";
+} from "../../base/errors.ts";
+import { codedReasonOf } from "../../base/reason_codes.ts";
+import type { ErrorAnswer } from "../../core/wire/messages/client_messages.ts";
 
 /**
  * The error for an answer that sending again cannot change; null where it may, at another node or

@@ -13,8 +13,8 @@ import {
   NoQuorumError,
   type RaftError,
   UnknownOutcomeError,
-} from "../../errors.ts";
-import type { Address, NodeId, Term } from "../../types.ts";
+} from "../../base/errors.ts";
+import type { Address, NodeId, Term } from "../../base/types.ts";
 import type {
   AdminAnswer,
   AdminRequest,
@@ -22,7 +22,7 @@ import type {
   ErrorAnswer,
   SnapshotAnswer,
   StatusAnswer,
-} from "../../wire/messages/client_messages.ts";
+} from "../../core/wire/messages/client_messages.ts";
 import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
 import { answerError } from "./answer_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";

@@ -3,15 +3,15 @@
  *
  * @module
  */
-import { type RaftError, UnknownOutcomeError } from "../../errors.ts";
+import { type RaftError, UnknownOutcomeError } from "../../base/errors.ts";
 import type {
   ClientAnswer,
   EventsAnswer,
   EventsRequest,
   SnapshotAnswer,
   StatusAnswer,
-} from "../../wire/messages/client_messages.ts";
-import { ACTIVITY_PROTOCOL } from "../../wire/messages/hello.ts";
+} from "../../core/wire/messages/client_messages.ts";
+import { ACTIVITY_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
 import type { OperationOptions } from "./operation.ts";
 import { ReadOperation, type ReadRoute } from "./read_operation.ts";

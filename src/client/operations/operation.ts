@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { assert } from "../../assert.ts";
+import { assert } from "../../base/assert.ts";
 import {
   AbortedError,
   DeniedError,
@@ -16,10 +16,10 @@ import {
   ShutdownError,
   StaleReadError,
   UnreachableError,
-} from "../../errors.ts";
-import type { Clock } from "../../runtime/runtime.ts";
-import type { LogTimeMs } from "../../types.ts";
-import type { ClientAnswer, ErrorAnswer } from "../../wire/messages/client_messages.ts";
+} from "../../base/errors.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+import type { LogTimeMs } from "../../base/types.ts";
+import type { ClientAnswer, ErrorAnswer } from "../../core/wire/messages/client_messages.ts";
 import type {
   ConnectionRequest,
   OutgoingRequest,

@@ -16,15 +16,15 @@ import {
   RequestExpiredError,
   SessionExpiredError,
   UnknownOutcomeError,
-} from "../../errors.ts";
-import { REQUEST_WINDOW_MS } from "../../limits.ts";
-import { type CodedReason, codedReasonOf } from "../../reason_codes.ts";
+} from "../../base/errors.ts";
+import { REQUEST_WINDOW_MS } from "../../base/limits.ts";
+import { type CodedReason, codedReasonOf } from "../../base/reason_codes.ts";
 import {
   isSessionCommand,
   requestIssueTimeMs,
-} from "../../state_machine/exactly_once/command_id.ts";
-import type { Bytes } from "../../types.ts";
-import type { ClientAnswer, ErrorAnswer } from "../../wire/messages/client_messages.ts";
+} from "../../core/state_machine/exactly_once/command_id.ts";
+import type { Bytes } from "../../base/types.ts";
+import type { ClientAnswer, ErrorAnswer } from "../../core/wire/messages/client_messages.ts";
 import type { SendFailure } from "../connections/client_connection.ts";
 import type { ProposeOutcome } from "../proposer.ts";
 import { retryError } from "../retry_error.ts";

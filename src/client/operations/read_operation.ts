@@ -5,14 +5,14 @@
  *
  * @module
  */
-import { OverloadedError, type RaftError, RefusedError } from "../../errors.ts";
+import { OverloadedError, type RaftError, RefusedError } from "../../base/errors.ts";
 import type {
   ClientAnswer,
   ErrorAnswer,
   QueryFreshness,
   QueryOutcome,
   QueryRequest,
-} from "../../wire/messages/client_messages.ts";
+} from "../../core/wire/messages/client_messages.ts";
 import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
 import { answerError } from "./answer_error.ts";

@@ -5,12 +5,12 @@
  *
  * @module
  */
-import { counted } from "../../counted.ts";
-import { OverloadedError } from "../../errors.ts";
-import { REQUESTS_QUEUED_BYTES_MAX, REQUESTS_QUEUED_MAX } from "../../limits.ts";
-import type { Clock } from "../../runtime/runtime.ts";
+import { counted } from "../../base/counted.ts";
+import { OverloadedError } from "../../base/errors.ts";
+import { REQUESTS_QUEUED_BYTES_MAX, REQUESTS_QUEUED_MAX } from "../../base/limits.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
-import { Fifo } from "../../collections/fifo.ts";
+import { Fifo } from "../../base/collections/fifo.ts";
 import type { Operation } from "./operation.ts";
 
 /**

@@ -4,14 +4,14 @@
  *
  * @module
  */
-import { counted, isOrAre } from "../../counted.ts";
-import { DeniedError, OverloadedError, saidOf } from "../../errors.ts";
-import { CLIENT_REQUESTS_MAX, PROPOSALS_WAITING_BYTES_MAX } from "../../limits.ts";
-import type { Clock, DialingRuntime } from "../../runtime/runtime.ts";
-import { RequestIds } from "../../state_machine/exactly_once/command_id.ts";
-import type { Address, ClusterId, LogTimeMs } from "../../types.ts";
-import type { StatusAnswer } from "../../wire/messages/client_messages.ts";
-import type { HelloReply } from "../../wire/messages/hello.ts";
+import { counted, isOrAre } from "../../base/counted.ts";
+import { DeniedError, OverloadedError, saidOf } from "../../base/errors.ts";
+import { CLIENT_REQUESTS_MAX, PROPOSALS_WAITING_BYTES_MAX } from "../../base/limits.ts";
+import type { Clock, DialingRuntime } from "../../base/runtime/runtime.ts";
+import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
+import type { Address, ClusterId, LogTimeMs } from "../../base/types.ts";
+import type { StatusAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { HelloReply } from "../../core/wire/messages/hello.ts";
 import type { ClusterSeen } from "../connections/client_connection.ts";
 import { ClusterChoice } from "../connections/cluster_choice.ts";
 import { type Endpoint, type EndpointContext, EndpointDirectory } from "../connections/endpoint.ts";

@@ -4,15 +4,15 @@
  *
  * @module
  */
-import { OverloadedError, type RaftError, RefusedError } from "../../errors.ts";
-import { CLIENT_WATCHES_BEGINNING_MAX } from "../../limits.ts";
-import type { Bytes } from "../../types.ts";
+import { OverloadedError, type RaftError, RefusedError } from "../../base/errors.ts";
+import { CLIENT_WATCHES_BEGINNING_MAX } from "../../base/limits.ts";
+import type { Bytes } from "../../base/types.ts";
 import type {
   ClientAnswer,
   QueryFreshness,
   WatchRequest,
-} from "../../wire/messages/client_messages.ts";
-import { WATCH_PROTOCOL } from "../../wire/messages/hello.ts";
+} from "../../core/wire/messages/client_messages.ts";
+import { WATCH_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import type { CommonNews, Unnumbered } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
 import type { ProcessHold } from "../pending/process_hold.ts";

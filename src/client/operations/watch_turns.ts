@@ -5,8 +5,8 @@
  *
  * @module
  */
-import { CLIENT_WATCHES_BEGINNING_MAX } from "../../limits.ts";
-import type { Clock } from "../../runtime/runtime.ts";
+import { CLIENT_WATCHES_BEGINNING_MAX } from "../../base/limits.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Operation } from "./operation.ts";
 import { RequestQueue } from "./request_queue.ts";
 

@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { Bytes } from "../../types.ts";
-import { RESULT_COPIED_BYTES_MAX } from "../../wire/messages/client_codec.ts";
+import type { Bytes } from "../../base/types.ts";
+import { RESULT_COPIED_BYTES_MAX } from "../../core/wire/messages/client_codec.ts";
 
 /** Small copies share allocations of this size; one that is kept holds no more in memory. */
 const SLAB_BYTES = 8 * 1024;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Clock, TimerHandle } from "../../runtime/runtime.ts";
+import type { Clock, TimerHandle } from "../../base/runtime/runtime.ts";
 
 /**
  * A timer that can only be moved forward until it fires. It keeps no process from ending: whoever

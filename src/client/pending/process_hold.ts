@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { Clock, TimerHandle } from "../../runtime/runtime.ts";
+import type { Clock, TimerHandle } from "../../base/runtime/runtime.ts";
 import { EarliestTimer } from "./earliest_timer.ts";
 
 /** How long a dial goes on that nobody waits for, in milliseconds: most succeed by then. */

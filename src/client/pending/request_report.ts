@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { counted, isOrAre } from "../../counted.ts";
-import type { Address, NodeId } from "../../types.ts";
+import { counted, isOrAre } from "../../base/counted.ts";
+import type { Address, NodeId } from "../../base/types.ts";
 import type { ProbeFailure } from "../connections/probe_failure.ts";
 
 /** What was last seen at one endpoint. */

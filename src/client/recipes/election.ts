@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { RevisionCompactedError } from "../../errors.ts";
-import type { BytesOrText } from "../../types.ts";
+import { RevisionCompactedError } from "../../base/errors.ts";
+import type { BytesOrText } from "../../base/types.ts";
 import type { QueryOptions } from "../proposer.ts";
 import {
   acquireLock,

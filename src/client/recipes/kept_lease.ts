@@ -14,11 +14,11 @@ import {
   SessionExpiredError,
   ShutdownError,
   UnknownOutcomeError,
-} from "../../errors.ts";
-import { detectRuntime } from "../../runtime/detect.ts";
-import type { Clock, Runtime, TimerHandle } from "../../runtime/runtime.ts";
-import type { Index } from "../../types.ts";
-import type { KvLease } from "../../wire/messages/kv_messages.ts";
+} from "../../base/errors.ts";
+import { detectRuntime } from "../../base/runtime/detect.ts";
+import type { Clock, Runtime, TimerHandle } from "../../base/runtime/runtime.ts";
+import type { Index } from "../../base/types.ts";
+import type { KvLease } from "../../core/wire/messages/kv_messages.ts";
 import { LeaseNotFoundError } from "../key_value/key_value_answer.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
 import { OPTIONS, tellOfOptions } from "../known_options.ts";

@@ -11,10 +11,10 @@
  *
  * @module
  */
-import { AbortedError, RevisionCompactedError } from "../../errors.ts";
-import type { Clock, Runtime } from "../../runtime/runtime.ts";
-import type { Bytes, BytesOrText, Index } from "../../types.ts";
-import type { KvEntry } from "../../wire/messages/kv_messages.ts";
+import { AbortedError, RevisionCompactedError } from "../../base/errors.ts";
+import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
+import type { Bytes, BytesOrText, Index } from "../../base/types.ts";
+import type { KvEntry } from "../../core/wire/messages/kv_messages.ts";
 import { ConditionFailedError, LeaseNotFoundError } from "../key_value/key_value_answer.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
 import { OPTIONS, tellOfOptions, warnOnce } from "../known_options.ts";

@@ -9,11 +9,16 @@
  *
  * @module
  */
-import { checkNames } from "../../checks.ts";
-import { InvalidRequestError, RaftError, RefusedError, UnknownOutcomeError } from "../../errors.ts";
-import { detectRuntime } from "../../runtime/detect.ts";
-import type { Clock } from "../../runtime/runtime.ts";
-import type { Index, Term } from "../../types.ts";
+import { checkNames } from "../../base/checks.ts";
+import {
+  InvalidRequestError,
+  RaftError,
+  RefusedError,
+  UnknownOutcomeError,
+} from "../../base/errors.ts";
+import { detectRuntime } from "../../base/runtime/detect.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+import type { Index, Term } from "../../base/types.ts";
 import { LeaseNotFoundError } from "../key_value/key_value_answer.ts";
 import type { PutStep, Transaction } from "../key_value/transaction.ts";
 import { OPTIONS } from "../known_options.ts";

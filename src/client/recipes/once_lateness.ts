@@ -8,9 +8,9 @@
  *
  * @module
  */
-import { InvalidRequestError, RefusedError } from "../../errors.ts";
-import type { Clock } from "../../runtime/runtime.ts";
-import type { Term } from "../../types.ts";
+import { InvalidRequestError, RefusedError } from "../../base/errors.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+import type { Term } from "../../base/types.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
 import type { QueryOptions } from "../proposer.ts";
 import type { LockStore } from "./lock.ts";

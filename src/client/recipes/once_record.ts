@@ -15,9 +15,9 @@
  *
  * @module
  */
-import { RefusedError } from "../../errors.ts";
-import type { Index, Term } from "../../types.ts";
-import type { KvItem } from "../../wire/messages/kv_messages.ts";
+import { RefusedError } from "../../base/errors.ts";
+import type { Index, Term } from "../../base/types.ts";
+import type { KvItem } from "../../core/wire/messages/kv_messages.ts";
 import type { Compare } from "../key_value/transaction.ts";
 import type { QueryOptions } from "../proposer.ts";
 import type { LockStore } from "./lock.ts";

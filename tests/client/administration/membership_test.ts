@@ -8,8 +8,8 @@ import {
   NotFoundError,
   RefusedError,
   UnknownOutcomeError,
-} from "../../../src/errors.ts";
-import type { MemberChange } from "../../../src/wire/messages/client_messages.ts";
+} from "../../../src/base/errors.ts";
+import type { MemberChange } from "../../../src/core/wire/messages/client_messages.ts";
 import { addressOf, type Exchange, ScriptedCluster } from "../scripted_node.ts";
 
 const ADD: MemberChange = { action: "add", id: 4, address: "n4:7238", instanceId: "" };

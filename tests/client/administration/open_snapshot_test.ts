@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RaftClient } from "../../../src/client/raft_client.ts";
-import { InvalidRequestError, NoQuorumError, ShutdownError } from "../../../src/errors.ts";
+import { InvalidRequestError, NoQuorumError, ShutdownError } from "../../../src/base/errors.ts";
 import { CLUSTER_ID, type Exchange, ScriptedCluster } from "../scripted_node.ts";
 
 /** Three nodes with a snapshot each, of which the first one leads. */

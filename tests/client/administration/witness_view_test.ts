@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { viewWitness } from "../../../src/client/administration/witness_view.ts";
-import { UNKNOWN_WITNESS } from "../../../src/node/status/witness_watch.ts";
+import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.ts";
 
 describe("viewWitness", () => {
   it("does not go by a server that has missed the loss of its vote", () => {

@@ -6,10 +6,10 @@ import {
   type ConnectionRequest,
   type SendFailure,
 } from "../../../src/client/connections/client_connection.ts";
-import type { Runtime } from "../../../src/runtime/runtime.ts";
-import type { ClientAnswer } from "../../../src/wire/messages/client_messages.ts";
-import type { HelloReply } from "../../../src/wire/messages/hello.ts";
-import { dialingBy } from "../../altered_runtime.ts";
+import type { Runtime } from "../../../src/base/runtime/runtime.ts";
+import type { ClientAnswer } from "../../../src/core/wire/messages/client_messages.ts";
+import type { HelloReply } from "../../../src/core/wire/messages/hello.ts";
+import { dialingBy } from "../../kit/altered_runtime.ts";
 import {
   addressOf,
   CLUSTER_ID,

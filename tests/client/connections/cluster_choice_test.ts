@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RaftClient } from "../../../src/client/raft_client.ts";
-import { commandFixOf, DeniedError } from "../../../src/errors.ts";
+import { commandFixOf, DeniedError } from "../../../src/base/errors.ts";
 import { ScriptedCluster } from "../scripted_node.ts";
 
 const COMMAND = new Uint8Array([1, 2, 3]);

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RaftClient } from "../../../src/client/raft_client.ts";
-import type { Runtime } from "../../../src/runtime/runtime.ts";
-import { MembershipWorld } from "../../node/cluster/membership_world.ts";
+import type { Runtime } from "../../../src/base/runtime/runtime.ts";
+import { MembershipWorld } from "../../server/node/cluster/membership_world.ts";
 
 /** A client of three nodes. `names` overrides where a name leads; null makes its lookup fail. */
 async function clientWith(names: Record<string, string | null>, endpoint = "node-1:7238") {

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RaftClient } from "../../../src/client/raft_client.ts";
-import type { Runtime } from "../../../src/runtime/runtime.ts";
-import { MembershipWorld } from "../../node/cluster/membership_world.ts";
+import type { Runtime } from "../../../src/base/runtime/runtime.ts";
+import { MembershipWorld } from "../../server/node/cluster/membership_world.ts";
 
 /** Nodes 1 and 2 are one cluster, node 7 is another one, and node 9 drops every packet. */
 async function clientOf(hosts: readonly string[]): Promise<[MembershipWorld, RaftClient]> {

@@ -3,9 +3,9 @@ import type { MemberStatus } from "../../../src/client/administration/ask_every_
 import { readSurvey } from "../../../src/client/health/survey.ts";
 import { assessCluster } from "../../../src/client/health/verdict.ts";
 import { type VerdictFields, verdictFields } from "../../../src/client/health/verdict_text.ts";
-import type { StatusAnswer } from "../../../src/wire/messages/client_messages.ts";
-import type { NoteCode } from "../../../src/wire/messages/note_codes.ts";
-import { memberOf, silentNode, statusOf } from "../../cli/fake_status.ts";
+import type { StatusAnswer } from "../../../src/core/wire/messages/client_messages.ts";
+import type { NoteCode } from "../../../src/core/wire/messages/note_codes.ts";
+import { memberOf, silentNode, statusOf } from "../../tools/cli/fake_status.ts";
 
 /** The differences from a healthy cluster of three voters whose leader is node 1. */
 export interface StateOptions {

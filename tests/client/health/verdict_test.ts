@@ -1,9 +1,9 @@
-/** The rules of the verdict. tests/cli/cluster/health_surfaces_test.ts covers its renderers. */
+/** The rules of the verdict. tests/tools/cli/cluster/health_surfaces_test.ts covers its renderers. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
-import { UNKNOWN_WITNESS } from "../../../src/node/status/witness_watch.ts";
-import { memberOf, silentNode, statusOf } from "../../cli/fake_status.ts";
+import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.ts";
+import { memberOf, silentNode, statusOf } from "../../tools/cli/fake_status.ts";
 import { note, type StateOptions, survey, verdictOf } from "./sample_states.ts";
 
 /** The status, whether writes work, the tolerated failures, and the codes, in one line. */

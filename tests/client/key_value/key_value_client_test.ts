@@ -12,10 +12,10 @@ import {
   NotFoundError,
   RevisionCompactedError,
   TooLargeError,
-} from "../../../src/errors.ts";
-import { KeyValueStore } from "../../../src/state_machine/key_value/key_value_store.ts";
-import { FORMAT_MAX } from "../../../src/types.ts";
-import { encodeKvResult } from "../../../src/wire/messages/kv_codec.ts";
+} from "../../../src/base/errors.ts";
+import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { FORMAT_MAX } from "../../../src/base/types.ts";
+import { encodeKvResult } from "../../../src/core/wire/messages/kv_codec.ts";
 import { ScriptedCluster } from "../scripted_node.ts";
 
 const decoder = new TextDecoder();

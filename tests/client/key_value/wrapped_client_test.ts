@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
-import { ShutdownError } from "../../../src/errors.ts";
+import { ShutdownError } from "../../../src/base/errors.ts";
 
 describe("KeyValueClient on a wrapped client", () => {
   it("calls no method of it but propose and query", async () => {

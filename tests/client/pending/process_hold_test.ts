@@ -3,15 +3,15 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
-import { UnreachableError } from "../../../src/errors.ts";
+import { UnreachableError } from "../../../src/base/errors.ts";
 import type {
   ByteStream,
   Clock,
   ConnectOptions,
   Runtime,
   TimerHandle,
-} from "../../../src/runtime/runtime.ts";
-import { encodeKvResult } from "../../../src/wire/messages/kv_codec.ts";
+} from "../../../src/base/runtime/runtime.ts";
+import { encodeKvResult } from "../../../src/core/wire/messages/kv_codec.ts";
 import { addressOf, ScriptedCluster } from "../scripted_node.ts";
 
 const COMMAND = new Uint8Array([1, 2, 3]);

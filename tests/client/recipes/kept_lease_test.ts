@@ -4,8 +4,8 @@ import { LeaseNotFoundError } from "../../../src/client/key_value/key_value_answ
 import { campaign } from "../../../src/client/recipes/election.ts";
 import { keepLease, type KeptLease } from "../../../src/client/recipes/kept_lease.ts";
 import { acquireLock } from "../../../src/client/recipes/lock.ts";
-import { DeniedError } from "../../../src/errors.ts";
-import { replaceCluster } from "../../node/replace_cluster.ts";
+import { DeniedError } from "../../../src/base/errors.ts";
+import { replaceCluster } from "../../server/node/replace_cluster.ts";
 import { type ClientMachine, RecipeWorld } from "./recipe_world.ts";
 
 const TTL_MS = 6_000;

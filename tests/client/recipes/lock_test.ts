@@ -9,8 +9,8 @@ import {
   lockPlaces,
   tryLock,
 } from "../../../src/client/recipes/lock.ts";
-import { AbortedError, NoQuorumError } from "../../../src/errors.ts";
-import { encodeKvCommand } from "../../../src/wire/messages/kv_codec.ts";
+import { AbortedError, NoQuorumError } from "../../../src/base/errors.ts";
+import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
 import { type ClientMachine, RecipeWorld } from "./recipe_world.ts";
 
 const TTL_MS = 6_000;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { acquireLock } from "../../../src/client/recipes/lock.ts";
 import { type OnceOptions, runOnce } from "../../../src/client/recipes/once.ts";
-import { InvalidRequestError, RefusedError } from "../../../src/errors.ts";
+import { InvalidRequestError, RefusedError } from "../../../src/base/errors.ts";
 import { type ClientMachine, RecipeWorld } from "./recipe_world.ts";
 
 const WITHIN_MS = 20_000;

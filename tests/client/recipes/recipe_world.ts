@@ -1,8 +1,8 @@
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
-import type { Runtime } from "../../../src/runtime/runtime.ts";
-import { machineName } from "../../../src/simulator/cluster/simulated_cluster.ts";
-import { ClusterWorld } from "../../node/cluster_world.ts";
+import type { Runtime } from "../../../src/base/runtime/runtime.ts";
+import { machineName } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { ClusterWorld } from "../../server/node/cluster_world.ts";
 
 /** A machine with a client of the cluster. */
 export interface ClientMachine {

@@ -9,7 +9,7 @@
  */
 import assert from "node:assert/strict";
 import { detectRuntime, KeyValueClient, RaftClient } from "../../../mod.ts";
-import { Prng } from "../../../src/simulator/prng.ts";
+import { Prng } from "../../../src/tools/simulator/prng.ts";
 import { ChangingNodes } from "./changing_nodes.ts";
 import { ChaosClients, type Outcomes } from "./chaos_clients.ts";
 import { elapse, eventually, PATIENCE_MS } from "./eventually.ts";

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { Prng } from "../../../src/simulator/prng.ts";
+import { Prng } from "../../../src/tools/simulator/prng.ts";
 import { eventually } from "./eventually.ts";
 import { KeyWriter } from "./key_writer.ts";
 import { TestCluster } from "./test_cluster.ts";

@@ -21,7 +21,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { needsTool, sayNeed } from "../../tools.ts";
+import { needsTool, sayNeed } from "../../kit/tools.ts";
 
 /** Room that nobody counts on is taken in ever smaller pieces. */
 const PIECES_BYTES = [1024 * 1024, 64 * 1024, 4096, 512];

@@ -10,7 +10,7 @@ import { Buffer } from "node:buffer";
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { needsTool, sayNeed } from "../../tools.ts";
+import { needsTool, sayNeed } from "../../kit/tools.ts";
 import { eventually } from "./eventually.ts";
 import { OwnProcess } from "./own_process.ts";
 import type { TestNode } from "./test_node.ts";

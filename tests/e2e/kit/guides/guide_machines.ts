@@ -12,7 +12,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { needsTool, sayNeed } from "../../../tools.ts";
+import { needsTool, sayNeed } from "../../../kit/tools.ts";
 import { eventually } from "../eventually.ts";
 import { OwnProcess } from "../own_process.ts";
 import { cleanEnvironment } from "../run_raft.ts";

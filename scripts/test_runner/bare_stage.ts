@@ -1,0 +1,74 @@
+/**
+ * The tests that need programs which not every machine has, with a PATH that lacks these: each is
+ * skipped by name and none fails. A build server has the programs, so this is how it knows.
+ *
+ * @module
+ */
+import { existsSync, mkdirSync, readdirSync, symlinkSync } from "node:fs";
+import { delimiter, join, resolve } from "node:path";
+import process from "node:process";
+import { findEndToEnd, runEndToEnd } from "./end_to_end_stage.ts";
+import { findFiles } from "./find_files.ts";
+import { runTests } from "./run_tests.ts";
+import { checkSchema } from "./schema_stage.ts";
+import { mergeResults, type Stage, type StageContext, type StageResult } from "./stage.ts";
+import { importsOfTests, readBelow } from "./test_imports.ts";
+
+const TOOLS = "busybox|capnp|chromium|google-chrome|openssl|shellcheck|strace|zsh";
+
+/** Their programs, such as `chromium` and `chromium-browser`. */
+const hidden = new RegExp(`^(?:${TOOLS})`);
+
+/** A test that names one of them may run it without asking whether it is there. */
+const namesTool = new RegExp(`["'\`](?:${TOOLS})[ "'\`]`);
+
+/** What finds a program, for every test that asks. */
+const finder = "tests/kit/tools.ts";
+
+/** Fills a folder with links to all programs of a PATH, but for the hidden ones. */
+export function linkOtherPrograms(path: string, folder: string): void {
+  mkdirSync(folder);
+  const linked = new Set<string>();
+  for (const from of path.split(delimiter).filter((one) => one !== "" && existsSync(one))) {
+    for (const name of readdirSync(from)) {
+      if (hidden.test(name) || linked.has(name)) continue;
+      linked.add(name);
+      symlinkSync(resolve(from, name), join(folder, name));
+    }
+  }
+}
+
+/** The tests that look for a program or name one, by their helpers too. */
+function findConcerned(root: string): string[] {
+  const read = readBelow(root);
+  const importsOf = importsOfTests(read);
+  const isConcerned = (file: string): boolean =>
+    file === finder || file.startsWith("tests/") && namesTool.test(read(file));
+  return findFiles(root, "tests")
+    .filter((file) => file.endsWith("_test.ts") && [file, ...importsOf(file)].some(isConcerned));
+}
+
+async function runWithoutTools(context: StageContext): Promise<StageResult> {
+  const env = { PATH: join(context.scratch, "programs"), TEST_CHROMIUM: "" };
+  linkOtherPrograms(process.env["PATH"] ?? "", env.PATH);
+  const files = findConcerned(context.root);
+  const endToEnd = new Set(findEndToEnd(context.root));
+  const units = files.filter((file) => !endToEnd.has(file));
+  // A slice is enough to show that a test does not need a hidden program.
+  const sliced = { ...context, coverage: { ...context.coverage, kind: "slice" } } as const;
+  const result = mergeResults([
+    await checkSchema(context.root, env),
+    await runTests(sliced, { runtime: "bun", name: "bare", files: units, env }),
+    await runEndToEnd(sliced, "bare", { files: files.filter((file) => endToEnd.has(file)), env }),
+  ]);
+  // These skips are the purpose of the stage. They do not mean that this machine lacks a tool.
+  return { ...result, skips: [] };
+}
+
+export const bareStage: Stage = {
+  name: "bare",
+  summary: "Tests that need other programs are skipped if these are missing",
+  tier: "extended",
+  after: ["build", "package"],
+  parts: (context) => [() => runWithoutTools(context)],
+};

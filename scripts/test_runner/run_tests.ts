@@ -1,0 +1,153 @@
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { stripVTControlCharacters } from "node:util";
+import { countCases } from "./count_cases.ts";
+import { parseJunit } from "./junit_report.ts";
+import { FILE_MARK, parseNodeReport } from "./node_report.ts";
+import { type CommandResult, runCommand } from "./run_command.ts";
+import { variablesOf } from "./slice.ts";
+import type { StageContext, StageResult, TestCase } from "./stage.ts";
+
+/** The runtimes that every test file must pass on. */
+export const runtimes = ["bun", "deno", "node"] as const;
+
+/** One of the runtimes. */
+export type RuntimeName = (typeof runtimes)[number];
+
+/** Bun's default is 5 s, and Node and Deno have no timeout. */
+const testTimeoutMs = 600_000;
+
+/** What to run, and on what. */
+export interface TestRun {
+  runtime: RuntimeName;
+  /** Paths relative to the repository. */
+  files: readonly string[];
+  /** Names the report files; unique among the stages. */
+  name: string;
+  env?: Readonly<Record<string, string>>;
+}
+
+/**
+ * The command of a runtime. Type checking is a stage of its own.
+ *
+ * @param run What to run.
+ * @param report The file that the runner writes its report to.
+ */
+function testCommand(run: TestRun, report: string): string[] {
+  switch (run.runtime) {
+    case "bun":
+      return [
+        ...["bun", "test", `--timeout=${testTimeoutMs}`],
+        ...["--reporter=junit", `--reporter-outfile=${report}`],
+        ...run.files.map((file) => `./${file}`),
+      ];
+    case "deno":
+      return [
+        ...["deno", "test", "-A", "--no-check", `--junit-path=${report}`],
+        ...["./scripts/test_runner/run_together.ts", "--", ...run.files],
+      ];
+    case "node":
+      return [
+        ...["node", "--import", "./scripts/test_runner/node_without_hooks.mjs", "--import", "tsx"],
+        ...["--test-reporter=spec", "--test-reporter-destination=stdout"],
+        ...["--test-reporter=./scripts/test_runner/node_reporter.mjs"],
+        ...[`--test-reporter-destination=${report}`, "./scripts/test_runner/run_together.ts"],
+        ...run.files,
+      ];
+  }
+}
+
+/** Whether Deno's output has a test after the mark of a file, other than the next file's mark. */
+function denoRanTestOf(file: string, output: string): boolean {
+  const [, after = ""] = output.split(`${FILE_MARK}${file} ... `);
+  const [own = ""] = after.split(FILE_MARK);
+  // What follows the name of the mark is its own verdict.
+  return /^.+ \.\.\. (ok|FAILED|ignored)/m.test(own.slice(own.indexOf("\n") + 1));
+}
+
+/** The file whose mark stands before a test in Deno's output: its report names that of `it`. */
+function denoFileOf({ file, path }: TestCase, output: string): string {
+  const at = output.indexOf(`\n${path[0]} ...`, output.indexOf(FILE_MARK));
+  const from = at < 0 ? -1 : output.lastIndexOf(`\n${FILE_MARK}`, at);
+  return from < 0 ? file : output.slice(from + 1 + FILE_MARK.length, output.indexOf(" ...", from));
+}
+
+/**
+ * The files that the report does not mention: their tests were lost with the process, or there are
+ * none, or an early `process.exit(0)` ended it. The report of Deno names the file that registered a
+ * test, which may be a contract suite; its output names the other file.
+ *
+ * @param run What was run.
+ * @param cases What the runner reported.
+ * @param output What the runner printed.
+ */
+function unreportedFiles(
+  run: Pick<TestRun, "runtime" | "files">,
+  cases: readonly TestCase[],
+  output: string,
+): string[] {
+  const reported = [...new Set(cases.map(({ file }) => file))];
+  return run.files.filter((file) => {
+    if (reported.some((name) => name.endsWith(file))) return false;
+    return run.runtime !== "deno" || !denoRanTestOf(file, output);
+  });
+}
+
+/**
+ * The missing tools of each file, from the lines that tests/kit/tools.ts prints. The reports of Bun and
+ * Deno do not say why a test was skipped.
+ */
+function findSkipReasons(output: string): Map<string, string> {
+  const missing = new Map<string, Set<string>>();
+  let file = "";
+  for (const line of output.split("\n")) {
+    if (/^\S+_test\.\w+:$/.test(line)) file = line.slice(0, -1);
+    const tools = /^needs (\S.*)/.exec(line)?.[1]?.split(" and ") ?? [];
+    for (const tool of tools) missing.set(file, (missing.get(file) ?? new Set()).add(tool));
+  }
+  return new Map([...missing].map(([name, tools]) => [name, `needs ${[...tools].join(" and ")}`]));
+}
+
+/** The last words of a runner: they may say why it ended. */
+const LAST_LINES = 5;
+
+/** What makes the run a failure although no test says so, as failed tests of that name. */
+function findCrashes(run: TestRun, ended: CommandResult, cases: readonly TestCase[]): TestCase[] {
+  const output = stripVTControlCharacters(ended.output);
+  const lastWords = output.trimEnd().split("\n").slice(-LAST_LINES).join("\n");
+  const reason = `the ${run.runtime} test runner ended with ${ended.ending}: ${lastWords}`;
+  const lost = unreportedFiles(run, cases, output).map((file): TestCase => ({
+    file,
+    path: ["none of its tests was reported"],
+    outcome: "failed",
+    reason,
+  }));
+  const anyFailed = lost.length > 0 || cases.some(({ outcome }) => outcome === "failed");
+  if (ended.code === 0 || anyFailed) return lost;
+  const file = run.files.length === 1 ? run.files[0]! : `${run.files.length} files`;
+  return [{ file, path: ["no test failed, but the run did"], outcome: "failed", reason }];
+}
+
+/**
+ * Runs test files on one runtime. A file without a reported test, and a runner that fails without
+ * a failed test, count as failures.
+ */
+export async function runTests(context: StageContext, run: TestRun): Promise<StageResult> {
+  const report = join(context.scratch, `${run.name}.report`);
+  const ended = await runCommand(testCommand(run, report), {
+    cwd: context.root,
+    env: { NO_COLOR: "1", ...variablesOf(context.coverage), ...run.env },
+  });
+  const text = existsSync(report) ? readFileSync(report, "utf8") : "";
+  const all = run.runtime === "node" ? parseNodeReport(text) : parseJunit(text);
+  const cases = all.filter(({ path }) => !path[0]?.startsWith(FILE_MARK));
+  const output = stripVTControlCharacters(ended.output);
+  const reasons = findSkipReasons(output);
+  for (const one of cases.filter(({ outcome }) => outcome !== "passed")) {
+    if (run.runtime === "deno") one.file = denoFileOf(one, output);
+    // Deno gives "ignored" as the reason of every skip.
+    if (one.outcome === "skipped" && run.runtime === "deno") one.reason = "";
+    if (one.outcome === "skipped") one.reason ||= reasons.get(one.file) ?? "";
+  }
+  return countCases([...cases, ...findCrashes(run, ended, cases)], output);
+}

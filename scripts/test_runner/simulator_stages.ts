@@ -1,0 +1,70 @@
+/**
+ * The stages that run seeds of the simulator.
+ *
+ * @module
+ */
+import { join } from "node:path";
+import { compareTraces } from "./compare_runtimes.ts";
+import { runTests, type RuntimeName, runtimes } from "./run_tests.ts";
+import type { Stage } from "./stage.ts";
+
+/** Only Bun searches for failures. Node and Deno run enough seeds to compare their traces. */
+const SEEDS_MAX: Record<RuntimeName, number> = { bun: Infinity, deno: 2, node: 2 };
+
+/** The processes that share the seeds of a round. Each spends about 15 CPU-seconds in the JIT. */
+const SHARDS = 6;
+
+/** With these settings of Bun's allocator and JIT, 40 seeds take a fifth less CPU time. */
+const BUN_SETTINGS: Readonly<Record<string, string>> = {
+  "MIMALLOC_ALLOW_THP": "1",
+  "MIMALLOC_PURGE_DELAY": "10000",
+  "BUN_JSC_largeHeapSize": "67108864",
+  "BUN_JSC_useConcurrentGC": "0",
+  "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp": "640000",
+};
+
+export const sampleStage: Stage = {
+  name: "simulator",
+  summary: "A few simulator seeds of each kind",
+  tier: "quick",
+  parts: (context) => [() => {
+    const files = ["tests/tools/simulator_sample_test.ts"];
+    return runTests(context, { runtime: "bun", name: "simulator", files });
+  }],
+};
+
+/**
+ * The simulator's tests read two variables. SIMULATOR_SEEDS limits the number of seeds.
+ * SIMULATOR_TRACE_FILE is the file that gets a line "SEED HASH" for each seed.
+ */
+export function simulatorStage(runtime: RuntimeName): Stage {
+  const name = `simulator_${runtime}`;
+  return {
+    name,
+    summary: `Simulated clusters on ${runtime}`,
+    tier: "extended",
+    parts(context) {
+      const shards = runtime === "bun" && context.coverage.kind === "round" ? SHARDS : 1;
+      return Array.from({ length: shards }, (_, shard) => () =>
+        runTests(context, {
+          runtime,
+          name: `${name}_${shard}`,
+          files: ["tests/tools/simulator_test.ts"],
+          env: {
+            ...runtime === "bun" ? BUN_SETTINGS : {},
+            SIMULATOR_SEEDS: String(SEEDS_MAX[runtime]),
+            SIMULATOR_TRACE_FILE: join(context.scratch, `${name}.traces`),
+            TEST_SHARD: `${shard}/${shards}`,
+          },
+        }));
+    },
+  };
+}
+
+export const tracesStage: Stage = {
+  name: "traces",
+  summary: "A seed gives the same trace on the three runtimes",
+  tier: "extended",
+  after: runtimes.map((runtime) => `simulator_${runtime}`),
+  parts: ({ scratch }) => [() => Promise.resolve(compareTraces(scratch))],
+};

@@ -1,0 +1,35 @@
+/**
+ * Selects the seeds and cases of the exhaustive tests. tests/kit/slice.ts reads the selection.
+ *
+ * @module
+ */
+import { spawnSync } from "node:child_process";
+
+/** A slice is a sample of the cases. A round is every case. The number selects the seeds. */
+export interface Coverage {
+  readonly kind: "slice" | "round";
+  readonly number: number;
+}
+
+/** What git answers in a folder; null where it is none of git's, or there is no git. */
+function askGit(root: string, ...words: string[]): string | null {
+  const { status, stdout } = spawnSync("git", words, { cwd: root, encoding: "utf8" });
+  return status === 0 ? stdout.trim() : null;
+}
+
+/**
+ * The slice of the commit that is checked out: the number of commits so far. A clone without its
+ * history has the time of the commit.
+ *
+ * @param root The repository.
+ */
+export function sliceOfCommit(root: string): number {
+  const isShallow = askGit(root, "rev-parse", "--is-shallow-repository") === "true";
+  const words = isShallow ? ["log", "-1", "--format=%ct"] : ["rev-list", "--count", "HEAD"];
+  return Number(askGit(root, ...words) ?? 0);
+}
+
+/** The environment variables that pass the coverage to the tests. */
+export function variablesOf({ kind, number }: Coverage): Readonly<Record<string, string>> {
+  return { [kind === "slice" ? "TEST_SLICE" : "TEST_ROUND"]: String(number) };
+}

@@ -1,0 +1,11 @@
+/**
+ * The unit test files that `npm test` leaves to the extended tier.
+ *
+ * Add a file only if it needs more than about 3 CPU-seconds and cannot be made faster.
+ */
+export const SLOW_TESTS: readonly string[] = [
+  "tests/core/consensus/random_test.ts",
+  "tests/core/storage/crash_points_test.ts",
+  "tests/tools/incident/simulated_incidents_test.ts",
+  "tests/mutations_test.ts",
+];

@@ -1,0 +1,132 @@
+/**
+ * The list of all stages, with the tier of each.
+ *
+ * @module
+ */
+import { join } from "node:path";
+import { bareStage } from "./bare_stage.ts";
+import { endToEndStage, packageStage, smokeStage } from "./end_to_end_stage.ts";
+import { findFiles } from "./find_files.ts";
+import { runCommand } from "./run_command.ts";
+import { runTests } from "./run_tests.ts";
+import { schemaStage } from "./schema_stage.ts";
+import { sampleStage, simulatorStage, tracesStage } from "./simulator_stages.ts";
+import { oneFailed, onePassed, type Stage, type StageContext, type StageResult } from "./stage.ts";
+import {
+  contractStage,
+  pureUnitStage,
+  runtimeUnitStage,
+  slowUnitStage,
+  unitStage,
+} from "./unit_stages.ts";
+import { writeExamples } from "./write_examples.ts";
+
+/** The native TypeScript compiler. It is four times as fast, but has no API for tools. */
+const tsc = ["node", "node_modules/typescript-native/bin/tsc"];
+
+/** A stage that is one command and counts as one test. */
+function commandStage(stage: Omit<Stage, "parts">, command: readonly string[]): Stage {
+  return {
+    ...stage,
+    parts: ({ root }) => [async () => {
+      const ended = await runCommand(command, { cwd: root, env: { NO_COLOR: "1" } });
+      if (ended.code === 0) return onePassed(ended.output);
+      return oneFailed(`${ended.output}\n${command.join(" ")}: ${ended.ending}`);
+    }],
+  };
+}
+
+/** The examples run in a folder of their own, because they write files. */
+async function runExamples({ root, scratch }: StageContext): Promise<StageResult> {
+  const folder = join(scratch, "examples");
+  writeExamples(root, folder);
+  const checked = await runCommand([...tsc, "-p", folder], { cwd: root });
+  if (checked.code !== 0) return oneFailed(checked.output);
+  const test = ["deno", "test", "-A", "--no-check", "tests/doc_examples/world.ts"];
+  const ended = await runCommand(test, { cwd: root, env: { NO_COLOR: "1", EXAMPLES: folder } });
+  return ended.code === 0 ? onePassed(ended.output) : oneFailed(ended.output);
+}
+
+const docsStage: Stage = {
+  name: "docs",
+  summary: "The examples in the documentation run",
+  tier: "extended",
+  parts: (context) => [() => runExamples(context)],
+};
+
+const tidyStage: Stage = {
+  name: "tidy",
+  summary: "Layers, purity, dead exports and links",
+  tier: "quick",
+  parts: (context) => [
+    () => runTests(context, { runtime: "bun", name: "tidy", files: ["tests/tidy_test.ts"] }),
+  ],
+};
+
+const browserStage: Stage = {
+  name: "browser",
+  summary: "The pages work in a browser",
+  tier: "extended",
+  parts: (context) => [() => {
+    const files = findFiles(context.root, "tests/tools/browser")
+      .filter((file) => file.endsWith("_test.ts"));
+    return runTests(context, { runtime: "bun", name: "browser", files });
+  }],
+};
+
+/** In starting order: fast checks for early failures, then long stages, then short ones. */
+export const stages: readonly Stage[] = [
+  commandStage(
+    { name: "fmt", summary: "Every file is formatted", tier: "quick" },
+    ["deno", "fmt", "--check"],
+  ),
+  commandStage(
+    { name: "lint", summary: "deno lint finds nothing", tier: "quick" },
+    ["deno", "lint"],
+  ),
+  commandStage(
+    { name: "check", summary: "Every file type-checks", tier: "quick" },
+    [...tsc, "-p", "."],
+  ),
+  commandStage(
+    { name: "purity", summary: "The consensus core uses nothing outside itself", tier: "quick" },
+    [...tsc, "-p", "src/core/consensus"],
+  ),
+  commandStage(
+    { name: "build", summary: "Compile dist/raft", tier: "quick" },
+    ["bun", "scripts/compile.ts"],
+  ),
+  commandStage(
+    { name: "bundles", summary: "The bundled pages match src/tools/browser", tier: "extended" },
+    ["bun", "scripts/bundle_pages.ts", "--check"],
+  ),
+  schemaStage,
+  packageStage,
+  endToEndStage,
+  unitStage,
+  slowUnitStage,
+  runtimeUnitStage("node"),
+  runtimeUnitStage("deno"),
+  pureUnitStage("node"),
+  pureUnitStage("deno"),
+  bareStage,
+  browserStage,
+  commandStage(
+    { name: "check_deno", summary: "Every file type-checks for Deno", tier: "all" },
+    ["deno", "check"],
+  ),
+  simulatorStage("bun"),
+  docsStage,
+  commandStage(
+    { name: "pages", summary: "npm run docs has no warning", tier: "extended" },
+    ["bun", "scripts/docs.ts"],
+  ),
+  smokeStage,
+  contractStage("node"),
+  contractStage("deno"),
+  tidyStage,
+  sampleStage,
+  simulatorStage("node"),
+  simulatorStage("deno"),
+  tracesStage,
+];

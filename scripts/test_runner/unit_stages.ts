@@ -1,0 +1,118 @@
+/**
+ * The stages that run unit tests. Bun runs every file. Node and Deno run the files that use the
+ * runtime. They run the other files only in `npm run test:all`.
+ *
+ * @module
+ */
+import { findFiles } from "./find_files.ts";
+import { runTests, type RuntimeName } from "./run_tests.ts";
+import { findRuntimeTests } from "./runtime_tests.ts";
+import { SLOW_TESTS } from "./slow_tests.ts";
+import type { Part, Stage, StageContext } from "./stage.ts";
+import { readBelow } from "./test_imports.ts";
+
+/** Test files that have stages of their own. */
+const testsOfOtherStages =
+  /^tests\/(?:e2e\/|tools\/(?:browser\/|simulator_(?:sample_)?test)|tidy_test)/;
+
+/** Tests of the command line. It runs as the binary or on Node, but not on Deno. */
+const testsOfCommandLine = /^tests\/tools\/cli\//;
+
+/** Tests that read the sources as text, or that run scripts with Bun. */
+const testsOfRepository =
+  /^tests\/(?:scripts\/|(?:core\/purity|mutations|public_api)_test|tools\/cli\/loading_test)/;
+
+const CONTRACT_TESTS = ["tests/toolchain_test.ts", "tests/base/runtime/real_runtime_test.ts"];
+
+function findUnitTests(root: string): string[] {
+  return findFiles(root, "tests")
+    .filter((file) => file.endsWith("_test.ts") && !testsOfOtherStages.test(file));
+}
+
+/** Deals the files out to `count` processes. Each process pays for loading and compiling again. */
+function partsOnBun(
+  context: StageContext,
+  { name, files, count }: { name: string; files: readonly string[]; count: number },
+): Part[] {
+  return Array.from(
+    { length: Math.min(count, files.length) },
+    (_, part) => () =>
+      runTests(context, {
+        runtime: "bun",
+        name: `${name}_${part}`,
+        files: files.filter((_, at) => at % count === part),
+      }),
+  );
+}
+
+export const unitStage: Stage = {
+  name: "unit",
+  summary: "Unit tests on Bun",
+  tier: "quick",
+  parts: (context) =>
+    partsOnBun(context, {
+      name: "unit",
+      files: findUnitTests(context.root).filter((file) => !SLOW_TESTS.includes(file)),
+      count: 2,
+    }),
+};
+
+export const slowUnitStage: Stage = {
+  name: "unit_slow",
+  summary: "The slow unit tests on Bun",
+  tier: "extended",
+  parts: (context) =>
+    partsOnBun(context, {
+      name: "unit_slow",
+      files: SLOW_TESTS,
+      count: context.coverage.kind === "round" ? 8 : 1,
+    }),
+};
+
+export function contractStage(runtime: RuntimeName): Stage {
+  const name = `contract_${runtime}`;
+  return {
+    name,
+    summary: `The runtime contract on ${runtime}`,
+    tier: "quick",
+    parts: (context) => [() => runTests(context, { runtime, name, files: CONTRACT_TESTS })],
+  };
+}
+
+/** The unit test files that a runtime other than Bun can run, apart from the contract. */
+function findPortableTests(root: string, runtime: "node" | "deno"): string[] {
+  return findUnitTests(root)
+    .filter((file) => !CONTRACT_TESTS.includes(file) && !testsOfRepository.test(file))
+    .filter((file) => runtime === "node" || !testsOfCommandLine.test(file));
+}
+
+export function runtimeUnitStage(runtime: "node" | "deno"): Stage {
+  const name = `unit_${runtime}`;
+  return {
+    name,
+    summary: `Unit tests that use the runtime, on ${runtime}`,
+    tier: "extended",
+    parts: (context) => [() => {
+      const { root } = context;
+      const files = [...findRuntimeTests(findPortableTests(root, runtime), readBelow(root))];
+      return runTests(context, { runtime, name, files });
+    }],
+  };
+}
+
+/** Runs a slice of each file, because Bun runs every case. */
+export function pureUnitStage(runtime: "node" | "deno"): Stage {
+  const name = `pure_${runtime}`;
+  return {
+    name,
+    summary: `The other unit tests, on ${runtime}`,
+    tier: "all",
+    parts: (context) => [() => {
+      const portable = findPortableTests(context.root, runtime);
+      const covered = findRuntimeTests(portable, readBelow(context.root));
+      const files = portable.filter((file) => !covered.has(file));
+      const coverage = { kind: "slice", number: context.coverage.number } as const;
+      return runTests({ ...context, coverage }, { runtime, name, files });
+    }],
+  };
+}

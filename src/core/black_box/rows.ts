@@ -1,0 +1,277 @@
+/**
+ * The rows of numbers that stand for the happenings which come with each put, read and heartbeat.
+ * All others are kept as JSON, which needs no code here and has room for new fields.
+ *
+ * A row begins with its kind. The numbers of the kinds and the order of their fields are part of
+ * files: a new field goes behind the others. Those that change most often come first, as
+ * packing.ts spends the least on them there.
+ *
+ * @module
+ */
+import type { Consensus } from "../consensus/consensus.ts";
+import type { Effects, RoundPromised, Send } from "../consensus/effects.ts";
+import type { Input, Timer } from "../consensus/input.ts";
+import type { AppendEntriesRequest, Message } from "../consensus/messages.ts";
+import type { EntryKind, Index, NodeId } from "../../base/types.ts";
+import type { Happening } from "./happening.ts";
+
+/** Whole numbers from 0 to 2^53 - 1. */
+export type Row = readonly number[];
+
+const EFFECTS = 1;
+const DURABLE = 2;
+const PROPOSE = 3;
+const TIMER = 4;
+const AGE_TOKEN = 5;
+const READ_INDEX = 6;
+const READ = 7;
+const PROMISED = 8;
+/** From this kind on, the first field is a peer. */
+export const FIRST_PEER_KIND = 15;
+const SENT = 15;
+/** Each of these is a message that came; one that is sent has the next number. */
+const REQUEST = 16;
+const ACCEPTED = 18;
+const READ_REQUEST = 20;
+const READ_RESPONSE = 22;
+
+const REQUEST_FIELDS = "prevLogIndex leaderCommit count readSequence provenToken isNotice term " +
+  "prevLogTerm session entriesTerm";
+const ACCEPTED_FIELDS = "matchIndex readSequence ageToken term session promiseMs storageFull " +
+  "isApplyBehind";
+
+/** The name and the fields of each kind, for whoever reads a file without this program. */
+export const ROW_FIELDS: Readonly<Record<number, string>> = {
+  [EFFECTS]: "effects: commitIndex lastIndex durableIndex isAppliable armed canceled",
+  [DURABLE]: "durable: sequence",
+  [PROPOSE]: "propose: count bytes kind",
+  [TIMER]: "timer: timer",
+  [AGE_TOKEN]: "ageToken: token",
+  [READ_INDEX]: "readIndex: readId",
+  [READ]: "read: readId readIndex",
+  [PROMISED]: "promised: readSequence term promiseMs",
+  [SENT]: "sent: to lastIndex bytes term",
+  [REQUEST]: `appendEntriesRequest: from ${REQUEST_FIELDS}`,
+  [REQUEST + 1]: `appendEntriesRequest: to ${REQUEST_FIELDS}`,
+  [ACCEPTED]: `appendEntriesResponse: from ${ACCEPTED_FIELDS}`,
+  [ACCEPTED + 1]: `appendEntriesResponse: to ${ACCEPTED_FIELDS}`,
+  [READ_REQUEST]: "readIndexRequest: from readId term",
+  [READ_REQUEST + 1]: "readIndexRequest: to readId term",
+  [READ_RESPONSE]: "readIndexResponse: from readId readIndex term",
+  [READ_RESPONSE + 1]: "readIndexResponse: to readId readIndex term",
+};
+
+/** The bit of each timer. */
+const TIMER_BITS: Readonly<Record<Timer, number>> = {
+  election: 1,
+  leaderContact: 2,
+  heartbeat: 4,
+  commitNotice: 8,
+  quorum: 16,
+  promise: 32,
+  succession: 64,
+  transfer: 128,
+};
+
+const TIMERS = Object.keys(TIMER_BITS) as Timer[];
+
+/** The row of an input; null for one that has none. */
+export function inputRow(input: Input): Row | null {
+  switch (input.type) {
+    case "message":
+      return messageRow(input.from, input.message);
+    case "sent":
+      return [SENT, input.peer, input.lastIndex, input.bytes, input.term];
+    case "durable":
+      return [DURABLE, input.sequence];
+    case "propose":
+      return [PROPOSE, input.count, input.bytes, input.kind];
+    case "timer":
+      return [TIMER, TIMER_BITS[input.timer]];
+    case "ageToken":
+      return [AGE_TOKEN, input.token];
+    case "readIndex":
+      return [READ_INDEX, input.readId];
+    default:
+      return null;
+  }
+}
+
+/** The row of what is to be sent; null for what has none. */
+export function sendRow(send: Send): Row | null {
+  if (send.type !== "message" && send.type !== "entries") return null;
+  const row = messageRow(send.to, send.message);
+  if (row === null) return null;
+  row[0]! += 1;
+  if (send.type === "entries") row[4] = send.lastIndex - send.message.prevLogIndex;
+  return row;
+}
+
+/** The row of a read that has its index. */
+export function readRow(readId: number, readIndex: Index): Row {
+  return [READ, readId, readIndex];
+}
+
+/** The row of a lease. */
+export function promisedRow({ readSequence, term, promiseMs }: RoundPromised): Row {
+  return [PROMISED, readSequence, term, promiseMs];
+}
+
+/** The last row of a turn. */
+export function effectsRow(core: Consensus, { timers, appliableIndex }: Effects): Row {
+  let changed = 0;
+  let armed = 0;
+  for (let i = 0; i < timers.length; i += 1) {
+    const bit = TIMER_BITS[timers[i]!.timer];
+    changed |= bit;
+    if (timers[i]!.armed) armed |= bit;
+  }
+  const { commitIndex, lastIndex, durableIndex } = core;
+  const isAppliable = appliableIndex === null ? 0 : 1;
+  return [EFFECTS, commitIndex, lastIndex, durableIndex, isAppliable, armed, changed - armed];
+}
+
+function messageRow(peer: NodeId, message: Message): number[] | null {
+  const { term } = message;
+  switch (message.type) {
+    case "appendEntriesRequest":
+      return requestRow(peer, message);
+    case "appendEntriesResponse": {
+      if (!message.accepted) return null;
+      const { matchIndex, readSequence, ageToken, session, promiseMs } = message;
+      const isFull = message.storageFull ? 1 : 0;
+      const isBehind = message.isApplyBehind === true ? 1 : 0;
+      return [
+        ACCEPTED,
+        peer,
+        matchIndex,
+        readSequence,
+        ageToken,
+        term,
+        session,
+        promiseMs,
+        isFull,
+        isBehind,
+      ];
+    }
+    case "readIndexRequest":
+      return [READ_REQUEST, peer, message.readId, term];
+    case "readIndexResponse":
+      if (message.readIndex === null) return null;
+      return [READ_RESPONSE, peer, message.readId, message.readIndex, term];
+    default:
+      return null;
+  }
+}
+
+function requestRow(peer: NodeId, request: AppendEntriesRequest): number[] | null {
+  const { entries, prevLogIndex, term } = request;
+  if (entries !== null && (entries.termRuns.length !== 1 || entries.configurations.length > 0)) {
+    return null;
+  }
+  return [
+    REQUEST,
+    peer,
+    prevLogIndex,
+    request.leaderCommit,
+    entries === null ? 0 : entries.lastIndex - prevLogIndex,
+    request.readSequence,
+    request.provenToken,
+    request.isNotice ? 1 : 0,
+    term,
+    request.prevLogTerm,
+    request.session,
+    entries === null ? term : entries.termRuns[0]!.term,
+  ];
+}
+
+/** The happening that a row of a known kind stands for. */
+export function happeningOf(row: Row): Happening {
+  const [kind = 0, a = 0, b = 0, c = 0, d = 0, armed = 0, canceled = 0] = row;
+  if (kind === READ) return { type: "read", readId: a, readIndex: b };
+  if (kind === PROMISED) return { type: "promised", readSequence: a, term: b, promiseMs: c };
+  if (kind === EFFECTS) {
+    const timers = TIMERS.filter((timer) => ((armed | canceled) & TIMER_BITS[timer]) !== 0)
+      .map((timer) => ({ timer, armed: (armed & TIMER_BITS[timer]) !== 0 }));
+    const indexes = { commitIndex: a, lastIndex: b, durableIndex: c };
+    return { type: "effects", ...indexes, isAppliable: d === 1, timers };
+  }
+  if (kind < REQUEST || kind % 2 === 0) return { type: "input", input: inputOf(row) };
+  const message = messageOf(row);
+  const send: Send = message.type === "appendEntriesRequest" && d > 0
+    ? { type: "entries", to: a, message, lastIndex: message.prevLogIndex + d }
+    : { type: "message", to: a, message };
+  return { type: "send", send };
+}
+
+function inputOf(row: Row): Input {
+  const [kind, a = 0, b = 0, c = 0, d = 0] = row;
+  switch (kind) {
+    case SENT:
+      return { type: "sent", peer: a, lastIndex: b, bytes: c, term: d };
+    case DURABLE:
+      return { type: "durable", sequence: a };
+    case PROPOSE:
+      return { type: "propose", count: a, bytes: b, kind: c as EntryKind, source: null };
+    case TIMER:
+      return { type: "timer", timer: TIMERS.find((timer) => TIMER_BITS[timer] === a)! };
+    case AGE_TOKEN:
+      return { type: "ageToken", token: a };
+    case READ_INDEX:
+      return { type: "readIndex", readId: a };
+    default:
+      return { type: "message", from: a, message: messageOf(row) };
+  }
+}
+
+function messageOf(row: Row): Message {
+  const [kind = 0, , a = 0, b = 0, c = 0, d = 0, session = 0, promiseMs = 0, isFull, isBehind] =
+    row;
+  switch (kind & ~1) {
+    case READ_REQUEST:
+      return { type: "readIndexRequest", readId: a, term: b };
+    case READ_RESPONSE:
+      return { type: "readIndexResponse", readId: a, readIndex: b, term: c };
+    case ACCEPTED:
+      return {
+        type: "appendEntriesResponse",
+        accepted: true,
+        matchIndex: a,
+        readSequence: b,
+        ageToken: c,
+        term: d,
+        session,
+        promiseMs,
+        storageFull: isFull === 1,
+        ...(isBehind === 1 && { isApplyBehind: true }),
+      };
+    default:
+      return requestOf(row);
+  }
+}
+
+function requestOf(row: Row): AppendEntriesRequest {
+  const [kind, , prevLogIndex = 0, leaderCommit = 0, count = 0, readSequence = 0] = row;
+  const [provenToken = 0, isNotice, term = 0, prevLogTerm = 0, session = 0, entriesTerm = 0] = row
+    .slice(6);
+  const firstIndex = prevLogIndex + 1;
+  return {
+    type: "appendEntriesRequest",
+    term,
+    prevLogIndex,
+    prevLogTerm,
+    leaderCommit,
+    readSequence,
+    session,
+    provenToken,
+    isNotice: isNotice === 1,
+    // The core leaves it to the driver to put entries into what it sends.
+    entries: count === 0 || kind !== REQUEST ? null : {
+      firstIndex,
+      lastIndex: prevLogIndex + count,
+      termRuns: [{ term: entriesTerm, firstIndex }],
+      configurations: [],
+      source: null,
+    },
+  };
+}

@@ -1,0 +1,194 @@
+/**
+ * The addresses that people write: `HOST:PORT`, lists of them, and `--peers`. What is wrong with
+ * one is said in words for them; src/base/address.ts takes a good one apart.
+ *
+ * @module
+ */
+import {
+  type HostAndPort,
+  isLoopbackHost,
+  joinAddress,
+  PORT_MAX,
+  splitAtPort,
+} from "../../base/address.ts";
+import { MEMBERS_MAX } from "../../base/limits.ts";
+import type { Address, NodeId } from "../../base/types.ts";
+import { UsageError } from "./usage_error.ts";
+
+/** The forms of an address that are accepted, for messages. */
+export const ADDRESS_FORMS = "HOST:PORT, as in 127.0.0.1:7238, node-1.example:7238 or [::1]:7238";
+
+/** The port of a node unless somebody names another. */
+const PORT_DEFAULT = 7238;
+
+/** A text is not a valid address. */
+export class AddressError extends UsageError {
+  /** What is wrong with the text. */
+  readonly reason: string;
+
+  /** Creates the error. */
+  constructor(text: string, reason: string) {
+    super(`Cannot use "${text}" as an address: ${reason}`, { fix: [`expected ${ADDRESS_FORMS}`] });
+    this.reason = reason;
+  }
+}
+
+/** Whether `host` is four numbers up to 255; something like it is no name either. */
+function checkHost(text: string, host: string, isBracketed: boolean): void {
+  if (host === "") throw new AddressError(text, "the host is missing");
+  if (isBracketed) {
+    if (!/^[0-9a-fA-F:.]+(%[\w.-]+)?$/.test(host) || !host.includes(":")) {
+      throw new AddressError(text, "the text in brackets is not an IPv6 address");
+    }
+    return;
+  }
+  if (host.includes(":")) throw new AddressError(text, "an IPv6 address needs brackets");
+  if (/^[\d.]+$/.test(host)) {
+    const numbers = host.split(".");
+    const isValid = numbers.length === 4 && numbers.every((n) => n !== "" && Number(n) <= 255);
+    if (!isValid) throw new AddressError(text, "the host is not an IPv4 address");
+  } else if (!/^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?\.?$/.test(host)) {
+    throw new AddressError(text, "the host name contains an invalid character");
+  }
+}
+
+/**
+ * Splits `HOST:PORT`; throws a {@linkcode UsageError} where it is not one.
+ *
+ * @param text What the user wrote.
+ */
+export function parseAddress(text: string): HostAndPort {
+  const trimmed = text.trim();
+  const url = /^([a-z][a-z0-9+.-]*):\/\/([^/]*)/i.exec(trimmed);
+  if (url !== null) throw new AddressError(text, `it is a URL; remove ${url[1]}://`);
+  if (/:\d+\//.test(trimmed)) throw new AddressError(text, "a path follows the port");
+  if (/:\d+(?:\s|;)+\S/.test(trimmed)) {
+    throw new AddressError(text, "separate multiple addresses with commas");
+  }
+  const parts = splitAtPort(trimmed);
+  if (parts === null) {
+    const looksLikePort = /^:?\d+$/.test(trimmed);
+    const port = /^(?:\[[^\]]*\]|[^:]*):([^:]+)$/.exec(trimmed)?.[1];
+    const missing = port === undefined
+      ? "the port is missing"
+      : `the port "${port}" is not a number`;
+    throw new AddressError(text, looksLikePort ? "the host is missing" : missing);
+  }
+  const { host, port, isBracketed } = parts;
+  checkHost(text, host, isBracketed);
+  if (port > PORT_MAX) throw new AddressError(text, `the port is above ${PORT_MAX}`);
+  return { host, port };
+}
+
+/** Whether nobody can be reached at the address, because it means "every interface". */
+export function isWildcard(address: Address): boolean {
+  const { host } = parseAddress(address);
+  return host === "0.0.0.0" || /^[0:]+$/.test(host) || host === "*";
+}
+
+/** Whether only processes on the same machine can be reached at the address. */
+export function isLoopback(address: Address): boolean {
+  return isLoopbackHost(parseAddress(address).host);
+}
+
+/** Checks an address and gives it back in its normal form. */
+export function normalAddress(text: string): Address {
+  return joinAddress(parseAddress(text));
+}
+
+/** The same for that of a node, whose port may be left out where it is the usual one. */
+function nodeAddress(text: string): Address {
+  const host = text.trim();
+  const isHost = /^(?:\[[^\]]*\]|[\w.-]*[A-Za-z.][\w.-]*)$/.test(host);
+  if (!isHost) return normalAddress(text);
+  checkHost(text, host.replace(/^\[|\]$/g, ""), host.startsWith("["));
+  return normalAddress(`${host}:${PORT_DEFAULT}`);
+}
+
+/** A comma-separated list of addresses without the duplicates; at least one. */
+export function parseAddressList(text: string): Address[] {
+  const addresses = text.split(",").map((part) => part.trim()).filter((part) => part !== "");
+  if (addresses.length === 0) {
+    throw new UsageError("Cannot use an empty list of addresses", {
+      fix: [`expected a comma-separated list of ${ADDRESS_FORMS}`],
+    });
+  }
+  return [...new Set(addresses.map(nodeAddress))];
+}
+
+function hostError(text: string, reason: string): UsageError {
+  return new UsageError(`Cannot use "${text}" as a host: ${reason}`, {
+    fix: ["list the names and IP addresses that clients connect to, as in node-1.example,10.0.0.1"],
+  });
+}
+
+/** A host without its port, where one follows, and without the brackets of IPv6. */
+function parseHost(text: string): string {
+  const isIpv6 = text.split(":").length > 2;
+  const host = isIpv6
+    ? text.replace(/^\[(.*)\](?::\d+)?$/, "$1").replace(/%.*/, "")
+    : text.replace(/:\d+$/, "");
+  if (isIpv6 ? !URL.canParse(`http://[${host}]`) : !/^(?:\*\.)?[\w-]+(?:\.[\w-]+)*$/.test(host)) {
+    throw hostError(text, "it is neither a host name nor an IP address");
+  }
+  if (/^[\d.]+$/.test(host) && new URL(`http://${host}`).hostname !== host) {
+    throw hostError(text, "it is not an IPv4 address");
+  }
+  if (/^(?:0\.0\.0\.0|[0:]+)$/.test(host)) throw hostError(text, "it is a wildcard address");
+  return host.toLowerCase();
+}
+
+/** A comma-separated list of hosts without the duplicates; at least one. */
+export function parseHostList(text: string): string[] {
+  const hosts = text.split(",").map((part) => part.trim()).filter((part) => part !== "");
+  if (hosts.length === 0) throw hostError(text, "it is empty");
+  return [...new Set(hosts.map(parseHost))];
+}
+
+/** A node of `--peers`. */
+export interface Peer {
+  readonly id: NodeId;
+  readonly address: Address;
+}
+
+function peersError(text: string, reason: string): UsageError {
+  return new UsageError(`Cannot use "${text}" as --peers: ${reason}`, {
+    fix: [
+      "expected ID=HOST:PORT for every node, as in 1=10.0.0.1:7238,2=10.0.0.2:7238,3=10.0.0.3:7238",
+    ],
+  });
+}
+
+/** A positive integer, or null. */
+function parseNodeId(text: string): NodeId | null {
+  const id = /^[0-9]{1,16}$/.test(text.trim()) ? Number(text) : 0;
+  return id > 0 && Number.isSafeInteger(id) ? id : null;
+}
+
+/**
+ * The nodes of `1=H:P,2=H:P,3=H:P` by ascending id; ids and addresses must differ.
+ *
+ * @param text What the user wrote.
+ */
+export function parsePeers(text: string): Peer[] {
+  const parts = text.split(",").map((part) => part.trim()).filter((part) => part !== "");
+  if (parts.length === 0) throw peersError(text, "it is empty");
+  if (parts.length > MEMBERS_MAX) {
+    throw peersError(text, `it lists ${parts.length} nodes, but the maximum is ${MEMBERS_MAX}`);
+  }
+  const peers = parts.map((part): Peer => {
+    const at = part.indexOf("=");
+    const id = at < 0 ? null : parseNodeId(part.slice(0, at));
+    if (id === null) throw peersError(text, `"${part}" does not begin with an id and "="`);
+    return { id, address: nodeAddress(part.slice(at + 1)) };
+  });
+  const ids = new Set<NodeId>();
+  const addresses = new Set<Address>();
+  for (const { id, address } of peers) {
+    if (ids.has(id)) throw peersError(text, `the id ${id} is listed twice`);
+    if (addresses.has(address)) throw peersError(text, `the address ${address} is listed twice`);
+    ids.add(id);
+    addresses.add(address);
+  }
+  return peers.sort((a, b) => a.id - b.id);
+}

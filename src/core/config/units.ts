@@ -1,0 +1,191 @@
+/**
+ * Durations and sizes as people write them: a number and its unit, which has to be there.
+ *
+ * @module
+ */
+import { INTEGER_MAX } from "../../base/types.ts";
+import { UsageError } from "./usage_error.ts";
+
+const DURATION_UNITS_MS: ReadonlyMap<string, number> = new Map([
+  ["ms", 1],
+  ["s", 1000],
+  ["m", 60_000],
+  ["h", 3_600_000],
+  ["d", 86_400_000],
+]);
+
+/** How else people spell them. */
+const DURATION_WORDS: readonly (readonly [word: RegExp, unit: string])[] = [
+  [/^(?:msecs?|millis(?:econds?)?)$/, "ms"],
+  [/^sec(?:ond)?s?$/, "s"],
+  [/^min(?:ute)?s?$/, "m"],
+  [/^(?:hr|hour)s?$/, "h"],
+  [/^days?$/, "d"],
+];
+
+const SIZE_UNITS_BYTES: ReadonlyMap<string, number> = new Map([
+  ["B", 1],
+  ["KiB", 2 ** 10],
+  ["MiB", 2 ** 20],
+  ["GiB", 2 ** 30],
+  ["kB", 1e3],
+  ["KB", 1e3],
+  ["MB", 1e6],
+  ["GB", 1e9],
+]);
+
+/** The forms of a duration that are accepted, for messages. */
+export const DURATION_FORMS = "500ms, 5s, 2m, 1h or 1d";
+
+/** The forms of a size that are accepted, for messages. */
+export const SIZE_FORMS = "512B, 64KiB, 16MiB or 1GiB (also kB, MB, GB)";
+
+/** From where to where a quantity may go: 0 and what a number can hold unless given. */
+export interface QuantityRange {
+  readonly min?: number;
+  readonly max?: number;
+  /** Only multiples of this; any amount unless given. */
+  readonly step?: number;
+}
+
+/** What is read, and how messages call it. */
+interface Quantity {
+  readonly what: string;
+  readonly forms: string;
+  readonly units: ReadonlyMap<string, number>;
+  readonly format: (amount: number) => string;
+  /** The units that a number without one may have meant. */
+  readonly guesses: (number: number) => readonly string[];
+}
+
+const DURATION: Quantity = {
+  what: "a duration",
+  forms: DURATION_FORMS,
+  units: DURATION_UNITS_MS,
+  format: formatDuration,
+  guesses: (number) => Number.isInteger(number) ? ["ms", "s"] : ["s"],
+};
+const SIZE: Quantity = {
+  what: "a size",
+  forms: SIZE_FORMS,
+  units: SIZE_UNITS_BYTES,
+  format: formatSize,
+  // From here on a number of bytes is likelier than one of MiB.
+  guesses: (number) => number < 1024 ? ["B", "MiB"] : ["B"],
+};
+
+/** A duration of several parts, each in a smaller unit, or with a unit spelled out, in `ms`. */
+function plainDuration(text: string): string {
+  if (!/^(?:\d+(?:\.\d+)?\s*[a-z]+\s*)+$/.test(text)) return text;
+  let [totalMs, lastUnitMs] = [0, Infinity];
+  for (const [, number, word = ""] of text.matchAll(/([\d.]+)\s*([a-z]+)/g)) {
+    const unit = DURATION_WORDS.find(([words]) => words.test(word))?.[1] ?? word;
+    const unitMs = DURATION_UNITS_MS.get(unit) ?? Infinity;
+    if (unitMs >= lastUnitMs) return text;
+    totalMs += Number(number) * unitMs;
+    lastUnitMs = unitMs;
+  }
+  return Number.isFinite(totalMs) ? `${BigInt(Math.round(totalMs))}ms` : text;
+}
+
+/** The amount that a text means, in the smallest unit; throws a {@linkcode UsageError} for none. */
+function parseQuantity(text: string, quantity: Quantity, range: QuantityRange): number {
+  const { what, forms, units } = quantity;
+  const plain = quantity === DURATION ? plainDuration(text.trim()) : text.trim();
+  const [, number = "", unit = ""] = /^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(plain) ?? [];
+  if (number === "" || (unit !== "" && !units.has(unit))) {
+    throw new UsageError(`Cannot use "${text}" as ${what}: it is not a number with a unit`, {
+      fix: [`expected ${forms}`],
+    });
+  }
+  // Nothing is as much in every unit.
+  if (unit === "" && Number(number) > 0) {
+    throw new UsageError(`Cannot use "${text}" as ${what}: the unit is missing`, {
+      fix: [adviseUnit(number, quantity, range)],
+    });
+  }
+  const amount = Math.round(Number(number) * (units.get(unit) ?? 0));
+  if (isWithin(amount, range) && isMultiple(amount, range)) return amount;
+  const wanted = isWithin(amount, range) ? stepText(quantity, range) : rangeText(quantity, range);
+  throw new UsageError(`Cannot use "${text}" as ${what}: expected ${wanted}`);
+}
+
+function isWithin(amount: number, { min = 0, max = INTEGER_MAX }: QuantityRange): boolean {
+  return amount >= min && amount <= max;
+}
+
+function isMultiple(amount: number, { step = 1 }: QuantityRange): boolean {
+  return amount % step === 0;
+}
+
+function stepText({ format }: Quantity, { step = 1 }: QuantityRange): string {
+  return `a multiple of ${format(step)}`;
+}
+
+/** Leaves out a bound that nobody can mean. */
+function rangeText({ format }: Quantity, { min = 0, max = INTEGER_MAX }: QuantityRange): string {
+  return max === INTEGER_MAX ? `at least ${format(min)}` : `${format(min)} to ${format(max)}`;
+}
+
+/** Says how a number may have been meant: a wrong guess would be off by a thousand. */
+function adviseUnit(number: string, quantity: Quantity, range: QuantityRange): string {
+  const { forms, units, format, guesses } = quantity;
+  const amountIn = (unit: string): number => Math.round(Number(number) * units.get(unit)!);
+  const near = guesses(Number(number)).filter((unit) => isWithin(amountIn(unit), range));
+  if (near.length === 0) return `expected ${rangeText(quantity, range)}`;
+  const meant = near.filter((unit) => isMultiple(amountIn(unit), range));
+  if (meant.length === 0) return `expected ${stepText(quantity, range)}`;
+  const texts = meant.map((unit) => `${number}${unit}`);
+  if (texts.length > 1) {
+    return `write ${texts.join(" or ")}; accepted forms: ${forms}`;
+  }
+  const other = format(amountIn(meant[0]!));
+  const same = other === texts[0] ? "" : `, which is ${other}`;
+  return `write ${texts[0]}${same}; accepted forms: ${forms}`;
+}
+
+/**
+ * Milliseconds from `500ms`, `1.5m`, `1h30m`, `5min`; throws a {@linkcode UsageError} otherwise.
+ *
+ * @param text What the user wrote.
+ */
+export function parseDuration(text: string, range: QuantityRange = {}): number {
+  return parseQuantity(text, DURATION, range);
+}
+
+/**
+ * Bytes from `64KiB`, `16MiB`; throws a {@linkcode UsageError} otherwise.
+ *
+ * @param text What the user wrote.
+ */
+export function parseSize(text: string, range: QuantityRange = {}): number {
+  return parseQuantity(text, SIZE, range);
+}
+
+/**
+ * Milliseconds as people write them: `350ms`, `5s`, `2.5m`.
+ *
+ * @param durationMs Not negative.
+ */
+export function formatDuration(durationMs: number): string {
+  if (durationMs < 1000) return `${Math.round(durationMs)}ms`;
+  const [unit, factor] = durationMs < 60_000
+    ? ["s", 1000]
+    : durationMs < 3_600_000
+    ? ["m", 60_000]
+    : durationMs < 86_400_000
+    ? ["h", 3_600_000]
+    : ["d", 86_400_000];
+  return `${Math.round((durationMs / Number(factor)) * 10) / 10}${unit}`;
+}
+
+/**
+ * Bytes as people write them: `512B`, `64KiB`, `1.5MiB`.
+ *
+ * @param bytes Not negative.
+ */
+export function formatSize(bytes: number): string {
+  const power = bytes < 2 ** 10 ? 0 : bytes < 2 ** 20 ? 1 : bytes < 2 ** 30 ? 2 : 3;
+  const unit = ["B", "KiB", "MiB", "GiB"][power];
+  return `${Math.round((bytes / 2 ** (10 * power)) * 10) / 10}${unit}`;
+}

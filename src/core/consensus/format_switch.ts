@@ -1,0 +1,79 @@
+/**
+ * The switch of a cluster to its next format (types.ts).
+ *
+ * The leader raises it by one configuration entry, once it has a connection to every member, and
+ * each has said in its hello that it reads the new format and does not hold the old one. Learners
+ * count, and so does who is away: it may come back as the older build that it was. The entry
+ * changes nobody's part, so the same majorities decide before and behind it, and it may be appended
+ * at any time: also as the first entry of a leadership, in the place of the no-op.
+ *
+ * What only the new format knows may be appended behind that entry, before it is committed: whoever
+ * has the one in its log has the other, and where one is replaced both are.
+ *
+ * @module
+ */
+import { HOLDS_FORMAT, UNREACHED } from "../../base/advice.ts";
+import { type Format, FORMAT_MIN, type Member, type NodeId } from "../../base/types.ts";
+import type { FormatWord } from "./input.ts";
+import { allMembers } from "./quorum.ts";
+import type { ConsensusState } from "./state.ts";
+
+/** A member that keeps the cluster from its next format. */
+export interface FormatWait {
+  readonly id: NodeId;
+  /** Why, and what ends that, for people. */
+  readonly reason: string;
+  /** The reason for programs; absent if it has no code. */
+  readonly code?: "unreachable" | "holds_format" | undefined;
+}
+
+/** Why one is that does not read what it takes. */
+export const OLDER = "it runs an older raft release: upgrade it";
+
+/** The format that the cluster can have now, if it is a later one than it has; else null. */
+export function nextFormat(state: ConsensusState): Format | null {
+  const { configuration } = state.membership.latest;
+  let format = readyFormat(state.formatWord);
+  if (format <= configuration.format || isWithoutRoom(state)) return null;
+  for (const member of allMembers(configuration)) {
+    const word = wordOf(state, member);
+    if (word === null) return null;
+    format = Math.min(format, readyFormat(word));
+  }
+  // Who leaves is sent entries until it knows that it does.
+  for (const [id, { leavingIndex }] of state.progress) {
+    if (leavingIndex === null) continue;
+    format = Math.min(format, state.formatWords.get(id)?.formatMax ?? format);
+  }
+  return format > configuration.format ? format : null;
+}
+
+/** At a leader: whom the format after the present one waits for. */
+export function formatWaits(state: ConsensusState): FormatWait[] {
+  const { configuration } = state.membership.latest;
+  const next = configuration.format + 1;
+  if (state.role !== "leader" || state.formatWord.formatMax < next) return [];
+  return allMembers(configuration).flatMap((member): FormatWait[] => {
+    const { id } = member;
+    const word = wordOf(state, member);
+    if (word === null) return [{ id, reason: UNREACHED, code: "unreachable" }];
+    if (word.formatMax < next) return [{ id, reason: OLDER }];
+    return word.holdsFormat ? [{ id, reason: HOLDS_FORMAT, code: "holds_format" }] : [];
+  });
+}
+
+/** What a member has said; null where there is no connection to it, on its data directory. */
+export function wordOf(state: ConsensusState, { id, instanceId }: Member): FormatWord | null {
+  if (id === state.nodeId) return state.formatWord;
+  const word = state.formatWords.get(id);
+  return word?.instanceId === instanceId ? word : null;
+}
+
+/** Each member notes the new format in its data directory first, and waits for room to do so. */
+function isWithoutRoom(state: ConsensusState): boolean {
+  return state.storageFull || [...state.progress.values()].some(({ storageFull }) => storageFull);
+}
+
+function readyFormat({ formatMax, holdsFormat }: FormatWord): Format {
+  return holdsFormat ? FORMAT_MIN : formatMax;
+}

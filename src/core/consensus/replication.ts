@@ -1,0 +1,252 @@
+/**
+ * The leader's sending side of AppendEntries (§5.3): heartbeats, new entries, and finding where a
+ * follower's log agrees.
+ *
+ * @module
+ */
+import type { Index, NodeId } from "../../base/types.ts";
+import { maybeCommit } from "./commit.ts";
+import { failReads, roundAnswered, startAgeProof, startRound } from "./confirmation.ts";
+import { dropLeaver } from "./followers.ts";
+import { advanceTransfer } from "./leadership_transfer.ts";
+import { checkWaitingChange, maybePromote } from "./membership_change.ts";
+import type { AppendEntriesRequest, AppendEntriesResponse } from "./messages.ts";
+import type { Progress } from "./progress.ts";
+import { hasQuorum } from "./quorum.ts";
+import type { ConsensusState } from "./state.ts";
+import { handOverToServer } from "./witness.ts";
+import {
+  callWitnessIfNeeded,
+  checkWitnessNeed,
+  isOfWitness,
+  relieve,
+  skipCommitted,
+  steerWitness,
+} from "./witness_replication.ts";
+
+const NOBODY: ReadonlySet<NodeId> = new Set();
+
+/**
+ * Gives every follower what it lacks, as far as its window allows, and a heartbeat where one is due
+ * and no entries go out. Called once a record of effects.
+ */
+export function replicate(state: ConsensusState): void {
+  if (state.role !== "leader") return;
+  if (state.transfer !== null) advanceTransfer(state, state.transfer);
+  if (state.isWitness) handOverToServer(state);
+  const asked = whoAnswers(state);
+  for (const [to, progress] of state.progress) {
+    if (isOfWitness(progress)) steerWitness(state, to, progress);
+    // A witness has no snapshot: who needs one gets it from the next leader.
+    if (progress.snapshotReady && !state.isWitness) sendSnapshot(state, to, progress);
+    if (progress.nextIndex <= state.log.lastIndex && progress.ready) {
+      sendEntries(state, to, progress);
+    } else if (isWordDue(state, progress)) {
+      const mayBeSilent = asked !== null && !asked.has(to);
+      const isNotice = mayBeSilent && progress.isSettled(state.log.lastIndex);
+      progress.asked();
+      progress.commitIndexSent = state.commitIndex;
+      state.outbox.send(to, request(state, progress, isNotice));
+    }
+    if (progress.witness !== null) progress.witness.isHeartbeatDue = false;
+  }
+  state.heartbeatDue = false;
+  state.commitNoticeDue = false;
+}
+
+/** Whether a follower that is sent no entries now is to hear from the leader all the same. */
+function isWordDue(state: ConsensusState, progress: Progress): boolean {
+  if (progress.witness?.isCalled === false) return progress.witness.isHeartbeatDue;
+  return state.heartbeatDue || progress.askDue ||
+    (state.commitNoticeDue && progress.commitIndexSent < state.commitIndex &&
+      progress.takesEntries);
+}
+
+/**
+ * Who answers what is sent now, even with nothing new to say; null for everybody. A commit index
+ * needs no answer. Heartbeats are answered by every other follower in turn, as long as that
+ * confirms a round: those who are up must be a quorum with the leader.
+ */
+function whoAnswers(state: ConsensusState): ReadonlySet<NodeId> | null {
+  if (!state.heartbeatDue) return NOBODY;
+  if (state.reads.round !== null || state.heartbeatsPerAnswer === 1) return null;
+  const asked = new Set<NodeId>();
+  let turn = state.heartbeatCount;
+  for (const id of state.progress.keys()) {
+    turn += 1;
+    if (turn % state.heartbeatsPerAnswer === 0) asked.add(id);
+  }
+  const isConfirmed = hasQuorum(state.membership.latest.configuration, (id) => {
+    return id === state.nodeId || (asked.has(id) && state.progress.get(id)!.isUp);
+  });
+  return isConfirmed ? asked : null;
+}
+
+/**
+ * A heartbeat is due: it also wakes probes whose message was lost, and snapshots that failed. Every
+ * heartbeat is a round of confirmation, so that a lease renews itself and ages are proven whether
+ * there are reads or not.
+ */
+export function stepHeartbeatTimer(state: ConsensusState): void {
+  if (state.role !== "leader") return;
+  if (state.waitingChange !== null) {
+    checkWaitingChange(state);
+    maybeCommit(state);
+  }
+  for (const [id, progress] of state.progress) {
+    progress.probeUnanswered = false;
+    progress.snapshotPaused = false;
+    if (isOfWitness(progress)) checkWitnessNeed(state, id, progress);
+  }
+  state.heartbeatDue = true;
+  state.heartbeatCount += 1;
+  startRound(state);
+  startAgeProof(state);
+  state.outbox.arm("heartbeat");
+}
+
+/** Followers that were sent nothing since the commit index grew learn it now. */
+export function stepCommitNoticeTimer(state: ConsensusState): void {
+  state.commitNoticeArmed = false;
+  state.commitNoticeDue = state.role === "leader";
+}
+
+/** The driver sent what a send effect asked for. */
+export function stepSent(
+  state: ConsensusState,
+  input: { readonly peer: NodeId; readonly term: number; lastIndex: number; bytes: number },
+): void {
+  if (state.role !== "leader" || input.term !== state.currentTerm) return;
+  const progress = state.progress.get(input.peer);
+  if (progress === undefined || !progress.sending) return;
+  progress.sent(input.lastIndex, input.bytes);
+  if (input.bytes > 0) state.tracing?.sentEntries(input.peer, input.lastIndex);
+}
+
+/** What was sent to `peer` may be lost: it is asked where it stands, and goes on from there. */
+export function stepConnectionLost(state: ConsensusState, peer: NodeId): void {
+  state.reads.forget(peer);
+  // A question to the leader, or its answer, may be lost as well, and nobody asks twice.
+  if (peer === state.leaderId) failReads(state);
+  const progress = state.progress.get(peer);
+  if (progress === undefined) return;
+  progress.disconnected();
+  // Nothing is proven of a new leader's followers, and most of them have nearly everything.
+  progress.ask(state.log.lastIndex);
+  dropLeaver(state, peer);
+  callWitnessIfNeeded(state);
+}
+
+/** A follower answered AppendEntries. */
+export function receiveAppendEntriesResponse(
+  state: ConsensusState,
+  from: NodeId,
+  response: AppendEntriesResponse,
+): void {
+  if (state.role !== "leader" || response.term !== state.currentTerm) return;
+  const progress = state.progress.get(from);
+  // An answer of another session is of an earlier membership, and what it promises may be lost.
+  if (progress === undefined || response.session !== progress.session) return;
+  progress.answered();
+  const hasFilled = response.storageFull && !progress.storageFull;
+  progress.storageFull = response.storageFull;
+  // It may be its disk: what is left there is for the change of the voters, and will not last.
+  if (hasFilled && isOfWitness(progress) && progress.witness.isCalled) relieve(state, progress);
+  if (response.accepted) {
+    progress.ageToken = response.ageToken;
+    progress.isApplyBehind = response.isApplyBehind === true;
+  }
+  if (response.readSequence > progress.readSequence) {
+    progress.readSequence = response.readSequence;
+    progress.promiseMs = response.promiseMs;
+    roundAnswered(state);
+  }
+  if (!response.accepted) {
+    // "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry (§5.3)."
+    receiveRejection(state, progress, response);
+    return;
+  }
+  accept(state, progress, response.matchIndex);
+}
+
+/** A follower's log is known to be equal to this one up to `matchIndex`, durably. */
+export function accept(state: ConsensusState, progress: Progress, matchIndex: Index): void {
+  // A match beyond our own log cannot be of this term: such an answer proves nothing.
+  if (matchIndex > state.log.lastIndex) return;
+  // "If successful: update nextIndex and matchIndex for follower (§5.3)."
+  const grown = matchIndex > progress.matchIndex;
+  progress.accept(matchIndex, state.log.baseIndex);
+  if (grown) maybeCommit(state);
+  maybePromote(state);
+}
+
+function receiveRejection(
+  state: ConsensusState,
+  progress: Progress,
+  response: AppendEntriesResponse & { readonly accepted: false },
+): void {
+  // It has to reject until the snapshot or the base is installed.
+  if (!progress.takesEntries) return;
+  // This very answer may have sent a witness to rest: the base that clears its log stays due.
+  if (progress.witness?.isCalled === false) return;
+  const refused = response.prevLogIndex;
+  // An answer that an acknowledgement or another probe has overtaken.
+  if (refused <= progress.matchIndex) return;
+  if (progress.mode === "probe" && refused !== progress.nextIndex - 1) return;
+  if (progress.mode === "replicate" && progress.isAnswered(refused)) return;
+  const hint = Math.min(response.hintIndex, refused - 1);
+  // Everything of a term above the hint's differs at the follower: skip those terms at once.
+  const candidate = hint < state.log.baseIndex
+    ? hint
+    : state.log.lastIndexOfTermAtMost(hint, response.hintTerm);
+  const agreed = Math.max(candidate, progress.matchIndex);
+  if (isOfWitness(progress) && agreed < state.commitIndex) return skipCommitted(state, progress);
+  if (agreed < state.log.baseIndex) return progress.needSnapshot();
+  // An entry with the same index and term is the same, as are all before it (Log Matching, §5.3).
+  const isProven = agreed === progress.matchIndex ||
+    (agreed === response.hintIndex && state.log.term(agreed) === response.hintTerm);
+  // A whole window may be refused, and was sent in vain: only the answer to one question is taken.
+  if (isProven && progress.mode === "probe") progress.replicateFrom(agreed + 1);
+  else progress.ask(agreed);
+}
+
+function sendSnapshot(state: ConsensusState, to: NodeId, progress: Progress): void {
+  progress.snapshotSending = true;
+  state.outbox.sendSnapshot({ to, term: state.currentTerm, session: progress.session });
+}
+
+function sendEntries(state: ConsensusState, to: NodeId, progress: Progress): void {
+  progress.sending = true;
+  progress.commitIndexSent = state.commitIndex;
+  const message = request(state, progress, false);
+  state.tracing?.sending(to, message);
+  state.outbox.record.messagesNow.push({
+    type: "entries",
+    to,
+    message,
+    lastIndex: state.log.lastIndex,
+  });
+}
+
+function request(
+  state: ConsensusState,
+  progress: Progress,
+  isNotice: boolean,
+): AppendEntriesRequest {
+  // A follower that needs a snapshot rejects whatever comes before it, and so shows that it lives.
+  // A witness at rest lacks what came since: it is asked about no entry, which any log has.
+  const isBlank = progress.mode === "rest" && progress.nextIndex <= state.log.baseIndex;
+  const prevLogIndex = isBlank ? 0 : Math.max(progress.nextIndex - 1, state.log.baseIndex);
+  return {
+    type: "appendEntriesRequest",
+    term: state.currentTerm,
+    prevLogIndex,
+    prevLogTerm: isBlank ? 0 : state.log.term(prevLogIndex),
+    leaderCommit: state.commitIndex,
+    readSequence: state.reads.readSequence,
+    session: progress.session,
+    provenToken: progress.provenToken,
+    isNotice,
+    entries: null,
+  };
+}

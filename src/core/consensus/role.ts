@@ -1,0 +1,174 @@
+/**
+ * The changes of role (Figure 4 of the paper). Every change of term or vote goes through here, so
+ * that the hard state cannot be forgotten.
+ *
+ * @module
+ */
+import { assert } from "../../base/assert.ts";
+import { EntryKind, type Index, type NodeId, type Term } from "../../base/types.ts";
+import { failReads, resetAgeProof } from "./confirmation.ts";
+import type { ChangeRefusal } from "./effects.ts";
+import { followConfiguration } from "./followers.ts";
+import { completeTransfer, failTransfer } from "./leadership_transfer.ts";
+import { appendOwn } from "./own_entries.ts";
+import type { ConsensusState } from "./state.ts";
+import { raise } from "./version_switch.ts";
+
+/** The refusal of a node that does not lead, or is a witness. */
+export const NOT_LEADER: ChangeRefusal = {
+  reason: "not_leader",
+  message: "This node is not the leader",
+  why: [],
+};
+
+/**
+ * Becomes a follower in `term`. A new term resets the vote; the same term must not. It never grants
+ * a vote by itself.
+ */
+export function becomeFollower(
+  state: ConsensusState,
+  term: Term,
+  leaderId: NodeId | null,
+): void {
+  assert(term >= state.currentTerm, () => `term falls from ${state.currentTerm} to ${term}`);
+  assert(leaderId !== state.nodeId, "a follower does not follow itself");
+  if (term > state.currentTerm) {
+    state.currentTerm = term;
+    state.votedFor = 0;
+    state.outbox.record.hardState = { currentTerm: term, votedFor: 0 };
+    forgetLeader(state);
+    // Whoever began the term may not win it: a node that votes for nobody in it stands in its turn.
+    if (leaderId === null) state.outbox.arm("succession");
+  }
+  if (state.leaderId !== leaderId) forgetLeader(state);
+  leaveLeadership(state);
+  state.role = "follower";
+  state.leaderId = leaderId;
+  state.goneLeaderId = 0;
+  state.votes = new Map();
+  state.outbox.arm("election");
+  state.tracing?.note("BecomeFollower");
+  if (leaderId !== null) {
+    state.outbox.cancel("succession");
+    told(state);
+    completeTransfer(state, leaderId);
+  }
+  tell(state);
+}
+
+/** Asks whether an election could be won; changes neither term nor vote (dissertation §9.6). */
+export function becomePreCandidate(state: ConsensusState): void {
+  assert(state.role !== "leader", "a leader does not campaign");
+  assert(state.mayCampaign, () => `node ${state.nodeId} has no vote`);
+  forgetLeader(state);
+  state.role = "preCandidate";
+  state.leaderId = null;
+  state.votes = new Map([[state.nodeId, true]]);
+  // A turn is a try besides those of the timer, and puts off none of them.
+  if (state.turn !== "taken") state.outbox.arm("election");
+  tell(state);
+}
+
+/** Starts an election: the next term, and the own vote (§5.2). */
+export function becomeCandidate(state: ConsensusState): void {
+  assert(state.role !== "leader", "a leader does not campaign");
+  assert(state.mayCampaign, () => `node ${state.nodeId} has no vote`);
+  forgetLeader(state);
+  state.role = "candidate";
+  told(state);
+  state.leaderId = null;
+  state.goneLeaderId = 0;
+  state.currentTerm += 1;
+  state.votedFor = state.nodeId;
+  state.votes = new Map([[state.nodeId, true]]);
+  state.outbox.record.hardState = { currentTerm: state.currentTerm, votedFor: state.votedFor };
+  state.outbox.arm("election");
+  state.tracing?.becomeCandidate();
+  tell(state);
+}
+
+/**
+ * Leads: knows nothing of the others yet, and appends a no-op of its term (§8), or in its place the
+ * entry that gives the cluster its next format or version.
+ */
+export function becomeLeader(state: ConsensusState): void {
+  assert(state.role === "candidate", () => `a ${state.role} does not become leader`);
+  assert(state.votedFor === state.nodeId, () => `the vote went to ${state.votedFor}`);
+  state.role = "leader";
+  state.leaderId = state.nodeId;
+  state.leaseVoid = false;
+  state.isBehindSinceElection = state.isApplyBehind;
+  state.promisedRound = 0;
+  state.handedOverAt = -1;
+  state.leaseConfigurationIndex = -1;
+  resetAgeProof(state);
+  failTransfer(state, "elected_again");
+  state.progress = new Map();
+  followConfiguration(state, state.log.lastIndex + 1);
+  state.outbox.cancel("election");
+  state.outbox.cancel("leaderContact");
+  state.outbox.arm("heartbeat");
+  state.outbox.arm("quorum");
+  state.tracing?.note("BecomeLeader");
+  const index = (state.isWitness ? null : raise(state)) ?? appendNoop(state);
+  state.termStartIndex = index;
+  state.roundTarget = index;
+  tell(state);
+}
+
+/** A leader was heard, or somebody voted for: from here on the election timeout decides. */
+export function told(state: ConsensusState): void {
+  state.isUntold = false;
+  state.reached.clear();
+}
+
+/** Says who leads, to whoever shows it to people or redirects clients. */
+export function tell(state: ConsensusState): void {
+  const { role, currentTerm: term, leaderId } = state;
+  state.outbox.record.softState = { role, term, leaderId };
+}
+
+/** Appends an entry that says nothing, and returns its index. */
+export function appendNoop(state: ConsensusState): Index {
+  const index = appendOwn(state, { kind: EntryKind.noop, count: 1, source: null });
+  state.tracing?.replicate(1);
+  return index;
+}
+
+/** What was proved by one leader says nothing about another. */
+function forgetLeader(state: ConsensusState): void {
+  state.leaderContact = false;
+  state.verifiedIndex = 0;
+  state.leaderReadSequence = 0;
+  state.leaderSession = 0;
+  state.acknowledgementDue = false;
+  failReads(state);
+}
+
+/** Ends the wait of a change, if there is one: nothing of it was appended. */
+export function refuseWaitingChange(state: ConsensusState, refusal: ChangeRefusal): void {
+  const asker = state.waitingChange?.asker ?? null;
+  state.waitingChange = null;
+  if (asker !== null) state.outbox.record.changes.push({ ...asker, type: "refused", refusal });
+}
+
+function leaveLeadership(state: ConsensusState): void {
+  if (state.role !== "leader") return;
+  state.progress = new Map();
+  state.leavers = new Map();
+  state.membership.version += 1;
+  if (state.change !== null) {
+    state.outbox.record.changes.push({ source: state.change.source, type: "lost" });
+    state.change = null;
+  }
+  refuseWaitingChange(state, NOT_LEADER);
+  state.uncommitted = [];
+  state.uncommittedBytes = 0;
+  state.heartbeatDue = false;
+  state.commitNoticeDue = false;
+  state.commitNoticeArmed = false;
+  failReads(state);
+  state.outbox.cancel("heartbeat");
+  state.outbox.cancel("quorum");
+  state.outbox.cancel("commitNotice");
+}

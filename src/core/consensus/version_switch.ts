@@ -1,0 +1,118 @@
+/**
+ * The switch of a cluster to the next version of its state machine (types.ts).
+ *
+ * It goes as that of the format does (format_switch.ts), and where both are due by the same entry:
+ * once every server, learners too, has declared that its state machine has the version, and none
+ * holds the present one. An unreachable server delays the switch, because it may return with its old
+ * code. A witness never delays it: a witness applies nothing, and stores entries of any version.
+ *
+ * @module
+ */
+import { HOLDS_FORMAT, HOLDS_VERSION, UNREACHED } from "../../base/advice.ts";
+import {
+  type Configuration,
+  type Format,
+  type Index,
+  MACHINE_VERSION_MIN,
+  type MachineVersion,
+  machineVersionOf,
+  ONE_MACHINE_VERSION,
+  VERSIONED_FORMAT,
+  withMachineVersion,
+} from "../../base/types.ts";
+import { type FormatWait, nextFormat, OLDER, wordOf } from "./format_switch.ts";
+import type { FormatWord } from "./input.ts";
+import { appendConfiguration } from "./own_entries.ts";
+import { allServers } from "./quorum.ts";
+import type { ConsensusState } from "./state.ts";
+
+/**
+ * Appends the entry that raises format and version as far as every member is ready for.
+ *
+ * @returns Its index; null where neither can be raised.
+ */
+export function raise(state: ConsensusState): Index | null {
+  const present = state.membership.latest.configuration;
+  const format = nextFormat(state) ?? present.format;
+  const version = nextVersion(state, format);
+  if (format === present.format && version === null) return null;
+  const words = allServers(present).flatMap((member) => wordOf(state, member) ?? []);
+  const raised = version === null ? present : raisedTo(present, { version, words });
+  const index = appendConfiguration(state, { ...raised, format });
+  // It changes nobody's part: to a model checker it is an entry like others.
+  state.tracing?.replicate(1);
+  return index;
+}
+
+/** The configuration with a later version, for members that have said this. */
+export function raisedTo(
+  present: Configuration,
+  { version, words }: {
+    readonly version: MachineVersion;
+    readonly words: readonly Pick<FormatWord, "machineVersions">[];
+  },
+): Configuration {
+  const raised = withMachineVersion(present, version);
+  const first = Math.min(
+    ...words.map((word) => word.machineVersions?.oldest ?? MACHINE_VERSION_MIN),
+  );
+  const isBeginning = machineVersionOf(present) < first;
+  return isBeginning ? { ...raised, firstMachineVersion: first } : raised;
+}
+
+/** The version that a cluster of this format can have now, if it is a later one; else null. */
+function nextVersion(state: ConsensusState, format: Format): MachineVersion | null {
+  const { configuration } = state.membership.latest;
+  const present = machineVersionOf(configuration);
+  let version = readyVersion(state.formatWord);
+  if (version <= present || format < VERSIONED_FORMAT || hasFullServer(state)) return null;
+  for (const member of allServers(configuration)) {
+    const word = wordOf(state, member);
+    if (word === null) return null;
+    version = Math.min(version, readyVersion(word));
+  }
+  // Who leaves is sent entries until it knows that it does.
+  for (const [id, { leavingIndex }] of state.progress) {
+    const word = leavingIndex === null ? undefined : state.formatWords.get(id);
+    if (word !== undefined) version = Math.min(version, newestOf(word));
+  }
+  return version > present ? version : null;
+}
+
+/** Whom a later version waits for, as this node sees it; nobody where no member has it. */
+export function versionWaits(state: ConsensusState, next: MachineVersion): FormatWait[] {
+  const { configuration } = state.membership.latest;
+  const members = allServers(configuration).map((member) => ({
+    id: member.id,
+    word: wordOf(state, member),
+  }));
+  if (!members.some(({ word }) => word !== null && newestOf(word) >= next)) return [];
+  return members.flatMap(({ id, word }): FormatWait[] => {
+    if (word === null) return [{ id, reason: UNREACHED, code: "unreachable" }];
+    if (word.formatMax < VERSIONED_FORMAT) return [{ id, reason: OLDER }];
+    if (newestOf(word) < next) {
+      return [{
+        id,
+        reason: `its state machine does not support version ${next}: restart it with a release ` +
+          "that does",
+      }];
+    }
+    if (readyVersion(word) < next) return [{ id, reason: HOLDS_VERSION }];
+    const isHeld = word.holdsFormat && configuration.format < VERSIONED_FORMAT;
+    return isHeld ? [{ id, reason: HOLDS_FORMAT, code: "holds_format" }] : [];
+  });
+}
+
+function hasFullServer({ storageFull, progress }: ConsensusState): boolean {
+  return storageFull || [...progress.values()].some(({ lacksRoom }) => lacksRoom);
+}
+
+function newestOf({ machineVersions = ONE_MACHINE_VERSION }: FormatWord): MachineVersion {
+  return machineVersions.newest;
+}
+
+/** The last version that a member agrees to. It holds none that it lacks. */
+export function readyVersion(word: Omit<FormatWord, "instanceId">): MachineVersion {
+  const { oldest, newest } = word.machineVersions ?? ONE_MACHINE_VERSION;
+  return word.holdsVersion === true ? oldest : newest;
+}

@@ -1,0 +1,720 @@
+/**
+ * The loop of one node: gathers what happens into turns, steps the core, and performs its effects.
+ * What one turn takes in shares one batch of effects and one write to the log. When a turn comes is
+ * told in turns.ts.
+ *
+ * A command: `propose` lets it wait; a turn hands it to the core and appends what the core says
+ * (log_writer.ts), which is sent to the followers while it is synced here; the core hears of both
+ * and says what is committed; that is applied and answered (apply/apply_loop.ts).
+ *
+ * @module
+ */
+import { assert } from "../../base/assert.ts";
+import type { Effects, Refusal, Send, SoftState } from "../consensus/effects.ts";
+import type { Input } from "../consensus/input.ts";
+import type { Message } from "../consensus/messages.ts";
+import { allMembers } from "../consensus/quorum.ts";
+import {
+  InvalidRequestError,
+  OverloadedError,
+  RaftError,
+  ShutdownError,
+  type StateMachineError,
+  StorageError,
+  TransferUnderWayError,
+} from "../../base/errors.ts";
+import { TAIL_CACHE_BYTES_MAX, UNIT_BYTES_MAX } from "../../base/limits.ts";
+import type { TimerHandle } from "../../base/runtime/runtime.ts";
+import { EntryKind, type Index, type LogTimeMs, type NodeId, type Term } from "../../base/types.ts";
+import type { QueryFreshness } from "../wire/messages/client_messages.ts";
+import type { NodeActivity } from "../wire/messages/node_activity.ts";
+import { ActivityRecorder } from "./activity.ts";
+import { ApplyLag } from "./apply/apply_lag.ts";
+import { type ApplyFollower, ApplyLoop } from "./apply/apply_loop.ts";
+import { positionOf } from "./apply/restore_state.ts";
+import { StateComparison } from "./apply/state_comparison.ts";
+import { StuckNodes } from "./apply/stuck_nodes.ts";
+import type { DriverOptions } from "./driver_options.ts";
+import { EntrySender } from "./entry_sender.ts";
+import type { AppliedPosition, Facts, Inbox } from "./inbox.ts";
+import { LeaderContact } from "./leader_contact.ts";
+import { LeaderLease } from "./leader_lease.ts";
+import { LogTime, TickTimer } from "./log_time.ts";
+import { LogWriter } from "./log_writer.ts";
+import { Admission, tooEarlyError } from "./requests/admission.ts";
+import { LeaderRequests } from "./requests/leader_requests.ts";
+import { ClientShares } from "./requests/client_shares.ts";
+import {
+  Backlog,
+  type Proposal,
+  type ProposalBatch,
+  Proposals,
+  proposalsBytes,
+} from "./requests/proposals.ts";
+import { type Query, Reads } from "./requests/reads.ts";
+import type { MembershipRequest, TransferResult, WatchSink } from "./requests/requests.ts";
+import { Watches } from "./requests/watches.ts";
+import { sendBase } from "./snapshots/base_sender.ts";
+import { type ReceivedSnapshot, SnapshotIntake } from "./snapshots/snapshot_intake.ts";
+import { SnapshotSender } from "./snapshots/snapshot_sender.ts";
+import { SnapshotTaker } from "./snapshots/snapshot_taker.ts";
+import { SnapshotTrouble } from "./snapshots/snapshot_trouble.ts";
+import { TailCache } from "./tail_cache.ts";
+import { Timers } from "./timers.ts";
+import { TurnSchedule } from "./turns.ts";
+import { WitnessStore } from "./witness_store.ts";
+
+/** Drives one core. */
+export class DriverLoop implements Inbox, Facts, ApplyFollower {
+  // What it is made of. Each part stands on those before it, and speaks to the driver by its inbox.
+  readonly timers: Timers;
+  readonly logTime: LogTime;
+  readonly ticks: TickTimer;
+  readonly cache: TailCache;
+  readonly proposals = new Proposals();
+  /** Null at a server. A witness applies nothing, takes no snapshots, and serves nobody. */
+  readonly witness: WitnessStore | null;
+  readonly writer: LogWriter;
+  readonly sender: EntrySender;
+  readonly taker: SnapshotTaker;
+  readonly trouble: SnapshotTrouble;
+  readonly snapshotSender: SnapshotSender;
+  readonly snapshotIntake: SnapshotIntake;
+  readonly applyLoop: ApplyLoop;
+  /** Null at a witness. */
+  readonly applyLag: ApplyLag | null;
+  readonly reads: Reads;
+  readonly states: StateComparison;
+  readonly stuckNodes: StuckNodes;
+  readonly lease: LeaderLease;
+  readonly contact: LeaderContact;
+  readonly leaderRequests: LeaderRequests;
+  readonly watches: Watches;
+  readonly shares: ClientShares;
+  readonly admission: Admission;
+
+  readonly #options: DriverOptions;
+  readonly #turns: TurnSchedule;
+  readonly #backlog: Backlog;
+  #membershipVersion: number;
+  /** The term that this node leads, as told by the soft state. */
+  #leadingTerm: Term | null = null;
+  #inputs: Input[] = [];
+  #isTurning = false;
+  /** A hard state is being made durable: inputs wait. */
+  #blocked = false;
+  #stopped = false;
+  /** Why it stopped, where nobody asked for it. */
+  #failure: Error | null = null;
+  #readTimer: TimerHandle | null = null;
+  /** Null where nobody looks. */
+  #activity: ActivityRecorder | null = null;
+  /** Resolves `drain`; not null once nothing new is taken. */
+  #resolveDrained: (() => void) | null = null;
+
+  /** Creates a loop; nothing happens before {@linkcode DriverLoop.start}. */
+  constructor(options: DriverOptions) {
+    this.#options = options;
+    this.#membershipVersion = options.consensus.membershipVersion;
+    this.#turns = new TurnSchedule(options.clock, () => this.#turn());
+    this.#backlog = new Backlog(options.clock, this.proposals);
+    const { clock, lastTimestampMs, tailCacheBytesMax = TAIL_CACHE_BYTES_MAX } = options;
+    this.timers = new Timers(options, this);
+    this.logTime = new LogTime(clock, lastTimestampMs);
+    this.ticks = new TickTimer(options, this, this.logTime);
+    const { isWitness } = options.consensus;
+    // A witness seldom sends what it has, and keeps no more than the last batch.
+    this.cache = new TailCache(isWitness ? 1 : tailCacheBytesMax);
+    this.witness = isWitness ? new WitnessStore(options, this.logTime) : null;
+    const { cache, logTime, proposals, witness } = this;
+    this.writer = new LogWriter(options, this, { cache, logTime, proposals, witness });
+    this.sender = new EntrySender(options, this, cache);
+    this.taker = new SnapshotTaker(options, this);
+    this.trouble = new SnapshotTrouble(options, this, this.taker);
+    this.snapshotSender = new SnapshotSender(options, this, this.trouble);
+    this.snapshotIntake = new SnapshotIntake(options, this, this.trouble);
+    this.applyLoop = new ApplyLoop(options, this, { cache, proposals });
+    this.applyLag = isWitness ? null : new ApplyLag(options, this);
+    const tooEarly = () => tooEarlyError(options.consensus);
+    const hold = (isHeld: boolean): void => this.applyLoop.hold(isHeld);
+    this.reads = new Reads(options, this, { tooEarly, hold });
+    this.states = new StateComparison(options, this, this.reads);
+    this.stuckNodes = new StuckNodes(options, this);
+    this.lease = new LeaderLease(clock);
+    this.contact = new LeaderContact(options, this);
+    this.leaderRequests = new LeaderRequests(this, this.contact);
+    const { gate } = options;
+    this.shares = new ClientShares({
+      ...options,
+      isThere: (grant, index) => gate.isGranted(grant, index),
+    });
+    const { reads, contact, shares } = this;
+    this.watches = new Watches(options, this, {
+      ...{ reads, contact, shares },
+      ask: (query, freshness) => this.query(query, freshness),
+      ...{ tooEarly, hold },
+    });
+    this.admission = new Admission(options, this, { contact, shares });
+  }
+
+  get isLeader(): boolean {
+    return this.#options.consensus.isLeader;
+  }
+
+  get term(): Term {
+    return this.#options.consensus.term;
+  }
+
+  get commitIndex(): Index {
+    return this.#options.consensus.commitIndex;
+  }
+
+  get compactableIndex(): Index {
+    return this.#options.consensus.compactableIndex;
+  }
+
+  get appliedIndex(): Index {
+    return this.applyLoop.appliedIndex;
+  }
+
+  get appliedTerm(): Term {
+    return this.applyLoop.appliedTerm;
+  }
+
+  get isRestoring(): boolean {
+    return this.applyLoop.isRestoring;
+  }
+
+  get readableIndex(): Index {
+    const { applyLoop } = this;
+    return applyLoop.isWhole ? applyLoop.appliedIndex : -1;
+  }
+
+  get stateAgeMs(): number {
+    return this.contact.stateAgeMs;
+  }
+
+  get logTimeMs(): LogTimeMs {
+    return this.logTime.now();
+  }
+
+  /** Starts: the core's timers run from here. */
+  start(): void {
+    this.states.start();
+    this.#options.log.watchShortage?.(() => this.#roomChanged());
+    if (this.witness !== null) {
+      this.taker.stop();
+      void this.witness.watchDisk().then(() => this.writer.tellRoom());
+    }
+    if (this.writer.isFull) this.#roomChanged();
+    this.wake();
+  }
+
+  /** A turn: steps the core with all that came in, and performs what it wants done. */
+  #turn(): void {
+    if (this.#blocked || this.#stopped) return;
+    this.#isTurning = true;
+    try {
+      do {
+        this.#stepInputs();
+        const effects = this.#options.consensus.takeEffects();
+        assert(!this.#stopped, "a stopped node acts");
+        const saving = this.writer.save(effects);
+        if (saving !== null) return this.#performAfter(saving, effects);
+        this.#perform(effects);
+      } while (this.#inputs.length > 0 && !this.#stopped);
+      this.#options.transport.flush();
+      this.#tellMembership();
+      this.#checkDrained();
+    } catch (error) {
+      // A broken invariant: this node stops before it does harm.
+      this.fail(error);
+    } finally {
+      this.#isTurning = false;
+      // What came with the last steps above.
+      if (this.#inputs.length > 0) this.#turns.hurry();
+    }
+  }
+
+  #stepInputs(): void {
+    const { consensus } = this.#options;
+    const { timers, contact, reads, proposals, writer, applyLag } = this;
+    const inputs = this.#inputs;
+    this.#inputs = [];
+    applyLag?.report();
+    for (const input of inputs) {
+      if (input.type === "timer" && timers.takeOvertaken(input.timer)) continue;
+      applyLag?.beforeStep(input);
+      contact.step(input);
+      this.#noteSnapshots(input);
+    }
+    // Clients' requests may be about to come in, to share what those that wait will cost.
+    if (this.#turns.isGathering) return;
+    if (reads.hasQueries && reads.isDue && !this.#turns.queries.mayGrow(reads)) {
+      consensus.step({ type: "readIndex", readId: reads.ask() });
+      this.#armReadTimer();
+    }
+    // What is proposed while a sync runs becomes the next batch: it could not be durable sooner.
+    // On a full disk that sync may be long in coming, and who waits is to be told why.
+    const mayHold = consensus.isLeader && !writer.isFull;
+    if (!proposals.isWaiting || (mayHold && writer.isSyncing)) return;
+    if (this.#backlog.holds(mayHold)) return;
+    if (!mayHold || !this.#turns.commands.mayGrow(proposals)) this.#stepProposals();
+  }
+
+  #stepProposals(): void {
+    const { consensus } = this.#options;
+    const batch = this.proposals.takeBatch(UNIT_BYTES_MAX);
+    consensus.step({
+      type: "propose",
+      kind: EntryKind.command,
+      count: batch.proposals.length,
+      bytes: proposalsBytes(batch.proposals),
+      source: batch,
+    });
+    if (consensus.isLeader) this.#backlog.appended(consensus.lastIndex);
+    // What did not fit follows in the next turn.
+    if (this.proposals.isWaiting) this.wake();
+  }
+
+  /** Performs a record once its hard state is durable; inputs wait until then. */
+  #performAfter(saving: Promise<void>, effects: Effects): void {
+    this.#blocked = true;
+    // It may not come to its end, and queries may gather that no turn has asked.
+    if (!this.reads.isEmpty) this.#armReadTimer();
+    saving.then(() => {
+      if (!this.#stopped) this.#perform(effects);
+    }).then(() => {
+      this.#blocked = false;
+      this.#turn();
+    }).catch((error) => this.fail(error));
+  }
+
+  /** Performs a record whose hard state is durable, in the order of consensus/effects.ts. */
+  #perform(effects: Effects): void {
+    const { writer, applyLoop, proposals, lease, timers } = this;
+    const { observer, transport } = this.#options;
+    if (this.#activity?.turned() === false) this.#activity = null;
+    const lostLeadership = this.#noteLeadership(effects.softState);
+    let appended = false;
+    for (const change of effects.logChanges) {
+      if (change.type === "installSnapshot") this.#install(change.source as ReceivedSnapshot);
+      else appended = writer.change(change) || appended;
+    }
+    if (effects.roundStarted !== null) lease.roundStarted(effects.roundStarted);
+    for (const send of effects.messagesNow) this.#send(send);
+    if (appended) {
+      // The followers work while this node writes.
+      transport.flush();
+      writer.sync(effects.sequence);
+    }
+    for (const chunk of effects.snapshotChunks) {
+      observer?.receiving?.(chunk.request);
+      this.snapshotIntake.take(chunk);
+    }
+    if (effects.appliableIndex !== null) {
+      observer?.committed(effects.appliableIndex, writer.durableTerm);
+      if (this.witness === null) applyLoop.advance(effects.appliableIndex);
+    }
+    if (effects.roundPromised !== null) lease.roundPromised(effects.roundPromised);
+    for (const read of effects.reads) this.reads.outcome(read);
+    for (const refusal of effects.refusals) this.#refuse(refusal);
+    for (const change of effects.changes) this.leaderRequests.changed(change);
+    for (const transfer of effects.transfers) this.leaderRequests.transferred(transfer);
+    for (const timer of effects.timers) timers.change(timer);
+    if (lostLeadership) {
+      proposals.failLogged(
+        applyLoop.appliedIndex,
+        "The node lost leadership while the command was in its log: the command may or may not " +
+          "be applied",
+      );
+    }
+    if (effects.softState !== null) this.#roleChanged(effects.softState);
+  }
+
+  push(input: Input): void {
+    if (this.#stopped) return;
+    this.#inputs.push(input);
+    if (!this.#isTurning) this.#turns.hurry();
+  }
+
+  wake(): void {
+    this.#turns.wake();
+  }
+
+  /** Ends the node. Where its storage failed, a leader first asks another node to lead. */
+  fail(error: unknown): void {
+    if (this.#stopped) return;
+    if (error instanceof StorageError) this.#abdicate();
+    const cause = error instanceof Error ? error : new Error(String(error));
+    this.stop(cause);
+    assert(this.#stopped, "a failed loop goes on");
+    this.#options.node.failed(cause);
+  }
+
+  /** Takes a command; its sink is called exactly once. */
+  propose(proposal: Proposal): void {
+    if (this.witness !== null) {
+      return proposal.sink.proposalFailed(proposal.requestId, this.contact.notLeader());
+    }
+    const admitted = this.#isClosed ? this.#shutdown() : this.admission.judge(proposal);
+    if (admitted instanceof RaftError) {
+      return proposal.sink.proposalFailed(proposal.requestId, admitted);
+    }
+    this.proposals.add(admitted);
+    this.wake();
+  }
+
+  /** Has the members changed; resolves with the index of the configuration that holds then. */
+  changeMembership(request: MembershipRequest): Promise<Index> {
+    if (this.#stopped) return Promise.reject(this.#shutdown());
+    const { consensus, transport } = this.#options;
+    const unconnected = consensus.peers.map(({ id }) => id).filter((id) =>
+      !transport.isConnected(id)
+    );
+    return this.leaderRequests.change(request, unconnected);
+  }
+
+  /** Takes a query; its sink is called exactly once. */
+  query(query: Query, { consistency, maxAgeMs }: QueryFreshness): void {
+    const { reads } = this;
+    const refusal = this.witness === null ? reads.refusal : this.contact.notLeader();
+    const error = refusal ?? (this.#stopped ? this.#shutdown() : null);
+    if (error !== null) query.sink.queryFailed(query.requestId, error);
+    else if (consistency === "stale") reads.addStale(query, maxAgeMs);
+    else if (consistency === "lease" && this.#holdsLease) {
+      // It is answered at once and without a message.
+      reads.addConfirmed(query, this.commitIndex);
+      if (!reads.isEmpty) this.#armReadTimer();
+    } else this.#confirm(query);
+  }
+
+  get #holdsLease(): boolean {
+    return !this.#isClosed && this.#options.consensus.mayUseLease &&
+      this.lease.isHeldIn(this.term);
+  }
+
+  /** Takes a watch; its sink is told whatever becomes of it. */
+  watch(
+    request: Uint8Array,
+    freshness: QueryFreshness,
+    sink: WatchSink,
+    requestId: number,
+  ): void {
+    if (this.witness !== null) return sink.watchFailed(requestId, this.contact.notLeader());
+    if (this.#options.gate.watches !== null) {
+      return this.watches.open(request, freshness, sink, requestId);
+    }
+    const message = "Cannot watch: the state machine of this node does not support watches";
+    sink.watchFailed(requestId, new InvalidRequestError(message));
+  }
+
+  /** Has the leader confirmed before a query is answered. */
+  #confirm(query: Query): void {
+    const { writer, reads, contact } = this;
+    // A follower whose disk is full may never come to the index that the read would wait for.
+    const isStuck = writer.isFull && !this.isLeader;
+    if (this.#isClosed || isStuck) {
+      query.sink.queryFailed(query.requestId, isStuck ? contact.notLeader() : this.#shutdown());
+      return;
+    }
+    reads.add(query);
+    // A save that does not come to its end holds up the turn in which the query would be asked.
+    if (this.#blocked) this.#armReadTimer();
+    this.wake();
+  }
+
+  /**
+   * Hands leadership over: to `target`, or with null to the voter that is furthest.
+   *
+   * @returns Who leads then. Rejects with a typed error.
+   */
+  transferLeadership(target: NodeId | null): Promise<TransferResult> {
+    if (this.#stopped) return Promise.reject(this.#shutdown());
+    return this.leaderRequests.transfer(target);
+  }
+
+  /** What this node is doing; that is noted from now on, while somebody asks. */
+  activity(): NodeActivity {
+    const { timers } = this;
+    this.#activity ??= new ActivityRecorder({ ...this.#options, timers });
+    return this.#activity.read();
+  }
+
+  /** Takes no command and no query any more; resolves once those that it took are answered. */
+  drain(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#resolveDrained = resolve;
+      this.#checkDrained();
+    });
+  }
+
+  /**
+   * Ends: everything that waits is answered, and nothing is done any more. Where the node has
+   * failed, everybody is told how: few programs look elsewhere.
+   */
+  stop(failure: Error | null = null): void {
+    if (this.#stopped) return;
+    this.#stopped = true;
+    this.#failure = failure;
+    const shutdown = this.#shutdown;
+    const { proposals, leaderRequests, reads } = this;
+    this.applyLoop.stop();
+    this.taker.stop();
+    this.states.close();
+    this.stuckNodes.close();
+    this.snapshotSender.stop();
+    this.snapshotIntake.stop();
+    this.trouble.close();
+    this.timers.close();
+    this.ticks.close();
+    this.writer.close();
+    this.witness?.close();
+    if (this.#readTimer !== null) this.#options.clock.clearTimer(this.#readTimer);
+    proposals.failWaiting(shutdown);
+    proposals.failLogged(
+      this.appliedIndex,
+      "The node stopped while the command was in its log: the command may or may not be " +
+        `applied${failure === null ? "" : `; the node failed: ${failure.message}`}`,
+    );
+    reads.failAll(shutdown);
+    this.watches.failAll(shutdown);
+    this.watches.close();
+    leaderRequests.failAll(shutdown);
+    this.#resolveDrained?.();
+  }
+
+  agreed(index: Index): void {
+    this.states.take(index);
+  }
+
+  ticked(logTimeMs: LogTimeMs): void {
+    this.ticks.ticked(logTimeMs);
+  }
+
+  applied(position: AppliedPosition): void {
+    const { cache, ticks, reads, watches, taker, states } = this;
+    cache.release(Math.min(position.index, this.compactableIndex));
+    ticks.update();
+    if (reads.hasQueries) reads.applied();
+    if (watches.hasReaders) watches.applied();
+    taker.applied(position);
+    if (states.awaitsEntries) states.applied(position.index);
+    this.applyLag?.applied();
+    this.#options.node.applied();
+    this.#checkDrained();
+    if (this.#backlog.applied(position.index)) this.wake();
+  }
+
+  restored(position: AppliedPosition): void {
+    const { ticks, reads, taker, states } = this;
+    ticks.update();
+    reads.applied();
+    this.watches.applied();
+    taker.restored(position);
+    states.restored();
+    this.applyLag?.applied();
+    this.#options.node.applied();
+    this.#checkDrained();
+    this.push({ type: "snapshotRestored", index: position.index });
+  }
+
+  /** A node goes on for the sake of the others: see stuck_nodes.ts. */
+  stuck(error: StateMachineError): void {
+    if (allMembers(this.#options.consensus.configuration).length === 1) return this.fail(error);
+    this.ticks.close();
+    this.proposals.failLogged(this.appliedIndex, `The command is in the log: ${error.message}`);
+    this.stuckNodes.begin(error);
+  }
+
+  /** The node is stuck: what waits and what comes is answered with this error. */
+  refuseRequests(error: RaftError): void {
+    this.admission.refusal = error;
+    this.reads.refuse(error);
+    this.reads.failAll(() => error);
+    this.watches.failAll(() => error);
+    this.taker.refuse(error);
+    this.proposals.failWaiting(() => error);
+    this.#checkDrained();
+  }
+
+  readonly #shutdown = (): RaftError => {
+    const failure = this.#failure;
+    return failure === null
+      ? new ShutdownError("Cannot accept the request because the node is stopping")
+      : new ShutdownError(
+        `Cannot accept the request because the node has failed: ${failure.message}`,
+        {
+          cause: failure,
+        },
+      );
+  };
+
+  get #isClosed(): boolean {
+    return this.#stopped || this.#resolveDrained !== null;
+  }
+
+  #checkDrained(): void {
+    if (this.#resolveDrained === null) return;
+    if (this.proposals.isEmpty && this.reads.isEmpty) this.#resolveDrained();
+  }
+
+  /** The data directory is gone, as `loss` says, or with null back in its place. */
+  placeChanged(loss: string | null): void {
+    if (this.#stopped) return;
+    this.writer.placeChanged(loss);
+    // The log looks seldom whether it gets its next segment, once it has waited for long.
+    if (loss === null) this.taker.makeRoom();
+  }
+
+  #roomChanged(): void {
+    if (this.#stopped) return;
+    const { writer, taker } = this;
+    writer.roomChanged();
+    if (writer.isFull) taker.makeRoom();
+  }
+
+  #tellMembership(): void {
+    const version = this.#options.consensus.membershipVersion;
+    if (version === this.#membershipVersion || this.#stopped) return;
+    this.#membershipVersion = version;
+    this.states.membersChanged();
+    this.#options.node.membersChanged();
+  }
+
+  /** Starts or stops the log's clock; true where a leadership ended. */
+  #noteLeadership(softState: SoftState | null): boolean {
+    if (softState === null) return false;
+    const leadingTerm = softState.role === "leader" ? softState.term : null;
+    if (leadingTerm === this.#leadingTerm) return false;
+    const lost = this.#leadingTerm !== null;
+    if (lost) {
+      this.logTime.steppedDown();
+      this.snapshotSender.stop();
+    }
+    if (leadingTerm !== null) this.logTime.elected();
+    this.#leadingTerm = leadingTerm;
+    return lost;
+  }
+
+  /** A snapshot of the leader replaces the log, and the state as soon as it may. */
+  #install(received: ReceivedSnapshot): void {
+    const { writer, applyLoop, proposals } = this;
+    const { meta } = received.stored;
+    proposals.failLogged(
+      applyLoop.appliedIndex,
+      "A snapshot from the leader replaced the log that contained the command: the command may " +
+        "have been applied",
+    );
+    writer.restart(meta);
+    if (this.witness !== null) return;
+    if (this.stuckNodes.isStuck) {
+      // Its state machine gets nothing more: the next start restores the snapshot.
+      return this.push({ type: "snapshotRestored", index: meta.lastIncludedIndex });
+    }
+    applyLoop.restore({
+      position: positionOf(meta),
+      run: () => this.#restore(received),
+    });
+  }
+
+  async #restore({ stored, from, startMs }: ReceivedSnapshot): Promise<void> {
+    const { clock, logger, snapshots, gate } = this.#options;
+    const restoreStartMs = clock.nowMs();
+    await gate.restoreSnapshot(snapshots.state(stored), stored.meta.configuration);
+    if (this.#stopped) return;
+    logger.info("Installed a snapshot", {
+      event: "snapshot_installed",
+      index: stored.meta.lastIncludedIndex,
+      from,
+      bytes: stored.totalBytes,
+      durationMs: Math.round(clock.nowMs() - startMs),
+      restoreMs: Math.round(clock.nowMs() - restoreStartMs),
+    });
+  }
+
+  #send(send: Send): void {
+    if (send.type === "snapshot") return this.snapshotSender.send(send);
+    if (send.type === "base") return sendBase(send, { ...this.#options, logTime: this.logTime });
+    this.#assertDurable(send.message);
+    this.#options.observer?.said?.(send.message, send.to);
+    if (send.type === "entries") this.sender.send(send);
+    else this.#options.transport.send(send.to, send.message, []);
+  }
+
+  /** A node speaks under a term only once that term, and its vote in it, are durable. */
+  #assertDurable(message: Message): void {
+    const isQuestion = (message.type === "requestVoteRequest" ||
+      message.type === "requestVoteResponse") && message.preVote;
+    if (isQuestion) return;
+    const { durableTerm } = this.writer;
+    assert(
+      message.term <= durableTerm,
+      "a {} of term {} goes out while {} is durable",
+      message.type,
+      message.term,
+      durableTerm,
+    );
+  }
+
+  #refuse({ source, reason }: Refusal): void {
+    // A tick has no source: nobody waits for it, and the next one is due soon.
+    if (source === null || this.#stopped) return;
+    this.proposals.refuse(source as ProposalBatch, () => this.#refusalError(reason));
+  }
+
+  #refusalError(reason: Refusal["reason"]): RaftError {
+    switch (reason) {
+      case "not_leader":
+        return this.contact.notLeader();
+      case "transferring":
+        return new TransferUnderWayError(
+          "Cannot accept the command during a leadership transfer",
+        );
+      case "no_room":
+        return this.writer.refusal();
+      case "overloaded":
+        return new OverloadedError(
+          "Cannot accept the command because too many log entries are waiting to be committed",
+        );
+    }
+  }
+
+  #roleChanged(state: SoftState): void {
+    this.#options.observer?.roleChanged(state);
+    this.ticks.update();
+    if (this.#backlog.roleChanged()) this.wake();
+    this.contact.roleChanged(state);
+    this.#options.node.roleChanged();
+  }
+
+  /** The core knows how far a follower is; the sender also wants to know how many bytes it has. */
+  #noteSnapshots(input: Input): void {
+    if (input.type === "connectionLost") this.snapshotSender.connectionLost(input.peer);
+    if (input.type !== "message" || input.message.type !== "installSnapshotResponse") return;
+    this.snapshotSender.answered(input.from, input.message);
+  }
+
+  /** Where storage failed: a leader can still ask another to lead, for that needs no write. */
+  #abdicate(): void {
+    const { consensus, transport } = this.#options;
+    if (!consensus.isLeader || consensus.term !== this.#leadingTerm) return;
+    consensus.step({ type: "storageStalled" });
+    for (const send of consensus.takeEffects().messagesNow) {
+      if (send.type !== "message" || send.message.type !== "timeoutNow") continue;
+      transport.send(send.to, send.message, []);
+    }
+    transport.flush();
+  }
+
+  #armReadTimer(): void {
+    if (this.#readTimer !== null) return;
+    this.#readTimer = this.#options.clock.setTimer(() => {
+      this.#readTimer = null;
+      this.reads.expire();
+      if (!this.reads.isEmpty) this.#armReadTimer();
+      this.#checkDrained();
+      this.wake();
+    }, this.#options.electionTimeoutMs);
+  }
+}

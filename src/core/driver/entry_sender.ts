@@ -1,0 +1,91 @@
+/**
+ * The sender of entries, which carries out the core's send effects: it finds the records of a
+ * range, in memory or in storage, and sends them in one message.
+ *
+ * @module
+ */
+import type { SendEntries } from "../consensus/effects.ts";
+import { APPEND_BYTES_MAX } from "../../base/limits.ts";
+import type { Index, Term } from "../../base/types.ts";
+import type { DriverOptions } from "./driver_options.ts";
+import type { Facts, Inbox } from "./inbox.ts";
+import type { RecordParts, TailCache } from "./tail_cache.ts";
+
+type EntrySenderOptions = Pick<
+  DriverOptions,
+  "log" | "transport" | "observer" | "appendBytesMax"
+>;
+
+/** Sends entries to followers. */
+export class EntrySender {
+  readonly #options: EntrySenderOptions;
+  readonly #driver: Inbox & Facts;
+  readonly #cache: TailCache;
+
+  /** Creates a sender of what is in `cache`, or else in the log. */
+  constructor(options: EntrySenderOptions, driver: Inbox & Facts, cache: TailCache) {
+    this.#options = options;
+    this.#driver = driver;
+    this.#cache = cache;
+  }
+
+  /** Sends what `effect` asks for, from storage if memory has dropped it. */
+  send(effect: SendEntries): void {
+    const { log, transport, appendBytesMax = APPEND_BYTES_MAX } = this.#options;
+    const firstIndex = effect.message.prevLogIndex + 1;
+    if (!transport.isConnected(effect.to)) {
+      // The message would be dropped: the core hears of it when the connection stands again.
+      this.#report(effect, firstIndex - 1, 0);
+      return;
+    }
+    const cached = this.#cache.range(firstIndex, effect.lastIndex, appendBytesMax);
+    if (cached !== null) {
+      this.#sendParts(effect, cached);
+      return;
+    }
+    // The log may have been cut since the effect was given, by a leader after this one.
+    const lastIndex = Math.min(effect.lastIndex, log.lastIndex);
+    if (firstIndex < log.firstIndex || firstIndex > lastIndex) {
+      this.#report(effect, firstIndex - 1, 0);
+      return;
+    }
+    log.read({ firstIndex, lastIndex, bytesMax: appendBytesMax }).then((batch) => {
+      const { bytes } = batch;
+      this.#sendParts(effect, {
+        parts: [bytes],
+        lastIndex: batch.lastIndex,
+        bytes: bytes.length,
+      });
+      transport.flush();
+    }, (error) => {
+      // A leader after this one may have replaced the log meanwhile.
+      if (this.#leadsIn(effect.message.term)) this.#driver.fail(error);
+      else this.#report(effect, firstIndex - 1, 0);
+    });
+  }
+
+  #sendParts(effect: SendEntries, records: RecordParts): void {
+    const { message, to } = effect;
+    if (this.#leadsIn(message.term)) {
+      const entries = {
+        firstIndex: message.prevLogIndex + 1,
+        lastIndex: records.lastIndex,
+        termRuns: [],
+        configurations: [],
+        source: null,
+      };
+      this.#options.observer?.sentEntries?.(message);
+      this.#options.transport.send(to, { ...message, entries }, records.parts);
+    }
+    this.#report(effect, records.lastIndex, records.bytes);
+  }
+
+  #report(effect: SendEntries, lastIndex: Index, bytes: number): void {
+    const { to: peer, message: { term } } = effect;
+    this.#driver.push({ type: "sent", peer, term, lastIndex, bytes });
+  }
+
+  #leadsIn(term: Term): boolean {
+    return this.#driver.isLeader && this.#driver.term === term;
+  }
+}

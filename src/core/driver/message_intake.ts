@@ -1,0 +1,107 @@
+/**
+ * The intake of peers' messages, which turns each into an input of the core: the records that it
+ * carries are verified before anything is made of them.
+ *
+ * @module
+ */
+import { getUint64 } from "../../base/bytes.ts";
+import type { EntriesSlice, InstallSnapshotRequest, Message } from "../consensus/messages.ts";
+import { ProtocolError } from "../../base/errors.ts";
+import { crc32 } from "../../base/runtime/checksum.ts";
+import type { RecordBatch } from "../storage/log/log.ts";
+import { recordPayload, verifyRecords } from "../storage/log/record.ts";
+import type { Configuration, Index, LogTimeMs } from "../../base/types.ts";
+import type { PeerFrame, StateHashMessage, StuckMessage } from "../wire/messages/peer_codec.ts";
+import type { AppendEntriesFrame } from "../wire/messages/peer_hot_codec.ts";
+import { decodeConfiguration } from "../wire/messages/storage_codec.ts";
+
+/** Received records: what the core hands back as `source` with an append. */
+export interface ReceivedRecords {
+  readonly firstIndex: Index;
+  readonly bytes: Uint8Array;
+  /** The offset of each record. */
+  readonly offsets: readonly number[];
+}
+
+/**
+ * The message of a frame, with its entries or its part of a snapshot verified.
+ *
+ * @throws {ProtocolError} If what it carries is not what the message says.
+ */
+export function verifiedMessage(
+  frame: Exclude<PeerFrame, StateHashMessage | StuckMessage>,
+): Message {
+  if (frame.type === "installSnapshotRequest") return verifiedChunk(frame);
+  if (frame.type !== "appendEntriesRequest") return frame;
+  const { term, prevLogIndex, prevLogTerm, leaderCommit, readSequence, session } = frame;
+  const { provenToken, isNotice } = frame;
+  return {
+    type: "appendEntriesRequest",
+    term,
+    prevLogIndex,
+    prevLogTerm,
+    leaderCommit,
+    readSequence,
+    session,
+    provenToken,
+    isNotice,
+    entries: frame.entryCount === 0 ? null : verifiedEntries(frame),
+  };
+}
+
+/** The records from `firstIndex` on, as a batch of their own. */
+export function receivedBatch(records: ReceivedRecords, firstIndex: Index): RecordBatch {
+  const offset = records.offsets[firstIndex - records.firstIndex]!;
+  return {
+    firstIndex,
+    lastIndex: records.firstIndex + records.offsets.length - 1,
+    bytes: offset === 0 ? records.bytes : records.bytes.subarray(offset),
+  };
+}
+
+/** The log time of the last record. */
+export function lastTimestampMs(records: ReceivedRecords): LogTimeMs {
+  return getUint64(records.bytes, records.offsets[records.offsets.length - 1]! + 24);
+}
+
+function verifiedChunk(request: InstallSnapshotRequest): InstallSnapshotRequest {
+  const { data, dataChecksum, offset } = request;
+  const checksum = crc32(data);
+  if (checksum === dataChecksum) return request;
+  throw new ProtocolError(
+    `The snapshot chunk at offset ${offset} has checksum ${checksum}: expected ${dataChecksum}`,
+  );
+}
+
+function verifiedEntries(frame: AppendEntriesFrame): EntriesSlice {
+  const bytes = frame.records;
+  const verified = verifyRecords(bytes, frame.prevLogIndex + 1);
+  const { firstIndex, lastIndex, termRuns, offsets } = verified;
+  if (offsets.length !== frame.entryCount) {
+    throw new ProtocolError(
+      `The message contains ${offsets.length} entries: expected ${frame.entryCount}`,
+    );
+  }
+  const firstTerm = termRuns[0]!.term;
+  const lastTerm = termRuns[termRuns.length - 1]!.term;
+  if (firstTerm < frame.prevLogTerm || lastTerm > frame.term) {
+    throw new ProtocolError(
+      `The entries have terms ${firstTerm} to ${lastTerm}: expected ${frame.prevLogTerm} to ` +
+        `${frame.term}`,
+    );
+  }
+  const source: ReceivedRecords = { firstIndex, bytes, offsets };
+  const configurations = verified.configurationOffsets.map((offset) => ({
+    index: getUint64(bytes, offset + 8),
+    configuration: receivedConfiguration(recordPayload(bytes, offset)),
+  }));
+  return { firstIndex, lastIndex, termRuns, configurations, source };
+}
+
+function receivedConfiguration(payload: Uint8Array): Configuration {
+  try {
+    return decodeConfiguration(payload);
+  } catch (error) {
+    throw new ProtocolError("Cannot decode the configuration entry", { cause: error });
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * The requests that only a leader carries out, for somebody who waits for their outcome: changes of
+ * the members, and transfers of leadership. The core gets each request as a source, and hands it
+ * back with the outcome.
+ *
+ * @module
+ */
+import type {
+  ChangeOutcome,
+  ChangeRefusal,
+  TransferFailure,
+  TransferOutcome,
+} from "../../consensus/effects.ts";
+import {
+  ChangeInProgressError,
+  InvalidRequestError,
+  LeadershipLostError,
+  NotFoundError,
+  type RaftError,
+  RefusedError,
+} from "../../../base/errors.ts";
+import type { Index, NodeId } from "../../../base/types.ts";
+import type { Inbox } from "../inbox.ts";
+import type { LeaderContact } from "../leader_contact.ts";
+import type { MembershipRequest, TransferResult } from "./requests.ts";
+
+interface Change {
+  readonly resolve: (configurationIndex: Index) => void;
+  readonly reject: (error: RaftError) => void;
+}
+
+interface Transfer {
+  /** Whom the caller wants, or null for whoever is furthest. */
+  readonly target: NodeId | null;
+  readonly result: Promise<TransferResult>;
+  readonly resolve: (result: TransferResult) => void;
+  readonly reject: (error: RaftError) => void;
+}
+
+/** The failures of a transfer after which this node leads as before. */
+type KeptOffice = Exclude<TransferFailure, "not_leader" | "leader_unknown">;
+
+/** Why a leader keeps its office, where the caller has named the node that was to take it. */
+const KEPT_OFFICE: Readonly<Record<KeptOffice, string>> = {
+  "not_a_voter": "it is not a voter",
+  "is_witness": "it is the witness, which has no data to serve",
+  "no_other_voter": "there is no other voter",
+  "target_down": "it is not connected to the leader",
+  "target_behind": "its state machine has not applied the log yet",
+  "replaced": "a newer transfer request replaced this one",
+  "target_gone": "it is no longer a voter",
+  "timed_out": "no node took over within an election timeout, so this node remains the leader",
+  "elected_again": "this node was elected again",
+};
+
+/** The same where any voter would have done. */
+const KEPT_OFFICE_OF_ANY: Readonly<Record<KeptOffice, string>> = {
+  ...KEPT_OFFICE,
+  "target_down": "no other voter is connected to the leader",
+  "target_behind": "no other voter has applied the log yet",
+};
+
+/** Those who wait at one node. */
+export class LeaderRequests {
+  readonly #driver: Inbox;
+  readonly #contact: LeaderContact;
+  readonly #changes = new Set<Change>();
+  readonly #transfers = new Set<Transfer>();
+
+  /** Nobody waits yet. */
+  constructor(driver: Inbox, contact: LeaderContact) {
+    this.#driver = driver;
+    this.#contact = contact;
+  }
+
+  /**
+   * Asks the core for a change of the members; resolves when it is committed. `unconnected` are
+   * those whom this node does not reach.
+   */
+  change(request: MembershipRequest, unconnected: readonly NodeId[]): Promise<Index> {
+    return new Promise((resolve, reject) => {
+      const change: Change = { resolve, reject };
+      this.#changes.add(change);
+      this.#driver.push({ type: "changeMembership", ...request, unconnected, source: change });
+    });
+  }
+
+  /** The core told how a change ended. */
+  changed(outcome: ChangeOutcome): void {
+    const change = outcome.source as Change;
+    if (!this.#changes.delete(change)) return;
+    if (outcome.type === "done") change.resolve(outcome.configurationIndex);
+    else if (outcome.type === "refused") change.reject(this.#refusal(outcome.refusal));
+    else {
+      change.reject(
+        new LeadershipLostError(
+          "The node lost leadership while the membership change was in its log: the change may " +
+            "or may not complete",
+        ),
+      );
+    }
+  }
+
+  /**
+   * Asks the core for a transfer. One under way that would do as well is shared: whoever wants any
+   * other leader takes the next.
+   */
+  transfer(target: NodeId | null): Promise<TransferResult> {
+    for (const transfer of this.#transfers) {
+      if (target === null || target === transfer.target) return transfer.result;
+    }
+    let settle: Pick<Transfer, "resolve" | "reject"> | null = null;
+    const result = new Promise<TransferResult>((resolve, reject) => settle = { resolve, reject });
+    // Whoever asked may have gone.
+    result.catch(() => {});
+    const transfer: Transfer = { target, result, ...settle! };
+    this.#transfers.add(transfer);
+    this.#driver.push({ type: "transferLeadership", target, source: transfer });
+    return result;
+  }
+
+  /** The core told how a transfer ended; for one that it began by itself nobody waits. */
+  transferred(outcome: TransferOutcome): void {
+    const transfer = outcome.source as Transfer;
+    if (!this.#transfers.delete(transfer)) return;
+    const [next] = this.#transfers;
+    if (outcome.failure === null) {
+      transfer.resolve({ leaderId: outcome.leaderId, term: outcome.term });
+    } else if (outcome.failure === "replaced" && transfer.target === null && next !== undefined) {
+      // Whoever wants any other leader is served by that one too, as if it had come first.
+      next.result.then(transfer.resolve, transfer.reject);
+    } else transfer.reject(this.#transferError(outcome.failure, transfer.target));
+  }
+
+  /** The node stops. */
+  failAll(error: () => RaftError): void {
+    for (const { reject } of this.#changes) {
+      reject(
+        new LeadershipLostError(
+          "The node stopped during the membership change: the change may still complete",
+        ),
+      );
+    }
+    for (const { reject } of this.#transfers) reject(error());
+    this.#changes.clear();
+    this.#transfers.clear();
+  }
+
+  #refusal({ reason, message, why, fix = [], reasonCode }: ChangeRefusal): RaftError {
+    switch (reason) {
+      case "not_leader":
+        return this.#contact.notLeader();
+      case "in_progress":
+        return new ChangeInProgressError(message);
+      case "not_found":
+        return new NotFoundError(message);
+      case "invalid":
+        return new InvalidRequestError(message);
+      case "refused":
+        return new RefusedError(message, why, { fix, reasonCode });
+    }
+  }
+
+  #transferError(failure: TransferFailure, target: NodeId | null): RaftError {
+    if (failure === "not_leader") return this.#contact.notLeader();
+    const whom = target === null ? "" : ` to node ${target}`;
+    if (failure === "leader_unknown") {
+      return new LeadershipLostError(
+        `Transferred leadership${whom}, but no new leader was seen within an election timeout`,
+      );
+    }
+    const why = (target === null ? KEPT_OFFICE_OF_ANY : KEPT_OFFICE)[failure];
+    return new RefusedError(`Cannot transfer leadership${whom}: ${why}`, []);
+  }
+}

@@ -1,0 +1,323 @@
+/**
+ * The watches that are asked of one node. One begins like a read: once the node is known to have
+ * the state that its client wants. Then the state machine says what there is to tell, whenever
+ * entries were applied, and to those who are behind in slices between other events.
+ *
+ * A watch is served wherever it is asked for, and ends with an error where this node can no longer
+ * be relied upon to hear of changes: it stops, its state deviates, or it has not heard a leader
+ * for two election timeouts. Its client goes on at another node, behind what it was told. One that
+ * asked for a stale state stays, unless that becomes older than it wants.
+ *
+ * @module
+ */
+import { NoQuorumError, OverloadedError, RaftError } from "../../../base/errors.ts";
+import { WATCH_PROGRESS_MS, WATCHES_BEGINNING_MAX } from "../../../base/limits.ts";
+import type { TimerHandle } from "../../../base/runtime/runtime.ts";
+import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
+import type { NamedWatch, WatchHandle, WatchReader } from "../../state_machine/machine_watches.ts";
+import type { QueryFreshness } from "../../wire/messages/client_messages.ts";
+import type { DriverOptions } from "../driver_options.ts";
+import type { Facts } from "../inbox.ts";
+import type { LeaderContact } from "../leader_contact.ts";
+import type { ClientShares } from "./client_shares.ts";
+import { type Query, READ_POINT, type Reads, staleReadError } from "./reads.ts";
+import type { WatchSink } from "./requests.ts";
+import { UnreadNews } from "./unread_news.ts";
+
+/** How long those who are behind are told what they missed, before other events get their turn. */
+const CATCH_UP_SLICE_MS = 2;
+
+/** How soon a reader that takes no more is looked at again, in milliseconds. */
+const SLOW_READER_CHECK_MS = 5;
+
+/** A watch, and what its client relies on. */
+interface OpenWatch extends QueryFreshness {
+  /** What was asked for; null where nobody judges that. */
+  readonly request: Uint8Array | null;
+  /** Null before it has begun. */
+  handle: WatchHandle | null;
+}
+
+/** The watches of one sink. */
+class Reader implements WatchReader {
+  readonly sink: WatchSink;
+  readonly watches = new Map<number, OpenWatch>();
+  readonly #shares: ClientShares;
+  readonly #unread: UnreadNews;
+
+  constructor(sink: WatchSink, shares: ClientShares, unread: UnreadNews) {
+    this.sink = sink;
+    this.#shares = shares;
+    this.#unread = unread;
+  }
+
+  /** Takes a watch in; says why where its client has too many. */
+  add(requestId: number, watch: OpenWatch): RaftError | null {
+    const { clientName } = this.sink;
+    const refusal = clientName === undefined ? null : this.#shares.beginWatch(clientName);
+    if (refusal === null) this.watches.set(requestId, watch);
+    return refusal;
+  }
+
+  remove(requestId: number): void {
+    if (!this.watches.delete(requestId)) return;
+    const { clientName } = this.sink;
+    if (clientName !== undefined) this.#shares.endWatch(clientName);
+  }
+
+  get takesMore(): boolean {
+    const { line, takesMore } = this.sink;
+    return takesMore && (line === undefined || this.#unread.mayTell(line));
+  }
+
+  told(watches: readonly NamedWatch[], result: Uint8Array): void {
+    const { line } = this.sink;
+    if (line !== undefined) this.#unread.told(line, result.length);
+    this.sink.watchTold(watches, result);
+  }
+
+  toldAll(result: Uint8Array): boolean {
+    return this.sink.watchesTold?.(result) ?? false;
+  }
+
+  ended(watches: readonly NamedWatch[], result: Uint8Array): void {
+    for (const { requestId } of watches) this.remove(requestId);
+    this.sink.watchTold(watches, result);
+  }
+}
+
+type WatchesOptions = Pick<DriverOptions, "clock" | "electionTimeoutMs"> & {
+  readonly gate: Pick<CommandGate, "watches" | "access">;
+};
+
+/** What watches stand on. */
+interface WatchesParts {
+  readonly shares: ClientShares;
+  readonly contact: LeaderContact;
+  readonly reads: Reads;
+  /** Answers a query as soon as the state is fresh enough. */
+  readonly ask: (query: Query, freshness: QueryFreshness) => void;
+  /** The error for what the cluster has no format for. */
+  readonly tooEarly: () => RaftError;
+  /** Lets the state stand still, or go on. */
+  readonly hold: (isHeld: boolean) => void;
+}
+
+export class Watches {
+  /** Says to the driver that somebody may watch: else no entry is of interest. */
+  hasReaders = false;
+  readonly #options: WatchesOptions;
+  readonly #driver: Facts;
+  readonly #parts: WatchesParts;
+  readonly #readers = new Map<WatchSink, Reader>();
+  readonly #unread: UnreadNews;
+  /** The state stands still until those who are up to date have heard what an entry did. */
+  #isFollowing = false;
+  #isCatchingUp = false;
+  #slowTimer: TimerHandle | null = null;
+  #timer: TimerHandle | null = null;
+  #progressAtMs = 0;
+  /** Whether a watch may have a bound on the age of the state: else all are judged as one. */
+  #isAgeAsked = false;
+
+  /** Creates it without a watch. */
+  constructor(options: WatchesOptions, driver: Facts, parts: WatchesParts) {
+    this.#options = options;
+    this.#driver = driver;
+    this.#parts = parts;
+    this.#unread = new UnreadNews(options.clock);
+    // At once, as nothing that is written under the new rules may be told by the old ones.
+    const { access } = options.gate;
+    if (access !== null) access.rulesChanged = () => this.#judgeAll();
+  }
+
+  /** Takes a watch; see {@linkcode Requests.watchTo}. */
+  open(
+    request: Uint8Array,
+    freshness: QueryFreshness,
+    sink: WatchSink,
+    requestId: number,
+  ): void {
+    this.cancel(sink, requestId);
+    const { reads } = this.#parts;
+    if (reads.watchCount >= WATCHES_BEGINNING_MAX) {
+      const message = `Cannot accept the watch because ${reads.watchCount} watches are waiting ` +
+        "to start on this node";
+      return sink.watchFailed(requestId, new OverloadedError(message));
+    }
+    const reader = this.#readers.get(sink) ?? new Reader(sink, this.#parts.shares, this.#unread);
+    this.#readers.set(sink, reader);
+    this.hasReaders = true;
+    const { consistency, maxAgeMs } = freshness;
+    const isJudged = (sink.judge ?? null) !== null;
+    const kept = isJudged ? request.slice() : null;
+    const watch: OpenWatch = { consistency, maxAgeMs, request: kept, handle: null };
+    this.#arm();
+    const refusal = reader.add(requestId, watch);
+    if (refusal !== null) return sink.watchFailed(requestId, refusal);
+    const isThere = (): boolean => reader.watches.get(requestId) === watch;
+    const fail = (error: RaftError): void => {
+      if (isThere()) this.#fail(reader, requestId, error);
+    };
+    const begun = {
+      client: sink,
+      queryAnswered: () => {
+        reads.watchCount -= 1;
+        if (!isThere()) return;
+        if (!this.#options.gate.watches!.isOn) return fail(this.#parts.tooEarly());
+        const denied = sink.judge?.watchError(request) ?? null;
+        if (denied !== null) return fail(denied);
+        try {
+          const { appliedIndex } = this.#driver;
+          const watches = this.#options.gate.watches!;
+          watch.handle = watches.open(request, reader, requestId, appliedIndex);
+        } catch (error) {
+          if (!(error instanceof RaftError)) throw error;
+          return fail(error);
+        }
+        this.#goOn();
+      },
+      queryFailed: (_: number, error: RaftError) => {
+        reads.watchCount -= 1;
+        fail(error);
+      },
+    };
+    reads.watchCount += 1;
+    this.#isAgeAsked ||= consistency === "stale" && maxAgeMs > 0;
+    const askedAtMs = this.#options.clock.nowMs();
+    this.#parts.ask({ query: READ_POINT, sink: begun, requestId, askedAtMs }, freshness);
+  }
+
+  /** Ends a watch of a sink, or all of them, without a word. */
+  cancel(sink: WatchSink, requestId: number | null): void {
+    const reader = this.#readers.get(sink);
+    if (reader === undefined) return;
+    const { watches } = reader;
+    for (const id of requestId === null ? [...watches.keys()] : [requestId]) {
+      watches.get(id)?.handle?.end();
+      reader.remove(id);
+    }
+    if (watches.size === 0) this.#readers.delete(sink);
+  }
+
+  /** Has the watches of a sink be told how far they are; see {@linkcode Requests.askProgress}. */
+  askProgress(sink: WatchSink): void {
+    const watches = this.#readers.get(sink)?.watches ?? new Map<number, OpenWatch>();
+    for (const { handle } of [...watches.values()]) handle?.tellProgress();
+  }
+
+  /** Entries were applied, or a snapshot restored. */
+  applied(): void {
+    this.hasReaders = this.#readers.size > 0;
+    if (!this.hasReaders) return;
+    const { refusal } = this.#parts.reads;
+    if (refusal !== null) return this.failAll(() => refusal);
+    this.#follow();
+    this.#goOn();
+  }
+
+  /** Tells what was applied: much of it between other events, while nothing more is applied. */
+  #follow(): void {
+    const { clock, gate } = this.#options;
+    if (this.#isFollowing || !gate.watches?.follow()) return;
+    this.#isFollowing = true;
+    this.#parts.hold(true);
+    clock.defer(() => {
+      this.#isFollowing = false;
+      // Where a snapshot replaces the state, they are told of that when it has.
+      if (this.#driver.readableIndex >= 0) this.applied();
+      this.#parts.hold(false);
+    });
+  }
+
+  /** Ends all of them with an error. */
+  failAll(errorOf: (watch: QueryFreshness) => RaftError | null): void {
+    for (const reader of [...this.#readers.values()]) {
+      for (const [requestId, watch] of [...reader.watches]) {
+        const error = errorOf(watch);
+        if (error !== null) this.#fail(reader, requestId, error);
+      }
+    }
+  }
+
+  /** Nothing more is told. */
+  close(): void {
+    const { clock } = this.#options;
+    for (const timer of [this.#timer, this.#slowTimer]) if (timer !== null) clock.clearTimer(timer);
+  }
+
+  /** Ends those that may not go on. One that has not begun is judged when it does. */
+  #judgeAll(): void {
+    for (const reader of [...this.#readers.values()]) {
+      for (const [requestId, { request, handle }] of [...reader.watches]) {
+        if (request === null || handle === null) continue;
+        const denied = reader.sink.judge?.watchError(request) ?? null;
+        if (denied !== null) this.#fail(reader, requestId, denied);
+      }
+    }
+  }
+
+  #fail(reader: Reader, requestId: number, error: RaftError): void {
+    this.cancel(reader.sink, requestId);
+    reader.sink.watchFailed(requestId, error);
+  }
+
+  /** Has those who are behind be told more, as soon as other events had their turn. */
+  #goOn(): void {
+    if (this.#isCatchingUp || !(this.#options.gate.watches?.isBehind ?? false)) return;
+    this.#isCatchingUp = true;
+    this.#options.clock.defer(() => this.#catchUp());
+  }
+
+  #catchUp(): void {
+    const { clock, gate } = this.#options;
+    this.#isCatchingUp = false;
+    if (this.#driver.readableIndex < 0 || this.#readers.size === 0) return;
+    const endMs = clock.nowMs() + CATCH_UP_SLICE_MS;
+    while (gate.watches!.catchUp()) if (clock.nowMs() >= endMs) return this.#goOn();
+    if (!gate.watches!.isBehind || this.#slowTimer !== null) return;
+    this.#slowTimer = clock.setTimer(() => {
+      this.#slowTimer = null;
+      this.#goOn();
+    }, SLOW_READER_CHECK_MS);
+  }
+
+  /** From time to time looks whether this node may still be relied upon. */
+  #arm(): void {
+    const { clock, electionTimeoutMs } = this.#options;
+    this.#timer ??= clock.setTimer(() => {
+      this.#timer = null;
+      if (this.#isAgeAsked || this.#doubt({ consistency: "linearizable", maxAgeMs: 0 }) !== null) {
+        this.#isAgeAsked = false;
+        this.failAll((watch) => {
+          this.#isAgeAsked ||= watch.consistency === "stale" && watch.maxAgeMs > 0;
+          return this.#doubt(watch);
+        });
+      }
+      for (const [sink, { watches }] of this.#readers) {
+        if (watches.size === 0) this.#readers.delete(sink);
+      }
+      if (this.#readers.size === 0) return;
+      if (clock.nowMs() - this.#progressAtMs >= WATCH_PROGRESS_MS) {
+        this.#progressAtMs = clock.nowMs();
+        this.#options.gate.watches?.tellProgress();
+      }
+      this.#arm();
+    }, electionTimeoutMs);
+  }
+
+  /** Why a watch ends; null where it goes on. */
+  #doubt({ consistency, maxAgeMs }: QueryFreshness): RaftError | null {
+    const { contact, reads } = this.#parts;
+    if (reads.refusal !== null) return reads.refusal;
+    if (consistency === "stale") {
+      const ageMs = maxAgeMs === 0 ? 0 : Math.ceil(this.#driver.stateAgeMs);
+      return ageMs > maxAgeMs ? staleReadError(ageMs, maxAgeMs) : null;
+    }
+    const silenceMs = 2 * this.#options.electionTimeoutMs;
+    if (contact.ageMs < silenceMs) return null;
+    return new NoQuorumError(
+      `Cannot continue the watch: this node has had no contact with a leader for ${silenceMs} ms`,
+    );
+  }
+}

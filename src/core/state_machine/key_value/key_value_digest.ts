@@ -1,0 +1,184 @@
+/**
+ * Digests of what commands of the key-value store mean, by which a command that comes again is told
+ * from another one with the same request id. They are remembered, part of snapshots, and the same
+ * in all versions: a command may get new fields, and one without them keeps its digest.
+ *
+ * What a command asks to be told (the value before) is no part of it: the effect is the same. Nor
+ * are defaults that older versions left away.
+ *
+ * @module
+ */
+import { unreachable } from "../../../base/assert.ts";
+import type {
+  KvAccessRule,
+  KvCommand,
+  KvCompare,
+  KvCondition,
+  KvKeys,
+  KvLifetime,
+  KvOperation,
+  KvTransaction,
+} from "../../wire/messages/kv_messages.ts";
+import { halvesOf } from "../../wire/messages/etcd_id.ts";
+import { HASH_SEED, hashBytes, hashInteger, hashKey, toDigest } from "../content_hash.ts";
+
+// A plain put has no tag: its hash is the one that the store makes of key and value anyway.
+const TAGS = {
+  delete: 1,
+  deletePrefix: 2,
+  increment: 3,
+  leaseGrant: 4,
+  leaseKeepAlive: 5,
+  leaseRevoke: 6,
+  revision: 7,
+  value: 8,
+  absent: 9,
+  present: 10,
+  ttl: 11,
+  lease: 12,
+  transaction: 13,
+  compact: 14,
+  keepHistory: 15,
+  range: 16,
+  version: 17,
+  createRevision: 18,
+  "=": 19,
+  ">": 20,
+  "<": 21,
+  "!=": 22,
+  keepValue: 23,
+  keepLease: 24,
+  put: 25,
+  setAccess: 26,
+  setQuota: 27,
+  read: 28,
+  write: 29,
+  leaseGrantAs: 30,
+  raiseRevision: 31,
+} as const;
+
+const UTF_8 = new TextEncoder();
+
+/** The digest of a command; never 0. */
+export function digestOfCommand(command: KvCommand): number {
+  return toDigest(hashCommand(command));
+}
+
+function hashCommand(command: KvCommand): number {
+  switch (command.type) {
+    case "put": {
+      const hash = hashBytes(hashKey(HASH_SEED, command.key), command.value);
+      return withLifetime(withCondition(hash, command.condition), command.lifetime);
+    }
+    case "delete":
+      return withCondition(tagged(command.type, command.key), command.condition);
+    case "deletePrefix":
+      return hashInteger(tagged(command.type, command.prefix), command.dryRun ? 1 : 0);
+    case "increment":
+      return hashInteger(tagged(command.type, command.key), command.amount);
+    case "leaseGrant":
+      return hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.ttlMs);
+    case "leaseGrantAs": {
+      const { ttlMs, etcdId, remainingSeconds = 0 } = command;
+      return [ttlMs, ...halvesOf(etcdId), remainingSeconds].reduce(
+        hashInteger,
+        hashInteger(HASH_SEED, TAGS[command.type]),
+      );
+    }
+    case "leaseKeepAlive":
+    case "leaseRevoke":
+      return hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.leaseId);
+    case "transaction":
+      return withTransaction(HASH_SEED, command);
+    case "compact":
+      return hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.revision);
+    case "keepHistory": {
+      const hash = hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.changesMax);
+      return hashInteger(hash, command.bytesMax);
+    }
+    case "setAccess":
+      return hashInteger(
+        hashRules(hashInteger(HASH_SEED, TAGS[command.type]), command.rules),
+        command.revision,
+      );
+    case "setQuota":
+      return hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.quotaBytes);
+    case "raiseRevision": {
+      const hash = hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.above);
+      return hashInteger(hash, command.despiteKeys ? 1 : 0);
+    }
+    default:
+      return unreachable(command);
+  }
+}
+
+/** `hash` with access rules added to it. */
+export function hashRules(hash: number, rules: readonly KvAccessRule[]): number {
+  let sum = hashInteger(hash, rules.length);
+  for (const { name, may, prefix } of rules) {
+    sum = hashBytes(hashBytes(sum, UTF_8.encode(name)), prefix);
+    sum = hashInteger(sum, TAGS[may]);
+  }
+  return sum;
+}
+
+function tagged(type: keyof typeof TAGS, bytes: Uint8Array): number {
+  return hashInteger(hashKey(HASH_SEED, bytes), TAGS[type]);
+}
+
+function withCondition(hash: number, condition: KvCondition): number {
+  if (condition.type === "none") return hash;
+  const sum = hashInteger(hash, TAGS[condition.type]);
+  if (condition.type === "revision") return hashInteger(sum, condition.revision);
+  return condition.type === "value" ? hashBytes(sum, condition.value) : sum;
+}
+
+function withLifetime(hash: number, lifetime: KvLifetime | undefined): number {
+  if (lifetime === undefined) return hash;
+  const sum = hashInteger(hash, TAGS[lifetime.type]);
+  return hashInteger(sum, lifetime.type === "ttl" ? lifetime.ttlMs : lifetime.leaseId);
+}
+
+/** Each step has a tag, and each list its length: what means something else is hashed otherwise. */
+function withTransaction(hash: number, transaction: KvTransaction): number {
+  let sum = hashInteger(hash, TAGS.transaction);
+  sum = hashInteger(sum, transaction.compares.length);
+  for (const compare of transaction.compares) sum = withCompare(sum, compare);
+  for (const steps of [transaction.then, transaction.else]) {
+    sum = hashInteger(sum, steps.length);
+    for (const step of steps) sum = withStep(sum, step);
+  }
+  return sum;
+}
+
+function withCompare(hash: number, compare: KvCompare): number {
+  let sum = hashInteger(withKeys(hash, compare.keys), TAGS[compare.relation]);
+  sum = hashInteger(sum, TAGS[compare.target]);
+  return compare.target === "value"
+    ? hashBytes(sum, compare.operand)
+    : hashInteger(sum, compare.operand);
+}
+
+function withStep(hash: number, step: KvOperation): number {
+  switch (step.type) {
+    case "range":
+      // What it reads is asked to be told: the effect is the same.
+      return hashInteger(hash, TAGS.range);
+    case "put": {
+      let sum = hashInteger(hashBytes(hashKey(hash, step.key), step.value), TAGS.put);
+      if (step.keepValue) sum = hashInteger(sum, TAGS.keepValue);
+      if (step.keepLease) sum = hashInteger(sum, TAGS.keepLease);
+      return withLifetime(sum, step.lifetime);
+    }
+    case "delete":
+      return hashInteger(withKeys(hash, step.keys), TAGS.delete);
+    case "transaction":
+      return withTransaction(hash, step);
+    default:
+      return unreachable(step);
+  }
+}
+
+function withKeys(hash: number, { key, end }: KvKeys): number {
+  return hashBytes(hashKey(hash, key), end);
+}

@@ -1,0 +1,207 @@
+/**
+ * The history of the key-value store in snapshots: a row of frames of its own, from format 3 of the
+ * cluster on. The first record has the number of the next change, what the history
+ * says of itself, and how many changes follow, oldest first:
+ *
+ * ```
+ * number | keptFrom | lastRevision | changesMax | bytesMax | count
+ *
+ * revision − that of the change before | 0 put, 1 deleted, 2 expired, 3 expired and then put
+ * | length of the key | length of the value | createRevision | revision − createRevision
+ * | version, or 0 where the key was not there | id of its lease or 0 | deadlineMs of its own or 0
+ * key, value
+ * ```
+ *
+ * A change has what the key held before it. What it wrote is what the next change of the key has,
+ * or the key itself.
+ *
+ * Where revisions are higher than indexes, from format 5 of the cluster on, a last record says by
+ * how much. Older clients pass over these frames, and read the settings to their end.
+ *
+ * @module
+ */
+import { isOrAre } from "../../../base/counted.ts";
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../base/limits.ts";
+import type { Index } from "../../../base/types.ts";
+import { fromByteString, toByteString } from "../byte_string.ts";
+import {
+  badSnapshot,
+  type SnapshotFormat,
+  type SnapshotFrameMemory,
+  SnapshotFrameWriter,
+  SnapshotRecordReader,
+} from "../snapshot_frames.ts";
+import type { HistoryView } from "./key_value_history.ts";
+import { createAttachment } from "./key_value_leases.ts";
+import { type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
+
+/** The format of the frames that hold it. */
+export const HISTORY_FORMAT: SnapshotFormat = { name: "key history", kind: 4, version: 1 };
+
+const PUT = 0;
+const PUT_ANEW = 3;
+
+/** The chunks of it in a snapshot. Equal histories give equal bytes. */
+export function* encodeHistory(
+  view: HistoryView,
+  memory?: SnapshotFrameMemory,
+): Generator<Uint8Array, void> {
+  const { pages, revisions, previous, written, ops } = view;
+  const writer = new SnapshotFrameWriter(HISTORY_FORMAT, memory);
+  writer.putInteger(view.end);
+  writer.putInteger(view.keptFrom);
+  writer.putInteger(view.lastRevision);
+  writer.putInteger(view.bounds.changesMax);
+  writer.putInteger(view.bounds.bytesMax);
+  writer.putInteger(ops.length);
+  let revision = 0;
+  for (let at = 0; at < ops.length; at += 1) {
+    writer.putInteger(revisions[at]! - revision);
+    revision = revisions[at]!;
+    writer.putInteger(ops[at]!);
+    const before = previous[at]!;
+    const isNew = before === NO_ENTRY;
+    const { bytes, keyStart, keyEnd, valueStart, valueEnd } = pages.place(
+      isNew ? written[at]! : before,
+    );
+    const createRevision = isNew ? 0 : pages.createRevision(before);
+    const attachment = isNew ? null : pages.attachmentOf(before);
+    writer.putInteger(keyEnd - keyStart);
+    writer.putInteger(isNew ? 0 : valueEnd - valueStart);
+    writer.putInteger(createRevision);
+    writer.putInteger(isNew ? 0 : pages.revision(before) - createRevision);
+    writer.putInteger(isNew ? 0 : pages.version(before));
+    writer.putInteger(attachment?.leaseId ?? 0);
+    writer.putInteger(attachment?.deadlineMs ?? 0);
+    writer.putPart(bytes, keyStart, keyEnd);
+    if (!isNew) writer.putPart(bytes, valueStart, valueEnd);
+    view.drawnCount = at + 1;
+    for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
+  }
+  if (view.revisionOffset > 0) writer.putInteger(view.revisionOffset);
+  writer.finish();
+  for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
+}
+
+/** Takes the bodies of the frames into a table that has all its keys. */
+export class HistoryRestorer {
+  readonly #table: KeyValueTable;
+  /** The last index that was applied. */
+  readonly #revision: Index;
+  readonly #reader = new SnapshotRecordReader(HISTORY_FORMAT);
+  /** The last change of each key, unless the key went by it. */
+  readonly #lastOf = new Map<string, number>();
+  #lastRevision: Index = 0;
+  /** How many changes there will be; -1 until the first record came. */
+  #left = -1;
+
+  /** Restores the history of `table`, whose last index is `revision`. */
+  constructor(table: KeyValueTable, revision: Index) {
+    this.#table = table;
+    this.#revision = revision;
+  }
+
+  /**
+   * Takes the body of the next frame.
+   *
+   * @throws {BadDataError} If it does not go on as a history.
+   */
+  push(body: Uint8Array): void {
+    this.#reader.push(body);
+    if (this.#left < 0 && !this.#readBeginning()) return;
+    while (this.#left > 0 && this.#readChange()) this.#left -= 1;
+  }
+
+  /**
+   * There are no more frames.
+   *
+   * @throws {BadDataError} If changes are missing, or are not of these keys.
+   */
+  finish(): void {
+    if (this.#left === 0) this.#readOffset();
+    if (this.#left !== 0 || !this.#reader.isEmpty) {
+      throw this.#bad(`${this.#left} ${isOrAre(this.#left)} missing`);
+    }
+    const table = this.#table;
+    for (const [key, number] of this.#lastOf) {
+      const id = table.find(fromByteString(key));
+      if (id === NO_ENTRY || table.entryOf(id).revision !== table.history.revisionOf(number)) {
+        throw this.#bad(`change ${number} is not the latest change of its key`);
+      }
+      table.history.wrote(number, id);
+    }
+  }
+
+  #readOffset(): void {
+    const [offset] = this.#reader.peekIntegers(1) ?? [];
+    if (offset === undefined) return;
+    if (offset === 0 || offset >= this.#revision) {
+      throw this.#bad(
+        `revision ${this.#revision} has an invalid offset of ${offset} from its log index`,
+      );
+    }
+    this.#reader.takeBytes(0);
+    this.#table.history.revisionOffset = offset;
+  }
+
+  #readBeginning(): boolean {
+    const integers = this.#reader.peekIntegers(6);
+    if (integers === null) return false;
+    this.#reader.takeBytes(0);
+    const [end = 0, keptFrom = 0, lastRevision = 0, changesMax = 0, bytesMax = 0] = integers;
+    const count = integers[5]!;
+    if (count > end || lastRevision > this.#revision) {
+      throw this.#bad(`invalid header: ${count} of ${end} changes, up to revision ${lastRevision}`);
+    }
+    const bounds = { changesMax, bytesMax };
+    const start = end - count;
+    this.#table.history.restoreBeginning({ start, keptFrom, lastRevision, bounds });
+    this.#lastRevision = 0;
+    this.#left = count;
+    return true;
+  }
+
+  #readChange(): boolean {
+    const integers = this.#reader.peekIntegers(9);
+    if (integers === null) return false;
+    const [step = 0, op = 0, keyBytes = 0, valueBytes = 0, createRevision = 0] = integers;
+    const [age = 0, version = 0, leaseId = 0, deadlineMs = 0] = integers.slice(5);
+    if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX || valueBytes > VALUE_BYTES_MAX) {
+      throw this.#bad(
+        `a change has invalid sizes: the key has ${keyBytes} bytes, the value ${valueBytes}`,
+      );
+    }
+    const bytes = this.#reader.takeBytes(keyBytes + valueBytes);
+    if (bytes === null) return false;
+    const revision = this.#lastRevision + step;
+    const { history } = this.#table;
+    const isInOrder = revision >= history.keptFrom && revision <= history.lastRevision;
+    if (!isInOrder || op > PUT_ANEW || (version === 0 && op !== PUT)) {
+      throw this.#bad(
+        `the change at revision ${revision} is invalid: kind ${op}, version ${version}`,
+      );
+    }
+    this.#lastRevision = revision;
+    const key = bytes.subarray(0, keyBytes);
+    const name = toByteString(key);
+    let previous = NO_ENTRY;
+    const writer = this.#lastOf.get(name);
+    if (version > 0) {
+      const isAttached = leaseId !== 0 || deadlineMs !== 0;
+      const until = leaseId === 0 ? { deadlineMs } : { leaseId };
+      previous = this.#table.restoreOlder(key, bytes.subarray(keyBytes), {
+        ...{ createRevision, revision: createRevision + age, version },
+        attachment: isAttached ? createAttachment(name, until) : null,
+      });
+      if (writer !== undefined) history.wrote(writer, previous);
+    }
+    const number = history.restore(revision, op, previous);
+    if (op === PUT || op === PUT_ANEW) this.#lastOf.set(name, number);
+    else this.#lastOf.delete(name);
+    return true;
+  }
+
+  #bad(fault: string): Error {
+    return badSnapshot(HISTORY_FORMAT, fault);
+  }
+}

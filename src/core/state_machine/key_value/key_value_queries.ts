@@ -1,0 +1,229 @@
+/**
+ * The answers to the key-value store's queries. Nothing here throws: a query that cannot be
+ * answered is told so.
+ *
+ * @module
+ */
+import { unreachable } from "../../../base/assert.ts";
+import { LIST_BYTES_MAX, LIST_ITEMS_MAX } from "../../../base/limits.ts";
+import type { Index, LogTimeMs } from "../../../base/types.ts";
+import type {
+  KvAccessQuery,
+  KvCompacted,
+  KvCopiedEntry,
+  KvCopyQuery,
+  KvGet,
+  KvHistoryQuery,
+  KvItem,
+  KvLease,
+  KvLeaseQuery,
+  KvLeasesQuery,
+  KvList,
+  KvQuery,
+  KvQuotaQuery,
+  KvQuotaResult,
+  KvRange,
+  KvResult,
+  KvTransaction,
+} from "../../wire/messages/kv_messages.ts";
+import { formatEtcdId } from "../../wire/messages/etcd_id.ts";
+import { fromByteString, toByteString } from "../byte_string.ts";
+import type { LongWork } from "../long_work.ts";
+import { rangeOfList } from "./key_range.ts";
+import { invalidResult, keyFault, type KeyValueData, prefixFault } from "./key_value_data.ts";
+import type { KeyLease } from "./key_value_leases.ts";
+import { quotaState } from "./key_value_quota.ts";
+import { answerRange, revisionRefusal } from "./key_value_range.ts";
+import { type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
+import { answerTransaction } from "./key_value_transaction.ts";
+import { keysFault } from "./transaction_fault.ts";
+import { revisionBehindUndone } from "./undone_revisions.ts";
+
+const NO_BYTES = new Uint8Array(0);
+/** See {@linkcode KeyValueTable.history}. */
+const NO_HISTORY = invalidResult(
+  "Transactions and history are unavailable until every node is upgraded: see the cluster status",
+);
+
+/** When a query is answered. */
+interface Moment {
+  /** The last index that was applied. */
+  readonly revision: Index;
+  /** The log time as the node that answers knows it. */
+  readonly nowMs: LogTimeMs;
+}
+
+/**
+ * Answers a query, or returns the work whose result is the answer. The table must not change before
+ * that is done, nor before the answer is encoded: its values are views.
+ *
+ * @param data What is read.
+ */
+export function answerKeyValueQuery(
+  data: KeyValueData,
+  query: KvQuery,
+  { revision, nowMs }: Moment,
+): KvResult | LongWork<KvResult> {
+  const { table } = data;
+  switch (query.type) {
+    case "get":
+      return answerGet(table, query);
+    case "list":
+      return answerList(table, query, revision);
+    case "lease":
+      return answerLease(data, query, { revision, nowMs });
+    case "leases":
+      return answerLeases(data, query, { revision, nowMs });
+    case "range":
+    case "transaction":
+    case "history":
+    case "access":
+    case "quota":
+    case "copy":
+      return table.history.isOn ? answerLater(data, query, { revision, nowMs }) : NO_HISTORY;
+    default:
+      return unreachable(query);
+  }
+}
+
+function answerGet(table: KeyValueTable, query: KvGet): KvResult {
+  const fault = keyFault(query.key);
+  if (fault !== null) return invalidResult(fault);
+  const found = table.find(query.key);
+  if (found === NO_ENTRY) {
+    const nothing = { revision: 0, createRevision: 0, version: 0, value: NO_BYTES };
+    return { type: "get", found: false, ...nothing };
+  }
+  const { revision, createRevision, version, value } = table.entryOf(found);
+  return { type: "get", found: true, revision, createRevision, version, value };
+}
+
+/** A list is a range under its older name, which also a store without a history answers. */
+function* answerList(table: KeyValueTable, query: KvList, revision: Index): LongWork<KvResult> {
+  const fault = prefixFault(query.prefix);
+  if (fault !== null) return invalidResult(fault);
+  // Its pages are cut by the bytes of keys and values alone.
+  const { entries, more } = yield* answerRange(table, rangeOfList(query), { entryBytes: 0 });
+  return { type: "list", revision, items: entries, more };
+}
+
+/** Answers what came with the history. */
+function answerLater(
+  data: KeyValueData,
+  query: KvRange | KvTransaction | KvHistoryQuery | KvAccessQuery | KvQuotaQuery | KvCopyQuery,
+  { revision: lastIndex, nowMs }: Moment,
+): KvResult | LongWork<KvResult> {
+  const { table } = data;
+  if (query.type === "history") return describeHistory(table);
+  if (query.type === "access") return data.settings.access;
+  if (query.type === "quota") return describeQuota(data, lastIndex);
+  if (query.type === "transaction") return answerTransaction(data, query, lastIndex);
+  const fault = keysFault(query.keys);
+  if (fault !== null) return invalidResult(fault);
+  return revisionRefusal(table, query.revision, lastIndex) ??
+    undoneRefusal(table, query.revision, lastIndex) ??
+    (query.type === "copy" ? answerCopy(table, query, nowMs) : answerRange(table, query));
+}
+
+function* answerCopy(
+  table: KeyValueTable,
+  { keys, revision }: KvCopyQuery,
+  logTimeMs: LogTimeMs,
+): LongWork<KvResult> {
+  const entries: KvCopiedEntry[] = [];
+  let bytes = 0;
+  let more = false;
+  for (const id of table.walk(keys, revision)) {
+    yield;
+    if (id === NO_ENTRY) continue;
+    const { key, value, leaseId, attachment } = table.entryOf(id);
+    bytes += key.length + value.length;
+    more = entries.length >= LIST_ITEMS_MAX || (bytes > LIST_BYTES_MAX && entries.length > 0);
+    if (more) break;
+    entries.push({ key, value, leaseId, deadlineMs: attachment?.deadlineMs ?? 0 });
+  }
+  const { lastRevision, bounds } = table.history;
+  return { type: "copy", revision: lastRevision, entries, more, logTimeMs, ...bounds };
+}
+
+/**
+ * The keys cannot be read as of what a backup has undone. Commands go on to read them: every node
+ * has to give the same answer, also one that is yet to be upgraded.
+ */
+function undoneRefusal(
+  { history }: KeyValueTable,
+  revision: Index,
+  lastIndex: Index,
+): KvCompacted | null {
+  if (revision === 0) return null;
+  const last = { index: lastIndex, command: lastIndex };
+  const behind = revisionBehindUndone(history, revision + 1, last);
+  if (behind === null) return null;
+  const keptFrom = Math.min(behind, lastIndex);
+  return { type: "compacted", revision: history.lastRevision, keptFrom };
+}
+
+function answerLease(
+  { table, leases }: KeyValueData,
+  query: KvLeaseQuery,
+  { revision, nowMs }: Moment,
+): KvResult {
+  const { leaseId } = query;
+  const lease = leases.get(leaseId);
+  if (lease === undefined) return { type: "leaseNotFound", revision, leaseId };
+  const items: KvItem[] = [];
+  let bytes = 0;
+  let more = false;
+  leases.visitKeys(leaseId, {
+    after: toByteString(query.after),
+    visit: (key) => {
+      bytes += key.length;
+      more = items.length >= countMaxOf(query) || (bytes > LIST_BYTES_MAX && items.length > 0);
+      if (more) return false;
+      const name = fromByteString(key);
+      const { revision, createRevision, version } = table.entryOf(table.find(name));
+      items.push({ key: name, value: NO_BYTES, revision, createRevision, version });
+      return true;
+    },
+  });
+  return { type: "lease", revision, lease: describeLease(lease, nowMs), items, more };
+}
+
+function answerLeases(
+  { leases }: KeyValueData,
+  query: KvLeasesQuery,
+  { revision, nowMs }: Moment,
+): KvResult {
+  const found: KvLease[] = [];
+  let more = false;
+  for (const lease of leases.values()) {
+    if (lease.id <= query.afterId) continue;
+    more = found.length >= countMaxOf(query);
+    if (more) break;
+    found.push(describeLease(lease, nowMs));
+  }
+  return { type: "leases", revision, leases: found, more };
+}
+
+function countMaxOf({ limit }: { readonly limit: number }): number {
+  return limit === 0 ? LIST_ITEMS_MAX : Math.min(limit, LIST_ITEMS_MAX);
+}
+
+/** A lease as answers have it. */
+export function describeLease(lease: KeyLease, nowMs: LogTimeMs): KvLease {
+  const { id, ttlMs, deadlineMs, keyCount, etcdId } = lease;
+  const described = { id, ttlMs, remainingMs: Math.max(0, deadlineMs - nowMs), keyCount };
+  return etcdId === 0n ? described : { ...described, etcdId: formatEtcdId(etcdId) };
+}
+
+/** What is kept of the last changes. */
+export function describeHistory({ history }: KeyValueTable): KvResult {
+  const { lastRevision: revision, bounds, start, end, bytes, keptFrom } = history;
+  return { type: "history", revision, ...bounds, changes: end - start, bytes, keptFrom };
+}
+
+/** How large the store is, and may get. */
+export function describeQuota(data: KeyValueData, revision: Index): KvQuotaResult {
+  const { usedBytes, quotaBytes, fullness } = quotaState(data);
+  return { type: "quota", revision, usedBytes, quotaBytes, isFull: fullness === 2 };
+}

@@ -1,0 +1,283 @@
+/**
+ * The access rules for the keys. Without rules the role of a certificate decides alone: a reader
+ * reads, everybody else does everything. With rules one of them must allow what is asked, and the
+ * role still bounds it. One rule has to cover all keys of a range, so that what is found is whole:
+ * an answer that left out some keys would say nothing of it.
+ *
+ * Whether something is allowed depends on the names of keys and never on whether they exist, so
+ * that a refusal tells nothing of them. Only a lease is judged by the keys that belong to it.
+ *
+ * @module
+ */
+import { unreachable } from "../../../base/assert.ts";
+import { LEASE_KEYS_JUDGED_MAX, LIST_ITEMS_MAX } from "../../../base/limits.ts";
+import { Command_Which } from "../../wire/format/generated/tags.ts";
+import type { Caller } from "../../wire/messages/hello.ts";
+import {
+  decodeKvWatch,
+  type PlainGet,
+  type PlainPut,
+  readPlainGet,
+  readPlainPut,
+  tagOfKvCommand,
+} from "../../wire/messages/kv_codec.ts";
+import type {
+  KvAccessResult,
+  KvAccessRule,
+  KvCommand,
+  KvKeys,
+  KvOperation,
+  KvQuery,
+  KvTransaction,
+} from "../../wire/messages/kv_messages.ts";
+import { decodeKvCommand, decodeKvQuery } from "../../wire/messages/kv_request_decoder.ts";
+import { ProtocolError } from "../../../base/errors.ts";
+import { comesBefore, fromByteString, toByteString } from "../byte_string.ts";
+import type { MachineAccess, MachineJudge, Missing } from "../machine_access.ts";
+import { isEverything, isOneKey, isWithoutEnd, keyRange, prefixRange } from "./key_range.ts";
+import type { KeyValueData } from "./key_value_data.ts";
+
+const plainPut: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
+const plainGet: PlainGet = { keyStart: 0, keyEnd: 0 };
+const NOTHING = new Uint8Array(0);
+const EVERYTHING = prefixRange(NOTHING);
+/** The most bytes of a key that an error shows. */
+const SHOWN_BYTES = 64;
+
+/** The rules of a store. */
+export class KeyValueRules implements MachineAccess {
+  /** See {@linkcode MachineAccess}. */
+  rulesChanged: () => void = () => {};
+  readonly #data: () => KeyValueData;
+
+  /** Creates it for the store whose data this returns. */
+  constructor(data: () => KeyValueData) {
+    this.#data = data;
+  }
+
+  /** Whether there are any. */
+  get hasRules(): boolean {
+    return this.#data().settings.access.rules.length > 0;
+  }
+
+  /** Whether a command changes the rules. */
+  isAboutRules(command: Uint8Array): boolean {
+    return tagOfKvCommand(command) === Command_Which.SET_ACCESS;
+  }
+
+  /** Judges what somebody asks. */
+  judgeOf(caller: Caller | null): MachineJudge {
+    return new KeyValueJudge(caller, this.#data);
+  }
+}
+
+/** Judges one who asks. */
+class KeyValueJudge implements MachineJudge {
+  readonly #caller: Caller | null;
+  readonly #data: () => KeyValueData;
+  /** The rules that `#own` are of. */
+  #access: KvAccessResult | null = null;
+  /** Those for this one. */
+  #own: readonly KvAccessRule[] = [];
+
+  constructor(caller: Caller | null, data: () => KeyValueData) {
+    this.#caller = caller;
+    this.#data = data;
+  }
+
+  command(bytes: Uint8Array): Missing | null {
+    if (readPlainPut(bytes, plainPut)) return this.#key("write", bytes, plainPut);
+    // To read some old forms changes them.
+    const command = decoded(() => decodeKvCommand(bytes.slice()));
+    return command === null ? this.#keys("write", EVERYTHING) : this.#command(command);
+  }
+
+  query(bytes: Uint8Array): Missing | null {
+    if (readPlainGet(bytes, plainGet)) return this.#key("read", bytes, plainGet);
+    const query = decoded(() => decodeKvQuery(bytes.slice()));
+    return query === null ? this.#keys("read", EVERYTHING) : this.#query(query);
+  }
+
+  watch(bytes: Uint8Array): Missing | null {
+    const watch = decoded(() => decodeKvWatch(bytes));
+    return this.#keys("read", watch === null ? EVERYTHING : watch.keys);
+  }
+
+  writeAnything(): Missing | null {
+    const isFree = this.#rules === null || this.#own.some(({ may }) => may === "write");
+    return isFree && this.#caller?.role !== "reader" ? null : { may: "write", what: "any key" };
+  }
+
+  readEverything(): Missing | null {
+    return this.#keys("read", EVERYTHING);
+  }
+
+  #command(command: KvCommand): Missing | null {
+    switch (command.type) {
+      case "put":
+      case "delete":
+      case "increment":
+        return this.#keys("write", keyRange(command.key));
+      case "deletePrefix":
+        return this.#keys("write", prefixRange(command.prefix));
+      case "leaseGrant":
+      case "leaseGrantAs":
+      case "leaseKeepAlive":
+        return this.writeAnything();
+      case "leaseRevoke":
+        return this.writeAnything() ?? this.#keysOfLease("write", command);
+      case "transaction":
+        return this.#transaction(command);
+      case "compact":
+      case "keepHistory":
+      case "raiseRevision":
+        return this.#operate("the history");
+      case "setAccess":
+        return { may: "operate", what: "the access rules" };
+      case "setQuota":
+        return this.#operate("the quota");
+      default:
+        return unreachable(command);
+    }
+  }
+
+  #query(query: KvQuery): Missing | null {
+    switch (query.type) {
+      case "get":
+        return this.#keys("read", keyRange(query.key));
+      case "list":
+        return this.#keys("read", prefixRange(query.prefix));
+      case "lease":
+        return this.#keysOfLease("read", query);
+      case "leases":
+        return this.readEverything();
+      case "range":
+      case "copy":
+        return this.#keys("read", query.keys);
+      case "transaction":
+        return this.#transaction(query);
+      case "history":
+        return this.#operate("the history");
+      case "access":
+        return this.#operate("the access rules");
+      case "quota":
+        return this.#operate("the quota");
+      default:
+        return unreachable(query);
+    }
+  }
+
+  #transaction({ compares, then, else: otherwise }: KvTransaction): Missing | null {
+    for (const { keys } of compares) {
+      const missing = this.#keys("read", keys);
+      if (missing !== null) return missing;
+    }
+    // Both ways: which one is taken tells what a key holds.
+    for (const step of [...then, ...otherwise]) {
+      const missing = this.#step(step);
+      if (missing !== null) return missing;
+    }
+    return null;
+  }
+
+  #step(step: KvOperation): Missing | null {
+    switch (step.type) {
+      case "range":
+        return this.#keys("read", step.keys);
+      case "put":
+        return this.#keys("write", keyRange(step.key));
+      case "delete":
+        return this.#keys("write", step.keys);
+      case "transaction":
+        return this.#transaction(step);
+      default:
+        return unreachable(step);
+    }
+  }
+
+  /** Those that a query shows, or a command removes. */
+  #keysOfLease(
+    may: "read" | "write",
+    { leaseId, after = NOTHING }: { readonly leaseId: number; readonly after?: Uint8Array },
+  ): Missing | null {
+    const everything = this.#keys(may, EVERYTHING);
+    const { leases } = this.#data();
+    if (everything === null || leases.get(leaseId) === undefined) return null;
+    let left = may === "read" ? LIST_ITEMS_MAX : LEASE_KEYS_JUDGED_MAX;
+    let isAllowed = true;
+    leases.visitKeys(leaseId, {
+      after: toByteString(after),
+      visit: (key) => {
+        left -= 1;
+        if (left < 0) isAllowed = may === "read";
+        else isAllowed = this.#keys(may, keyRange(fromByteString(key))) === null;
+        return isAllowed && left >= 0;
+      },
+    });
+    return isAllowed ? null : { may, what: `all keys of lease ${leaseId}` };
+  }
+
+  #operate(what: string): Missing | null {
+    const isFree = this.#rules === null && (this.#caller?.role ?? null) === null;
+    return isFree ? null : { may: "operate", what };
+  }
+
+  #key(
+    may: "read" | "write",
+    bytes: Uint8Array,
+    { keyStart, keyEnd }: PlainGet,
+  ): Missing | null {
+    return this.#keys(may, keyRange(bytes.subarray(keyStart, keyEnd)));
+  }
+
+  #keys(may: "read" | "write", keys: KvKeys): Missing | null {
+    const isKept = may === "write" && this.#caller?.role === "reader";
+    const rules = this.#rules;
+    const isAllowed = rules === null ||
+      rules.some((rule) => (may === "read" || rule.may === "write") && covers(rule.prefix, keys));
+    return isAllowed && !isKept ? null : { may, what: shown(keys) };
+  }
+
+  /** Those for the one who asks; null where the store has none at all. */
+  get #rules(): readonly KvAccessRule[] | null {
+    const { access } = this.#data().settings;
+    if (access !== this.#access) {
+      this.#access = access;
+      const caller = this.#caller;
+      this.#own = caller === null
+        ? []
+        : access.rules.filter(({ name }) => name === "*" || name === caller.name);
+    }
+    return access.rules.length === 0 ? null : this.#own;
+  }
+}
+
+/** What the machine cannot read it changes nothing by; only who may do everything is told so. */
+function decoded<Value>(decode: () => Value): Value | null {
+  try {
+    return decode();
+  } catch (error) {
+    if (error instanceof ProtocolError) return null;
+    throw error;
+  }
+}
+
+/** Whether all keys of a range begin with a prefix. */
+function covers(prefix: Uint8Array, keys: KvKeys): boolean {
+  if (prefix.length === 0) return true;
+  const { key, end } = keys;
+  for (let at = 0; at < prefix.length; at += 1) if (key[at] !== prefix[at]) return false;
+  if (isOneKey(keys)) return true;
+  const all = prefixRange(prefix);
+  if (isWithoutEnd(all)) return true;
+  return !isWithoutEnd(keys) && !comesBefore(all.end, end);
+}
+
+/** `"web/1"`, `"web/" and what follows`, for an error. */
+function shown(keys: KvKeys): string {
+  if (isEverything(keys)) return "every key";
+  const isCut = keys.key.length > SHOWN_BYTES;
+  const text = new TextDecoder().decode(keys.key.subarray(0, SHOWN_BYTES));
+  const key = JSON.stringify(isCut ? `${text}…` : text);
+  return isOneKey(keys) ? key : `all keys from ${key} on`;
+}

@@ -1,0 +1,171 @@
+/**
+ * The settings that operators give the key-value store: who may do what, and how large it may get.
+ * All replicas know the same, from format 3 of the cluster on; commands are not judged by it when
+ * they are applied, but before they get into the log.
+ *
+ * In snapshots it is a row of frames of its own in front of the history:
+ *
+ * ```
+ * revision of the rules | the most bytes of the store, or 0 | how full it was | count of rules
+ *
+ * 0 to read, 1 to write | length of the name | length of the prefix
+ * name in UTF-8, prefix
+ * ```
+ *
+ * Behind them stand the ids by which clients of etcd's API know leases, where there are some, from
+ * format 4 of the cluster on. Those of leases that are gone are among them, as older versions of
+ * keys name them. The leases themselves lie where older clients read every field.
+ *
+ * ```
+ * count | id of the lease | low half | high half
+ * ```
+ *
+ * @module
+ */
+import { ACCESS_BYTES_MAX, ACCESS_RULES_MAX } from "../../../base/limits.ts";
+import type { Index } from "../../../base/types.ts";
+import type {
+  KvAccessResult,
+  KvAccessRule,
+  KvResult,
+  KvSetAccess,
+} from "../../wire/messages/kv_messages.ts";
+import { halvesOf, joinHalves } from "../../wire/messages/etcd_id.ts";
+import type { ByteSource } from "../byte_source.ts";
+import { HASH_SEED, hashInteger } from "../content_hash.ts";
+import {
+  badSnapshot,
+  readSnapshotFrames,
+  type SnapshotFormat,
+  SnapshotFrameWriter,
+  SnapshotRecordReader,
+} from "../snapshot_frames.ts";
+import { hashRules } from "./key_value_digest.ts";
+import type { KeyValueLeases } from "./key_value_leases.ts";
+
+/** The format of the frames that hold them. */
+export const SETTINGS_FORMAT: SnapshotFormat = { name: "store settings", kind: 5, version: 1 };
+
+const UTF_8 = new TextEncoder();
+const FROM_UTF_8 = new TextDecoder();
+
+/** How full the store is: there is room, it is nearly full, or full. */
+export type Fullness = 0 | 1 | 2;
+
+export class KeyValueSettings {
+  /** Who may do what. The object is replaced and never changed. */
+  access: KvAccessResult = { type: "access", revision: 0, rules: [] };
+  /** The most bytes of the store; 0 for no bound. */
+  quotaBytes = 0;
+  /** How full it was before the last entry; see key_value_quota.ts. */
+  fullness: Fullness = 0;
+
+  /** A hash of all of them. */
+  get hash(): number {
+    const { revision, rules } = this.access;
+    const hash = hashInteger(hashRules(hashInteger(HASH_SEED, revision), rules), this.quotaBytes);
+    return hashInteger(hash, this.fullness);
+  }
+
+  /** Replaces the rules, unless somebody else did so before. */
+  setAccess({ rules, revision: wanted }: KvSetAccess, revision: Index): KvResult {
+    if (wanted !== this.access.revision) {
+      return { type: "conditionFailed", revision: this.access.revision, current: null };
+    }
+    if (accessFault(rules) !== null) {
+      return { type: "invalid", message: "The access rules are too many" };
+    }
+    const owned = rules.map(({ name, may, prefix }) => ({ name, may, prefix: prefix.slice() }));
+    return this.access = { type: "access", revision, rules: owned };
+  }
+}
+
+/** Says why no store takes these rules, or null where it does. */
+export function accessFault(rules: readonly KvAccessRule[]): string | null {
+  if (rules.length > ACCESS_RULES_MAX) {
+    return `There are ${rules.length} access rules: expected at most ${ACCESS_RULES_MAX}`;
+  }
+  let bytes = 0;
+  for (const { name, prefix } of rules) bytes += UTF_8.encode(name).length + prefix.length;
+  if (bytes <= ACCESS_BYTES_MAX) return null;
+  return `The names and prefixes of the access rules have ${bytes} bytes: expected at most ` +
+    `${ACCESS_BYTES_MAX}`;
+}
+
+/** The chunks of them in a snapshot, with the other ids of leases. */
+export function encodeSettings(
+  { access, quotaBytes, fullness }: KeyValueSettings,
+  etcdIds: ReadonlyMap<Index, bigint>,
+): Uint8Array[] {
+  const writer = new SnapshotFrameWriter(SETTINGS_FORMAT);
+  writer.putInteger(access.revision);
+  writer.putInteger(quotaBytes);
+  writer.putInteger(fullness);
+  writer.putInteger(access.rules.length);
+  for (const { name, may, prefix } of access.rules) {
+    const nameBytes = UTF_8.encode(name);
+    writer.putInteger(may === "write" ? 1 : 0);
+    writer.putInteger(nameBytes.length);
+    writer.putInteger(prefix.length);
+    writer.putBytes(nameBytes);
+    writer.putBytes(prefix);
+  }
+  if (etcdIds.size > 0) writer.putInteger(etcdIds.size);
+  for (const [id, etcdId] of etcdIds) {
+    writer.putInteger(id);
+    for (const half of halvesOf(etcdId)) writer.putInteger(half);
+  }
+  writer.finish();
+  const frames: Uint8Array[] = [];
+  for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) frames.push(frame);
+  return frames;
+}
+
+/**
+ * Reads them from a snapshot whose leases are there.
+ *
+ * @throws {BadDataError} If the bytes that come next are none.
+ */
+export async function restoreSettings(
+  source: ByteSource,
+  leases: Pick<KeyValueLeases, "restoreEtcdId">,
+): Promise<KeyValueSettings> {
+  const reader = new SnapshotRecordReader(SETTINGS_FORMAT);
+  for await (const body of readSnapshotFrames(source, SETTINGS_FORMAT)) reader.push(body);
+  const settings = new KeyValueSettings();
+  const take = (count: number): readonly number[] => {
+    const integers = reader.peekIntegers(count);
+    if (integers === null) throw badSnapshot(SETTINGS_FORMAT, "the data is truncated");
+    return integers;
+  };
+  const [revision = 0, quotaBytes = 0, fullness = 0, count = 0] = take(4);
+  if (fullness !== 0 && fullness !== 1 && fullness !== 2) {
+    throw badSnapshot(SETTINGS_FORMAT, "the quota state is invalid");
+  }
+  reader.takeBytes(0);
+  const rules: KvAccessRule[] = [];
+  while (rules.length < count) {
+    const [may = 0, nameBytes = 0, prefixBytes = 0] = take(3);
+    const bytes = reader.takeBytes(nameBytes + prefixBytes);
+    if (bytes === null || may > 1) throw badSnapshot(SETTINGS_FORMAT, "an access rule is invalid");
+    rules.push({
+      name: FROM_UTF_8.decode(bytes.subarray(0, nameBytes)),
+      may: may === 1 ? "write" : "read",
+      prefix: bytes.slice(nameBytes),
+    });
+  }
+  if (!reader.isEmpty) {
+    const [namedCount = 0] = take(1);
+    reader.takeBytes(0);
+    for (let left = namedCount; left > 0; left -= 1) {
+      const [id = 0, low = 0, high = 0] = take(3);
+      reader.takeBytes(0);
+      leases.restoreEtcdId(id, joinHalves(low, high));
+    }
+  }
+  if (!reader.isEmpty) throw badSnapshot(SETTINGS_FORMAT, "there is unexpected data after its end");
+  settings.access = { type: "access", revision, rules };
+  settings.quotaBytes = quotaBytes;
+  settings.fullness = fullness;
+  return settings;
+}

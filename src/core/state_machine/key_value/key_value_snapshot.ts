@@ -1,0 +1,328 @@
+/**
+ * The key-value store in snapshots. The first record has the last index and the largest log time
+ * that were applied, and how many leases and keys there are; then follows a record for each lease,
+ * ascending by id, and one for each key, ascending:
+ *
+ * ```
+ * revision | nowMs | count of leases | count of keys
+ *
+ * id | ttlMs | deadlineMs | 1 where the lease has expired and only its keys are left, else 0
+ *
+ * length of the key | length of the value | createRevision | revision − createRevision | version
+ * | id of its lease or 0 | deadlineMs of its own or 0
+ * key, value
+ * ```
+ *
+ * From format 3 of the cluster on a reader gets the settings and the history behind that:
+ * key_value_settings.ts, key_value_history_snapshot.ts.
+ *
+ * @module
+ */
+import { CUSTOM_MACHINE_FIX } from "../../../base/advice.ts";
+import { counted } from "../../../base/counted.ts";
+import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../base/limits.ts";
+import { type Index, INTEGER_MAX, type LogTimeMs } from "../../../base/types.ts";
+import { ByteSource } from "../byte_source.ts";
+import { comesBefore, toByteString } from "../byte_string.ts";
+import {
+  badSnapshot,
+  readSnapshotFrames,
+  type SnapshotFormat,
+  type SnapshotFrameMemory,
+  SnapshotFrameWriter,
+  SnapshotRecordReader,
+} from "../snapshot_frames.ts";
+import { HISTORY_FORMAT, HistoryRestorer } from "./key_value_history_snapshot.ts";
+import { createAttachment, type KeyLeaseView, KeyValueLeases } from "./key_value_leases.ts";
+import { KeyValueSettings, restoreSettings } from "./key_value_settings.ts";
+import { type EntryId, KeyValueTable, type KeyValueView, NO_ENTRY } from "./key_value_table.ts";
+
+/** The format of the frames that hold them. */
+export const KEY_VALUE_FORMAT: SnapshotFormat = {
+  name: "key-value store",
+  kind: 2,
+  version: 2,
+  firstFrameFix: CUSTOM_MACHINE_FIX,
+};
+
+const NO_KEY = new Uint8Array(0);
+
+/** What a snapshot holds. */
+export interface KeyValueState {
+  readonly table: KeyValueTable;
+  readonly leases: KeyValueLeases;
+  readonly settings: KeyValueSettings;
+  /** The last index that was applied. */
+  readonly revision: Index;
+}
+
+/** A store as it was at one moment. */
+interface KeyValueStoreView {
+  readonly entries: KeyValueView;
+  readonly leases: readonly KeyLeaseView[];
+  readonly nowMs: LogTimeMs;
+  /** The last index that was applied. */
+  readonly revision: Index;
+}
+
+/** The chunks of a snapshot. Equal stores give equal bytes. */
+export function* encodeKeyValueStore(
+  view: KeyValueStoreView,
+  memory?: SnapshotFrameMemory,
+): Generator<Uint8Array, void> {
+  const { entries, leases, nowMs, revision } = view;
+  const writer = new SnapshotFrameWriter(KEY_VALUE_FORMAT, memory);
+  writer.putInteger(revision);
+  writer.putInteger(nowMs);
+  writer.putInteger(leases.length);
+  writer.putInteger(entries.count);
+  for (const { id, ttlMs, deadlineMs, isEnding } of leases) {
+    writer.putInteger(id);
+    writer.putInteger(ttlMs);
+    writer.putInteger(deadlineMs);
+    writer.putInteger(isEnding ? 1 : 0);
+    for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
+  }
+  for (let id = entries.next(); id !== NO_ENTRY; id = entries.next()) {
+    putEntry(writer, entries, id);
+    for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
+  }
+  writer.finish();
+  for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
+}
+
+/** Writes the record of one key. */
+function putEntry(writer: SnapshotFrameWriter, entries: KeyValueView, id: EntryId): void {
+  const { pages } = entries;
+  const { bytes, keyStart, keyEnd, valueStart, valueEnd } = pages.place(id);
+  const createRevision = pages.createRevision(id);
+  const attachment = entries.attachmentOf(id);
+  writer.putInteger(keyEnd - keyStart);
+  writer.putInteger(valueEnd - valueStart);
+  writer.putInteger(createRevision);
+  writer.putInteger(pages.revision(id) - createRevision);
+  writer.putInteger(pages.version(id));
+  writer.putInteger(attachment?.leaseId ?? 0);
+  writer.putInteger(attachment?.deadlineMs ?? 0);
+  writer.putPart(bytes, keyStart, keyEnd);
+  writer.putPart(bytes, valueStart, valueEnd);
+}
+
+/** A key as a snapshot has it. */
+export interface KeyValueRecord {
+  /** A view, valid until the next record, as is the value. */
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly createRevision: Index;
+  readonly revision: Index;
+  readonly version: number;
+  /** The lease that it belongs to, or 0. */
+  readonly leaseId: Index;
+  /** When its own time ends, in log time, or 0. */
+  readonly deadlineMs: LogTimeMs;
+}
+
+/** Takes the records, in their order: the beginning, leases by id, keys ascending. */
+export interface KeyValueRecordSink {
+  /** The largest log time that was applied. */
+  begin(nowMs: LogTimeMs): void;
+  /** A lease. */
+  lease(view: KeyLeaseView): void;
+  /** A key. */
+  entry(record: KeyValueRecord): void;
+}
+
+/**
+ * Turns the bodies of frames into records, one by one: whoever restores a store takes them into it,
+ * whoever exports one prints them.
+ */
+export class KeyValueRecords {
+  /** The last index that was applied, once the first record is there. */
+  revision: Index = 0;
+  readonly #sink: KeyValueRecordSink;
+  readonly #reader = new SnapshotRecordReader(KEY_VALUE_FORMAT);
+  readonly #leaseIds = new Set<Index>();
+  #leasesLeft = 0;
+  #lastLeaseId: Index = 0;
+  /** How many keys there will be; -1 until the first record came. */
+  #count = -1;
+  #countRead = 0;
+  #lastKey = NO_KEY;
+
+  /** Hands records to `sink`. */
+  constructor(sink: KeyValueRecordSink) {
+    this.#sink = sink;
+  }
+
+  /**
+   * Takes the body of the next frame.
+   *
+   * @throws {BadDataError} If it does not go on as a store.
+   */
+  push(body: Uint8Array): void {
+    this.#reader.push(body);
+    if (this.#count < 0 && !this.#readHeader()) return;
+    while (this.#leasesLeft > 0) if (!this.#readLease()) return;
+    while (this.#countRead < this.#count && this.#readEntry());
+  }
+
+  /**
+   * There are no more frames.
+   *
+   * @throws {BadDataError} If records are missing.
+   */
+  finish(): void {
+    if (this.#countRead === this.#count && this.#leasesLeft === 0 && this.#reader.isEmpty) return;
+    throw badSnapshot(
+      KEY_VALUE_FORMAT,
+      `it ends after ${counted(this.#countRead, "key")}, expected ${Math.max(0, this.#count)}`,
+    );
+  }
+
+  #readHeader(): boolean {
+    const integers = this.#reader.peekIntegers(4);
+    if (integers === null) return false;
+    const [revision = 0, nowMs = 0, leaseCount = 0, count = 0] = integers;
+    this.#reader.takeBytes(0);
+    this.revision = revision;
+    this.#sink.begin(nowMs);
+    this.#leasesLeft = leaseCount;
+    this.#count = count;
+    return true;
+  }
+
+  #readLease(): boolean {
+    const integers = this.#reader.peekIntegers(4);
+    if (integers === null) return false;
+    const [id = 0, ttlMs = 0, deadlineMs = 0, ending = 0] = integers;
+    this.#reader.takeBytes(0);
+    const isInOrder = id > this.#lastLeaseId && id <= this.revision;
+    if (!isInOrder || ttlMs < 1 || ttlMs > TTL_MS_MAX || ending > 1) {
+      throw badSnapshot(
+        KEY_VALUE_FORMAT,
+        `lease ${id}, which follows lease ${this.#lastLeaseId}, has a field out of range`,
+      );
+    }
+    this.#sink.lease({ id, ttlMs, deadlineMs, isEnding: ending === 1 });
+    this.#leaseIds.add(id);
+    this.#lastLeaseId = id;
+    this.#leasesLeft -= 1;
+    return true;
+  }
+
+  #readEntry(): boolean {
+    const integers = this.#reader.peekIntegers(7);
+    if (integers === null) return false;
+    const [keyBytes = 0, valueBytes = 0, createRevision = 0, age = 0, version = 0] = integers;
+    const leaseId = integers[5]!;
+    const deadlineMs = integers[6]!;
+    if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX || valueBytes > VALUE_BYTES_MAX) {
+      throw this.#badEntry(`invalid sizes: the key has ${keyBytes} bytes, the value ${valueBytes}`);
+    }
+    const bytes = this.#reader.takeBytes(keyBytes + valueBytes);
+    if (bytes === null) return false;
+    const revision = createRevision + age;
+    if (createRevision < 1 || revision > Math.min(this.revision, INTEGER_MAX) || version < 1) {
+      throw this.#badEntry(`invalid revisions ${createRevision} and ${revision}`);
+    }
+    const key = bytes.subarray(0, keyBytes);
+    if (!comesBefore(this.#lastKey, key)) throw this.#badEntry("its key is out of order");
+    if (leaseId !== 0 && (deadlineMs !== 0 || !this.#leaseIds.has(leaseId))) {
+      throw this.#badEntry(`invalid lease ${leaseId} or deadline ${deadlineMs}`);
+    }
+    const value = bytes.subarray(keyBytes);
+    this.#sink.entry({ key, value, createRevision, revision, version, leaseId, deadlineMs });
+    this.#lastKey = key.slice();
+    this.#countRead += 1;
+    return true;
+  }
+
+  #badEntry(fault: string): Error {
+    return badSnapshot(KEY_VALUE_FORMAT, `entry ${this.#countRead} is corrupt: ${fault}`);
+  }
+}
+
+/**
+ * Reads a store from the chunks of a snapshot, cut at any place.
+ *
+ * @throws {BadDataError} If they are not exactly one snapshot of a store.
+ */
+export async function restoreKeyValueStore(
+  chunks: AsyncIterable<Uint8Array>,
+): Promise<KeyValueState> {
+  const source = new ByteSource(chunks);
+  const restorer = new Restorer();
+  try {
+    for await (const body of readSnapshotFrames(source, KEY_VALUE_FORMAT)) restorer.push(body);
+    const state = restorer.finish();
+    if (await source.isAtEnd()) return state;
+    const settings = await restoreSettings(source, state.leases);
+    const history = new HistoryRestorer(state.table, state.revision);
+    for await (const body of readSnapshotFrames(source, HISTORY_FORMAT)) history.push(body);
+    history.finish();
+    if (await source.isAtEnd()) return { ...state, settings };
+    throw badSnapshot(KEY_VALUE_FORMAT, "there is unexpected data after its end");
+  } finally {
+    await source.close();
+  }
+}
+
+/** What the first record of a snapshot says. */
+export interface KeyValueSummary {
+  /** The last index that was applied. */
+  readonly revision: Index;
+  readonly keys: number;
+  readonly leases: number;
+}
+
+/**
+ * Reads the first record of a snapshot, and leaves the rest.
+ *
+ * @throws {BadDataError} If the bytes are not of a snapshot of a store.
+ */
+export async function readKeyValueSummary(source: ByteSource): Promise<KeyValueSummary> {
+  const reader = new SnapshotRecordReader(KEY_VALUE_FORMAT);
+  for await (const body of readSnapshotFrames(source, KEY_VALUE_FORMAT)) {
+    reader.push(body);
+    const integers = reader.peekIntegers(4);
+    if (integers === null) continue;
+    const [revision = 0, , leases = 0, keys = 0] = integers;
+    return { revision, keys, leases };
+  }
+  throw badSnapshot(KEY_VALUE_FORMAT, "its first record is missing");
+}
+
+/** Builds a table record by record. */
+class Restorer implements KeyValueRecordSink {
+  readonly #table = new KeyValueTable();
+  readonly #leases = new KeyValueLeases();
+  readonly #records = new KeyValueRecords(this);
+
+  push(body: Uint8Array): void {
+    this.#records.push(body);
+  }
+
+  finish(): KeyValueState {
+    this.#records.finish();
+    const settings = new KeyValueSettings();
+    const { revision } = this.#records;
+    return { table: this.#table, leases: this.#leases, settings, revision };
+  }
+
+  begin(nowMs: LogTimeMs): void {
+    this.#leases.restoreNow(nowMs);
+  }
+
+  lease(view: KeyLeaseView): void {
+    this.#leases.restore(view);
+  }
+
+  entry(record: KeyValueRecord): void {
+    const { key, value, createRevision, revision, version, leaseId, deadlineMs } = record;
+    const until = leaseId === 0 ? { deadlineMs } : { leaseId };
+    const isAttached = leaseId !== 0 || deadlineMs !== 0;
+    const attachment = isAttached ? createAttachment(toByteString(key), until) : null;
+    this.#table.restore(key, value, { createRevision, revision, version, attachment });
+    this.#leases.replace(null, attachment);
+  }
+}

@@ -1,0 +1,129 @@
+/**
+ * The faults that make transactions invalid, whatever the store holds. A leader refuses those
+ * before they reach the log.
+ *
+ * No key may be written twice, nor written and deleted: a revision changes a key once. Deletes may
+ * overlap. The two ways of a transaction are judged apart, as one alone is taken.
+ *
+ * @module
+ */
+import { TRANSACTION_PARTS_MAX, TRANSACTION_STEPS_MAX } from "../../../base/limits.ts";
+import type { KvKeys, KvOperation, KvTransaction } from "../../wire/messages/kv_messages.ts";
+import { fromByteString, toByteString } from "../byte_string.ts";
+import { isOneKey } from "./key_range.ts";
+import { keyFault, prefixFault, ttlFault, valueFault } from "./key_value_data.ts";
+
+/** Says what is wrong with a transaction, or null where nothing is. */
+export function transactionFault(transaction: KvTransaction): string | null {
+  const count = countParts(transaction);
+  if (count > TRANSACTION_PARTS_MAX) {
+    return `The transaction has ${count} compares and steps in total: expected at most ` +
+      `${TRANSACTION_PARTS_MAX}`;
+  }
+  const fault = partsFault(transaction, TRANSACTION_STEPS_MAX);
+  if (fault !== null) return fault;
+  const key = findRepeatedKey(transaction);
+  if (key === null) return null;
+  const name = new TextDecoder().decode(key);
+  return `The transaction writes the key ${JSON.stringify(name)} twice: each key may be written ` +
+    "only once";
+}
+
+/** A key that a transaction writes twice on one way, or null where there is none. */
+export function findRepeatedKey(transaction: KvTransaction): Uint8Array | null {
+  const key = addWrites([transaction], new Writes());
+  return key === null ? null : fromByteString(key);
+}
+
+function countParts({ compares, then, else: otherwise }: KvTransaction): number {
+  let count = compares.length + then.length + otherwise.length;
+  for (const step of [...then, ...otherwise]) {
+    if (step.type === "transaction") count += countParts(step);
+  }
+  return count;
+}
+
+/** `stepsMax` is what the transactions around this one leave to it. */
+function partsFault(
+  { compares, then, else: otherwise }: KvTransaction,
+  stepsMax: number,
+): string | null {
+  const stepsLeft = stepsMax - Math.max(compares.length, then.length, otherwise.length);
+  if (stepsLeft < 0) {
+    return "The transaction has too many compares or steps: expected at most " +
+      `${TRANSACTION_STEPS_MAX} per branch, including nested transactions`;
+  }
+  for (const { keys } of compares) {
+    const fault = keysFault(keys);
+    if (fault !== null) return fault;
+  }
+  for (const step of [...then, ...otherwise]) {
+    const fault = step.type === "transaction" ? partsFault(step, stepsLeft) : stepFault(step);
+    if (fault !== null) return fault;
+  }
+  return null;
+}
+
+function stepFault(step: Exclude<KvOperation, KvTransaction>): string | null {
+  if (step.type !== "put") return keysFault(step.keys);
+  const { key, value, keepValue, keepLease, lifetime } = step;
+  if (keepValue && value.length > 0) {
+    return "A put cannot both set a value and keep the current value";
+  }
+  if (keepLease && lifetime !== undefined) {
+    return "A put cannot both set a lifetime and keep the current lifetime";
+  }
+  const lifetimeFault = lifetime?.type === "ttl" ? ttlFault(lifetime.ttlMs) : null;
+  return keyFault(key) ?? valueFault(value) ?? lifetimeFault;
+}
+
+/** Says what is wrong with the names of some keys, or null where nothing is. */
+export function keysFault(keys: KvKeys): string | null {
+  return isOneKey(keys) ? keyFault(keys.key) : prefixFault(keys.key) ?? prefixFault(keys.end);
+}
+
+/** What steps write, as byte strings. */
+class Writes {
+  readonly puts = new Set<string>();
+  readonly deletes: { readonly key: string; readonly end: string }[] = [];
+
+  /** Whether a key is among what is deleted. */
+  deletesKey(name: string): boolean {
+    return this.deletes.some(({ key, end }) =>
+      name >= key && (end === "" ? name === key : end === "\0" || name < end)
+    );
+  }
+
+  /** A key that is among what `other` writes too, but for those that both delete. */
+  findCommon(other: Writes): string | undefined {
+    return [...other.puts].find((key) => this.puts.has(key) || this.deletesKey(key)) ??
+      [...this.puts].find((key) => other.deletesKey(key));
+  }
+
+  add({ puts, deletes }: Writes): void {
+    for (const key of puts) this.puts.add(key);
+    this.deletes.push(...deletes);
+  }
+}
+
+/** Adds what steps write to what those before them do; returns a key that is written again. */
+function addWrites(steps: readonly KvOperation[], before: Writes): string | null {
+  for (const step of steps) {
+    const writes = new Writes();
+    if (step.type === "put") writes.puts.add(toByteString(step.key));
+    if (step.type === "delete") {
+      const { key, end } = step.keys;
+      writes.deletes.push({ key: toByteString(key), end: toByteString(end) });
+    }
+    if (step.type === "transaction") {
+      const others = new Writes();
+      const repeated = addWrites(step.then, writes) ?? addWrites(step.else, others);
+      if (repeated !== null) return repeated;
+      writes.add(others);
+    }
+    const common = before.findCommon(writes);
+    if (common !== undefined) return common;
+    before.add(writes);
+  }
+  return null;
+}

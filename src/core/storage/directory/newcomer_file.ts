@@ -1,0 +1,62 @@
+/**
+ * The file `newcomer` of a data directory that has no id yet: one checked message
+ * (checked_message.ts, magic "newcomer") with the Newcomer of schema/storage.capnp.
+ *
+ * It is removed once there is an identity, before the node takes part. Else a directory that has
+ * lost all but this file would get the id of the one that has voted.
+ *
+ * @module
+ */
+import { BadDataError, ProtocolError } from "../../../base/errors.ts";
+import type { FileSystem, Runtime } from "../../../base/runtime/runtime.ts";
+import { FORMAT_MAX, SPARE_FORMAT } from "../../../base/types.ts";
+import type { Newcomer } from "../../wire/messages/newcomer.ts";
+import { decodeNewcomer, encodeNewcomer } from "../../wire/messages/storage_codec.ts";
+import { decodeChecked, encodeChecked } from "../checked_message.ts";
+import { checkFormatVersion } from "../storage_errors.ts";
+import { openIfThere } from "../sync_file.ts";
+import { replaceFile } from "./replace_file.ts";
+
+/** The name of the file, and its magic. */
+export const NEWCOMER_FILE = "newcomer";
+
+/** The size above which a file cannot be one. */
+const NEWCOMER_BYTES_MAX = 8 * 1024;
+
+/** Writes it into the data directory at `path`, durably and in one step. */
+export async function writeNewcomer(
+  files: FileSystem,
+  path: string,
+  newcomer: Newcomer,
+): Promise<void> {
+  const header = { magic: NEWCOMER_FILE, formatVersion: SPARE_FORMAT, generation: 0 };
+  const bytes = encodeChecked(header, encodeNewcomer(newcomer));
+  await replaceFile(files, path, { name: NEWCOMER_FILE, bytes });
+}
+
+/**
+ * Reads that of the data directory at `path`; null where it has none.
+ *
+ * @throws {BadDataError} If it is damaged or of a newer version.
+ */
+export async function readNewcomer(runtime: Runtime, path: string): Promise<Newcomer | null> {
+  const name = `${path}/${NEWCOMER_FILE}`;
+  const file = await openIfThere(runtime, name);
+  if (file === null) return null;
+  const bytes = new Uint8Array(NEWCOMER_BYTES_MAX);
+  const count = await file.read(bytes, 0).finally(() => file.close());
+  const damaged = (fault: string): BadDataError =>
+    new BadDataError(`"${name}" is damaged: ${fault}`, [
+      "remove that file: the node has no id yet, and has stored no cluster data",
+    ]);
+  const checked = decodeChecked(NEWCOMER_FILE, bytes.subarray(0, count));
+  if (typeof checked === "string") throw damaged(checked);
+  checkFormatVersion(path, checked.formatVersion, FORMAT_MAX);
+  try {
+    const newcomer = decodeNewcomer(checked.message);
+    if (newcomer.instanceId === "") throw damaged("its instance id is empty");
+    return newcomer;
+  } catch (error) {
+    throw error instanceof ProtocolError ? damaged(error.message) : error;
+  }
+}

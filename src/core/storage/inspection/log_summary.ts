@@ -1,0 +1,209 @@
+/**
+ * The summary of a log: everything that it says about itself but for its entries, from one reading
+ * of all of it.
+ *
+ * @module
+ */
+import { ProtocolError } from "../../../base/errors.ts";
+import {
+  type Configuration,
+  EntryKind,
+  type Index,
+  type LogTimeMs,
+  type Term,
+  type TermRun,
+} from "../../../base/types.ts";
+import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
+import { isForMachine } from "../needed_versions.ts";
+import type { LogView, ViewedSegment } from "./log_view.ts";
+import {
+  entriesOf,
+  type LogEvent,
+  type LogTail,
+  type StoredEntry,
+  walkLog,
+  wrongRecords,
+} from "./log_walk.ts";
+import type { Problem } from "./problem.ts";
+
+/** One segment. */
+interface SegmentSummary {
+  readonly name: string;
+  readonly firstIndex: Index;
+  /** The index of its last entry; one less than the first where it holds none. */
+  readonly lastIndex: Index;
+  /** The terms of its first and last entry; 0 where it holds none. */
+  readonly firstTerm: Term;
+  readonly lastTerm: Term;
+  /** The size of its file, and how much of it is in use. */
+  readonly fileBytes: number;
+  readonly usedBytes: number;
+  /** Whether it is closed: a later one takes the next entry. */
+  readonly isSealed: boolean;
+}
+
+/** A configuration, and the entry that carried it. */
+export interface StoredConfiguration {
+  readonly index: Index;
+  readonly configuration: Configuration;
+}
+
+/** What a log says about itself. */
+export interface LogSummary {
+  /** The index of the first entry, or of the one that an empty log gets next. */
+  readonly firstIndex: Index;
+  /** The index of the last good entry; `firstIndex - 1` where there is none. */
+  readonly lastIndex: Index;
+  /** The last entry of the last good unit before the first problem: nothing is in doubt so far. */
+  readonly lastSoundIndex: Index;
+  /** The term of the last entry and of the last sound one; 0 where there is none. */
+  readonly lastTerm: Term;
+  readonly lastSoundTerm: Term;
+  /** The log time of the last good entry. */
+  readonly lastTimestampMs: LogTimeMs;
+  /** How many entries were read. */
+  readonly entries: number;
+  /** Every stretch of one term, ascending. */
+  readonly termRuns: readonly TermRun[];
+  /** The latest configuration in the log, or null where it holds none. */
+  readonly configuration: StoredConfiguration | null;
+  /** All of them, ascending. */
+  readonly configurations: readonly StoredConfiguration[];
+  /** The index of the first command or tick; null where there is none. */
+  readonly firstForMachine: Index | null;
+  readonly segments: readonly SegmentSummary[];
+  /** The names of segments that a node would remove when it starts. */
+  readonly obsolete: readonly string[];
+  readonly tail: LogTail;
+  /** What is wrong, in the order of the log; a torn tail is not. */
+  readonly problems: readonly Problem[];
+}
+
+/** How a log is summed up. */
+export interface SummarizeOptions {
+  /** Verify the checksum of each record too, besides that of the unit around it. */
+  readonly checksRecords?: boolean;
+  /** Whether nobody writes to the log. */
+  readonly isAtRest?: boolean;
+  /** Called after each unit with the bytes of segments read so far, and all of them. */
+  readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
+}
+
+/** Reads a whole log, in the memory of one unit. */
+export async function summarizeLog(
+  view: LogView,
+  { checksRecords = false, isAtRest = false, onProgress = () => {} }: SummarizeOptions = {},
+): Promise<LogSummary> {
+  const summarizer = new Summarizer();
+  const totalBytes = view.segments.reduce((sum, { fileBytes }) => sum + fileBytes, 0);
+  let before = 0;
+  for await (const event of walkLog(view, 0, isAtRest)) {
+    if (event.type === "segment") summarizer.begin(event.segment);
+    else if (event.type === "unit") {
+      const { segment: { name }, unit } = event;
+      onProgress(before + unit.header.position, totalBytes);
+      for (const entry of entriesOf(name, unit)) summarizer.add(entry);
+      for (const problem of checksRecords ? wrongRecords(name, unit) : []) {
+        summarizer.addProblem(problem);
+      }
+    } else if (event.type === "segmentEnd") {
+      before += event.segment.fileBytes;
+      summarizer.finish(event);
+    } else if (event.type === "problem") summarizer.addProblem(event.problem);
+    else if (event.type === "compacted") summarizer.forgetStart();
+    else return { ...summarizer.result(), obsolete: view.obsolete, tail: event.tail };
+  }
+  throw new Error("the walk through the log has no end");
+}
+
+/** A summary in the making. */
+class Summarizer {
+  readonly #segments: SegmentSummary[] = [];
+  readonly #problems: Problem[] = [];
+  readonly #termRuns: TermRun[] = [];
+  readonly #configurations: StoredConfiguration[] = [];
+  #firstIndex: Index | null = null;
+  #firstForMachine: Index | null = null;
+  #lastIndex: Index = 0;
+  #lastTimestampMs: LogTimeMs = 0;
+  #entries = 0;
+  #sound: { readonly index: Index; readonly term: Term } | null = null;
+  /** The terms in the segment at hand; 0 as long as it holds no entry. */
+  #firstTerm: Term = 0;
+  #lastTerm: Term = 0;
+
+  begin({ firstIndex }: ViewedSegment): void {
+    this.#firstIndex ??= firstIndex;
+    this.#lastIndex = Math.max(this.#lastIndex, firstIndex - 1);
+    this.#firstTerm = 0;
+    this.#lastTerm = 0;
+  }
+
+  add(entry: StoredEntry): void {
+    const { index, term } = entry;
+    if (term > (this.#termRuns.at(-1)?.term ?? 0)) this.#termRuns.push({ term, firstIndex: index });
+    this.#lastIndex = index;
+    this.#lastTimestampMs = entry.timestampMs;
+    this.#entries += 1;
+    this.#firstTerm ||= term;
+    this.#lastTerm = term;
+    if (isForMachine(entry.kind)) this.#firstForMachine ??= index;
+    if (entry.kind === EntryKind.configuration) this.#addConfiguration(entry);
+  }
+
+  finish({ segment, usedBytes, isSealed }: Extract<LogEvent, { type: "segmentEnd" }>): void {
+    const { name, firstIndex, fileBytes } = segment;
+    const firstTerm = this.#firstTerm;
+    const lastTerm = this.#lastTerm;
+    const lastIndex = lastTerm === 0 ? firstIndex - 1 : this.#lastIndex;
+    const range = { firstIndex, lastIndex, firstTerm, lastTerm };
+    this.#segments.push({ name, ...range, fileBytes, usedBytes, isSealed });
+  }
+
+  /** Segments were compacted meanwhile: the log starts later. */
+  forgetStart(): void {
+    this.#firstIndex = null;
+  }
+
+  addProblem(problem: Problem): void {
+    this.#problems.push(problem);
+    const { index = Infinity } = problem;
+    if (this.#sound !== null) return;
+    const last = Math.min(this.#lastIndex, index - 1);
+    const run = this.#termRuns.findLast(({ firstIndex }) => firstIndex <= last);
+    this.#sound = { index: last, term: run?.term ?? 0 };
+  }
+
+  result(): Omit<LogSummary, "obsolete" | "tail"> {
+    const firstIndex = this.#firstIndex ?? 1;
+    const lastIndex = Math.max(this.#lastIndex, firstIndex - 1);
+    const lastTerm = this.#termRuns.at(-1)?.term ?? 0;
+    const sound = this.#sound ?? { index: lastIndex, term: lastTerm };
+    return {
+      firstIndex,
+      lastIndex,
+      lastSoundIndex: sound.index,
+      lastTerm,
+      lastSoundTerm: sound.term,
+      lastTimestampMs: this.#lastTimestampMs,
+      entries: this.#entries,
+      termRuns: this.#termRuns,
+      configuration: this.#configurations.at(-1) ?? null,
+      configurations: this.#configurations,
+      firstForMachine: this.#firstForMachine,
+      segments: this.#segments,
+      problems: this.#problems,
+    };
+  }
+
+  #addConfiguration({ index, payload, segment, offset }: StoredEntry): void {
+    try {
+      const configuration = decodeConfiguration(payload.slice());
+      this.#configurations.push({ index, configuration });
+    } catch (error) {
+      if (!(error instanceof ProtocolError)) throw error;
+      const { message } = error;
+      this.addProblem({ segment, offset, index, kind: "bad_configuration", message });
+    }
+  }
+}

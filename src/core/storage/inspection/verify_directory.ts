@@ -1,0 +1,426 @@
+/**
+ * The verification of a data directory: it reads everything there and lists every problem. It takes
+ * no lock and changes nothing; a node may run on the directory meanwhile.
+ *
+ * The order of reading makes what is compared belong together although the node goes on: a term is
+ * durable before an entry of it, and a snapshot before the entries that it covers are dropped. So
+ * the log comes first, then the snapshots, then the hard state.
+ *
+ * @module
+ */
+import { isZero } from "../../../base/bytes.ts";
+import { BadDataError } from "../../../base/errors.ts";
+import { sleep } from "../../../base/runtime/next_turn.ts";
+import {
+  type File,
+  FileError,
+  type LockHolder,
+  type Runtime,
+} from "../../../base/runtime/runtime.ts";
+import type { Configuration } from "../../../base/types.ts";
+import type { Identity } from "../../wire/messages/storage_codec.ts";
+import { foreignInstance } from "../directory/log_owner.ts";
+import type { HardState } from "../directory/hard_state_store.ts";
+import {
+  decodeUnitHeader,
+  placeSeed,
+  SEAL_BYTES,
+  UNIT_HEADER_BYTES,
+  unitBodyFault,
+  unitBytes,
+  UnitKind,
+} from "../log/unit.ts";
+import { readSnapshotState } from "../snapshots/snapshot_file.ts";
+import { SnapshotFault } from "../snapshots/snapshot_format.ts";
+import { NewerFormatError } from "../storage_errors.ts";
+import { gapOf, staleTermOf } from "../stores.ts";
+import { openIfThere } from "../sync_file.ts";
+import {
+  directoryHolder,
+  findSnapshots,
+  type FoundSnapshot,
+  newestSnapshot,
+  readHardStateCopies,
+  readOwner,
+} from "./directory_contents.ts";
+import { type LogSummary, summarizeLog } from "./log_summary.ts";
+import { LogView, type ViewedSegment } from "./log_view.ts";
+import type { Problem, ProblemKind } from "./problem.ts";
+
+/** Problems of files that may hold what then seems to be missing. */
+const HIDING_ENTRIES: ReadonlySet<ProblemKind> = new Set<ProblemKind>([
+  "bad_snapshot",
+  "bad_segment_header",
+  "newer_format",
+  "unreadable",
+]);
+
+/** What a data directory holds, and what is wrong with it. */
+export interface DirectoryReport {
+  /** Null where the identity cannot be read. */
+  readonly identity: Identity | null;
+  /** Null where no copy can be read. */
+  readonly hardState: HardState | null;
+  readonly log: LogSummary;
+  readonly snapshots: readonly FoundSnapshot[];
+  /** Who uses the directory, asked after everything was read. */
+  readonly holder: LockHolder | null;
+  /**
+   * Whether the log ends with the remains of a write that nobody was told of, which a node cuts
+   * when it starts. What a running node is about to write is none.
+   */
+  readonly tornTail: boolean;
+  /** Everything that is wrong; empty where all is well. */
+  readonly problems: readonly Problem[];
+}
+
+/** How much is read. */
+export interface VerifyOptions {
+  /** Read every byte: snapshots from end to end, records, seals; else ends and units. */
+  readonly isThorough: boolean;
+  /** Called now and then with the bytes that were read, and all that there are to read. */
+  readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
+}
+
+/**
+ * Reads the data directory at `path`.
+ *
+ * @throws {FileError} If the directory itself cannot be read.
+ */
+export async function verifyDirectory(
+  runtime: Runtime,
+  path: string,
+  options: VerifyOptions,
+): Promise<DirectoryReport> {
+  const verifier = new Verifier(runtime, path, options);
+  await verifier.readIdentity();
+  const log = await verifier.readLog();
+  const snapshots = await verifier.readSnapshots();
+  const hardState = await verifier.readHardState();
+  return verifier.report({ log, snapshots, hardState });
+}
+
+class Verifier {
+  readonly #runtime: Runtime;
+  readonly #path: string;
+  readonly #options: VerifyOptions;
+  readonly #problems: Problem[] = [];
+  #identity: Identity | null = null;
+  #totalBytes = 0;
+  #doneBytes = 0;
+
+  constructor(runtime: Runtime, path: string, options: VerifyOptions) {
+    this.#runtime = runtime;
+    this.#path = path;
+    this.#options = options;
+  }
+
+  async readIdentity(): Promise<void> {
+    const kind = "bad_identity";
+    this.#identity = await this.#orProblem(
+      { segment: "identity", offset: 0, kind },
+      () => readOwner(this.#runtime, this.#path),
+    );
+  }
+
+  /** Reads the log; what is wrong in it comes first, but for the identity. */
+  async readLog(): Promise<LogSummary> {
+    for (const { fileBytes } of await findSnapshots(this.#runtime, this.#path)) {
+      this.#totalBytes += fileBytes;
+    }
+    const view = await this.#openLog();
+    try {
+      const log = await summarizeLog(view, {
+        checksRecords: this.#options.isThorough,
+        onProgress: (done, total) => {
+          this.#doneBytes = done;
+          this.#options.onProgress?.(done, this.#totalBytes + total);
+        },
+      });
+      const logBytes = log.segments.reduce((sum, { fileBytes }) => sum + fileBytes, 0);
+      this.#doneBytes = logBytes;
+      this.#totalBytes += logBytes;
+      this.#problems.push(...log.problems);
+      if (this.#options.isThorough) this.#problems.push(...await idleByteProblems(view, log));
+      const isRead = this.#problems.every(({ segment }) => segment !== "log");
+      if (isRead && view.segments.length === 0 && view.bad.length === 0) {
+        const message = "the log is missing: there is no segment file";
+        this.#add({ segment: "log", offset: 0, kind: "missing_file", message });
+      }
+      return log;
+    } finally {
+      await view.close();
+    }
+  }
+
+  async readSnapshots(): Promise<FoundSnapshot[]> {
+    const found = await findSnapshots(this.#runtime, this.#path);
+    for (const { fileName, error, snapshot } of found) {
+      const at = { segment: `snapshots/${fileName}`, offset: 0, kind: "bad_snapshot" } as const;
+      if (error !== null) this.#addError(at, error);
+      if (snapshot === null) continue;
+      const { clusterId } = snapshot.meta;
+      const identity = this.#identity;
+      // While a directory is made the start of a new cluster, its snapshot may be of that already.
+      const own = [identity?.clusterId, identity?.recovery?.clusterId];
+      if (identity !== null && !own.includes(clusterId)) {
+        const message = `it belongs to cluster ${clusterId}, but the directory belongs to ` +
+          `${identity.clusterId || "none"}`;
+        this.#add({ ...at, kind: "foreign_snapshot", message });
+      }
+      if (this.#options.isThorough) await this.#readSnapshot(fileName, snapshot.totalBytes);
+    }
+    return found;
+  }
+
+  async readHardState(): Promise<HardState | null> {
+    const at = { segment: "hard_state", offset: 0, kind: "bad_hard_state" } as const;
+    const reading = await this.#orProblem(at, () => readHardStateCopies(this.#runtime, this.#path));
+    if (reading === null) return null;
+    const isHarmless = reading.newest !== null;
+    for (const { name, position, found, strayAt } of reading.copies) {
+      if (typeof found === "string") {
+        const way = isHarmless
+          ? "the other copy is intact, and replaces it when the node starts"
+          : "the other copy is also damaged";
+        const message = `copy ${name} is damaged: ${found}; ${way}`;
+        this.#add({ ...at, offset: position, isHarmless, message });
+      }
+      if (strayAt === null) continue;
+      const message = `there are unexpected non-zero bytes after copy ${name}`;
+      this.#add({ ...at, offset: strayAt, kind: "stray_bytes", isHarmless, message });
+    }
+    return reading.newest?.state ?? null;
+  }
+
+  /** Compares the parts with each other, and says what was found. */
+  async report(
+    { log, snapshots, hardState }: {
+      readonly log: LogSummary;
+      readonly snapshots: readonly FoundSnapshot[];
+      readonly hardState: HardState | null;
+    },
+  ): Promise<DirectoryReport> {
+    const meta = newestSnapshot(snapshots)?.meta ?? null;
+    const first = log.segments[0]?.name ?? "log";
+    // Where a snapshot or the first segments cannot be used, what is missing was told.
+    const isComplete = this.#problems.every(({ kind }) => !HIDING_ENTRIES.has(kind));
+    const gap = gapOf(log, meta);
+    if (isComplete && log.segments.length > 0 && gap !== null) {
+      const range = { index: (meta?.lastIncludedIndex ?? 0) + 1, lastIndex: log.firstIndex - 1 };
+      const message = `the log ${gap}`;
+      this.#add({ segment: first, offset: 0, ...range, kind: "missing_entries", message });
+    }
+    if (log.segments.length > 0) this.#checkConfigurations(log, meta?.configuration ?? null);
+    const stale = hardState === null ? null : staleTermOf(hardState, log, meta);
+    if (stale !== null) {
+      this.#add({ segment: "hard_state", offset: 0, kind: "stale_hard_state", message: stale });
+    }
+    const holder = await this.#orProblem(
+      { segment: "lock", offset: 0, kind: "unreadable" },
+      () => directoryHolder(this.#runtime, this.#path),
+    );
+    const tornTail = log.tail.state === "torn" && holder === null;
+    const problems = this.#problems;
+    return { identity: this.#identity, hardState, log, snapshots, holder, tornTail, problems };
+  }
+
+  /** What the node is told of its members: that there is something, and of this directory. */
+  #checkConfigurations(
+    { configurations, segments, lastIndex }: LogSummary,
+    inSnapshot: Configuration | null,
+  ): void {
+    const identity = this.#identity;
+    // What is damaged may hold what then seems to be missing.
+    const isSound = this.#problems.every(({ isHarmless }) => isHarmless === true);
+    if (identity === null || !isSound) return;
+    const all = configurations.map(({ configuration }) => configuration);
+    if (inSnapshot !== null) all.unshift(inSnapshot);
+    const at = { segment: segments[0]!.name, offset: 0 };
+    const { nodeId, instanceId, born } = identity;
+    if (born && all.length === 0) {
+      const message = "the node was a cluster member, but neither its log nor its snapshot " +
+        "contains a membership configuration";
+      this.#add({ ...at, index: lastIndex + 1, kind: "missing_configuration", message });
+    }
+    const foreign = foreignInstance(identity, all);
+    if (foreign === null) return;
+    const message = "the log or the snapshots come from another data directory: they record " +
+      `directory id ${foreign} for node ${nodeId}, but this directory has id ${instanceId}`;
+    this.#add({ ...at, kind: "foreign_log", message });
+  }
+
+  async #openLog(): Promise<LogView> {
+    try {
+      return await LogView.open(this.#runtime, this.#path);
+    } catch (error) {
+      // Without a directory there is no segment; that this is a problem is said above.
+      if (!(error instanceof FileError)) throw error;
+      if (error.code !== "ENOENT") {
+        this.#addError({ segment: "log", offset: 0, kind: "unreadable" }, error);
+      }
+      return LogView.empty(this.#runtime, this.#path);
+    }
+  }
+
+  /** Reads all of a snapshot. */
+  async #readSnapshot(fileName: string, totalBytes: number): Promise<void> {
+    const segment = `snapshots/${fileName}`;
+    const at = { segment, offset: 0, kind: "bad_snapshot" } as const;
+    await this.#orProblem(at, async () => {
+      const file = await openIfThere(this.#runtime, `${this.#path}/${segment}`);
+      if (file === null) return;
+      try {
+        for await (const chunk of readSnapshotState(file, totalBytes)) {
+          this.#doneBytes += chunk.length;
+          this.#options.onProgress?.(Math.min(this.#doneBytes, this.#totalBytes), this.#totalBytes);
+        }
+      } finally {
+        await file.close();
+      }
+    });
+  }
+
+  /** What `read` resolves to; null, and a problem, where it fails for what lies on the disk. */
+  async #orProblem<Result>(
+    at: Omit<Problem, "message">,
+    read: () => Promise<Result>,
+  ): Promise<Result | null> {
+    try {
+      return await read();
+    } catch (error) {
+      if (!(error instanceof Error)) throw error;
+      this.#addError(at, error);
+      return null;
+    }
+  }
+
+  #addError(at: Omit<Problem, "message">, error: Error): void {
+    const { message, cause } = error;
+    const file = fileErrorOf(error);
+    const offset = cause instanceof SnapshotFault ? cause.offset : at.offset;
+    if (file !== null) {
+      const { code, message } = file;
+      if (code === "ENOENT") this.#add({ ...at, kind: "missing_file", message });
+      else this.#add({ ...at, kind: "unreadable", code, message });
+    } else if (error instanceof BadDataError) {
+      const kind = error instanceof NewerFormatError ? "newer_format" : at.kind;
+      this.#add({ ...at, offset, kind, message });
+    } else throw error;
+  }
+
+  #add(problem: Problem): void {
+    this.#problems.push(problem);
+  }
+}
+
+/** The failed file call behind an error, or null. */
+function fileErrorOf(error: Error): FileError | null {
+  if (error instanceof FileError) return error;
+  return error.cause instanceof FileError ? error.cause : null;
+}
+
+/** How much is read at once. */
+const WINDOW_BYTES = 256 * 1024;
+
+/** How often a bad seal is looked at again, which a node may be writing, and the pause between. */
+const LOOKS = 3;
+const LOOK_PAUSE_MS = 10;
+
+/** A closed segment, of which everything up to its seal is good. */
+interface ClosedSegment {
+  readonly view: LogView;
+  readonly segment: ViewedSegment;
+  readonly file: File;
+  /** Where its units end. */
+  readonly usedBytes: number;
+  /** Whether a node that starts writes its seal again: the trace of a crash. */
+  readonly isSealedAgain: boolean;
+}
+
+type Fault = Pick<Problem, "offset" | "kind" | "message">;
+
+/**
+ * Looks at what is behind the last unit of a closed segment: its seal, and then zeros up to the
+ * size that the file was made with. No entry lies there, and a node starts whatever is in it, for
+ * the next segment proves that this one is whole; but a byte that nobody wrote is told. Segments in
+ * which something else is wrong are left out.
+ */
+async function idleByteProblems(view: LogView, log: LogSummary): Promise<Problem[]> {
+  const isBad = new Set(log.problems.map(({ segment }) => segment));
+  const last = log.segments.at(-1);
+  const isLastEmpty = last !== undefined && last.lastIndex < last.firstIndex;
+  const closed = log.segments.slice(0, -1);
+  const problems: Problem[] = [];
+  for (const [at, { name, usedBytes }] of closed.entries()) {
+    const segment = view.segments.find((one) => one.name === name);
+    if (isBad.has(name) || segment === undefined) continue;
+    const file = await view.openSegment(segment);
+    // Compacted meanwhile.
+    if (file === null) continue;
+    try {
+      const isSealedAgain = isLastEmpty && at === closed.length - 1;
+      const fault = await faultBehind({ view, segment, file, usedBytes, isSealedAgain });
+      if (fault !== null) problems.push({ segment: name, ...fault, isHarmless: true });
+    } finally {
+      await view.closeSegment(segment, file);
+    }
+  }
+  return problems;
+}
+
+/** The first thing that is wrong behind the units of a segment, or null. */
+async function faultBehind(closed: ClosedSegment): Promise<Fault | null> {
+  const { view, segment, file, usedBytes, isSealedAgain } = closed;
+  for (let look = 1; !isSealedAgain; look += 1) {
+    const fault = await sealFault(closed);
+    if (fault === null) break;
+    const message = `the seal (end marker) of the segment is damaged: ${fault}; the next ` +
+      "segment confirms that no entry is missing";
+    if (look === LOOKS) return { offset: usedBytes, kind: "bad_seal", message };
+    await sleep(view.runtime.clock, LOOK_PAUSE_MS);
+  }
+  const stray = await firstNonZero(file, usedBytes + SEAL_BYTES);
+  if (stray !== null) {
+    const message = "there are unexpected non-zero bytes after the seal (end marker)";
+    return { offset: stray, kind: "stray_bytes", message };
+  }
+  const { segmentBytes } = segment.header;
+  const fileBytes = await file.size();
+  if (fileBytes >= segmentBytes) return null;
+  const message = `the file is truncated at ${fileBytes} of ${segmentBytes} bytes, but all its ` +
+    "entries are intact";
+  return { offset: fileBytes, kind: "bad_seal", message };
+}
+
+/** What is wrong with the seal, or null; a node seals a segment after it has made the next one. */
+async function sealFault({ segment, file, usedBytes }: ClosedSegment): Promise<string | null> {
+  const { logId, firstIndex } = segment.header;
+  const bytes = new Uint8Array(SEAL_BYTES);
+  const count = await file.read(bytes, usedBytes);
+  if (count < SEAL_BYTES) return `the file ends at offset ${usedBytes + count}`;
+  const place = { seed: placeSeed(logId, firstIndex), position: usedBytes };
+  const header = decodeUnitHeader(bytes, 0, place);
+  if (header === "blank") {
+    return isZero(bytes, UNIT_HEADER_BYTES, SEAL_BYTES) ? null : "it has no header";
+  }
+  if (header === "bad") return "its header is damaged";
+  if (header.kind !== UnitKind.seal || unitBytes(header) !== SEAL_BYTES) {
+    return "another kind of write unit is in its position";
+  }
+  return unitBodyFault(bytes, header);
+}
+
+/** The offset of the first byte from `start` on that is not zero, or null. */
+async function firstNonZero(file: File, start: number): Promise<number | null> {
+  const rest = Math.max(0, await file.size() - start);
+  const window = new Uint8Array(Math.min(WINDOW_BYTES, rest + 1));
+  for (let at = start;;) {
+    const count = await file.read(window, at);
+    for (let i = 0; i < count; i += 1) {
+      if (window[i] !== 0) return at + i;
+    }
+    if (count < window.length) return null;
+    at += count;
+  }
+}

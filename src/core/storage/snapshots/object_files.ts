@@ -1,0 +1,345 @@
+/**
+ * The files of snapshots (snapshot_directory.ts) in a store of objects that a program brings.
+ *
+ * A file is cut into parts of 1 MiB, each an object; the last one is shorter. One more object lists
+ * the files: what changes names, or how many bytes of a file count, is one `put` of this list.
+ *
+ * ```
+ * files   a checked message (checked_message.ts), magic "objfiles", with JSON:
+ *         [{ "name": "00000000000000100000-0c1d….snapshot", "number": 7, "bytes": 1500000 }, …]
+ * 7-0     the first part of the file with number 7
+ * 7-1     the second one
+ * ```
+ *
+ * # What a crash leaves
+ *
+ * Parts are put before the list that counts them, and removed after the list that no longer does.
+ * So a crash leaves parts that are not counted, which the next start removes, or longer ones than
+ * are counted, whose rest does not matter. The list itself is there before the first part: a store
+ * with parts and without a list has lost it, and is refused.
+ *
+ * @module
+ */
+import { DAMAGED_DIRECTORY_FIX } from "../../../base/advice.ts";
+import { assert } from "../../../base/assert.ts";
+import { BadDataError } from "../../../base/errors.ts";
+import { baseName } from "../../../base/runtime/file_path.ts";
+import { type Clock, type File, FileError } from "../../../base/runtime/runtime.ts";
+import type { Bytes } from "../../../base/types.ts";
+import { decodeChecked, encodeChecked } from "../checked_message.ts";
+import { checkFormatVersion } from "../storage_errors.ts";
+import type { ObjectStore } from "./object_store.ts";
+import { SnapshotDirectory, type SnapshotFiles } from "./snapshot_directory.ts";
+
+/** The version of the list and the parts that this build writes, and the newest that it reads. */
+const OBJECT_FILES_FORMAT_VERSION = 1;
+
+const MAGIC = "objfiles";
+const LIST = "files";
+const PART_BYTES = 1024 * 1024;
+const PART_NAME = /^(\d+)-\d+$/;
+
+/** A file, as the list has it. */
+interface FileEntry {
+  name: string;
+  /** Starts the names of its parts; of no other file while the store is open. */
+  readonly number: number;
+  /** How many bytes count. */
+  bytes: number;
+}
+
+/**
+ * Opens the snapshots in `store`, which is closed with them, or where they cannot be opened.
+ *
+ * @throws {BadDataError} If the newest snapshot is damaged or of a newer version.
+ * @throws {StorageError} If the store fails.
+ */
+export async function openSnapshotObjects(
+  clock: Clock,
+  store: ObjectStore,
+): Promise<SnapshotDirectory> {
+  try {
+    return await SnapshotDirectory.open({ clock, files: new ObjectFiles(store) }, "objects");
+  } catch (error) {
+    await store.close();
+    throw error;
+  }
+}
+
+class ObjectFiles implements SnapshotFiles {
+  /** An object is whole and durable, or not there. */
+  readonly isDurable = true;
+  readonly #store: ObjectStore;
+  #entries: FileEntry[] = [];
+  #lastNumber = 0;
+  /** The numbers of the files that are open, once for each time: their parts stay as long. */
+  readonly #open: number[] = [];
+  /** Ends when every change so far was made, one after the other. It does not reject. */
+  #changes: Promise<unknown> = Promise.resolve();
+  /** Ends when every `get` so far has ended. It does not reject. */
+  #gets: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
+
+  constructor(store: ObjectStore) {
+    this.#store = store;
+  }
+
+  /** Reads the list, or makes it, and removes the parts that it does not count. */
+  async makeDirectory(): Promise<void> {
+    const list = await this.get(LIST);
+    if (list !== null) this.#entries = decodeList(list);
+    else {
+      const [stray] = await this.#store.list();
+      if (stray !== undefined) {
+        throw new BadDataError(
+          `Cannot use the snapshot object store: it contains "${stray}", but "${LIST}" is missing`,
+          DAMAGED_DIRECTORY_FIX,
+        );
+      }
+      await this.saveList();
+    }
+    this.#lastNumber = Math.max(0, ...this.#entries.map(({ number }) => number));
+    await this.#removeUnused();
+  }
+
+  /** The list is durable whenever it changes. */
+  async syncDirectory(): Promise<void> {}
+
+  async readDirectory(): Promise<string[]> {
+    return this.#entries.map(({ name }) => name).sort((a, b) => a < b ? -1 : 1);
+  }
+
+  async size(path: string): Promise<number | null> {
+    return this.#find(path)?.bytes ?? null;
+  }
+
+  async freeBytes(): Promise<number | null> {
+    return await this.#store.freeBytes?.() ?? null;
+  }
+
+  async open(path: string, mode: "read" | "write" | "create"): Promise<File> {
+    let entry = this.#find(path);
+    assert(mode !== "create" || entry === undefined, () => `"${path}" exists`);
+    if (entry === undefined) {
+      if (mode === "read") throw new FileError("ENOENT", path, `Cannot find "${path}"`);
+      this.#lastNumber += 1;
+      entry = { name: baseName(path), number: this.#lastNumber, bytes: 0 };
+      this.#entries.push(entry);
+    }
+    this.#open.push(entry.number);
+    return new ObjectFile(path, entry, this);
+  }
+
+  async rename(from: string, to: string): Promise<void> {
+    const entry = this.#find(from);
+    assert(entry !== undefined, () => `there is no "${from}"`);
+    this.#entries = this.#entries.filter(({ name }) => name !== baseName(to));
+    entry.name = baseName(to);
+    await this.saveList();
+    await this.#removeUnused();
+  }
+
+  async remove(path: string): Promise<void> {
+    this.#entries = this.#entries.filter(({ name }) => name !== baseName(path));
+    await this.saveList();
+    await this.#removeUnused();
+  }
+
+  /** Closes the store behind what is under way; whoever reads still gets no more. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all([this.#changes, this.#gets]);
+    await this.#store.close();
+  }
+
+  /** An object, or null where there is none. */
+  get(name: string): Promise<Uint8Array | null> {
+    const got = this.#attempt(`read object "${name}"`, () => this.#store.get(name));
+    const others = this.#gets;
+    this.#gets = got.then(() => others, () => others);
+    return got;
+  }
+
+  /** Puts an object, behind all changes that were asked for before. */
+  put(name: string, bytes: () => Bytes): Promise<void> {
+    return this.#change(`store object "${name}"`, async () => this.#store.put(name, bytes()));
+  }
+
+  /** Makes the list durable as `change` leaves it, which is called when its turn has come. */
+  saveList(change: () => void = () => {}): Promise<void> {
+    return this.put(LIST, () => {
+      change();
+      return encodeList(this.#entries);
+    });
+  }
+
+  /** Lets a file go. */
+  async closeFile(number: number): Promise<void> {
+    this.#open.splice(this.#open.indexOf(number), 1);
+    if (!this.#entries.some((entry) => entry.number === number)) await this.#removeUnused();
+  }
+
+  /** Removes the parts of files that are neither listed nor open; one that stays is no harm. */
+  #removeUnused(): Promise<void> {
+    const removed = this.#change("remove objects", async () => {
+      for (const name of await this.#store.list()) {
+        const number = Number(PART_NAME.exec(name)?.[1]);
+        const isUsed = Number.isNaN(number) || this.#open.includes(number) ||
+          this.#entries.some((entry) => entry.number === number);
+        if (!isUsed) await this.#store.remove(name);
+      }
+    });
+    return removed.catch(() => {});
+  }
+
+  #change(what: string, step: () => Promise<void>): Promise<void> {
+    const changed = this.#changes.then(() => this.#attempt(what, step));
+    this.#changes = changed.catch(() => {});
+    return changed;
+  }
+
+  /** Calls the store; what it throws becomes a {@linkcode FileError}. */
+  async #attempt<T>(what: string, step: () => Promise<T>): Promise<T> {
+    try {
+      if (this.#isClosed) throw new Error("the store is closed");
+      return await step();
+    } catch (error) {
+      if (error instanceof FileError) throw error;
+      const { code, message } = asError(error);
+      throw new FileError(code, "objects", `Cannot ${what}: ${message}`, { cause: error });
+    }
+  }
+
+  #find(path: string): FileEntry | undefined {
+    return this.#entries.find(({ name }) => name === baseName(path));
+  }
+}
+
+/** A file that is read, or one that grows at its end. */
+class ObjectFile implements File {
+  readonly path: string;
+  readonly #entry: FileEntry;
+  readonly #files: ObjectFiles;
+  /** How many bytes are written, counted or not. */
+  #bytes = 0;
+  /** The part that is not full yet. */
+  #tail = new Uint8Array(0);
+  /** Why a part could not be stored, or null. */
+  #failure: unknown = null;
+  /** The part that was read last, as who reads on needs it again. */
+  #latest: { readonly part: number; readonly bytes: Promise<Uint8Array> } | null = null;
+
+  constructor(path: string, entry: FileEntry, files: ObjectFiles) {
+    this.path = path;
+    this.#entry = entry;
+    this.#files = files;
+  }
+
+  write(parts: readonly Uint8Array[], position: number): void {
+    assert(position === this.#bytes, () => `bytes at ${position} come to ${this.#bytes}`);
+    for (const bytes of parts) {
+      for (let at = 0; at < bytes.length;) {
+        const start = this.#bytes % PART_BYTES;
+        if (start === 0) this.#tail = new Uint8Array(PART_BYTES);
+        const piece = bytes.subarray(at, at + PART_BYTES - start);
+        this.#tail.set(piece, start);
+        this.#bytes += piece.length;
+        at += piece.length;
+        if (start + piece.length === PART_BYTES) this.#put(this.#tail);
+      }
+    }
+  }
+
+  sync(done: (error: Error | null) => void): void {
+    const rest = this.#bytes % PART_BYTES;
+    if (rest > 0) this.#put(this.#tail.slice(0, rest));
+    this.#count(this.#bytes).then(() => done(null), done);
+  }
+
+  async read(target: Uint8Array, position: number): Promise<number> {
+    const end = Math.min(position + target.length, this.#entry.bytes);
+    let at = position;
+    while (at < end) {
+      const start = at % PART_BYTES;
+      const bytes = (await this.#get(Math.floor(at / PART_BYTES))).subarray(
+        start,
+        start + end - at,
+      );
+      if (bytes.length === 0) break;
+      target.set(bytes, at - position);
+      at += bytes.length;
+    }
+    return at - position;
+  }
+
+  async size(): Promise<number> {
+    return this.#entry.bytes;
+  }
+
+  /** Cuts the file, and goes on there. */
+  async truncate(bytes: number): Promise<void> {
+    assert(bytes <= this.#entry.bytes, () => `${bytes} of ${this.#entry.bytes} bytes`);
+    const rest = bytes % PART_BYTES;
+    this.#tail = new Uint8Array(PART_BYTES);
+    if (rest > 0) this.#tail.set((await this.#get((bytes - rest) / PART_BYTES)).subarray(0, rest));
+    this.#bytes = bytes;
+    await this.#count(bytes);
+  }
+
+  /** There is no room to be had before it is used. */
+  async reserve(): Promise<boolean> {
+    return false;
+  }
+
+  forget(): void {}
+
+  close(): Promise<void> {
+    return this.#files.closeFile(this.#entry.number);
+  }
+
+  /** Stores the part that ends with the last byte written. */
+  #put(bytes: Bytes): void {
+    const name = `${this.#entry.number}-${Math.ceil(this.#bytes / PART_BYTES) - 1}`;
+    this.#files.put(name, () => bytes).catch((error) => this.#failure ??= error);
+  }
+
+  /** Has so many bytes count, once their parts are stored. */
+  #count(bytes: number): Promise<void> {
+    return this.#files.saveList(() => {
+      if (this.#failure !== null) throw this.#failure;
+      this.#entry.bytes = bytes;
+    });
+  }
+
+  /** A part, empty where it is missing. */
+  #get(part: number): Promise<Uint8Array> {
+    if (this.#latest?.part !== part) {
+      const got = this.#files.get(`${this.#entry.number}-${part}`);
+      this.#latest = { part, bytes: got.then((bytes) => bytes ?? new Uint8Array(0)) };
+    }
+    return this.#latest.bytes;
+  }
+}
+
+/** The message of whatever a program threw, and the word of its system, if it has one. */
+function asError(error: unknown): { readonly code: string; readonly message: string } {
+  const code = error instanceof Error && "code" in error ? String(error.code) : "EIO";
+  return { code, message: error instanceof Error ? error.message : String(error) };
+}
+
+function encodeList(entries: readonly FileEntry[]): Bytes {
+  const header = { magic: MAGIC, formatVersion: OBJECT_FILES_FORMAT_VERSION, generation: 0 };
+  return encodeChecked(header, new TextEncoder().encode(JSON.stringify(entries)));
+}
+
+function decodeList(bytes: Uint8Array): FileEntry[] {
+  const checked = decodeChecked(MAGIC, bytes);
+  if (typeof checked === "string") {
+    throw new BadDataError(
+      `The object "${LIST}" in the snapshot object store is damaged: ${checked}`,
+      DAMAGED_DIRECTORY_FIX,
+    );
+  }
+  checkFormatVersion(LIST, checked.formatVersion, OBJECT_FILES_FORMAT_VERSION);
+  return JSON.parse(new TextDecoder().decode(checked.message));
+}

@@ -1,0 +1,61 @@
+/**
+ * Small operations on a file: opening one that may be gone, waiting for its sync, writing zeros.
+ *
+ * @module
+ */
+import { assert } from "../../base/assert.ts";
+import { type File, FileError, type Runtime } from "../../base/runtime/runtime.ts";
+
+/** The most zeros that one call writes, so that no call blocks the loop for long. */
+export const ZERO_SLICE_BYTES = 1024 * 1024;
+
+/** Resolves when everything written to `file` is durable. */
+export function syncFile(file: File): Promise<void> {
+  return new Promise((resolve, reject) => {
+    file.sync((error) => {
+      if (error === null) resolve();
+      else reject(error);
+    });
+  });
+}
+
+/** Writes what a file holds from `start` to `end` once more, and syncs it. */
+export async function rewriteFile(
+  file: File,
+  range: { readonly start: number; readonly end: number },
+): Promise<void> {
+  assert(range.start >= 0, () => `the start is ${range.start}`);
+  assert(range.end >= range.start, () => `the range ends at ${range.end}, before ${range.start}`);
+  const slice = new Uint8Array(Math.min(ZERO_SLICE_BYTES, range.end - range.start));
+  for (let at = range.start; at < range.end; at += slice.length) {
+    const wanted = slice.subarray(0, range.end - at);
+    const count = await file.read(wanted, at);
+    assert(count === wanted.length, () => `read ${count} of ${wanted.length} bytes at ${at}`);
+    file.write([wanted], at);
+  }
+  await syncFile(file);
+}
+
+/** Writes zeros from `start` to `end`, syncing after each slice. */
+export async function zeroFile(
+  file: File,
+  range: { readonly start: number; readonly end: number },
+): Promise<void> {
+  assert(range.start >= 0, () => `the start is ${range.start}`);
+  assert(range.end >= range.start, () => `the range ends at ${range.end}, before ${range.start}`);
+  const zeros = new Uint8Array(Math.min(ZERO_SLICE_BYTES, range.end - range.start));
+  for (let at = range.start; at < range.end; at += zeros.length) {
+    file.write([zeros.subarray(0, range.end - at)], at);
+    await syncFile(file);
+  }
+}
+
+/** Opens a file for reading; null where there is none. */
+export async function openIfThere(runtime: Runtime, path: string): Promise<File | null> {
+  try {
+    return await runtime.files.open(path, "read");
+  } catch (error) {
+    if (error instanceof FileError && error.code === "ENOENT") return null;
+    throw error;
+  }
+}

@@ -1,0 +1,181 @@
+/**
+ * Files with certificates and keys as people have them: PEM among other text, with the line ends of
+ * any system, in UTF-8 or UTF-16, or DER. What comes out is plain PEM, which every runtime reads in
+ * the same way. What cannot be used is called by its name.
+ *
+ * @module
+ */
+import { InvalidRequestError } from "../../base/errors.ts";
+
+/** What is looked for in a file; it may hold other things besides. */
+export type PemContent = "certificate" | "private key";
+
+/** One part of a file. */
+interface Part {
+  /** What PEM calls it, such as `EC PRIVATE KEY`. */
+  readonly label: string;
+  /** Its bytes in base64, without line ends. */
+  readonly base64: string;
+  readonly isEncrypted: boolean;
+}
+
+const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([^]*?)-----END \1-----/g;
+const CERTIFICATE = /^(?:X509 )?CERTIFICATE$/;
+const PRIVATE_KEY = /^(?:RSA |EC )?PRIVATE KEY$/;
+const LINE = /.{1,64}/g;
+
+/** How DER begins. */
+const DER_SEQUENCE = 0x30;
+
+/** The form of each kind of DER: the tags of the parts of its outermost sequence. */
+const DER_FORMS: readonly (readonly [RegExp, string])[] = [
+  [/^30 30 03$/, "CERTIFICATE"],
+  [/^02 30 04/, "PRIVATE KEY"],
+  [/^02 02 02/, "RSA PRIVATE KEY"],
+  [/^02 04/, "EC PRIVATE KEY"],
+  [/^30 04$/, "ENCRYPTED PRIVATE KEY"],
+  [/^30 03$/, "PUBLIC KEY"],
+  [/^02 30/, "PKCS12"],
+  [/^06 a0$/, "PKCS7"],
+];
+
+/** What other things are, and the way out; PATH stands for the file. */
+const OTHERS: readonly (readonly [RegExp, string, string])[] = [
+  [/^OPENSSH/, "it is an SSH key", "use the key that belongs to the certificate"],
+  [
+    /^CERTIFICATE$/,
+    "it is a certificate",
+    "check whether the certificate and key files are swapped",
+  ],
+  [
+    /PRIVATE KEY$/,
+    "it is a private key",
+    "check whether the certificate and key files are swapped",
+  ],
+  [
+    /REQUEST$/,
+    "it is a certificate signing request",
+    "have your CA sign it, and use the resulting certificate",
+  ],
+  [/PUBLIC KEY$/, "it is only a public key", "use the private key that was generated with it"],
+  [
+    /^PKCS12$/,
+    "it is a PKCS #12 file",
+    "convert it to PEM: openssl pkcs12 -in PATH -nodes -out NEW",
+  ],
+  [
+    /^(?:PKCS7|CMS)$/,
+    "it is a PKCS #7 file",
+    "convert it to PEM: openssl pkcs7 -print_certs -in PATH -out NEW (for DER: -inform der)",
+  ],
+];
+
+/**
+ * The certificates, or the private key, in a file.
+ *
+ * @param content What the file holds.
+ * @param file Where it is, for errors, and what is looked for.
+ * @returns PEM: all certificates in their order, or the first key.
+ * @throws {InvalidRequestError} Where there is none; says what there is instead.
+ */
+export function readPem(
+  content: Uint8Array,
+  { path, wanted }: { readonly path: string; readonly wanted: PemContent },
+): string {
+  const refuse = (reason: string, fix: string): InvalidRequestError =>
+    new InvalidRequestError(`Cannot use "${path}" as a ${wanted}: ${reason}`, {
+      fix: [fix.replace("PATH", path)],
+    });
+  const text = decodeText(content);
+  const parts = content[0] === DER_SEQUENCE ? [derPart(content)] : partsOf(text);
+  const pattern = wanted === "certificate" ? CERTIFICATE : PRIVATE_KEY;
+  const found = parts.filter(({ label, isEncrypted }) => pattern.test(label) && !isEncrypted);
+  if (found.some(({ base64 }) => !isBase64(base64))) {
+    throw refuse("it is damaged between BEGIN and END", "copy the file again, byte for byte");
+  }
+  if (found.length > 0) {
+    return (wanted === "certificate" ? found : found.slice(0, 1)).map(formatPart).join("");
+  }
+  if (wanted === "private key" && parts.some(({ isEncrypted }) => isEncrypted)) {
+    throw refuse(
+      "it is encrypted, and passphrases are not supported",
+      "save it without a passphrase, readable only by its owner: (umask 077; openssl pkey " +
+        "-in PATH -out NEW)",
+    );
+  }
+  const labels = parts.map(({ label }) => label);
+  const other = OTHERS.find(([form]) => labels.some((label) => form.test(label)));
+  if (other !== undefined) throw refuse(other[1], other[2]);
+  if (text.trim() === "") throw refuse("it is empty", "copy the file again");
+  if (text.includes("-----BEGIN ")) {
+    throw refuse(
+      "it is truncated",
+      "copy the whole file, including the line that begins with -----END",
+    );
+  }
+  throw refuse(
+    "it is neither PEM nor DER",
+    'use a PEM file, which contains "-----BEGIN" and "-----END"',
+  );
+}
+
+/** Windows saves text with a mark of its encoding. */
+function decodeText(content: Uint8Array): string {
+  const [first, second] = content;
+  const encoding = first === 0xff && second === 0xfe
+    ? "utf-16le"
+    : first === 0xfe && second === 0xff
+    ? "utf-16be"
+    : "utf-8";
+  return new TextDecoder(encoding).decode(content);
+}
+
+function partsOf(text: string): Part[] {
+  return Array.from(text.matchAll(BLOCK), ([, label = "", body = ""]) => {
+    // Older keys have headers, which an empty line ends.
+    const headers = /^\s*(?:[\w-]+:.*\r?\n)+\s*\n/.exec(body)?.[0] ?? "";
+    return {
+      label,
+      base64: body.slice(headers.length).replace(/\s/g, ""),
+      isEncrypted: headers.includes("ENCRYPTED") || label.startsWith("ENCRYPTED"),
+    };
+  });
+}
+
+function derPart(content: Uint8Array): Part {
+  const tags = derTags(content);
+  const label = DER_FORMS.find(([form]) => form.test(tags))?.[1] ?? "";
+  const characters = Array.from(content, (byte) => String.fromCharCode(byte));
+  return { label, base64: btoa(characters.join("")), isEncrypted: label.startsWith("ENCRYPTED") };
+}
+
+/** The tags of the parts of the outermost sequence; of what is cut off those that are there. */
+function derTags(content: Uint8Array): string {
+  const tags: string[] = [];
+  let { start, end } = derElement(content, 0);
+  const outerEnd = Math.min(end, content.length);
+  while (start < outerEnd) {
+    tags.push(content[start]!.toString(16).padStart(2, "0"));
+    ({ end } = derElement(content, start));
+    start = end;
+  }
+  return tags.join(" ");
+}
+
+/** Where the contents of the element at `position` start and end. */
+function derElement(content: Uint8Array, position: number): { start: number; end: number } {
+  const first = content[position + 1] ?? 0;
+  const lengthBytes = first < 0x80 ? 0 : first - 0x80;
+  const start = position + 2 + lengthBytes;
+  const length = content.subarray(position + 2, start).reduce((sum, byte) => sum * 256 + byte, 0);
+  return { start, end: start + (lengthBytes === 0 ? first : length) };
+}
+
+function isBase64(text: string): boolean {
+  return text !== "" && text.length % 4 === 0 && /^[A-Za-z0-9+/]+={0,2}$/.test(text);
+}
+
+function formatPart({ label, base64 }: Part): string {
+  const name = CERTIFICATE.test(label) ? "CERTIFICATE" : label;
+  return `-----BEGIN ${name}-----\n${base64.match(LINE)!.join("\n")}\n-----END ${name}-----\n`;
+}

@@ -1,0 +1,289 @@
+/**
+ * Messages between clients and nodes as frames and back. client_tables.ts says where their fields
+ * are. The five that make up nearly all traffic are placed by hand (see hot_frame.ts), and read by
+ * the table only where another build has laid them out otherwise:
+ *
+ * ```
+ * propose, 2 pointers          query, 2 words, 1 pointer     answers, 3 words, 1 pointer
+ *     40  pointer: commandId       40  consistency (16 bits)     40  index        servedBy
+ *     48  pointer: command         48  maxAgeMs                  48  term         index
+ *     56  commandId                56  pointer: query            56  duplicate    ageMs
+ *     72  command                  64  query                     64  pointer: result
+ *                                                                72  result
+ * ```
+ *
+ * The answer of a watch: 40 servedBy, 48 and 56 the pointers to others and result, which follow.
+ *
+ * @module
+ */
+import { assert } from "../../../base/assert.ts";
+import { getUint32, getUint64, putUint32 } from "../../../base/bytes.ts";
+import { INTEGER_MAX } from "../../../base/types.ts";
+import type { ByteBuilder } from "../format/byte_builder.ts";
+import { sealFrame, sealFrameAt, verifyFrame } from "../format/frame.ts";
+import { clientClientMessageLayout } from "../format/generated/layouts.ts";
+import { ClientMessage_Which as Which } from "../format/generated/tags.ts";
+import {
+  byteListSize,
+  envelopeId,
+  holdsMember,
+  lastBytesCount,
+  type Member,
+  paddedBytes,
+  putInteger,
+  startFrame,
+  structSize,
+  TAG_OFFSET,
+} from "../format/hot_frame.ts";
+import { ID_BYTES } from "../format/id_bytes.ts";
+import { viewFramed } from "../format/struct_view.ts";
+import { buildFramed, wholeMs } from "../format/struct_writer.ts";
+import type {
+  ClientMessage,
+  ProposeAnswer,
+  ProposeRequest,
+  QueryAnswer,
+  QueryRequest,
+  WatchAnswer,
+} from "./client_messages.ts";
+import { CONSISTENCIES, MESSAGES, readRequestIds } from "./client_tables.ts";
+import { fillGreeting, readGreeting } from "./hello_codec.ts";
+
+const PROPOSE: Member = { tag: Which.PROPOSE, size: structSize(0, 2) };
+const PROPOSE_ID_OFFSET = 56;
+const PROPOSE_COMMAND_OFFSET = 72;
+const QUERY: Member = { tag: Which.QUERY, size: structSize(2, 1) };
+const QUERY_OFFSET = 64;
+const PROPOSE_ANSWER: Member = { tag: Which.PROPOSE_ANSWER, size: structSize(3, 1) };
+const QUERY_ANSWER: Member = { tag: Which.QUERY_ANSWER, size: structSize(3, 1) };
+const ANSWER_RESULT_OFFSET = 72;
+const WATCH_ANSWER: Member = { tag: Which.WATCH_ANSWER, size: structSize(1, 2) };
+const WATCH_OTHERS_OFFSET = 64;
+
+/**
+ * Results up to this size are read as a copy, larger ones as a view of the frame. A copy of so few
+ * bytes costs less than a view, and whoever keeps it need not copy it out of the frame again.
+ */
+export const RESULT_COPIED_BYTES_MAX = 32;
+
+/** Appends any message to what `target` holds, so that one socket write carries many. */
+export function writeClientMessage(target: ByteBuilder, message: ClientMessage): void {
+  switch (message.type) {
+    case "propose":
+      return writePropose(target, message);
+    case "query":
+      return writeQuery(target, message);
+    case "proposeAnswer":
+      return writeProposeAnswer(target, message);
+    case "queryAnswer":
+      return writeQueryAnswer(target, message);
+    case "watchAnswer":
+      return writeWatchAnswer(target, message);
+    default: {
+      const frame = buildFramed(clientClientMessageLayout, (root) => {
+        if (message.type === "hello" || message.type === "helloReply") fillGreeting(root, message);
+        else MESSAGES.write(root, message);
+      });
+      sealFrame(frame);
+      target.append(frame);
+    }
+  }
+}
+
+/**
+ * Decodes one whole frame. What it holds may be views of the frame.
+ *
+ * @throws {ProtocolError} If it is not a valid message: the connection is to be closed.
+ */
+export function decodeClientMessage(frame: Uint8Array): ClientMessage {
+  verifyFrame(frame);
+  return readPlaced(frame) ?? readAnyLayout(frame);
+}
+
+/** A message that is placed by hand, if it is one and lies as this program writes it. */
+function readPlaced(frame: Uint8Array): ClientMessage | null {
+  switch (frame[TAG_OFFSET]) {
+    case Which.PROPOSE:
+      return readPropose(frame);
+    case Which.QUERY:
+      return readQuery(frame);
+    case Which.PROPOSE_ANSWER:
+      return readProposeAnswer(frame);
+    case Which.QUERY_ANSWER:
+      return readQueryAnswer(frame);
+    default:
+      return readWatchAnswer(frame);
+  }
+}
+
+function readAnyLayout(frame: Uint8Array): ClientMessage {
+  const root = viewFramed(frame, clientClientMessageLayout);
+  return readGreeting(root) ?? MESSAGES.read(root);
+}
+
+/** Appends a propose to what `target` holds. */
+function writePropose(target: ByteBuilder, request: ProposeRequest): void {
+  const { commandId, command } = request;
+  if (commandId.length !== ID_BYTES) assert(false, `command id of ${commandId.length} bytes is 16`);
+  const frameBytes = PROPOSE_COMMAND_OFFSET + paddedBytes(command.length);
+  const offset = startFrame(target, frameBytes, PROPOSE, request.requestId);
+  const bytes = target.bytes;
+  putUint32(bytes, offset + 40, (1 << 2) | 1);
+  putUint32(bytes, offset + 44, byteListSize(ID_BYTES));
+  putUint32(bytes, offset + 48, (2 << 2) | 1);
+  putUint32(bytes, offset + 52, byteListSize(command.length));
+  bytes.set(commandId, offset + PROPOSE_ID_OFFSET);
+  bytes.set(command, offset + PROPOSE_COMMAND_OFFSET);
+  sealFrameAt(bytes, offset, frameBytes);
+}
+
+/** Reads a propose in the hand-placed layout, or returns null. Holds views of the frame. */
+function readPropose(frame: Uint8Array): ProposeRequest | null {
+  if (frame.length < PROPOSE_COMMAND_OFFSET || !holdsMember(frame, PROPOSE)) return null;
+  const requestId = envelopeId(frame);
+  if (requestId > INTEGER_MAX) return null;
+  if (getUint32(frame, 40) !== 5 || getUint32(frame, 44) !== byteListSize(ID_BYTES)) return null;
+  const high = getUint32(frame, 52);
+  const end = PROPOSE_COMMAND_OFFSET + (high >>> 3);
+  if (getUint32(frame, 48) !== 9 || (high & 7) !== 2) return null;
+  if (PROPOSE_COMMAND_OFFSET + paddedBytes(high >>> 3) !== frame.length) return null;
+  const commandId = frame.subarray(PROPOSE_ID_OFFSET, PROPOSE_COMMAND_OFFSET);
+  const command = frame.subarray(PROPOSE_COMMAND_OFFSET, end);
+  return { type: "propose", requestId, commandId, command };
+}
+
+/** Appends a query to what `target` holds. */
+function writeQuery(target: ByteBuilder, request: QueryRequest): void {
+  const { query } = request;
+  const consistency = CONSISTENCIES.indexOf(request.consistency);
+  if (consistency < 0) assert(false, `"${request.consistency}" is a consistency`);
+  const frameBytes = QUERY_OFFSET + paddedBytes(query.length);
+  const offset = startFrame(target, frameBytes, QUERY, request.requestId);
+  const bytes = target.bytes;
+  bytes[offset + 40] = consistency;
+  putInteger(bytes, offset + 48, wholeMs(request.maxAgeMs));
+  putUint32(bytes, offset + 56, 1);
+  putUint32(bytes, offset + 60, byteListSize(query.length));
+  bytes.set(query, offset + QUERY_OFFSET);
+  sealFrameAt(bytes, offset, frameBytes);
+}
+
+/** Reads a query in the hand-placed layout, or returns null. Holds a view of the frame. */
+function readQuery(frame: Uint8Array): QueryRequest | null {
+  if (frame.length < QUERY_OFFSET || !holdsMember(frame, QUERY)) return null;
+  const requestId = envelopeId(frame);
+  if (requestId > INTEGER_MAX) return null;
+  const consistency = CONSISTENCIES[getUint32(frame, 40)];
+  const maxAgeMs = getUint64(frame, 48);
+  const count = lastBytesCount(frame, 56);
+  if (consistency === undefined || maxAgeMs > INTEGER_MAX || count < 0) return null;
+  const query = frame.subarray(QUERY_OFFSET, QUERY_OFFSET + count);
+  return { type: "query", requestId, consistency, maxAgeMs, query };
+}
+
+/** Appends the answer of a propose to what `target` holds; its result is copied. */
+function writeProposeAnswer(target: ByteBuilder, answer: ProposeAnswer): void {
+  const { result } = answer;
+  const frameBytes = ANSWER_RESULT_OFFSET + paddedBytes(result.length);
+  const offset = startFrame(target, frameBytes, PROPOSE_ANSWER, answer.requestId);
+  const bytes = target.bytes;
+  putInteger(bytes, offset + 40, answer.index);
+  putInteger(bytes, offset + 48, answer.term);
+  bytes[offset + 56] = answer.duplicate ? 1 : 0;
+  putResult(bytes, offset, result);
+  sealFrameAt(bytes, offset, frameBytes);
+}
+
+/** Reads the answer of a propose in the hand-placed layout, or returns null. */
+function readProposeAnswer(frame: Uint8Array): ProposeAnswer | null {
+  const result = readResult(frame, PROPOSE_ANSWER);
+  if (result === null) return null;
+  const requestId = envelopeId(frame);
+  const index = getUint64(frame, 40);
+  const term = getUint64(frame, 48);
+  const duplicate = getUint32(frame, 56);
+  if (requestId > INTEGER_MAX || index > INTEGER_MAX || term > INTEGER_MAX) return null;
+  if (duplicate > 1) return null;
+  return { type: "proposeAnswer", requestId, index, term, duplicate: duplicate === 1, result };
+}
+
+/** Appends the answer of a query to what `target` holds; its result is copied. */
+function writeQueryAnswer(target: ByteBuilder, answer: QueryAnswer): void {
+  const { result } = answer;
+  const frameBytes = ANSWER_RESULT_OFFSET + paddedBytes(result.length);
+  const offset = startFrame(target, frameBytes, QUERY_ANSWER, answer.requestId);
+  const bytes = target.bytes;
+  putInteger(bytes, offset + 40, answer.servedBy);
+  putInteger(bytes, offset + 48, answer.index);
+  putInteger(bytes, offset + 56, wholeMs(answer.ageMs));
+  putResult(bytes, offset, result);
+  sealFrameAt(bytes, offset, frameBytes);
+}
+
+/** Reads the answer of a query in the hand-placed layout, or returns null. */
+function readQueryAnswer(frame: Uint8Array): QueryAnswer | null {
+  const result = readResult(frame, QUERY_ANSWER);
+  if (result === null) return null;
+  const requestId = envelopeId(frame);
+  const servedBy = getUint64(frame, 40);
+  const index = getUint64(frame, 48);
+  const ageMs = getUint64(frame, 56);
+  if (requestId > INTEGER_MAX || servedBy > INTEGER_MAX) return null;
+  if (index > INTEGER_MAX || ageMs > INTEGER_MAX) return null;
+  return { type: "queryAnswer", requestId, servedBy, index, ageMs, result };
+}
+
+/** Appends what watches are told to what `target` holds; the result is copied. */
+function writeWatchAnswer(target: ByteBuilder, answer: WatchAnswer): void {
+  const { others, result } = answer;
+  const resultOffset = WATCH_OTHERS_OFFSET + 8 * others.length;
+  const frameBytes = resultOffset + paddedBytes(result.length);
+  const offset = startFrame(target, frameBytes, WATCH_ANSWER, answer.requestId);
+  const bytes = target.bytes;
+  putInteger(bytes, offset + 40, answer.servedBy);
+  putUint32(bytes, offset + 48, (1 << 2) | 1);
+  putUint32(bytes, offset + 52, byteListSize(8 * others.length));
+  putUint32(bytes, offset + 56, (others.length << 2) | 1);
+  putUint32(bytes, offset + 60, byteListSize(result.length));
+  for (let i = 0; i < others.length; i += 1) {
+    putInteger(bytes, offset + WATCH_OTHERS_OFFSET + 8 * i, others[i]!);
+  }
+  bytes.set(result, offset + resultOffset);
+  sealFrameAt(bytes, offset, frameBytes);
+}
+
+/** Reads that in the hand-placed layout, or returns null. Holds a view of the frame. */
+function readWatchAnswer(frame: Uint8Array): WatchAnswer | null {
+  if (frame.length < WATCH_OTHERS_OFFSET || !holdsMember(frame, WATCH_ANSWER)) return null;
+  const requestId = envelopeId(frame);
+  const servedBy = getUint64(frame, 40);
+  const othersHigh = getUint32(frame, 52);
+  const othersBytes = othersHigh >>> 3;
+  const resultHigh = getUint32(frame, 60);
+  const start = WATCH_OTHERS_OFFSET + othersBytes;
+  const end = start + (resultHigh >>> 3);
+  const isPlaced = getUint32(frame, 48) === 5 && (othersHigh & 7) === 2 && othersBytes % 8 === 0 &&
+    getUint32(frame, 56) === ((othersBytes >>> 1) | 1) && (resultHigh & 7) === 2 &&
+    start + paddedBytes(resultHigh >>> 3) === frame.length;
+  if (!isPlaced || requestId > INTEGER_MAX || servedBy > INTEGER_MAX) return null;
+  const others = readRequestIds(frame.subarray(WATCH_OTHERS_OFFSET, start));
+  return { type: "watchAnswer", requestId, servedBy, others, result: frame.subarray(start, end) };
+}
+
+function putResult(bytes: Uint8Array, offset: number, result: Uint8Array): void {
+  putUint32(bytes, offset + 64, 1);
+  putUint32(bytes, offset + 68, byteListSize(result.length));
+  bytes.set(result, offset + ANSWER_RESULT_OFFSET);
+}
+
+function readResult(frame: Uint8Array, member: Member): Uint8Array | null {
+  if (frame.length < ANSWER_RESULT_OFFSET || !holdsMember(frame, member)) return null;
+  const count = lastBytesCount(frame, 64);
+  if (count < 0) return null;
+  if (count > RESULT_COPIED_BYTES_MAX) {
+    return frame.subarray(ANSWER_RESULT_OFFSET, ANSWER_RESULT_OFFSET + count);
+  }
+  const result = new Uint8Array(count);
+  for (let i = 0; i < count; i += 1) result[i] = frame[ANSWER_RESULT_OFFSET + i]!;
+  return result;
+}

@@ -1,0 +1,91 @@
+/**
+ * The health verdict of a cluster, as `raft health`, `/health` and `/live` send it in JSON.
+ * src/client/health computes it, and docs/reference/health.md lists the codes.
+ *
+ * @module
+ */
+import type { NodeId } from "../../../base/types.ts";
+import type { NoteCode } from "./note_codes.ts";
+
+/** The reason codes that the verdict derives itself. The others are the codes of nodes' notes. */
+export const DERIVED_CODES = [
+  "no_response",
+  "no_leader",
+  "no_quorum",
+  "leader_unconfirmed",
+  "all_stuck",
+  "writes_blocked",
+  "witness_leading",
+  "membership_change",
+  "single_voter",
+  "member_down",
+  "member_unreachable",
+  "unreachable_from_client",
+  "member_disconnected",
+  "member_not_following",
+  "member_not_admitted",
+  "member_lagging",
+  "link_down",
+  "client_denied",
+  "state_machine_mismatch",
+  "state_divergence",
+  "stuck",
+  "witness_unreachable",
+  "witness_active",
+  "drained",
+  "uninitialized_node",
+] as const;
+
+/** The kind of a finding. Programs may rely on these strings, and must tolerate new ones. */
+export type FindingCode = typeof DERIVED_CODES[number] | NoteCode;
+
+/** The kind of a recommended action. Only `recover_cluster` can lose acknowledged writes. */
+export type ActionCode =
+  | "wait"
+  | "start_node"
+  | "check_node"
+  | "check_network"
+  | "check_client_access"
+  | "check_disk"
+  | "check_backups"
+  | "replace_member"
+  | "undrain"
+  | "save_backup"
+  | "recover_cluster";
+
+/** A step that the operator should take. */
+export type HealthAction = {
+  readonly code: ActionCode;
+  readonly text: string;
+  /** The command that performs the step, without the flags that select the cluster. */
+  readonly command: string | null;
+};
+
+/** One fact that affects the health of the cluster. */
+export type HealthFinding = {
+  readonly code: FindingCode;
+  /**
+   * `critical`: writes fail or data is at risk. `warning`: the cluster works, but needs attention.
+   * `info`: the cluster can be healthy nevertheless.
+   */
+  readonly severity: "critical" | "warning" | "info";
+  /** The nodes that the finding is about; empty if it is about the whole cluster. */
+  readonly nodes: readonly NodeId[];
+  readonly message: string;
+  /** Empty if the message already contains the action, or if none is needed. */
+  readonly actions: readonly HealthAction[];
+};
+
+/** Whether the cluster accepts writes, how many failures it survives, and what to do now. */
+export type HealthVerdict = {
+  readonly status: "healthy" | "degraded" | "no_quorum" | "unknown";
+  /** Null if no node responded. */
+  readonly canWrite: boolean | null;
+  /**
+   * How many more nodes can fail, whichever they are, before writes stop. Null if the number
+   * depends on members that the observer cannot reach.
+   */
+  readonly failuresTolerated: number | null;
+  /** The most severe come first. */
+  readonly findings: readonly HealthFinding[];
+};

@@ -1,0 +1,243 @@
+/**
+ * The hello and its reply, which peers and clients share.
+ *
+ * @module
+ */
+import { getUint32 } from "../../../base/bytes.ts";
+import { ProtocolError } from "../../../base/errors.ts";
+import type { MachineVersions } from "../../../base/types.ts";
+import { rootOffset, sealFrame, verifyFrame } from "../format/frame.ts";
+import {
+  clientClientMessageLayout,
+  peerClonePairLayout,
+  peerHelloLayout,
+  peerHelloReplyLayout,
+  peerNodeProcessLayout,
+} from "../format/generated/layouts.ts";
+import {
+  bool,
+  choice,
+  type Codec,
+  type Field,
+  formatMax,
+  id,
+  integer,
+  nullable,
+  optional,
+  structAt,
+  structOf,
+  text,
+  uint16,
+} from "../format/struct_codec.ts";
+import { type StructView, viewFramed } from "../format/struct_view.ts";
+import { buildFramed, type StructWriter } from "../format/struct_writer.ts";
+import {
+  type Caller,
+  type ClonePair,
+  type Greeting,
+  type Hello,
+  HELLO_MAGIC_FIRST,
+  HELLO_MAGIC_SECOND,
+  type HelloReply,
+  type NodeProcess,
+} from "./hello.ts";
+import { legacyHandshakeCode } from "./legacy_text.ts";
+import { NEWCOMER } from "./newcomer.ts";
+import { reasonCodeField } from "./reason_fields.ts";
+
+/** Greetings lie at one place in both root structs; that of clients is what each client has. */
+const ROOT = clientClientMessageLayout;
+/** The union tag of a hello in both root structs. */
+const HELLO_TAG = 0;
+/** The union tag of its reply in both root structs. */
+const HELLO_REPLY_TAG = 1;
+
+const ROLES = ["peer", "client", "bulk"] as const;
+const FORWARDINGS = ["none", "wanted", "done"] as const;
+const REFUSALS = [
+  "none",
+  "wrongCluster",
+  "wrongInstance",
+  "wrongNode",
+  "unknownMember",
+  "noCommonVersion",
+  "tooManyConnections",
+  "notReady",
+  "removedMember",
+  "formerCluster",
+  "wrongCertificate",
+] as const;
+
+const CALLER_ROLES = ["nobody", "noRole", "reader", "writer", "operator"] as const;
+
+const caller: Field<Caller | undefined> = {
+  read: (struct) => {
+    const role = callerRole.read(struct);
+    if (role === "nobody") return undefined;
+    return { name: struct.text(4), role: role === "noRole" ? null : role };
+  },
+  write: (struct, value) => {
+    if (value === undefined) return;
+    callerRole.write(struct, value.role ?? "noRole");
+    struct.text(4, value.name);
+  },
+};
+const callerRole = choice(44, CALLER_ROLES);
+
+/** Two numbers of 16 bits, from this byte on. */
+const machineVersions = (byte: number): Field<MachineVersions | undefined> => ({
+  read: (struct) => {
+    const oldest = struct.uint16(byte);
+    return oldest === 0 ? undefined : { oldest, newest: struct.uint16(byte + 2) };
+  },
+  write: (struct, value) => {
+    struct.uint16(byte, value?.oldest ?? 0);
+    struct.uint16(byte + 2, value?.newest ?? 0);
+  },
+});
+
+const NODE_PROCESS = structOf<NodeProcess>(peerNodeProcessLayout, {
+  id: id(0),
+  uptimeMs: integer(0),
+});
+
+const CLONE_PAIR = structOf<ClonePair>(peerClonePairLayout, {
+  earlierId: id(0),
+  laterId: id(1),
+  earlierAddress: text(2),
+  laterAddress: text(3),
+  isConfirmed: bool(0),
+});
+
+function optionalStruct<Value>(slot: number, codec: Codec<Value>): Field<Value | undefined> {
+  return optional(nullable(slot, codec), null) as Field<Value | undefined>;
+}
+
+const HELLO = structOf<Hello>(peerHelloLayout, {
+  protocolMin: uint16(8),
+  protocolMax: uint16(10),
+  role: choice(12, ROLES),
+  clusterId: id(0),
+  clusterName: text(1),
+  nodeId: integer(16),
+  instanceId: id(2),
+  address: text(3),
+  targetNodeId: integer(24),
+  configurationIndex: integer(32),
+  formatMax: formatMax(14),
+  holdsFormat: bool(320),
+  forwarding: choice(42, FORWARDINGS),
+  caller,
+  machineVersions: machineVersions(46),
+  holdsVersion: optional(bool(321), false),
+  code: optional(text(5), ""),
+  process: optionalStruct(6, NODE_PROCESS),
+  cloneNotice: optionalStruct(7, CLONE_PAIR),
+  cloneAck: optionalStruct(8, CLONE_PAIR),
+  dialedAddress: optional(text(9), ""),
+});
+
+const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {
+  refusal: choice(0, REFUSALS),
+  protocol: uint16(2),
+  reason: text(0),
+  clusterId: id(1),
+  clusterName: text(2),
+  nodeId: integer(8),
+  instanceId: id(3),
+  address: text(4),
+  logTimeMs: integer(16),
+  version: text(5),
+  configurationIndex: integer(24),
+  formatMax: formatMax(4),
+  holdsFormat: bool(48),
+  etcdUrl: {
+    read: (struct) => struct.text(6) || undefined,
+    write: (struct, value) => value !== undefined && struct.text(6, value),
+  },
+  machineVersions: machineVersions(32),
+  holdsVersion: optional(bool(49), false),
+  code: optional(text(7), ""),
+  newcomer: optionalStruct(8, NEWCOMER),
+  process: optionalStruct(9, NODE_PROCESS),
+  cloneNotice: optionalStruct(10, CLONE_PAIR),
+  cloneAck: optionalStruct(11, CLONE_PAIR),
+  reasonCode: reasonCodeField(12, (struct) => legacyHandshakeCode(struct.text(0))),
+});
+
+/** Whoever dials says in place of a hello why it does not trust this node. */
+export class RefusedByDialerError extends ProtocolError {}
+
+/**
+ * Reads the first frame of a connection, whoever dialed: a hello of a peer or of a client.
+ *
+ * @throws {ProtocolError} If it is anything else.
+ */
+export function decodeHelloFrame(frame: Uint8Array): Hello {
+  const tag = readTag(frame);
+  if (tag === HELLO_TAG) return readHello(viewFramed(frame, ROOT).struct(0));
+  if (tag === HELLO_REPLY_TAG) {
+    const { reason } = HELLO_REPLY.read(viewFramed(frame, ROOT).struct(0));
+    throw new RefusedByDialerError(`The connecting peer rejected this node: ${reason}`);
+  }
+  throw new ProtocolError(`Unexpected first message of type ${tag}: expected a handshake`);
+}
+
+/**
+ * Reads the first frame that comes back on a connection, of a peer or for a client.
+ *
+ * @throws {ProtocolError} If it is anything but the reply to a hello.
+ */
+export function decodeHelloReplyFrame(frame: Uint8Array): HelloReply {
+  const tag = readTag(frame);
+  if (tag === HELLO_REPLY_TAG) return HELLO_REPLY.read(viewFramed(frame, ROOT).struct(0));
+  throw new ProtocolError(`Unexpected message of type ${tag}: expected the handshake reply`);
+}
+
+/** The union tag of a frame whose checksum is right. */
+function readTag(frame: Uint8Array): number {
+  verifyFrame(frame);
+  return getUint32(frame, rootOffset(frame) + 4) & 0xffff;
+}
+
+/** Encodes a greeting as one frame, for a peer or a client. */
+export function encodeGreeting(greeting: Greeting): Uint8Array {
+  const frame = buildFramed(ROOT, (root) => fillGreeting(root, greeting));
+  sealFrame(frame);
+  return frame;
+}
+
+/** Sets the fields of a root struct that greets. */
+export function fillGreeting(root: StructWriter, greeting: Greeting): void {
+  if (greeting.type === "helloReply") {
+    root.uint16(4, HELLO_REPLY_TAG);
+    return structAt(0, HELLO_REPLY).write(root, greeting.reply);
+  }
+  root.uint16(4, HELLO_TAG);
+  const struct = root.struct(0, HELLO.size);
+  struct.uint32(0, HELLO_MAGIC_FIRST);
+  struct.uint32(4, HELLO_MAGIC_SECOND);
+  HELLO.write(struct, greeting.hello);
+}
+
+/** Reads the greeting in a root struct; null where it holds another message. */
+export function readGreeting(root: StructView): Greeting | null {
+  const tag = root.uint16(4);
+  if (tag === HELLO_TAG) return { type: "hello", hello: readHello(root.struct(0)) };
+  if (tag !== HELLO_REPLY_TAG) return null;
+  return { type: "helloReply", reply: HELLO_REPLY.read(root.struct(0)) };
+}
+
+function readHello(struct: StructView): Hello {
+  if (struct.uint32(0) !== HELLO_MAGIC_FIRST || struct.uint32(4) !== HELLO_MAGIC_SECOND) {
+    throw new ProtocolError("Invalid handshake: it does not start with the Raft magic number");
+  }
+  const hello = HELLO.read(struct);
+  const { protocolMin, protocolMax } = hello;
+  if (protocolMin < 1 || protocolMin > protocolMax) {
+    throw new ProtocolError(
+      `Invalid protocol version range in the handshake: ${protocolMin} to ${protocolMax}`,
+    );
+  }
+  return hello;
+}

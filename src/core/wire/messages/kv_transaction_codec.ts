@@ -1,0 +1,346 @@
+/**
+ * The tables of what reads and changes several keys: ranges, transactions and what they find.
+ *
+ * A transaction may have others as steps. A message has all of them in one list, each in front of
+ * its own steps, and says how many those are: so the depth of a message is bounded, whatever a
+ * stranger sends, and each step can get new fields.
+ *
+ * @module
+ */
+import { ProtocolError } from "../../../base/errors.ts";
+import { TRANSACTION_STEPS_MAX } from "../../../base/limits.ts";
+import type { Bytes, Index } from "../../../base/types.ts";
+import {
+  kvCompareLayout,
+  kvEntryLayout,
+  kvOperationBranchesLayout,
+  kvOperationDeleteLayout,
+  kvOperationLayout,
+  kvOperationPutLayout,
+  kvOperationResultLayout,
+  kvRangeLayout,
+} from "../format/generated/layouts.ts";
+import { Operation_Which, OperationResult_Which } from "../format/generated/tags.ts";
+import {
+  bool,
+  choice,
+  type Codec,
+  data,
+  type Field,
+  group,
+  integer,
+  list,
+  member,
+  memberOf,
+  nullable,
+  structOf,
+  uint32,
+  unionOf,
+} from "../format/struct_codec.ts";
+import type {
+  KvCompare,
+  KvCompareOperand,
+  KvDeleteOperation,
+  KvDeleteOperationResult,
+  KvEntry,
+  KvKeys,
+  KvLifetime,
+  KvOperation,
+  KvOperationResult,
+  KvOrder,
+  KvPutOperation,
+  KvPutOperationResult,
+  KvRange,
+  KvRangeResult,
+  KvTransaction,
+  KvTransactionResult,
+} from "./kv_messages.ts";
+
+/** A Data of a result. Neither a store nor a connection has its bytes in shared memory. */
+export const bytes = (slot: number): Field<Bytes> => data(slot) as Field<Bytes>;
+
+/** The keys whose `key` is in this slot and whose `end` is in the next one. */
+export const keysAt = (slot: number): Field<KvKeys> => ({
+  read: (struct) => ({ key: struct.data(slot), end: struct.data(slot + 1) }),
+  write: (struct, { key, end }) => {
+    struct.data(slot, key);
+    if (end.length > 0) struct.data(slot + 1, end);
+  },
+});
+
+/** A key and all that is known of it. */
+export const ENTRY: Codec<KvEntry> = structOf<KvEntry>(kvEntryLayout, {
+  revision: integer(0),
+  createRevision: integer(8),
+  version: integer(16),
+  leaseId: integer(24),
+  key: bytes(0),
+  value: bytes(1),
+});
+
+const order: Field<KvOrder> = {
+  read: (struct) => ({ by: orderBy.read(struct), descending: struct.bool(112) }),
+  write: (struct, { by, descending }) => {
+    orderBy.write(struct, by);
+    struct.bool(112, descending);
+  },
+};
+const orderBy = choice(12, ["key", "version", "createRevision", "revision", "value"]);
+
+/** A range. */
+export const RANGE: Codec<Omit<KvRange, "type">> = structOf(kvRangeLayout, {
+  keys: keysAt(0),
+  revision: integer(0),
+  limit: uint32(8),
+  order,
+  withValues: bool(113),
+  countOnly: bool(114),
+  withCount: bool(115),
+  revisionMin: integer(16),
+  revisionMax: integer(24),
+  createRevisionMin: integer(32),
+  createRevisionMax: integer(40),
+});
+
+const target = choice(0, ["version", "createRevision", "revision", "value", "lease"]);
+const relation = choice(2, ["=", ">", "<", "!="]);
+
+const COMPARE: Codec<KvCompare> = {
+  size: kvCompareLayout,
+  read: (struct) => {
+    const what = target.read(struct);
+    const operand: KvCompareOperand = what === "value"
+      ? { target: what, operand: struct.data(0) }
+      : { target: what, operand: struct.integer(8) };
+    return { keys: keysAt(1).read(struct), relation: relation.read(struct), ...operand };
+  },
+  write: (struct, compare) => {
+    target.write(struct, compare.target);
+    relation.write(struct, compare.relation);
+    if (compare.target === "value") struct.data(0, compare.operand);
+    else struct.integer(8, compare.operand);
+    keysAt(1).write(struct, compare.keys);
+  },
+};
+
+/** The time to live of a put and, behind it, its lease; undefined where it has neither. */
+export const lifetimeAt = (byte: number): Field<KvLifetime | undefined> => ({
+  read: (struct) => {
+    const ttlMs = struct.integer(byte);
+    const leaseId = struct.integer(byte + 8);
+    if (ttlMs !== 0 && leaseId !== 0) {
+      throw new ProtocolError(
+        `A put cannot have both a TTL (${ttlMs} ms) and a lease (${leaseId})`,
+      );
+    }
+    if (leaseId !== 0) return { type: "lease", leaseId };
+    return ttlMs === 0 ? undefined : { type: "ttl", ttlMs };
+  },
+  write: (struct, value) => {
+    if (value?.type === "ttl") struct.integer(byte, value.ttlMs);
+    if (value?.type === "lease") struct.integer(byte + 8, value.leaseId);
+  },
+});
+
+/** How many compares and steps in the lists belong to a transaction. */
+interface Branches {
+  readonly type: "transaction";
+  readonly compares: number;
+  readonly then: number;
+  readonly else: number;
+}
+
+const OPERATION = unionOf<Exclude<KvOperation, KvTransaction> | Branches, unknown>(
+  kvOperationLayout,
+  {
+    tagByte: 0,
+    common: {},
+    members: {
+      range: memberOf(Operation_Which.RANGE, RANGE),
+      put: member<Omit<KvPutOperation, "type">>(Operation_Which.PUT, kvOperationPutLayout, {
+        key: data(0),
+        value: data(1),
+        returnPrevious: bool(128),
+        keepValue: bool(129),
+        keepLease: bool(130),
+        lifetime: lifetimeAt(0),
+      }),
+      delete: member<Omit<KvDeleteOperation, "type">>(
+        Operation_Which.DELETE,
+        kvOperationDeleteLayout,
+        { keys: keysAt(0), returnPrevious: bool(0) },
+      ),
+      transaction: member(Operation_Which.TRANSACTION, kvOperationBranchesLayout, {
+        compares: uint32(0),
+        then: uint32(4),
+        else: uint32(8),
+      }),
+    },
+  },
+);
+
+const compares = list(0, COMPARE);
+const operations = list(1, OPERATION);
+
+/** A transaction, in the first two pointers of a struct. */
+export const transaction: Field<Omit<KvTransaction, "type">> = {
+  read: (struct) => {
+    const steps = new Taker(operations.read(struct));
+    const conditions = new Taker(compares.read(struct));
+    const next = (depth: number): KvOperation => {
+      const step = steps.next(depth);
+      if (step.type !== "transaction") return step;
+      return {
+        type: "transaction",
+        compares: conditions.take(step.compares, () => conditions.next(depth)),
+        then: steps.take(step.then, () => next(depth + 1)),
+        else: steps.take(step.else, () => next(depth + 1)),
+      };
+    };
+    const { type, ...root } = next(0) as KvTransaction;
+    if (type !== "transaction") {
+      throw new ProtocolError(`Expected a transaction, but found "${type}"`);
+    }
+    steps.end();
+    conditions.end();
+    return root;
+  },
+  write: (struct, root) => {
+    const conditions: KvCompare[] = [];
+    const steps: (Exclude<KvOperation, KvTransaction> | Branches)[] = [];
+    const add = (step: KvOperation): void => {
+      if (step.type !== "transaction") {
+        steps.push(step);
+        return;
+      }
+      steps.push({
+        type: "transaction",
+        compares: step.compares.length,
+        then: step.then.length,
+        else: step.else.length,
+      });
+      conditions.push(...step.compares);
+      for (const inner of [...step.then, ...step.else]) add(inner);
+    };
+    add({ ...root, type: "transaction" });
+    compares.write(struct, conditions);
+    operations.write(struct, steps);
+  },
+};
+
+/** Whether a transaction may write, whatever the store holds. */
+export function isWriting({ then, else: otherwise }: KvTransaction): boolean {
+  return [...then, ...otherwise].some((step) =>
+    step.type === "transaction" ? isWriting(step) : step.type !== "range"
+  );
+}
+
+/** The result of a transaction without those of its steps, of which it has so many. */
+interface Succeeded {
+  readonly type: "transaction";
+  readonly succeeded: boolean;
+  readonly steps: number;
+}
+
+type RevisionLess<Result> = Omit<Result, "revision">;
+type FlatResult =
+  | RevisionLess<KvRangeResult>
+  | RevisionLess<KvPutOperationResult>
+  | RevisionLess<KvDeleteOperationResult>
+  | Succeeded;
+
+/** What was found, without its revision: all steps have that of the whole transaction. */
+const OPERATION_RESULT = unionOf<FlatResult, unknown>(kvOperationResultLayout, {
+  tagByte: 10,
+  common: {},
+  members: {
+    range: group(OperationResult_Which.RANGE, {
+      entries: list(0, ENTRY),
+      count: integer(0),
+      more: bool(64),
+    }),
+    put: group(OperationResult_Which.PUT, { created: bool(64), previous: nullable(0, ENTRY) }),
+    delete: group(OperationResult_Which.DELETE, { count: integer(0), previous: list(0, ENTRY) }),
+    transaction: group(OperationResult_Which.TRANSACTION, {
+      succeeded: bool(64),
+      steps: uint32(0),
+    }),
+  },
+});
+
+const revisionOf = integer(0);
+const found = list(0, OPERATION_RESULT);
+
+/** What a transaction found, in the first pointer of a result. */
+export const transactionResult: Field<Omit<KvTransactionResult, "type">> = {
+  read: (struct) => {
+    const revision: Index = revisionOf.read(struct);
+    const steps = new Taker(found.read(struct));
+    const next = (depth: number): KvOperationResult => {
+      const step = steps.next(depth);
+      if (step.type !== "transaction") return { ...step, revision };
+      const { type, succeeded } = step;
+      const results = steps.take(step.steps, () => next(depth + 1));
+      return { type, revision, succeeded, results };
+    };
+    const { type, ...root } = next(0) as KvTransactionResult;
+    if (type !== "transaction") {
+      throw new ProtocolError(`Expected a transaction, but found "${type}"`);
+    }
+    steps.end();
+    return root;
+  },
+  write: (struct, root) => {
+    const steps: FlatResult[] = [];
+    const add = (step: KvOperationResult): void => {
+      if (step.type !== "transaction") {
+        steps.push(step);
+        return;
+      }
+      const { type, succeeded, results } = step;
+      steps.push({ type, succeeded, steps: results.length });
+      for (const inner of results) add(inner);
+    };
+    add({ ...root, type: "transaction" });
+    revisionOf.write(struct, root.revision);
+    found.write(struct, steps);
+  },
+};
+
+/** Gives out the elements of a list, each once. */
+class Taker<Value> {
+  readonly #values: readonly Value[];
+  #taken = 0;
+
+  constructor(values: readonly Value[]) {
+    this.#values = values;
+  }
+
+  /** The next one, which belongs to so many others that lie within each other. */
+  next(depth: number): Value {
+    const value = this.#values[this.#taken];
+    if (value === undefined) {
+      throw new ProtocolError(
+        `The transaction refers to more than the ${this.#taken} steps that it contains`,
+      );
+    }
+    if (depth > TRANSACTION_STEPS_MAX) {
+      throw new ProtocolError(`Transactions are nested too deeply: ${depth} levels`);
+    }
+    this.#taken += 1;
+    return value;
+  }
+
+  take<Taken>(count: number, next: () => Taken): Taken[] {
+    const taken: Taken[] = [];
+    while (taken.length < count) taken.push(next());
+    return taken;
+  }
+
+  end(): void {
+    if (this.#taken === this.#values.length) return;
+    throw new ProtocolError(
+      `The transaction contains ${this.#values.length} steps: expected ${this.#taken}`,
+    );
+  }
+}

@@ -1,0 +1,318 @@
+/**
+ * Messages between peers as frames and back. What is hot is placed by hand (peer_hot_codec.ts); all
+ * the rest has a table that says where its fields are (struct_codec.ts).
+ *
+ * @module
+ */
+import { assert } from "../../../base/assert.ts";
+import type {
+  AppendEntriesAccepted,
+  AppendEntriesRequest,
+  AppendEntriesResponse,
+  InstallSnapshotRequest,
+  Message,
+} from "../../consensus/messages.ts";
+import { ProtocolError } from "../../../base/errors.ts";
+import type { Index, Term } from "../../../base/types.ts";
+import { ByteBuilder } from "../format/byte_builder.ts";
+import { sealFrame, verifyFrame } from "../format/frame.ts";
+import * as layouts from "../format/generated/layouts.ts";
+import {
+  AppendEntriesResponse_Which as ResponseWhich,
+  PeerMessage_Which as Which,
+  ReadIndexResponse_Which as ReadWhich,
+} from "../format/generated/tags.ts";
+import {
+  bool,
+  choice,
+  type Codec,
+  data,
+  type Field,
+  group,
+  id,
+  integer,
+  member,
+  memberOf,
+  optional,
+  structOf,
+  text,
+  uint16,
+  uint32,
+  unionOf,
+} from "../format/struct_codec.ts";
+import { viewFramed } from "../format/struct_view.ts";
+import { buildFramed } from "../format/struct_writer.ts";
+import type { Greeting } from "./hello.ts";
+import { fillGreeting, readGreeting } from "./hello_codec.ts";
+import {
+  type AppendEntriesFrame,
+  checkedRequest,
+  encodeSignOfLife,
+  readAccepted,
+  readAppendEntries,
+  readSignOfLife,
+  type SignOfLife,
+  writeAccepted,
+  writeAppendEntries,
+} from "./peer_hot_codec.ts";
+
+/** Hashes of a state: integers from 0 to 2^32 − 1. */
+export interface StateHashes {
+  /** Of the remembered answers and of the sessions. */
+  readonly tables: number;
+  /** How that hash is made. */
+  readonly tablesVersion: number;
+  /** Of the state machine's state; 0 where the machine gives none. */
+  readonly machine: number;
+  /** How that hash is made; 0 where the machine gives none. */
+  readonly machineVersion: number;
+}
+
+/** What the sender's state was right after it applied an entry. No message of the core. */
+export interface StateHashMessage extends StateHashes {
+  readonly type: "stateHash";
+  readonly term: Term;
+  readonly index: Index;
+  /** The entry at which the sender was found to differ from a majority; 0 where it was not. */
+  readonly deviatesSince: Index;
+}
+
+/** The sender's state machine has failed at an entry. No message of the core. */
+export interface StuckMessage {
+  readonly type: "stuck";
+  readonly term: Term;
+  readonly index: Index;
+  /** What the entry is, who sent it, and what the machine threw, for people. */
+  readonly reason: string;
+  /** A node that is known to have applied that entry once; 0 for none. */
+  readonly passedBy: number;
+}
+
+/** What a node says to a peer: RPCs of the core, and what the driver adds. */
+export type PeerWord = Message | StateHashMessage | StuckMessage;
+
+/** An RPC as it arrives: that of the core, but for records that were not verified yet. */
+export type PeerFrame =
+  | Exclude<Message, AppendEntriesRequest>
+  | AppendEntriesFrame
+  | StateHashMessage
+  | StuckMessage;
+
+const SNAPSHOT_STATUSES = ["receiving", "installed", "refused"] as const;
+
+type Body<Message> = Omit<Message, "type" | "term">;
+
+/** The tag of a union inside a struct, where one value of a field says which member there is. */
+const tagged = <Value>(byte: number, tag: number, value: Value): Field<Value> => ({
+  read: () => value,
+  write: (struct) => uint16(byte).write(struct, tag),
+});
+
+const ANSWERED = {
+  readSequence: integer(0),
+  session: uint32(20),
+  promiseMs: uint16(18),
+  storageFull: bool(320),
+};
+const ACCEPTED = structOf<Body<AppendEntriesAccepted>>(layouts.peerAppendEntriesResponseLayout, {
+  ...ANSWERED,
+  accepted: tagged(16, ResponseWhich.ACCEPTED, true as const),
+  matchIndex: integer(8),
+  ageToken: uint32(24),
+  isApplyBehind: optional(bool(224), false),
+});
+const REJECTED = structOf(layouts.peerAppendEntriesResponseLayout, {
+  ...ANSWERED,
+  accepted: tagged(16, ResponseWhich.REJECTED, false as const),
+  prevLogIndex: integer(8),
+  hintIndex: integer(24),
+  hintTerm: integer(32),
+});
+const RESPONSE: Codec<Body<AppendEntriesResponse>> = {
+  size: layouts.peerAppendEntriesResponseLayout,
+  read: (struct) => {
+    return (struct.uint16(16) === ResponseWhich.ACCEPTED ? ACCEPTED : REJECTED).read(struct);
+  },
+  write: (struct, answer) => {
+    const message = answer as AppendEntriesResponse;
+    if (message.accepted) ACCEPTED.write(struct, message);
+    else REJECTED.write(struct, message);
+  },
+};
+
+const readIndex: Field<Index | null> = {
+  read: (struct) => struct.uint16(8) === ReadWhich.READ_INDEX ? struct.integer(16) : null,
+  write: (struct, index) => {
+    uint16(8).write(struct, index === null ? ReadWhich.UNAVAILABLE : ReadWhich.READ_INDEX);
+    integer(16).write(struct, index ?? 0);
+  },
+};
+
+const snapshotId: Field<string> = {
+  read: (struct) => {
+    const snapshotId = id(0).read(struct);
+    if (snapshotId === "") throw new ProtocolError("Cannot use a snapshot without an id");
+    return snapshotId;
+  },
+  write: id(0).write,
+};
+
+const SIGN_OF_LIFE = structOf(layouts.peerSignOfLifeLayout, {
+  receivedBytes: integer(0),
+  intervalMs: uint32(8),
+});
+
+/** Every message but greetings; the hot ones, for other builds may lay them out otherwise. */
+const MESSAGES = unionOf<PeerFrame, { term: number }>(layouts.peerPeerMessageLayout, {
+  tagByte: 4,
+  common: { term: integer(8) },
+  members: {
+    requestVoteRequest: member(Which.REQUEST_VOTE_REQUEST, layouts.peerRequestVoteRequestLayout, {
+      lastLogIndex: integer(0),
+      lastLogTerm: integer(8),
+      preVote: bool(128),
+      leadershipTransfer: bool(129),
+    }),
+    requestVoteResponse: member(
+      Which.REQUEST_VOTE_RESPONSE,
+      layouts.peerRequestVoteResponseLayout,
+      {
+        voteGranted: bool(0),
+        preVote: bool(1),
+      },
+    ),
+    appendEntriesRequest: member(
+      Which.APPEND_ENTRIES_REQUEST,
+      layouts.peerAppendEntriesRequestLayout,
+      {
+        prevLogIndex: integer(0),
+        prevLogTerm: integer(8),
+        leaderCommit: integer(16),
+        readSequence: integer(24),
+        session: uint32(36),
+        provenToken: uint32(40),
+        isNotice: bool(352),
+        entryCount: uint32(32),
+        records: data(0),
+      },
+    ),
+    appendEntriesResponse: memberOf(Which.APPEND_ENTRIES_RESPONSE, RESPONSE),
+    readIndexRequest: member(Which.READ_INDEX_REQUEST, layouts.peerReadIndexRequestLayout, {
+      readId: integer(0),
+    }),
+    readIndexResponse: member(Which.READ_INDEX_RESPONSE, layouts.peerReadIndexResponseLayout, {
+      readId: integer(0),
+      readIndex,
+    }),
+    timeoutNow: group(Which.TIMEOUT_NOW, {}),
+    installSnapshotRequest: member(
+      Which.INSTALL_SNAPSHOT_REQUEST,
+      layouts.peerInstallSnapshotRequestLayout,
+      {
+        snapshotId,
+        lastIncludedIndex: integer(0),
+        lastIncludedTerm: integer(8),
+        totalBytes: integer(16),
+        offset: integer(24),
+        dataChecksum: uint32(32),
+        session: uint32(36),
+        data: data(1),
+      },
+    ),
+    installSnapshotResponse: member(
+      Which.INSTALL_SNAPSHOT_RESPONSE,
+      layouts.peerInstallSnapshotResponseLayout,
+      {
+        snapshotId,
+        lastIncludedIndex: integer(0),
+        storedBytes: integer(8),
+        session: uint32(16),
+        status: choice(20, SNAPSHOT_STATUSES),
+      },
+    ),
+    stateHash: member(Which.STATE_HASH, layouts.peerStateHashLayout, {
+      index: integer(0),
+      tables: uint32(8),
+      tablesVersion: uint32(12),
+      machine: uint32(16),
+      machineVersion: uint32(20),
+      deviatesSince: integer(24),
+    }),
+    stuck: member(Which.STUCK, layouts.peerStuckLayout, {
+      index: integer(0),
+      reason: text(0),
+      passedBy: integer(8),
+    }),
+  },
+});
+
+const NO_RECORDS: readonly Uint8Array[] = [];
+
+/**
+ * Appends a message to what `target` holds, so that one socket write carries many.
+ *
+ * @param records The bytes of the entries of an AppendEntriesRequest, in pieces; they are copied.
+ * Large ones are better sent by `encodeAppendEntries`.
+ */
+export function writePeerMessage(
+  target: ByteBuilder,
+  message: PeerWord | Greeting,
+  records: readonly Uint8Array[] = NO_RECORDS,
+): void {
+  // By hand, as they carry every command: a new field of these two goes there and into the table.
+  if (message.type === "appendEntriesRequest") {
+    return writeAppendEntries(target, { message, records });
+  }
+  assert(records.length === 0, 'a "{}" carries no records', message.type);
+  if (message.type === "appendEntriesResponse" && message.accepted && !message.storageFull) {
+    return writeAccepted(target, message);
+  }
+  const frame = buildFramed(layouts.peerPeerMessageLayout, (root) => {
+    if (message.type === "hello" || message.type === "helloReply") fillGreeting(root, message);
+    else MESSAGES.write(root, message);
+  });
+  sealFrame(frame);
+  target.append(frame);
+}
+
+/** Encodes one message as one frame: see {@linkcode writePeerMessage}. */
+export function encodePeerMessage(
+  message: PeerWord | Greeting | SignOfLife,
+  records: readonly Uint8Array[] = NO_RECORDS,
+): Uint8Array {
+  if (message.type === "signOfLife") return encodeSignOfLife(message);
+  const target = new ByteBuilder(256);
+  writePeerMessage(target, message, records);
+  return target.take();
+}
+
+/**
+ * Decodes one whole frame. `records` of an AppendEntries is a view of it.
+ *
+ * @throws {ProtocolError} If it is not a valid message: the connection is to be closed.
+ */
+export function decodePeerFrame(frame: Uint8Array): PeerFrame | Greeting | SignOfLife {
+  verifyFrame(frame);
+  // What is placed by hand is read so, where it lies as this build writes it.
+  return readAppendEntries(frame) ?? readAccepted(frame) ??
+    readSignOfLife(frame) ?? readAnyLayout(frame);
+}
+
+function readAnyLayout(frame: Uint8Array): PeerFrame | Greeting | SignOfLife {
+  const root = viewFramed(frame, layouts.peerPeerMessageLayout);
+  if (root.uint16(4) === Which.SIGN_OF_LIFE) {
+    return { type: "signOfLife", ...SIGN_OF_LIFE.read(root.struct(0)) };
+  }
+  const message = readGreeting(root) ?? MESSAGES.read(root);
+  if (message.type === "appendEntriesRequest") return checkedRequest(message);
+  if (message.type === "installSnapshotRequest") checkChunk(message);
+  return message;
+}
+
+function checkChunk({ offset, data, totalBytes }: InstallSnapshotRequest): void {
+  if (offset + data.length <= totalBytes) return;
+  throw new ProtocolError(
+    `A chunk of ${data.length} bytes at offset ${offset} does not fit a snapshot of ` +
+      `${totalBytes} bytes`,
+  );
+}

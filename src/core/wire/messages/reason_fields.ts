@@ -1,0 +1,52 @@
+/**
+ * The wire encoding of the reason code in a refusal.
+ *
+ * @module
+ */
+import type { ReasonCode, RefusalCode } from "../../../base/reason_codes.ts";
+import type { Field } from "../format/struct_codec.ts";
+import type { StructView } from "../format/struct_view.ts";
+
+/** Sent if no code applies. An empty field therefore identifies a sender without reason codes. */
+const NO_CODE = "other";
+
+/** A record, so that the compiler reports a missing code. */
+const KNOWN_CODES: Readonly<Record<RefusalCode, true>> = {
+  "tls_required": true,
+  "tls_unsupported": true,
+  "untrusted_authority": true,
+  "certificate_not_yet_valid": true,
+  "certificate_expired": true,
+  "authority_expired": true,
+  "uninitialized": true,
+  "cluster_not_on_port": true,
+  "id_in_use": true,
+  "member_is_witness": true,
+  "member_is_server": true,
+  "format_unsupported": true,
+  "machine_version_missing": true,
+  "request_id_reused": true,
+  "node_stuck": true,
+};
+
+function knownCode(text: string | undefined): RefusalCode | undefined {
+  return text !== undefined && Object.hasOwn(KNOWN_CODES, text) ? text as RefusalCode : undefined;
+}
+
+/**
+ * The reason code in a Text field. A code of a newer version is read as no code.
+ *
+ * @param legacy Derives the code from the other fields, if the sender has no reason codes.
+ */
+export function reasonCodeField(
+  slot: number,
+  legacy: (struct: StructView) => RefusalCode | undefined,
+): Field<ReasonCode | undefined> {
+  return {
+    read: (struct) => {
+      const sent = struct.text(slot);
+      return sent === "" ? legacy(struct) : knownCode(sent);
+    },
+    write: (struct, code) => struct.text(slot, knownCode(code) ?? NO_CODE),
+  };
+}

@@ -1,0 +1,487 @@
+/**
+ * The binary form of Protocol Buffers, read and written by the tables of messages.
+ *
+ * Writing begins at the end: a message stands behind its length, which is known only once it is
+ * written. So nothing is measured first or moved afterwards, and a long value is copied once.
+ *
+ * @module
+ */
+import { assert } from "../../../base/assert.ts";
+import { joinBytes } from "../../../base/bytes.ts";
+import { counted } from "../../../base/counted.ts";
+import { ProtocolError } from "../../../base/errors.ts";
+import { LIST_BYTES_MAX, MESSAGE_DEPTH_MAX, MESSAGE_ITEMS_MAX } from "../../../base/limits.ts";
+import { EncodedItems } from "./encoded_items.ts";
+import {
+  type FieldKind,
+  type FieldUse,
+  type MessageType,
+  type NamedField,
+  nearestInteger,
+  type Sendable,
+} from "./message_type.ts";
+
+/** How a value is laid out: the low three bits of the tag in front of it. */
+const VARINT = 0;
+const FIXED_64 = 1;
+const DELIMITED = 2;
+const GROUP_START = 3;
+const GROUP_END = 4;
+const FIXED_32 = 5;
+
+const TWO_POW_32 = 4294967296;
+const TWO_POW_63 = 9223372036854775808;
+const SCRATCH_BYTES = 16 * 1024;
+/** A page of a long range fits, with what surrounds its keys. */
+const SCRATCH_BYTES_MAX = 2 * LIST_BYTES_MAX;
+const NO_BYTES = new Uint8Array(0);
+/** What every list is until it gets an item. */
+const NO_ITEMS: readonly unknown[] = Object.freeze([]);
+
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const encoder = new TextEncoder();
+
+type Values = Record<string, unknown>;
+
+/** A type as it is read and written: all that can be known before is. */
+interface Plan {
+  readonly name: string;
+  /** The value of a message of no bytes. */
+  readonly defaults: Values;
+  /** Ascending by number. */
+  readonly slots: readonly Slot[];
+  readonly slotsByNumber: ReadonlyMap<number, Slot>;
+  /** The names of the fields that exclude each other. */
+  readonly choices: readonly string[];
+}
+
+/** A field in a plan. All have the same properties: engines read those of one shape faster. */
+interface Slot {
+  readonly name: string;
+  readonly schemaName: string;
+  readonly kind: FieldKind;
+  readonly use: FieldUse;
+  readonly words: readonly string[];
+  readonly layout: number;
+  /** What stands in front of it. */
+  readonly tag: number;
+  readonly type: (() => MessageType) | undefined;
+  /** Of that type, once it was needed. */
+  plan: Plan | undefined;
+}
+
+const plans = new WeakMap<MessageType, Plan>();
+
+/**
+ * Reads a message. Bytes in it are views of `bytes`.
+ *
+ * @throws {ProtocolError} If it is none of this type. Fields that the type does not have are fine.
+ */
+export function decodeMessage<Value>(type: MessageType<Value>, bytes: Uint8Array): Value {
+  return new Reader(bytes).message(planOf(type), undefined) as Value;
+}
+
+/** Writes a message. */
+export function encodeMessage<Value>(type: MessageType<Value>, value: Sendable<Value>): Uint8Array {
+  const pieces = encodePieces(type, value);
+  return pieces.length === 1 ? pieces[0]! : joinBytes(pieces);
+}
+
+/** Writes a message in one piece or more: those of {@linkcode EncodedItems} are not copied. */
+export function encodePieces<Value>(
+  type: MessageType<Value>,
+  value: Sendable<Value>,
+): readonly Uint8Array[] {
+  const writer = new Writer();
+  writer.message(planOf(type), value as Values);
+  return writer.take();
+}
+
+/** What a field is where it was not sent. */
+export function defaultOf(field: NamedField): unknown {
+  if (field.use === "list") return NO_ITEMS;
+  if (field.use === "choice" || field.use === "optional") return undefined;
+  if (field.kind === "message") return undefined;
+  if (field.kind === "bytes") return NO_BYTES;
+  if (field.kind === "text") return "";
+  if (field.kind === "flag") return false;
+  if (field.kind === "word") return field.words![0];
+  return field.kind === "wide" || field.kind === "wideUnsigned" ? 0n : 0;
+}
+
+/** Whether a field is left out where it is this. */
+export function isLeftOut(
+  { use, kind, words }: Pick<NamedField, "use" | "kind" | "words">,
+  value: unknown,
+): boolean {
+  if (value === undefined) return true;
+  if (use === "choice" || kind === "message") return false;
+  if (kind === "bytes") return (value as Uint8Array).length === 0;
+  return kind === "word" ? value === words![0] : !value;
+}
+
+function planOf(type: MessageType): Plan {
+  const known = plans.get(type);
+  if (known !== undefined) return known;
+  const slots = type.fields.map(slotOf);
+  const plan: Plan = {
+    name: type.name,
+    defaults: Object.fromEntries(type.fields.map((field) => [field.name, defaultOf(field)])),
+    slots,
+    slotsByNumber: new Map(slots.map((slot) => [slot.tag >>> 3, slot])),
+    choices: slots.filter(({ use }) => use === "choice").map(({ name }) => name),
+  };
+  plans.set(type, plan);
+  return plan;
+}
+
+function slotOf({ name, schemaName, number, kind, use, words = [], message }: NamedField): Slot {
+  const isDelimited = kind === "bytes" || kind === "text" || kind === "message";
+  const layout = isDelimited ? DELIMITED : VARINT;
+  const tag = number * 8 + layout;
+  return { name, schemaName, kind, use, words, layout, tag, type: message, plan: undefined };
+}
+
+function innerPlanOf(slot: Slot): Plan {
+  return slot.plan ??= planOf(slot.type!());
+}
+
+class Reader {
+  readonly #bytes: Uint8Array;
+  #at = 0;
+  /** Behind the last byte of the innermost message. */
+  #end: number;
+  #depth = 0;
+  #items = 0;
+  /** The halves of the integer that was read last. */
+  #low = 0;
+  #high = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+    this.#end = bytes.length;
+  }
+
+  /** Reads up to the end; what came `earlier` of the same message is added to. */
+  message(plan: Plan, earlier: Values | undefined): Values {
+    const value: Values = earlier ?? { ...plan.defaults };
+    while (this.#at < this.#end) {
+      this.#varint();
+      const slot = this.#high === 0 ? plan.slotsByNumber.get(this.#low >>> 3) : undefined;
+      if (slot === undefined) this.#skip(plan);
+      else this.#field(plan, slot, value);
+    }
+    return value;
+  }
+
+  #field(plan: Plan, slot: Slot, value: Values): void {
+    const layout = this.#low & 7;
+    const { name, use } = slot;
+    if (layout !== slot.layout && (layout !== DELIMITED || use !== "list")) {
+      this.#refuse(
+        `${plan.name}.${slot.schemaName} has wire type ${layout}, expected ${slot.layout}`,
+      );
+    }
+    if (use === "list") {
+      if (value[name] === NO_ITEMS) value[name] = [];
+      const items = value[name] as unknown[];
+      if (layout === slot.layout) items.push(this.#item(slot, undefined));
+      else this.#packed(slot, items);
+      return;
+    }
+    const item = this.#item(slot, value[name]);
+    if (use === "choice") { for (const other of plan.choices) value[other] = undefined; }
+    value[name] = item;
+  }
+
+  /** Integers of a list, one behind the other. */
+  #packed(slot: Slot, items: unknown[]): void {
+    const outerEnd = this.#end;
+    this.#end = this.#chunkEnd();
+    while (this.#at < this.#end) items.push(this.#item(slot, undefined));
+    this.#end = outerEnd;
+  }
+
+  #item(slot: Slot, earlier: unknown): unknown {
+    if (slot.use === "list" || slot.kind === "message") this.#count();
+    switch (slot.kind) {
+      case "bytes":
+        return this.#chunk();
+      case "text":
+        return this.#text();
+      case "message":
+        return this.#inner(slot, earlier as Values | undefined);
+      default:
+        this.#varint();
+        return this.#scalar(slot);
+    }
+  }
+
+  #scalar(slot: Slot): unknown {
+    const low = this.#low;
+    const high = this.#high;
+    switch (slot.kind) {
+      case "flag":
+        return low !== 0 || high !== 0;
+      case "integer":
+        return high === 0 ? low : nearestInteger((high | 0) * TWO_POW_32 + low);
+      case "wide":
+        return high === 0 ? BigInt(low) : (BigInt(high | 0) << 32n) | BigInt(low);
+      case "wideUnsigned":
+        return high === 0 ? BigInt(low) : (BigInt(high) << 32n) | BigInt(low);
+      case "word":
+        return slot.words[low] ?? this.#refuse(`${slot.schemaName} has no enum value ${low | 0}`);
+      default:
+        return low;
+    }
+  }
+
+  #inner(slot: Slot, earlier: Values | undefined): Values {
+    const outerEnd = this.#end;
+    this.#end = this.#chunkEnd();
+    this.#deeper();
+    const value = this.message(innerPlanOf(slot), earlier);
+    this.#depth -= 1;
+    this.#end = outerEnd;
+    return value;
+  }
+
+  #text(): string {
+    const start = this.#at;
+    try {
+      return decoder.decode(this.#chunk());
+    } catch (error) {
+      if (error instanceof ProtocolError) throw error;
+      throw new ProtocolError(`Invalid message: the text at byte ${start} is not valid UTF-8`);
+    }
+  }
+
+  #chunk(): Uint8Array {
+    const end = this.#chunkEnd();
+    const start = this.#at;
+    this.#at = end;
+    return this.#bytes.subarray(start, end);
+  }
+
+  /** Reads how long something is, and returns where it ends. */
+  #chunkEnd(): number {
+    this.#varint();
+    const end = this.#at + this.#high * TWO_POW_32 + this.#low;
+    if (end > this.#end) this.#refuse(`it ends ${counted(end - this.#end, "byte")} too soon`);
+    return end;
+  }
+
+  /** Goes past a field that this program does not know; its tag was read. */
+  #skip(plan: Plan): void {
+    const number = this.#low >>> 3;
+    const layout = this.#low & 7;
+    if (number === 0 || this.#high !== 0) this.#refuse(`${plan.name} has an invalid field number`);
+    if (layout === VARINT) this.#varint();
+    else if (layout === DELIMITED) this.#at = this.#chunkEnd();
+    else if (layout === FIXED_64) this.#at += 8;
+    else if (layout === FIXED_32) this.#at += 4;
+    else if (layout === GROUP_START) this.#skipGroup(plan, number);
+    else this.#refuse(`field ${number} of ${plan.name} has the invalid wire type ${layout}`);
+    if (this.#at > this.#end) {
+      this.#refuse(`it ends ${counted(this.#at - this.#end, "byte")} too soon`);
+    }
+  }
+
+  /** An old way to have a message in another one; it ends with a tag. */
+  #skipGroup(plan: Plan, number: number): void {
+    this.#deeper();
+    for (;;) {
+      this.#varint();
+      if (this.#high === 0 && this.#low === ((number << 3 | GROUP_END) >>> 0)) break;
+      this.#skip(plan);
+    }
+    this.#depth -= 1;
+  }
+
+  /** Reads an integer of up to 64 bits, seven a byte, the lowest first. */
+  #varint(): void {
+    let low = 0;
+    let high = 0;
+    for (let shift = 0; shift < 70; shift += 7) {
+      if (this.#at >= this.#end) this.#refuse("it ends within an integer");
+      const byte = this.#bytes[this.#at]!;
+      this.#at += 1;
+      const bits = byte & 127;
+      if (shift < 32) low |= bits << shift;
+      if (shift > 28) high |= bits << (shift - 32);
+      else if (shift === 28) high = bits >>> 4;
+      if (byte < 128) {
+        this.#low = low >>> 0;
+        this.#high = high >>> 0;
+        return;
+      }
+    }
+    this.#refuse("an integer has more than 10 bytes");
+  }
+
+  #deeper(): void {
+    this.#depth += 1;
+    if (this.#depth > MESSAGE_DEPTH_MAX) {
+      this.#refuse(`it is more than ${MESSAGE_DEPTH_MAX} messages deep`);
+    }
+  }
+
+  /** An item may take one byte here, and a hundred in memory. */
+  #count(): void {
+    this.#items += 1;
+    if (this.#items > MESSAGE_ITEMS_MAX) {
+      this.#refuse(`it has more than ${MESSAGE_ITEMS_MAX} items`);
+    }
+  }
+
+  #refuse(why: string): never {
+    throw new ProtocolError(`Invalid message: ${why}, at byte ${this.#at}`);
+  }
+}
+
+/**
+ * Messages are made here, and copied out: nothing else happens meanwhile. It grows with them, as a
+ * long answer has many large ones. A view of it would keep all of it in memory with the answer.
+ */
+let scratch: Uint8Array = new Uint8Array(SCRATCH_BYTES);
+
+class Writer {
+  #bytes: Uint8Array = scratch;
+  /** Where what was written begins; it goes on to the end. */
+  #at: number = scratch.length;
+
+  /** Pieces that are complete, the last one first. */
+  readonly #behind: Uint8Array[] = [];
+  #behindBytes = 0;
+
+  /** What was written. */
+  take(): readonly Uint8Array[] {
+    if (this.#behind.length === 0) return [this.#written()];
+    this.#cut();
+    return this.#behind.reverse();
+  }
+
+  message(plan: Plan, value: Values): void {
+    const { slots } = plan;
+    for (let index = slots.length - 1; index >= 0; index -= 1) {
+      const slot = slots[index]!;
+      const held = value[slot.name];
+      if (held === undefined) continue;
+      if (held instanceof EncodedItems) this.#insert(held.pieces);
+      else if (slot.use === "list") this.#list(slot, held as readonly unknown[]);
+      else if (!isLeftOut(slot, held)) {
+        this.#item(slot, held);
+        this.#number(slot.tag);
+      }
+    }
+  }
+
+  #insert(pieces: readonly Uint8Array[]): void {
+    this.#cut();
+    for (let index = pieces.length - 1; index >= 0; index -= 1) {
+      this.#behind.push(pieces[index]!);
+      this.#behindBytes += pieces[index]!.length;
+    }
+  }
+
+  /** Makes a piece of what was written since the last one, and begins anew. */
+  #cut(): void {
+    if (this.#at === this.#bytes.length) return;
+    const piece = this.#written();
+    this.#behind.push(piece);
+    this.#behindBytes += piece.length;
+    this.#bytes = scratch;
+    this.#at = scratch.length;
+  }
+
+  #written(): Uint8Array {
+    return this.#bytes.slice(this.#at);
+  }
+
+  #list(slot: Slot, items: readonly unknown[]): void {
+    const isPacked = slot.layout === VARINT;
+    const end = this.#end();
+    for (let index = items.length - 1; index >= 0; index -= 1) {
+      this.#item(slot, items[index]);
+      if (!isPacked) this.#number(slot.tag);
+    }
+    if (!isPacked || items.length === 0) return;
+    this.#number(this.#end() - end);
+    this.#number(slot.tag - VARINT + DELIMITED);
+  }
+
+  #item(slot: Slot, value: unknown): void {
+    switch (slot.kind) {
+      case "bytes":
+        return this.#chunk(value as Uint8Array);
+      case "text":
+        return this.#chunk(encoder.encode(value as string));
+      case "message": {
+        const end = this.#end();
+        this.message(innerPlanOf(slot), value as Values);
+        return this.#number(this.#end() - end);
+      }
+      case "flag":
+        return this.#number(value === true ? 1 : 0);
+      case "word": {
+        const place = slot.words.indexOf(value as string);
+        assert(place >= 0, () => `${slot.schemaName} has no word ${String(value)}`);
+        return this.#number(place);
+      }
+      case "wide":
+      case "wideUnsigned":
+        return this.#wide(value as bigint);
+      default:
+        return this.#number(value as number);
+    }
+  }
+
+  /** How much was written. */
+  #end(): number {
+    return this.#behindBytes + this.#bytes.length - this.#at;
+  }
+
+  #chunk(bytes: Uint8Array): void {
+    this.#reserve(bytes.length);
+    this.#bytes.set(bytes, this.#at);
+    this.#number(bytes.length);
+  }
+
+  #number(value: number): void {
+    // What was read as one that no number holds exactly may have been rounded up to this.
+    if (value >= TWO_POW_63) this.#varint(0xffffffff, 0x7fffffff);
+    else this.#varint(value >>> 0, Math.floor(value / TWO_POW_32) >>> 0);
+  }
+
+  #wide(value: bigint): void {
+    const low = BigInt.asUintN(32, value);
+    this.#varint(Number(low), Number(BigInt.asUintN(32, value >> 32n)));
+  }
+
+  #varint(low: number, high: number): void {
+    const bits = high === 0 ? 32 - Math.clz32(low) : 64 - Math.clz32(high);
+    const size = Math.max(1, Math.ceil(bits / 7));
+    this.#reserve(size);
+    const bytes = this.#bytes;
+    const last = this.#at + size - 1;
+    for (let at = this.#at; at < last; at += 1) {
+      bytes[at] = low & 127 | 128;
+      low = low >>> 7 | high << 25;
+      high >>>= 7;
+    }
+    bytes[last] = low & 127;
+  }
+
+  /** Makes room in front of what was written. */
+  #reserve(count: number): void {
+    if (count > this.#at) {
+      const written = this.#bytes.subarray(this.#at);
+      const size = Math.max(2 * this.#bytes.length, written.length + count + SCRATCH_BYTES);
+      this.#bytes = new Uint8Array(size);
+      if (size <= SCRATCH_BYTES_MAX) scratch = this.#bytes;
+      this.#at = size - written.length;
+      this.#bytes.set(written, this.#at);
+    }
+    this.#at -= count;
+  }
+}

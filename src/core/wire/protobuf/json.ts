@@ -1,0 +1,261 @@
+/**
+ * The JSON form of Protocol Buffers, as etcd's gateway has it: fields are named as in the schema,
+ * bytes are base64, integers of 64 bits are texts, and what has its default is left out. What is
+ * read may be more than that: names in camel case, plain numbers, words by their number.
+ *
+ * @module
+ */
+import { describeValue } from "../../../base/checks.ts";
+import { ProtocolError } from "../../../base/errors.ts";
+import { MESSAGE_DEPTH_MAX } from "../../../base/limits.ts";
+import { fromBase64, toBase64 } from "../../../base/runtime/base64.ts";
+import { decodeMessage, defaultOf, isLeftOut } from "./binary.ts";
+import { EncodedItems } from "./encoded_items.ts";
+import {
+  type MessageType,
+  type NamedField,
+  nearestInteger,
+  type Sendable,
+} from "./message_type.ts";
+
+/** Digits that a number may not hold exactly; in a text they are a part of no other number. */
+const LONG_INTEGER = /(?<![\d.eE+-])-?\d{16,}(?![\d.eE])/g;
+const QUOTE = 34;
+const BACKSLASH = 92;
+
+type Values = Record<string, unknown>;
+
+/** The fields of a type by each name that they may have in JSON. */
+const fieldsByName = new WeakMap<MessageType, ReadonlyMap<string, NamedField>>();
+
+/**
+ * A message as text, in pieces: each part of {@linkcode EncodedItems} is one, so that whoever takes
+ * them can do something else in between.
+ */
+export function* jsonPieces<Value>(
+  type: MessageType<Value>,
+  value: Sendable<Value>,
+): Generator<string, void, void> {
+  let before = "{";
+  for (const field of type.fields) {
+    const held = (value as Values)[field.name];
+    const isList = field.use === "list";
+    if (isList ? isEmpty(held) : isLeftOut(field, held)) continue;
+    yield `${before}${JSON.stringify(field.schemaName)}:${isList ? "[" : ""}`;
+    before = ",";
+    if (held instanceof EncodedItems) yield* encodedPieces(type, field, held);
+    else if (isList) yield* itemPieces(field, held as readonly unknown[]);
+    else yield* itemPieces(field, [held]);
+    if (isList) yield "]";
+  }
+  yield before === "{" ? "{}" : "}";
+}
+
+function isEmpty(held: unknown): boolean {
+  return held === undefined || (held as readonly unknown[]).length === 0;
+}
+
+function* encodedPieces(
+  type: MessageType,
+  field: NamedField,
+  { pieces }: EncodedItems<unknown>,
+): Generator<string, void, void> {
+  let before = "";
+  for (const piece of pieces) {
+    const items = (decodeMessage(type, piece) as Values)[field.name] as readonly unknown[];
+    const text = JSON.stringify(items.map((item) => itemToJson(field, item))).slice(1, -1);
+    if (text !== "") yield before + text;
+    before ||= text && ",";
+  }
+}
+
+function* itemPieces(field: NamedField, items: readonly unknown[]): Generator<string, void, void> {
+  for (const [index, item] of items.entries()) {
+    if (index > 0) yield ",";
+    if (field.kind === "message") yield* jsonPieces(field.message!(), item as Values);
+    else yield JSON.stringify(itemToJson(field, item));
+  }
+}
+
+/** A message without {@linkcode EncodedItems} as a value for `JSON.stringify`. */
+export function toJson<Value>(type: MessageType<Value>, value: Sendable<Value>): Values {
+  const json: Values = {};
+  for (const field of type.fields) {
+    const held = (value as Values)[field.name];
+    if (field.use === "list") {
+      const items = (held ?? []) as readonly unknown[];
+      if (items.length > 0) json[field.schemaName] = items.map((item) => itemToJson(field, item));
+    } else if (!isLeftOut(field, held)) json[field.schemaName] = itemToJson(field, held);
+  }
+  return json;
+}
+
+/**
+ * Reads a text of JSON. Integers that a number would round are texts in what is returned: some
+ * clients send ids of 64 bits as numbers.
+ *
+ * @throws {ProtocolError} If it is none.
+ */
+export function parseJson(text: string): unknown {
+  try {
+    const json: unknown = JSON.parse(text);
+    return text.search(LONG_INTEGER) < 0 ? json : JSON.parse(quoteLongIntegers(text));
+  } catch (cause) {
+    throw new ProtocolError(`Invalid JSON: ${(cause as Error).message}`, { cause });
+  }
+}
+
+/**
+ * Reads a message from what {@linkcode parseJson} returns.
+ *
+ * @throws {ProtocolError} If it is none of this type. Fields that the type does not have are fine.
+ */
+export function fromJson<Value>(type: MessageType<Value>, json: unknown): Value {
+  return messageFromJson(type, json, { path: type.name, depth: 0 }) as Value;
+}
+
+function itemToJson(field: NamedField, item: unknown): unknown {
+  switch (field.kind) {
+    case "bytes":
+      return toBase64(item as Uint8Array);
+    case "integer":
+    case "wide":
+    case "wideUnsigned":
+      return String(item);
+    case "message":
+      return toJson(field.message!(), item as Values);
+    default:
+      return item;
+  }
+}
+
+/** Where a value stands. */
+interface Place {
+  readonly path: string;
+  readonly depth: number;
+}
+
+function messageFromJson(type: MessageType, json: unknown, place: Place): Values {
+  if (json === null || typeof json !== "object" || Array.isArray(json)) {
+    refuse(place, json, "an object");
+  }
+  if (place.depth > MESSAGE_DEPTH_MAX) {
+    throw new ProtocolError(`Invalid message: it is more than ${MESSAGE_DEPTH_MAX} messages deep`);
+  }
+  const value: Values = {};
+  for (const field of type.fields) value[field.name] = defaultOf(field);
+  const names = namesOf(type);
+  for (const [name, held] of Object.entries(json as Values)) {
+    const field = names.get(name);
+    if (field === undefined || held === null) continue;
+    if (field.use === "choice") {
+      for (const other of type.fields) if (other.use === "choice") value[other.name] = undefined;
+    }
+    const found = fieldFromJson(field, held, {
+      path: `${place.path}.${field.schemaName}`,
+      depth: place.depth,
+    });
+    // What has its default in JSON does not get beyond the gateway of an etcd.
+    if (field.use !== "optional" || !isLeftOut(field, found)) value[field.name] = found;
+  }
+  return value;
+}
+
+function namesOf(type: MessageType): ReadonlyMap<string, NamedField> {
+  const known = fieldsByName.get(type);
+  if (known !== undefined) return known;
+  const camelCase = (name: string): string =>
+    name.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
+  const names = new Map(type.fields.flatMap((field) => [
+    [camelCase(field.schemaName), field] as const,
+    [field.schemaName, field] as const,
+  ]));
+  fieldsByName.set(type, names);
+  return names;
+}
+
+function fieldFromJson(field: NamedField, json: unknown, place: Place): unknown {
+  if (field.use !== "list") return itemFromJson(field, json, place);
+  if (!Array.isArray(json)) refuse(place, json, "a list");
+  return json.map((item, at) =>
+    itemFromJson(field, item, { path: `${place.path}[${at}]`, depth: place.depth })
+  );
+}
+
+function itemFromJson(field: NamedField, json: unknown, place: Place): unknown {
+  switch (field.kind) {
+    case "bytes":
+      return bytesFromJson(json, place);
+    case "text":
+      return typeof json === "string" ? json : refuse(place, json, "a string");
+    case "flag":
+      return typeof json === "boolean" ? json : refuse(place, json, "true or false");
+    case "word":
+      return wordFromJson(field.words!, json, place);
+    case "message":
+      return messageFromJson(field.message!(), json, { ...place, depth: place.depth + 1 });
+    case "wide":
+      return integerFromJson(json, place, { bits: 64, isSigned: true });
+    case "wideUnsigned":
+      return integerFromJson(json, place, { bits: 64, isSigned: false });
+    case "integer":
+      return nearestInteger(Number(integerFromJson(json, place, { bits: 64, isSigned: true })));
+    case "short":
+      return Number(integerFromJson(json, place, { bits: 32, isSigned: false }));
+  }
+}
+
+function bytesFromJson(json: unknown, place: Place): Uint8Array {
+  if (typeof json !== "string") refuse(place, json, "base64");
+  const bytes = fromBase64(json);
+  if (typeof bytes !== "number") return bytes;
+  throw new ProtocolError(
+    `Invalid message: ${place.path} is not valid base64 at character ${bytes}`,
+  );
+}
+
+function wordFromJson(words: readonly string[], json: unknown, place: Place): string {
+  const word = typeof json === "number" ? words[json] : words.find((one) => one === json);
+  return word ?? refuse(place, json, `one of ${words.join(", ")}`);
+}
+
+function integerFromJson(
+  json: unknown,
+  place: Place,
+  wanted: { readonly bits: number; readonly isSigned: boolean },
+): bigint {
+  const { bits, isSigned } = wanted;
+  const isInteger = typeof json === "string" ? /^-?\d{1,20}$/.test(json) : Number.isInteger(json);
+  if (isInteger) {
+    const integer = BigInt(json as string | number);
+    const kept = isSigned ? BigInt.asIntN(bits, integer) : BigInt.asUintN(bits, integer);
+    if (kept === integer) return integer;
+  }
+  return refuse(place, json, `${isSigned ? "a signed" : "an unsigned"} ${bits}-bit integer`);
+}
+
+function refuse(place: Place, found: unknown, wanted: string): never {
+  const what = describeValue(found);
+  throw new ProtocolError(`Invalid message: ${place.path} is ${what}, expected ${wanted}`);
+}
+
+/** Makes texts of them; those within texts stay as they are. The text must be valid JSON. */
+function quoteLongIntegers(text: string): string {
+  const pieces: string[] = [];
+  let at = 0;
+  while (at < text.length) {
+    const start = text.indexOf('"', at);
+    const outside = text.slice(at, start < 0 ? text.length : start);
+    pieces.push(outside.replace(LONG_INTEGER, '"$&"'));
+    if (start < 0) break;
+    at = textEnd(text, start);
+    pieces.push(text.slice(start, at));
+  }
+  return pieces.join("");
+}
+
+function textEnd(text: string, start: number): number {
+  let at = start + 1;
+  while (text.charCodeAt(at) !== QUOTE) at += text.charCodeAt(at) === BACKSLASH ? 2 : 1;
+  return at + 1;
+}

@@ -1,0 +1,211 @@
+/**
+ * The autopilot: it runs one node after the other on a data directory, and does between two of them
+ * what else a person would. A directory without an id gets one (arrival.ts); that of a member that
+ * was replaced is put aside, and comes back as a spare; a damaged one is repaired (self_repair.ts).
+ * Who gets which vote, the leader decides (node/cluster/replacement.ts).
+ *
+ * A node that was removed while it followed its leader was meant to go, and stays away until it is
+ * started again.
+ *
+ * @module
+ */
+import { reasonOf } from "../backup/backup_keeper.ts";
+import { BackupSchedule } from "../backup/node_backups.ts";
+import { claimRevision } from "../backup/restore_backup.ts";
+import { DeniedError, InvalidRequestError } from "../../base/errors.ts";
+import { NEWCOMER_LOOK_MS } from "../../base/limits.ts";
+import { RemovedError, removedError } from "../node/cluster/removed_error.ts";
+import type { ClusterFormation } from "../node/raft_options.ts";
+import type { LogFields } from "../../core/observability/logger.ts";
+import { pause } from "../../base/runtime/pause.ts";
+import { identityPath, readIdentity } from "../../core/storage/directory/identity_file.ts";
+import { makeNewcomer } from "../../core/storage/repair/old_files.ts";
+import type { Address } from "../../base/types.ts";
+import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import { arrive, arriveNamed } from "./arrival.ts";
+import type { AutopilotOptions, BackupOptions, Finding, Place } from "./autopilot_options.ts";
+import { Lookout } from "./lookout.ts";
+import { repairItself } from "./self_repair.ts";
+import { Waiting } from "./waiting.ts";
+
+/** Runs nodes until one is stopped; rejects with what only a person can mend. */
+export function runAutopilot(options: AutopilotOptions): Promise<void> {
+  return new Autopilot(options).run();
+}
+
+class Autopilot {
+  readonly #options: AutopilotOptions;
+  /** What the next node is to tell of. */
+  readonly #events: NonNullable<Place["earlierEvents"]>[number][] = [];
+
+  constructor(options: AutopilotOptions) {
+    this.#options = options;
+  }
+
+  async run(): Promise<void> {
+    const { finding, repairs, signal } = this.#options;
+    while (!signal.aborted) {
+      try {
+        if (finding === null) return await this.#runNamed();
+        if (await this.#step(finding) === "stopped") return;
+      } catch (error) {
+        const repair = repairs && !signal.aborted ? await repairItself(this.#options, error) : null;
+        if (repair === null) throw error;
+        this.#tell("self_repair", "Repaired the data directory", { ...repair });
+      }
+    }
+  }
+
+  async #runNamed(): Promise<void> {
+    const { named, backups } = this.#options;
+    if (named === undefined) return await this.#runNode({}, () => {});
+    const formation = backups ? await arriveNamed(this.#options, named) : named.formation;
+    if (formation !== null) await this.#runNode({ nodeId: named.nodeId, formation }, () => {});
+  }
+
+  /** Does what the data directory needs next. */
+  async #step(finding: Finding): Promise<"stopped" | "again"> {
+    const { runtime, dataPath } = this.#options;
+    if (await runtime.files.size(identityPath(dataPath)) === null) {
+      await arrive(this.#options);
+      return "again";
+    }
+    const identity = await readIdentity(runtime, dataPath);
+    // That of another cluster, or of one that was founded by mistake, the node refuses.
+    const isOwn = identity.clusterName === this.#options.clusterName && !identity.earlierCluster;
+    if (!(identity.removed && isOwn) && !await this.#serve(identity, finding)) return "stopped";
+    const { nodeId, clusterId, deviatesSince } = await readIdentity(runtime, dataPath);
+    if (deviatesSince > 0) {
+      throw new DeniedError(
+        `Node ${nodeId} is no longer a member, and its state has diverged from the other ` +
+          `nodes since index ${deviatesSince}: it does not rejoin automatically, because the ` +
+          "other nodes may be the incorrect ones",
+        {
+          fix: [
+            `compare this node's data with the cluster's; if the cluster's is correct, move ` +
+            `"${dataPath}" away, and start the node again`,
+          ],
+        },
+      );
+    }
+    const aside = await makeNewcomer(runtime, dataPath, { clusterId, reason: "removed" });
+    const reason = `node ${nodeId} is no longer a member`;
+    this.#tell("came_back", "Moved the old data aside, requesting a new node id", {
+      reason,
+      aside,
+    });
+    return "again";
+  }
+
+  /** Runs the node of an identity to its end; returns whether it was replaced. */
+  async #serve(identity: Identity, finding: Finding): Promise<boolean> {
+    const { voters, replaceAfterMs } = finding;
+    const { nodeId, members } = identity;
+    const stored = members.find(({ id }) => id === nodeId)?.address || null;
+    const address = await this.#awaitAddress(finding, stored);
+    if (address === null) return false;
+    const lookout = new Lookout(this.#options, { finding, identity, address });
+    try {
+      await this.#runNode({
+        ...{ nodeId, advertise: address, formation: this.#formationOf(identity) },
+        ...(stored !== null && stored !== address && { knownAs: stored }),
+        found: { voters, replaceAfterMs, members: () => lookout.members },
+      }, (node) => void lookout.watch(node).catch(() => {}));
+      if (!lookout.isRemoved || this.#options.signal.aborted) return false;
+      if (!lookout.wasHeard) return true;
+      throw removedError({ identity, path: this.#options.dataPath });
+    } catch (error) {
+      if (!(error instanceof RemovedError)) throw error;
+      if (this.#options.signal.aborted) return false;
+      if (lookout.wasHeard) throw error;
+      return true;
+    } finally {
+      lookout.close();
+    }
+  }
+
+  /** Where the others reach this node; null where the autopilot ends before that is known. */
+  async #awaitAddress({ discovery }: Finding, stored: Address | null): Promise<Address | null> {
+    const { runtime: { clock }, signal } = this.#options;
+    let waiting: Waiting | null = null;
+    for (; !signal.aborted; await pause(NEWCOMER_LOOK_MS, { clock, signal })) {
+      const address = await discovery.ownAddress(stored);
+      if (address !== null) return address;
+      waiting ??= new Waiting(this.#options, "Waiting for discovery to return this node's address");
+      waiting.say(`${discovery.source} does not resolve to this machine yet`);
+    }
+    return null;
+  }
+
+  /** How a node comes to take part that has not done so yet. */
+  #formationOf(identity: Identity): ClusterFormation {
+    const { born, replaces, joinIndex, isAgreed, isWitness, members } = identity;
+    if (born || replaces.length > 0) return { kind: "existing" };
+    // It is a member already, and asks who gave it its id, and whom the lookout finds.
+    const endpoints = members.map(({ address }) => address);
+    if (joinIndex > 0) return { kind: "join", endpoints, learner: !isWitness };
+    if (isAgreed) {
+      return { kind: "peers", peers: members.map(({ id, address }) => ({ id, address })) };
+    }
+    throw new InvalidRequestError(
+      `Cannot find a cluster for "${this.#options.dataPath}": the directory was initialized ` +
+        `as node ${identity.nodeId}, but that node never became a member`,
+      {
+        fix: [
+          "start the node with its original settings, or empty the directory: it holds no data",
+        ],
+      },
+    );
+  }
+
+  async #runNode(place: Place, started: Parameters<AutopilotOptions["run"]>[1]): Promise<void> {
+    const { runtime, backups, waits, run, signal } = this.#options;
+    if (backups !== undefined) await this.#claimRevisions(backups);
+    if (signal.aborted) return;
+    const schedule = backups && new BackupSchedule({
+      ...backups,
+      runtime,
+      startsNewHistory: backups.mayBeNew && !backups.wantsLatest,
+    });
+    waits?.(null);
+    try {
+      await run({
+        ...place,
+        earlierEvents: this.#events.splice(0),
+        ...(schedule && { backups: (node) => schedule.keep(node) }),
+      }, started);
+    } finally {
+      await schedule?.cleared();
+    }
+  }
+
+  /** Before the first start of a restored or recovered cluster, records its first revision. */
+  async #claimRevisions({ place, wantsLatest }: BackupOptions): Promise<void> {
+    const { runtime, dataPath, logger, signal } = this.#options;
+    // The node reports a missing or damaged identity.
+    const identity = await readIdentity(runtime, dataPath).catch(() => null);
+    if (identity === null || identity.renumberTo === 0) return;
+    const { renumberTo: revision, clusterName, clusterId, formerClusterIds } = identity;
+    // A read-only destination must not keep a cluster from coming back.
+    await claimRevision(place.visit(signal), { clusterName, revision }).catch((error) =>
+      logger.warn(
+        "Cannot record this cluster's first revision at the backup destination: until it has a " +
+          "backup there, another restore may assign the same revisions",
+        { revision, reason: reasonOf(error) },
+      )
+    );
+    if (!wantsLatest) return;
+    const message = "Cluster restored";
+    const reason = identity.automaticOriginId === undefined
+      ? "an operator restored or recovered this data directory"
+      : "this node had no data, and no member of the cluster responded";
+    const fields = { clusterId, revision, formerClusterIds, place: place.name, reason };
+    logger.info(message, fields);
+    this.#events.push({ name: "restored", message, fields });
+  }
+
+  #tell(name: string, message: string, fields: LogFields): void {
+    this.#options.logger.warn(message, fields);
+    this.#events.push({ name, message, fields });
+  }
+}

@@ -1,0 +1,316 @@
+/**
+ * The repair of a damaged data directory by its own node: what `raft recover rejoin` does, once the
+ * leader has committed that the node has no vote. So there is a quorum without it, and the leader
+ * lets one node do so at a time.
+ *
+ * Only for damage that a checksum proves, and once a day: a disk that damages again is to be looked
+ * at. A state that deviates waits for a person, as the majority may be the one that is wrong.
+ *
+ * A directory that does not know its id any more does the same for each member that it may be
+ * (forgotten_member.ts), where the cluster is found by a name.
+ *
+ * @module
+ */
+import { forgottenNameFix } from "../../base/advice.ts";
+import { BadDataError, DeniedError } from "../../base/errors.ts";
+import { LOOK_AROUND_MS, SELF_REPAIR_PAUSE_MS } from "../../base/limits.ts";
+import { ClonedNodeError } from "../node/port/clone_mark.ts";
+import { pause } from "../../base/runtime/pause.ts";
+import { randomHexId } from "../../base/runtime/runtime.ts";
+import { NEW_IDENTITY, REJOINING_MARK } from "../../core/storage/directory/directory_steps.ts";
+import type { Problem, ProblemKind } from "../../core/storage/inspection/problem.ts";
+import {
+  type DirectoryReport,
+  verifyDirectory,
+} from "../../core/storage/inspection/verify_directory.ts";
+import {
+  beginAside,
+  completeAsides,
+  findAsides,
+  makeNewcomer,
+  makeSuccessor,
+} from "../../core/storage/repair/old_files.ts";
+import {
+  asideName,
+  NoRoomToKeepError,
+  rejoinDirectory,
+} from "../../core/storage/repair/rejoin_directory.ts";
+import { NewerFormatError } from "../../core/storage/storage_errors.ts";
+import {
+  type Address,
+  ANY_ID,
+  ANY_INSTANCE,
+  type ClusterId,
+  FORMAT_MIN,
+  type Member,
+  WITNESS_FORMAT,
+} from "../../base/types.ts";
+import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import type { AutopilotOptions } from "./autopilot_options.ts";
+import { Envoy, type LeaderSighting, NoMemberError, type Sighting } from "./envoy.ts";
+import { findForgotten } from "./forgotten_member.ts";
+import { Waiting } from "./waiting.ts";
+
+/** What only bytes that have changed explain. */
+const PROVEN: ReadonlySet<ProblemKind> = new Set(
+  [
+    ...["bad_identity", "bad_hard_state", "bad_segment_header", "bad_unit_header", "cut_unit"],
+    ...["bad_unit", "bad_record", "bad_seal", "stray_bytes", "bad_snapshot"],
+  ] as const satisfies ProblemKind[],
+);
+
+/** What a person has done, or has to look at, whatever else is found. */
+const FOR_A_PERSON: ReadonlySet<ProblemKind> = new Set(
+  ["newer_format", "unreadable", "foreign_segment", "foreign_snapshot", "foreign_log"] as const,
+);
+
+/** A repair that was made. */
+export interface SelfRepair {
+  /** What was damaged. */
+  readonly reason: string;
+  /** Where the old files are. */
+  readonly aside: string;
+}
+
+/**
+ * Repairs the data directory, if `error` has stopped its node for damage. Says why if not.
+ *
+ * @returns Null where nothing was done.
+ */
+export async function repairItself(
+  options: AutopilotOptions,
+  error: unknown,
+): Promise<SelfRepair | null> {
+  const { runtime, dataPath: path, logger } = options;
+  if (!isBadData(error)) return null;
+  const report = await verifyDirectory(runtime, path, { isThorough: true }).catch(() => null);
+  if (report === null || report.holder !== null) return null;
+  const { identity, problems } = report;
+  const isCutShort = (await runtime.files.readDirectory(path)).includes(REJOINING_MARK);
+  if (isCutShort && identity !== null) {
+    await completeAsides(runtime.files, path);
+    return { reason: "an earlier repair was interrupted", aside: await rejoin(options) };
+  }
+  const damage = problems.find(({ kind, isHarmless }) => PROVEN.has(kind) && isHarmless !== true);
+  const objection = damage === undefined
+    ? "no checksum failure confirms that the data is corrupt"
+    : await objectionTo(options, report);
+  const aside = objection ?? await repair(options, { identity, damage: damage! });
+  if (typeof aside !== "string") return aside;
+  logger.error("Cannot repair the data directory automatically", { reason: aside });
+  return null;
+}
+
+function isBadData(error: unknown): boolean {
+  if (error instanceof BadDataError) return !(error instanceof NewerFormatError);
+  return error instanceof Error && isBadData(error.cause);
+}
+
+/** Why proven damage is left to a person; null where it is not. */
+async function objectionTo(
+  { runtime, dataPath, finding }: AutopilotOptions,
+  { identity, problems }: DirectoryReport,
+): Promise<string | null> {
+  const other = problems.find(({ kind }) => FOR_A_PERSON.has(kind));
+  if (other !== undefined) return `this problem needs an operator: ${describe(other)}`;
+  if ((identity?.deviatesSince ?? 0) > 0) {
+    return "this node's state has diverged, and the other nodes may be the incorrect ones";
+  }
+  if (!canRejoin(identity) && finding === null) {
+    return "this node cannot rejoin under its id, and cannot get a new id without discovery";
+  }
+  if (identity?.born && identity.members.length === 1) {
+    return "the directory may contain the only copy of the data";
+  }
+  const asides = await findAsides(runtime.files, dataPath);
+  // Any file of that name fails its checksum. A repair that was begun may have moved the other.
+  const isOwn = identity !== null || asides.some(({ hasIdentity }) => !hasIdentity) ||
+    (await runtime.files.readDirectory(dataPath)).includes("hard_state");
+  if (!isOwn) {
+    return 'there is no readable "identity" file and no "hard_state" file, so this ' +
+      "may not be a data directory";
+  }
+  const present = asideName(identity?.instanceId ?? "");
+  const nowMs = runtime.clock.wallMs();
+  const last = asides.find((aside) =>
+    aside.reason === "damaged" && aside.hasIdentity && aside.name !== present &&
+    Math.abs(nowMs - aside.atMs) < SELF_REPAIR_PAUSE_MS
+  );
+  if (last === undefined) return null;
+  return `the last automatic repair was at ${new Date(last.atMs).toISOString()}, and the limit ` +
+    "is one per day: check the disk";
+}
+
+function canRejoin(identity: Identity | null): identity is Identity {
+  return identity !== null && (identity.born || identity.replaces.length > 0);
+}
+
+/** Returns the repair, or why there is none. */
+async function repair(
+  options: AutopilotOptions,
+  { identity, damage }: { readonly identity: Identity | null; readonly damage: Problem },
+): Promise<SelfRepair | string> {
+  const { runtime, dataPath: path, logger, finding } = options;
+  const reason = describe(damage);
+  logger.warn("Data directory is damaged, repairing it from the other members", { reason });
+  try {
+    const given = await giveUpVote(options, identity);
+    if (given === null) return "the node was stopped before the repair began";
+    const { clusterId, successor } = given;
+    if (successor !== undefined) {
+      const aside = await makeSuccessor(runtime, path, successor);
+      await rejoin(options);
+      return { reason, aside };
+    }
+    if (!canRejoin(identity)) {
+      return { reason, aside: await makeNewcomer(runtime, path, { clusterId, reason: "damaged" }) };
+    }
+    await beginAside(runtime, path, { name: asideName(identity.instanceId), reason: "damaged" });
+    return { reason, aside: await rejoin(options) };
+  } catch (error) {
+    if (!(error instanceof NoMemberError)) throw error;
+    if (finding === null) return error.message;
+    const gone = { clusterId: identity!.clusterId, reason: "damaged" } as const;
+    return { reason, aside: await makeNewcomer(runtime, path, gone) };
+  }
+}
+
+/** A directory has no vote. */
+interface WithoutVote {
+  readonly clusterId: ClusterId;
+  /** Where it had forgotten its id, and takes that again: who it becomes. */
+  readonly successor?: Identity;
+}
+
+/**
+ * Waits until the leader has committed that the node has no vote; null where the autopilot ends
+ * first.
+ */
+async function giveUpVote(
+  options: AutopilotOptions,
+  identity: Identity | null,
+): Promise<WithoutVote | null> {
+  const { runtime: { clock }, finding, signal } = options;
+  const envoy = new Envoy(options, identity ?? { nodeId: ANY_ID, clusterId: "" });
+  const waiting = new Waiting(options, "Waiting to repair the data directory");
+  const known = identity?.members.map(({ address }) => address).filter(Boolean) ?? [];
+  const attempt = async (): Promise<WithoutVote | string> => {
+    const found = await finding?.discovery.addresses().catch((): Address[] => []) ?? [];
+    const sightings = await envoy.look([...known, ...found]);
+    refuseClone(options, { identity, sightings });
+    const leader = await envoy.findLeader(sightings);
+    if (leader === null) {
+      return (identity === null ? otherName(options, sightings) : null) ??
+        "the other members have no leader, and this directory may contain data that they lack";
+    }
+    if (identity === null) return await suspendForgotten(options, { envoy, leader });
+    const { clusterId } = leader.reply;
+    // The member may have moved since this directory was copied.
+    const current = leader.status.members.filter(({ id }) => id === identity.nodeId);
+    const there = await envoy.look(current.map(({ address }) => address));
+    refuseClone(options, { identity, sightings: there });
+    // One that has not come back from its last repair has no vote.
+    if (!identity.born) return { clusterId };
+    const own = { id: identity.nodeId, address: "", instanceId: identity.instanceId };
+    return await suspend(envoy, { leader, member: own }) ?? { clusterId };
+  };
+  try {
+    for (; !signal.aborted; await pause(LOOK_AROUND_MS, { clock, signal })) {
+      const outcome = await attempt();
+      if (typeof outcome !== "string") return outcome;
+      waiting.say(outcome);
+    }
+    return null;
+  } finally {
+    envoy.close();
+  }
+}
+
+/**
+ * A directory that was copied from a running node often looks damaged. Its repair would take the
+ * vote and the id away from the original. No node runs on this directory now, so any node that
+ * responds with its instance id is another process.
+ */
+function refuseClone(
+  { dataPath: path }: AutopilotOptions,
+  { identity, sightings }: {
+    readonly identity: Identity | null;
+    readonly sightings: readonly Sighting[];
+  },
+): void {
+  if (identity === null) return;
+  const original = sightings.find(({ reply }) => reply?.instanceId === identity.instanceId);
+  if (original !== undefined) throw new ClonedNodeError({ identity, path }, original.address);
+}
+
+/** The name of its cluster may have been in the identity alone. */
+function otherName(
+  { clusterName }: AutopilotOptions,
+  sightings: readonly Sighting[],
+): string | null {
+  const members = sightings.flatMap(({ reply }) => reply?.clusterId ? [reply] : []);
+  const [other] = members;
+  if (other === undefined || members.some((one) => one.clusterName === clusterName)) return null;
+  return "this node lost its identity file, which records its id and its cluster. It is " +
+    `looking for cluster "${clusterName}", but ` +
+    `found cluster "${other.clusterName}": ${forgottenNameFix(other.clusterName)}`;
+}
+
+/** Takes the vote of each member that the directory may be; or says what it waits for. */
+async function suspendForgotten(
+  { runtime, finding }: AutopilotOptions,
+  { envoy, leader }: { readonly envoy: Envoy; readonly leader: LeaderSighting },
+): Promise<WithoutVote | string> {
+  const { status, reply: { clusterId, clusterName } } = leader;
+  const forgotten = findForgotten({
+    ...{ ...finding!, leader: status, address: await finding!.discovery.ownAddress(null) },
+    sightings: await envoy.look(status.members.map(({ address }) => address)),
+  });
+  if (typeof forgotten === "string") return forgotten;
+  const { silent, own, others } = forgotten;
+  for (const { id, address } of silent) {
+    const waits = await suspend(envoy, { leader, member: { id, address, instanceId: "" } })
+      .catch((error) => error instanceof NoMemberError ? error.message : Promise.reject(error));
+    if (waits !== null) return waits;
+  }
+  if (own === null) return { clusterId };
+  const { id: nodeId, address } = own;
+  const instanceId = randomHexId(runtime.random);
+  const successor: Identity = {
+    ...{ ...NEW_IDENTITY, formatVersion: FORMAT_MIN, clusterId, clusterName, nodeId, instanceId },
+    ...(nodeId === status.witness?.id && { isWitness: true, formatVersion: WITNESS_FORMAT }),
+    members: [...others, { id: nodeId, address, instanceId }].sort((a, b) => a.id - b.id),
+    ...{ replaces: [ANY_INSTANCE], keepsDrain: true },
+  };
+  return { clusterId, successor };
+}
+
+/** Null once it is committed that the member has no vote; else why not. */
+async function suspend(
+  envoy: Envoy,
+  { leader, member }: { readonly leader: LeaderSighting; readonly member: Member },
+): Promise<string | null> {
+  try {
+    const attempt = await envoy.change(leader.address, { action: "suspend", ...member });
+    return attempt.answer === null ? attempt.reason : null;
+  } catch (error) {
+    // It is refused while another voter is down, which may be back soon.
+    if (error instanceof DeniedError) return error.message;
+    throw error;
+  }
+}
+
+/** Returns where the old files are. */
+async function rejoin({ runtime, dataPath, segmentBytes }: AutopilotOptions): Promise<string> {
+  const segments = segmentBytes === undefined ? {} : { segmentBytes };
+  const options = { path: dataPath, isNeeded: true, keepsDrain: true, ...segments };
+  const { asidePath } = await rejoinDirectory(runtime, options).catch((error) => {
+    if (!(error instanceof NoRoomToKeepError)) throw error;
+    return rejoinDirectory(runtime, { ...options, keepsNothing: true });
+  });
+  return asidePath;
+}
+
+function describe({ segment, message }: Problem): string {
+  return `${segment}: ${message}`;
+}

@@ -1,0 +1,82 @@
+/**
+ * The listing of the backup destination while a node is starting. It is refreshed in the
+ * background, so a destination that hangs does not keep the node from joining a running cluster.
+ *
+ * @module
+ */
+import type { Backup } from "../backup/backup_names.ts";
+import { SurveyCache, surveyDestination } from "../backup/destination_survey.ts";
+import { ADDRESS_CHECK_TIMEOUT_MS, LOOK_AROUND_MS } from "../../base/limits.ts";
+import { pause } from "../../base/runtime/pause.ts";
+import type { BackupFacts, BackupListing } from "../startup/startup_facts.ts";
+import type { AutopilotOptions, BackupOptions } from "./autopilot_options.ts";
+
+/** One listing, with the details that the decision does not need. */
+export interface Listed {
+  readonly facts: BackupFacts;
+  /** The backup that `--restore latest` means. */
+  readonly latest: Backup | null;
+  /** Why the destination is unreadable. */
+  readonly error: Error | null;
+}
+
+export class StartupListing {
+  readonly #options: AutopilotOptions;
+  readonly #backups: BackupOptions;
+  readonly #cache = new SurveyCache();
+  readonly #closing = new AbortController();
+  #listed: Listed;
+  /** Infinity while a listing is in progress. */
+  #nextMs = -Infinity;
+
+  constructor(options: AutopilotOptions, backups: BackupOptions) {
+    this.#options = options;
+    this.#backups = backups;
+    this.#listed = this.#listedAs({ kind: "pending" });
+  }
+
+  /** Returns a recent listing. Waits only briefly for a new one. */
+  async read(): Promise<Listed> {
+    const { clock } = this.#options.runtime;
+    if (clock.nowMs() < this.#nextMs) return this.#listed;
+    this.#nextMs = Infinity;
+    const done = new AbortController();
+    void this.#survey().catch((error: Error) => this.#listedAs({ kind: "unreadable" }, { error }))
+      .then((listed) => {
+        this.#listed = listed;
+        this.#nextMs = clock.nowMs() + LOOK_AROUND_MS;
+        done.abort();
+      });
+    await pause(ADDRESS_CHECK_TIMEOUT_MS, { clock, signal: done.signal });
+    return this.#listed;
+  }
+
+  close(): void {
+    this.#closing.abort();
+  }
+
+  async #survey(): Promise<Listed> {
+    const { runtime, clusterName } = this.#options;
+    const visit = this.#backups.place.visit(this.#closing.signal);
+    const { backups, latest, clusters } = await surveyDestination(visit, {
+      runtime,
+      clusterName,
+      cache: this.#cache,
+    });
+    return this.#listedAs({
+      kind: "listed",
+      latest: latest.kind,
+      backupClusterIds: [...new Set(backups.map(({ clusterId }) => clusterId))],
+      clusters: clusters.map(({ clusterId, isCurrent, members }) => ({
+        clusterId,
+        isCurrent,
+        addresses: members.map(({ address }) => address).filter((address) => address !== ""),
+      })),
+    }, { latest: latest.kind === "backup" ? latest.backup : null });
+  }
+
+  #listedAs(listing: BackupListing, { latest = null, error = null }: Partial<Listed> = {}): Listed {
+    const { wantsLatest, mayBeNew, restoreAfterMs } = this.#backups;
+    return { facts: { wantsLatest, mayBeNew, restoreAfterMs, listing }, latest, error };
+  }
+}

@@ -1,0 +1,329 @@
+/**
+ * The loop that an empty node runs until the startup decision tells it to act. It listens on the
+ * node's port and responds as an empty node, gathers the facts, and keeps the state that it shows
+ * to other starting nodes.
+ *
+ * With discovery that state is durable before another node sees it, so a node that crashes asks for
+ * an id under the same instance id, and keeps its commitments.
+ *
+ * @module
+ */
+import { NO_QUORUM_FIX } from "../../base/advice.ts";
+import type { Backup } from "../backup/backup_names.ts";
+import { isSameMembers } from "../../core/consensus/quorum.ts";
+import { DeniedError, NotFoundError, RefusedError } from "../../base/errors.ts";
+import { FOUNDING_PATIENCE_MS, NEWCOMER_LOOK_MS } from "../../base/limits.ts";
+import { type ForeignConnection, Port } from "../node/port/port.ts";
+import { pause } from "../../base/runtime/pause.ts";
+import { randomHexId } from "../../base/runtime/runtime.ts";
+import { chooseOrigin } from "../startup/choose_origin.ts";
+import { decideStartup } from "../startup/decide_startup.ts";
+import { adviseOn, SKIP_WAIT_FLAG, type StartupAdvice } from "../startup/startup_advice.ts";
+import type { StartupDecision, StartupReason } from "../startup/startup_decision.ts";
+import {
+  blankState,
+  type DirectoryState,
+  recordedClusters,
+  type StartupFormation,
+  type StartupOptions,
+} from "../startup/startup_facts.ts";
+import { syncAncestors } from "../../core/storage/directory/directory_steps.ts";
+import { readNewcomer, writeNewcomer } from "../../core/storage/directory/newcomer_file.ts";
+import type { GreetedConnection } from "../../core/transport/transport.ts";
+import { type Address, ANY_ID, type ClusterId, type NodeId } from "../../base/types.ts";
+import { type HelloReply, refuseHello } from "../../core/wire/messages/hello.ts";
+import { encodeGreeting } from "../../core/wire/messages/hello_codec.ts";
+import { withUninitializedPrefix } from "../../core/wire/messages/legacy_text.ts";
+import type { Newcomer } from "../../core/wire/messages/newcomer.ts";
+import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import type { AutopilotOptions } from "./autopilot_options.ts";
+import type { Sighting } from "./envoy.ts";
+import { type Listed, StartupListing } from "./startup_listing.ts";
+import { StartupProbes } from "./startup_probes.ts";
+import { Waiting } from "./waiting.ts";
+
+/** The reason has to fit into a handshake reply, together with the initial members. */
+const REASON_LENGTH_MAX = 500;
+
+/** A node that waits for one of these reasons knows of an existing cluster, so it is not ready. */
+const CLUSTER_EXISTS: ReadonlySet<StartupReason["code"]> = new Set(
+  ["two_clusters", "foreign_cluster", "cluster_alive", "cluster_lost"] as const,
+);
+
+/** What the node does after the loop. */
+export type StartupOutcome =
+  | { readonly action: "restore"; readonly backup: Backup; readonly own: Newcomer }
+  | (StartupDecision & { readonly action: "bootstrap"; readonly own: Newcomer })
+  /** A node with an id asks these endpoints to add it. */
+  | { readonly action: "join"; readonly clusterId: ClusterId; readonly endpoints: Address[] }
+  /** The cluster has assigned an id to a node that uses discovery. */
+  | { readonly action: "enroll"; readonly nodeId: NodeId; readonly first: Partial<Identity> };
+
+export class StartupLoop {
+  readonly #options: AutopilotOptions;
+  readonly #formingClusterId: ClusterId | null;
+  readonly #port: Port;
+  readonly #probes: StartupProbes;
+  readonly #listing: StartupListing | null;
+  readonly #waiting: Waiting;
+  #own!: Newcomer;
+  #address: Address | null;
+  /** True once the node knows whether it would restore, and can tell other nodes. */
+  #knowsOrigin = false;
+  /** Since when all initial members have proposed the same list; null while they do not. */
+  #agreedSinceMs: number | null = null;
+
+  /** `formingClusterId` is that of {@linkcode DirectoryState}. */
+  constructor(options: AutopilotOptions, formingClusterId: ClusterId | null) {
+    const { runtime, named, backups } = options;
+    this.#options = options;
+    this.#formingClusterId = formingClusterId;
+    this.#address = named?.address ?? null;
+    // The node itself warns about a port without TLS.
+    this.#port = new Port(runtime, { ...options, nodeId: named?.nodeId ?? ANY_ID, insecure: true });
+    this.#probes = new StartupProbes(options);
+    this.#listing = backups === undefined ? null : new StartupListing(options, backups);
+    this.#waiting = new Waiting(options, "Waiting to join or create a cluster");
+  }
+
+  /** Resolves with null if the process is stopped first. The caller holds the directory's lock. */
+  async run(): Promise<StartupOutcome | null> {
+    const { runtime, dataPath, signal, finding } = this.#options;
+    await this.#port.certificate?.open();
+    const stored = finding && await readNewcomer(runtime, dataPath);
+    // Files that a killed process left may be visible without being durable.
+    await syncAncestors(runtime.files, dataPath);
+    await this.#store(stored ?? blankState(randomHexId(runtime.random)));
+    this.#port.offer({ take: (connection) => this.#take(connection) });
+    await this.#port.listen(() => this.#reply);
+    while (!signal.aborted) {
+      const outcome = await this.#round();
+      if (signal.aborted) break;
+      if (outcome === "again") continue;
+      if (outcome !== null) return outcome;
+      await pause(NEWCOMER_LOOK_MS, { clock: runtime.clock, signal });
+    }
+    return null;
+  }
+
+  /** The caller keeps the loop open during a restore, so that other nodes keep seeing its claim. */
+  async close(): Promise<void> {
+    this.#probes.close();
+    this.#listing?.close();
+    await this.#port.close();
+  }
+
+  /** Gathers the facts once and follows the decision. Returns null if the node must wait. */
+  async #round(): Promise<StartupOutcome | "again" | null> {
+    const { clusterName, named, signal } = this.#options;
+    const { configured, discoveryFailure } = await this.#discover();
+    const listed = await this.#listing?.read() ?? null;
+    const backups = listed?.facts ?? null;
+    const address = this.#address;
+    if (address !== null) this.#port.advertise(address);
+    const nodeId = named?.nodeId ?? ANY_ID;
+    const options: StartupOptions = { clusterName, nodeId, address, formation: this.#formation };
+    const origin = chooseOrigin({ options, backups });
+    this.#knowsOrigin = typeof origin === "string";
+    if (!this.#own.isWritten) this.#own = { ...this.#own, restores: origin === "backup" };
+    const { probes, sightings } = await this.#probes.run(
+      { ...options, instanceId: this.#own.instanceId },
+      { configured, recorded: recordedClusters(backups).flatMap(({ addresses }) => addresses) },
+    );
+    if (signal.aborted) return null;
+    const own = this.#own;
+    const directory: DirectoryState = {
+      kind: "empty",
+      own,
+      formingClusterId: this.#formingClusterId,
+    };
+    const decision = decideStartup({ options, directory, probes, discoveryFailure, backups });
+    switch (decision.action) {
+      case "propose":
+        return await this.#propose(decision);
+      case "bootstrap":
+        return { ...decision, own };
+      case "restore":
+        return { action: "restore", backup: listed!.latest!, own };
+      case "withdraw":
+        await this.#store({ ...own, founders: [], isWritten: false, restores: false });
+        return null;
+      case "join":
+        this.#stopProposing();
+        return await this.#join(decision.clusterId!, { sightings, configured });
+      case "wait":
+        this.#stopProposing();
+        return this.#report(decision.reason, listed);
+      case "refuse":
+        throw listed?.error ?? refusalOf(decision.reason, this.#advise(decision.reason));
+      case "resume":
+        throw new Error("An empty directory cannot resume");
+    }
+  }
+
+  get #formation(): StartupFormation {
+    const { finding, named } = this.#options;
+    if (finding === null) return named!.formation;
+    return { kind: "find", expect: finding.joinsAs === "addSpare" ? finding.expect : null };
+  }
+
+  async #discover(): Promise<{ configured: Address[]; discoveryFailure: string | null }> {
+    const { finding, named } = this.#options;
+    if (finding === null) {
+      const { formation, nodeId } = named!;
+      const peers = formation.kind === "peers" ? formation.peers : [];
+      const configured = peers.filter(({ id }) => id !== nodeId).map(({ address }) => address);
+      return { configured, discoveryFailure: null };
+    }
+    this.#address = await finding.discovery.ownAddress(null);
+    if (this.#address !== null) this.#port.certificate?.reachedAt(this.#address);
+    const committed = this.#own.isWritten ? this.#own.founders.map(({ address }) => address) : [];
+    try {
+      const found = await finding.discovery.addresses();
+      return { configured: [...found, ...committed], discoveryFailure: null };
+    } catch (error) {
+      return { configured: committed, discoveryFailure: (error as Error).message };
+    }
+  }
+
+  async #propose(
+    { members: founders, lacking, restores }: StartupDecision & { readonly action: "propose" },
+  ): Promise<"again" | null> {
+    if (this.#options.finding === null) {
+      this.#own = { ...this.#own, founders, restores, isWritten: true };
+      return "again";
+    }
+    const nowMs = this.#options.runtime.clock.nowMs();
+    const isNew = !isSameMembers(founders, this.#own.founders);
+    this.#own = { ...this.#own, founders, restores };
+    if (isNew || lacking.length > 0) this.#agreedSinceMs = null;
+    else if (nowMs - (this.#agreedSinceMs ??= nowMs) >= FOUNDING_PATIENCE_MS) {
+      await this.#store({ ...this.#own, isWritten: true });
+    }
+    const addresses = (lacking.length > 0 ? lacking : founders).map((one) => one.address).join(
+      ", ",
+    );
+    this.#waiting.say(
+      lacking.length > 0
+        ? `${addresses} does not propose the same initial members and backup yet`
+        : `this node is about to create the cluster with ${addresses}`,
+      { isNewcomer: true },
+    );
+    return null;
+  }
+
+  /** Keeps a durable commitment, but drops the in-memory claim of a node with an id. */
+  #stopProposing(): void {
+    this.#agreedSinceMs = null;
+    if (this.#own.isWritten && this.#options.finding !== null) return;
+    this.#own = { ...this.#own, founders: [], isWritten: false };
+  }
+
+  async #join(
+    clusterId: ClusterId,
+    seen: { readonly sightings: readonly Sighting[]; readonly configured: readonly Address[] },
+  ): Promise<StartupOutcome | null> {
+    const { finding, logger } = this.#options;
+    const sightings = seen.sightings.filter(({ reply }) => reply?.clusterId === clusterId);
+    if (finding === null) {
+      const endpoints = new Set([...sightings.map(({ address }) => address), ...seen.configured]);
+      return { action: "join", clusterId, endpoints: [...endpoints] };
+    }
+    // From now on this directory never creates an empty cluster.
+    if (this.#own.knownClusterId === "") {
+      await this.#store({ ...this.#own, knownClusterId: clusterId });
+    }
+    const address = this.#address;
+    if (address === null) return this.#say(this.#text({ code: "no_address" }));
+    const { envoy } = this.#probes;
+    const leader = await envoy.findLeader(sightings);
+    // The leader's address may have passed to another cluster.
+    if (leader?.reply.clusterId !== clusterId) {
+      return this.#say(`the cluster has no leader; if this persists, ${NO_QUORUM_FIX}`);
+    }
+    const { instanceId } = this.#own;
+    const change = { action: finding.joinsAs, id: ANY_ID, address, instanceId };
+    const attempt = await envoy.change(leader.address, change, clusterId);
+    if (attempt.answer === null) return this.#say(attempt.reason);
+    const { givenId: nodeId, configurationIndex: joinIndex } = attempt.answer;
+    if (nodeId === undefined) return this.#say("the leader has assigned no id");
+    logger.info("Node id assigned by the cluster", { code: "id_assigned", nodeId, clusterId });
+    // Discovery may lead to no member, so the node remembers the leader that accepted it.
+    const { nodeId: id, instanceId: ofLeader } = leader.reply;
+    const members = [{ id, address: leader.address, instanceId: ofLeader }];
+    return { action: "enroll", nodeId, first: { instanceId, clusterId, joinIndex, members } };
+  }
+
+  #report(reason: StartupReason, listed: Listed | null): null {
+    const { code } = reason;
+    const { startCommand } = this.#options;
+    const isNewcomer = !CLUSTER_EXISTS.has(code) && this.#own.knownClusterId === "";
+    const text = code === "destination_unreadable" ? listed!.error!.message : this.#text(reason);
+    const command = code === "may_be_alive" ? startCommand?.concat(" ", SKIP_WAIT_FLAG) : undefined;
+    this.#waiting.say(text, { isNewcomer, code, command });
+    return null;
+  }
+
+  #say(reason: string): null {
+    this.#waiting.say(reason);
+    return null;
+  }
+
+  #text(reason: StartupReason): string {
+    const { message, fix } = this.#advise(reason);
+    return fix.length === 0 ? message : `${message}: ${fix.join("; ")}`;
+  }
+
+  #advise(reason: StartupReason): StartupAdvice {
+    const { clusterName, finding, backups } = this.#options;
+    return adviseOn(reason, {
+      clusterName,
+      discovery: finding?.discovery.source ?? "",
+      destination: backups?.place.name ?? "",
+      restoreAfterMs: backups?.restoreAfterMs ?? 0,
+    });
+  }
+
+  async #store(own: Newcomer): Promise<void> {
+    const { runtime, dataPath, finding } = this.#options;
+    if (finding !== null) await writeNewcomer(runtime.files, dataPath, own);
+    this.#own = own;
+  }
+
+  get #reply(): HelloReply {
+    const { clusterName, program, finding, named } = this.#options;
+    const own = this.#own;
+    // A learner or witness matters to the other nodes only if it remembers a cluster.
+    const showsState = finding === null
+      ? this.#knowsOrigin
+      : finding.joinsAs === "addSpare" || own.knownClusterId !== "";
+    const reason = finding === null
+      ? this.#waiting.reason
+      : withUninitializedPrefix(this.#waiting.reason);
+    return {
+      ...refuseHello("notReady", reason.slice(0, REASON_LENGTH_MAX)),
+      ...(finding !== null && { reasonCode: "uninitialized" }),
+      ...program,
+      clusterName,
+      nodeId: named?.nodeId ?? ANY_ID,
+      address: this.#address ?? "",
+      instanceId: own.instanceId,
+      ...(showsState && { newcomer: own }),
+    };
+  }
+
+  #take({ hello, stream }: GreetedConnection | ForeignConnection): boolean {
+    if (hello === null) return false;
+    if (hello.clusterName === this.#options.clusterName) this.#probes.noteDial(hello);
+    stream.write(encodeGreeting({ type: "helloReply", reply: this.#reply }));
+    stream.close();
+    return true;
+  }
+}
+
+function refusalOf({ code }: StartupReason, { message, fix }: StartupAdvice): Error {
+  const text = `Cannot create a cluster: ${message}`;
+  if (code === "untrusted") return new DeniedError(text, { fix });
+  const isMissing = code === "no_backup" || code === "backups_unusable";
+  return isMissing ? new NotFoundError(text, { fix }) : new RefusedError(text, [], { fix });
+}

@@ -1,0 +1,152 @@
+/**
+ * The probes of a node that is starting: which addresses it asks, and for how long each one has
+ * given no conclusive result.
+ *
+ * @module
+ */
+import { hostOf, splitAddress } from "../../base/address.ts";
+import { GREETER_MEMORY_MS, MEMBERS_MAX } from "../../base/limits.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+import { classifyReply, type Prober } from "../startup/probe_result.ts";
+import type { Probe, ProbeResult, ProbeSource } from "../startup/startup_facts.ts";
+import { type Address, ANY_ID } from "../../base/types.ts";
+import type { Hello } from "../../core/wire/messages/hello.ts";
+import type { AutopilotOptions } from "./autopilot_options.ts";
+import { isNumeric } from "./discovery.ts";
+import { Envoy, type Sighting } from "./envoy.ts";
+
+/** For how long a cluster that dials a member at this address delays a new cluster. */
+const MEMBER_DIAL_MS = 15_000;
+
+/** The result of probing every address once. */
+export interface ProbeRound {
+  readonly probes: readonly Probe[];
+  readonly sightings: readonly Sighting[];
+}
+
+export class StartupProbes {
+  /** Does not announce this node's address. */
+  readonly envoy: Envoy;
+  /**
+   * Announces this node's address, so that the probed node probes back. It is used only for
+   * configured addresses. Otherwise two nodes would keep each other's addresses alive for ever.
+   */
+  readonly #announcer: Envoy;
+  readonly #clock: Clock;
+  readonly #inboundAtMs = new Map<Address, number>();
+  #configured: readonly Address[] = [];
+  #firstMemberDialMs: number | null = null;
+  #inconclusiveSinceMs = new Map<Address, number>();
+
+  constructor(options: AutopilotOptions) {
+    // A certificate may be valid for one node id only.
+    const principal = { nodeId: options.named?.nodeId ?? ANY_ID, clusterId: "" };
+    this.envoy = new Envoy(options, principal);
+    this.#announcer = new Envoy(options, principal);
+    this.#clock = options.runtime.clock;
+  }
+
+  /**
+   * A node of the same cluster name has dialed. A discovery probe counts for as long as it is
+   * repeated, because the dialer's discovery leads here. A connection for a member counts only at
+   * first: a cluster dials a dead member's address until that member is removed, and the address
+   * may have been reused.
+   */
+  noteDial({ role, address, dialedAddress }: Hello): void {
+    if (dialedAddress !== undefined && this.#isForAnotherHost(dialedAddress)) return;
+    const nowMs = this.#clock.nowMs();
+    if (role !== "client" && nowMs - (this.#firstMemberDialMs ??= nowMs) >= MEMBER_DIAL_MS) return;
+    this.#noteInbound(address);
+  }
+
+  /** True if this node is known by name, and a stale record of another name has led here. */
+  #isForAnotherHost(dialed: Address): boolean {
+    const own = this.#announcer.address;
+    if (own === "" || splitAddress(dialed) === null) return false;
+    if (isNumeric(hostOf(own)) || isNumeric(hostOf(dialed))) return false;
+    return dialed !== own && !this.#configured.includes(dialed);
+  }
+
+  #noteInbound(address: Address): void {
+    const isFull = this.#inboundAtMs.size >= MEMBERS_MAX && !this.#inboundAtMs.has(address);
+    if (isFull || splitAddress(address) === null) return;
+    this.#inboundAtMs.set(address, this.#clock.nowMs());
+  }
+
+  /** Probes all addresses in parallel. */
+  async run(
+    prober: Prober,
+    targets: { readonly configured: readonly Address[]; readonly recorded: readonly Address[] },
+  ): Promise<ProbeRound> {
+    // An unusable certificate of this node must not make every address look unreachable.
+    await Promise.all([this.envoy.open(), this.#announcer.open()]);
+    const isOther = (address: Address): boolean => address !== prober.address;
+    const configured = targets.configured.filter(isOther);
+    // The own address is probed if it is recorded: its name may still lead to the old machine.
+    const others = [...targets.recorded, ...this.#inbound().filter(isOther)]
+      .filter((address) => !configured.includes(address));
+    this.#configured = configured;
+    this.#announcer.address = prober.address ?? "";
+    const startMs = this.#clock.nowMs();
+    const sightings =
+      (await Promise.all([this.#announcer.look(configured), this.envoy.look(others)])).flat();
+    const leaders = leadersBehind(sightings, { prober, via: [...configured, ...targets.recorded] });
+    sightings.push(...await this.envoy.look(leaders));
+    const before = this.#inconclusiveSinceMs;
+    this.#inconclusiveSinceMs = new Map();
+    const probes = sightings.map((sighting): Probe => {
+      const { address } = sighting;
+      const source: ProbeSource = configured.includes(address) || leaders.includes(address)
+        ? "configured"
+        : targets.recorded.includes(address)
+        ? "recorded"
+        : "inbound";
+      const result = resultOf(sighting, prober);
+      if (result.kind === "empty" && source === "configured") {
+        for (const member of result.state.founders) this.#noteInbound(member.address);
+      }
+      const isInconclusive = result.kind === "unreachable" || result.kind === "other_name";
+      const sinceMs = isInconclusive ? before.get(address) ?? startMs : startMs;
+      if (isInconclusive) this.#inconclusiveSinceMs.set(address, sinceMs);
+      return { address, source, result, inconclusiveMs: startMs - sinceMs };
+    });
+    return { probes, sightings };
+  }
+
+  close(): void {
+    this.envoy.close();
+    this.#announcer.close();
+  }
+
+  #inbound(): Address[] {
+    const oldestMs = this.#clock.nowMs() - GREETER_MEMORY_MS;
+    for (const [address, atMs] of this.#inboundAtMs) {
+      if (atMs < oldestMs) this.#inboundAtMs.delete(address);
+    }
+    return [...this.#inboundAtMs.keys()];
+  }
+}
+
+/**
+ * The unprobed leaders that members without data name. Such a member may still name a leader that
+ * is dead, so only the leader's own response shows that the cluster is alive.
+ */
+function leadersBehind(
+  sightings: readonly Sighting[],
+  { prober, via }: { readonly prober: Prober; readonly via: readonly Address[] },
+): Address[] {
+  const probed = ["", prober.address, ...sightings.map(({ address }) => address)];
+  return sightings.flatMap((sighting) => {
+    if (sighting.reply === null || !via.includes(sighting.address)) return [];
+    const isStateless = classifyReply(sighting, prober).kind === "stateless";
+    const leader = isStateless ? sighting.status!.leaderAddress : "";
+    return probed.includes(leader) ? [] : [leader];
+  });
+}
+
+function resultOf(sighting: Sighting, prober: Prober): ProbeResult {
+  if (sighting.reply !== null) return classifyReply(sighting, prober);
+  // A machine does not always reach itself at its advertised address, for example behind NAT.
+  if (sighting.address === prober.address) return { kind: "self" };
+  return { kind: sighting.isUntrusted ? "untrusted" : "unreachable", detail: sighting.reason };
+}

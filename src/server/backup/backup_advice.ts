@@ -1,0 +1,66 @@
+/**
+ * The messages about a backup destination that name flags or commands.
+ *
+ * @module
+ */
+import { shellText } from "../../base/advice.ts";
+import { formatDuration } from "../../core/config/units.ts";
+import type { ClusterId } from "../../base/types.ts";
+import type { Backup } from "./backup_names.ts";
+
+/** The retention rule would keep almost nothing. */
+export function shortRetentionAdvice(spanMs: number, everyMs: number): string {
+  return `no backup is deleted, because the longest retention span (${formatDuration(spanMs)}) ` +
+    `is shorter than the backup interval (${formatDuration(everyMs)}). ` +
+    'In --keep and --backup-keep, "m" means minutes and "mo" means months';
+}
+
+/** A cluster began empty, and the destination has the backups of other clusters. */
+export function heldAdvice(place: string, otherIds: readonly ClusterId[]): string {
+  const commands = otherIds.map((id) => `raft backup retire ${shellText(place)} ${id}`).join(
+    " && ",
+  );
+  return `this cluster was not restored from the backups of cluster ${otherIds.join(", ")} at ` +
+    `${place}, and may have started empty by accident. --restore latest will not use this ` +
+    "cluster's backups. To get the earlier data back, stop all nodes, move their data " +
+    "directories away, and start them with --restore latest. To keep this cluster instead, " +
+    `run: ${commands}`;
+}
+
+/** The backups of a manually restored cluster will not become the latest. */
+export function rivalsAdvice(place: string, rivalIds: readonly ClusterId[]): string {
+  const commands = rivalIds.map((id) => `raft backup retire ${shellText(place)} ${id}`).join(
+    " && ",
+  );
+  return `the restored cluster does not replace cluster ${rivalIds.join(", ")} at ${place}, so ` +
+    "--restore latest will not use the restored cluster's backups. To make them the latest, " +
+    `run: ${commands}`;
+}
+
+/** The destination has a backup of another cluster with the same id. */
+export function foreignBackupAdvice(place: string, { file, clusterId }: Backup): string {
+  return `the backup ${place}/${file} was written by another cluster with the same id. This ` +
+    "cluster may have started empty by accident, so it writes and deletes no backups there. " +
+    foreignBackupFix(clusterId);
+}
+
+/** The two ways to resolve a conflict between clusters with the same id. */
+export function foreignBackupFix(clusterId: ClusterId): string {
+  return "To get the earlier data back, stop all nodes, move their data directories away, and " +
+    "start them with --backup and --restore latest. To keep this cluster instead, move the files " +
+    `*.${clusterId}.* out of the destination`;
+}
+
+/** A running cluster is marked as retired. */
+export function retiredAdvice(place: string, file: string): string {
+  return `this cluster is retired at ${place} (marked as no longer in use), so --restore latest ` +
+    `ignores its backups. Stop its nodes, or delete ${place}/${file} to undo the retirement`;
+}
+
+/** Several histories compete. */
+export function ambiguityAdvice(place: string, clusterIds: readonly ClusterId[]): string {
+  return `clusters ${clusterIds.join(" and ")} have written competing backups to ${place}, so ` +
+    "--restore latest restores none of them. Retire each cluster that you do not want, so that " +
+    "its backups are ignored: " +
+    `raft backup retire ${shellText(place)} CLUSTER_ID`;
+}

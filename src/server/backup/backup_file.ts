@@ -1,0 +1,60 @@
+/**
+ * A backup at a destination, presented as a local file. The snapshot readers can then read it
+ * without a local copy.
+ *
+ * @module
+ */
+import { BACKUP_READ_BYTES } from "../../base/limits.ts";
+import type { File, Runtime } from "../../base/runtime/runtime.ts";
+import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
+import type { Backup } from "./backup_names.ts";
+import type { PlaceVisit } from "./backup_place.ts";
+
+/** The methods that the snapshot readers call. */
+type ReadFile = Pick<File, "path" | "size" | "read" | "close">;
+
+/** Returns a runtime in which `path` opens the backup for reading. */
+export function withBackupFile(
+  runtime: Runtime,
+  { visit, backup, path }: { visit: PlaceVisit; backup: Backup; path: string },
+): Runtime {
+  return withFile(runtime, placedFile(visit, backup, path));
+}
+
+/** True if a snapshot header has the cluster id and the index that the backup's name has. */
+export function matchesName(meta: SnapshotMeta, backup: Backup): boolean {
+  return meta.clusterId === backup.clusterId && meta.lastIncludedIndex === backup.index;
+}
+
+/** Reads ahead, because each read may be a request to a remote store. */
+function placedFile(visit: PlaceVisit, backup: Backup, path: string): ReadFile {
+  let held = { offset: 0, bytes: new Uint8Array() as Uint8Array };
+  const read = async (target: Uint8Array, position: number): Promise<number> => {
+    const wanted = Math.min(target.length, backup.bytes - position);
+    if (wanted <= 0) return 0;
+    if (position < held.offset || position + wanted > held.offset + held.bytes.length) {
+      const stretch = { offset: position, bytes: Math.max(wanted, BACKUP_READ_BYTES) };
+      held = { offset: position, bytes: await visit.read(backup.file, stretch) };
+    }
+    const found = held.bytes.subarray(position - held.offset, position - held.offset + wanted);
+    target.set(found);
+    return found.length;
+  };
+  return { path, read, size: () => Promise.resolve(backup.bytes), close: () => Promise.resolve() };
+}
+
+/** The same runtime, with one more file that can be read. */
+function withFile(runtime: Runtime, file: ReadFile): Runtime {
+  const { name, version, network, clock, random } = runtime;
+  const files = new Proxy(runtime.files, {
+    get: (real, key) => {
+      const method = Reflect.get(real, key);
+      if (typeof method !== "function") return method;
+      return (...given: unknown[]) => {
+        if (given[0] !== file.path) return method.apply(real, given);
+        return key === "size" ? file.size() : Promise.resolve(file);
+      };
+    },
+  });
+  return { name, version, network, clock, random, files };
+}

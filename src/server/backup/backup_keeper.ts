@@ -1,0 +1,259 @@
+/**
+ * The keeper of a schedule of backups. Time is cut into periods, counted from 1970, and a backup is
+ * due where the place has no verified one of this period. Nothing else is remembered: so whoever
+ * takes over, or starts anew, neither skips nor doubles one.
+ *
+ * Each server of a cluster has a keeper, and that of the leader writes. The others only look, so
+ * that they raise the alarm where no node leads, or one without these settings.
+ *
+ * @module
+ */
+import { commandWords } from "../../base/advice.ts";
+import type { KeepRule } from "../../core/config/keep_rule.ts";
+import { formatDuration } from "../../core/config/units.ts";
+import { saidOf } from "../../base/errors.ts";
+import { BACKUP_LOOK_MS, BACKUP_RETRY_MS_MAX, BACKUP_TICK_MS } from "../../base/limits.ts";
+import type { Logger } from "../../core/observability/logger.ts";
+import type { BackupReadings } from "../../core/observability/node_readings.ts";
+import { pause } from "../../base/runtime/pause.ts";
+import type { Runtime } from "../../base/runtime/runtime.ts";
+import type { Note } from "../../core/wire/messages/note_codes.ts";
+import { shortRetentionAdvice } from "./backup_advice.ts";
+import type { Backup } from "./backup_names.ts";
+import type { BackupPlace, PlaceVisit } from "./backup_place.ts";
+import { longestSpanMs } from "./retention.ts";
+import {
+  type BackupSource,
+  listBackups,
+  pruneBackups,
+  takeBackup,
+  type TakenBackup,
+} from "./take_backup.ts";
+
+/** What is backed up, where to, and when. */
+export interface KeeperOptions {
+  readonly runtime: Pick<Runtime, "clock" | "random">;
+  readonly place: BackupPlace;
+  readonly everyMs: number;
+  /** Null keeps all. */
+  readonly keep: KeepRule | null;
+  /** Takes the events. */
+  readonly logger: Logger;
+  /** Whether this keeper is the one that writes; else it only looks. */
+  readonly writes: () => boolean;
+  /** The cluster, for one attempt. */
+  readonly source: () => Promise<BackupSource>;
+  readonly taken?: (backup: TakenBackup) => void;
+}
+
+type Taking = Omit<Parameters<typeof takeBackup>[1], "runtime" | "prune" | "pruneSkipped">;
+
+/** A backup is not late before so many milliseconds: an election may come between. */
+const GRACE_MS_MIN = 5_000;
+
+/** Where attempts fail it is late after so many, however long the period is. */
+const FAILING_GRACE_MS = 60_000;
+
+const RETENTION_IGNORED = "The retention rule is ignored";
+
+export class BackupKeeper {
+  readonly #options: KeeperOptions;
+  /** The last verified backup of the cluster, when the place was last read. */
+  #last: Backup | null = null;
+  /** Since when one is known to be due, by the monotonic clock; null while none is. */
+  #dueSinceMs: number | null = null;
+  #nextAttemptMs = 0;
+  #attempt: { readonly ending: AbortController; readonly ended: Promise<void> } | null = null;
+  /** Why the last attempt failed, and how many did in a row. */
+  #failure: string | null = null;
+  #failuresInRow = 0;
+  #failedCount = 0;
+  #isLate = false;
+  #writes = false;
+
+  constructor(options: KeeperOptions) {
+    this.#options = options;
+  }
+
+  /** What is the matter, for people. */
+  get notes(): Note[] {
+    if (!this.#isLate) return [];
+    return [{ code: "backup_late", message: `a backup is late: ${this.#lateness}` }];
+  }
+
+  get readings(): BackupReadings {
+    return { ageMs: this.#ageMs, isLate: this.#isLate, failedCount: this.#failedCount };
+  }
+
+  /** Keeps the schedule until the signal ends it, and what was begun is cleared away. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { runtime: { clock }, keep, everyMs, logger } = this.#options;
+    if (keep !== null && longestSpanMs(keep) < everyMs) {
+      const reason = shortRetentionAdvice(longestSpanMs(keep), everyMs);
+      logger.warn(RETENTION_IGNORED, { event: "backup_not_removed", reason });
+    }
+    for (; !signal.aborted; await pause(this.#tickMs, { clock, signal })) this.#tick();
+    this.#attempt?.ending.abort();
+    await this.#attempt?.ended;
+  }
+
+  get #tickMs(): number {
+    return Math.min(BACKUP_TICK_MS, this.#options.everyMs / 10);
+  }
+
+  get #ageMs(): number | null {
+    return this.#last && Math.max(0, this.#options.runtime.clock.wallMs() - this.#last.timeMs);
+  }
+
+  get #isDue(): boolean {
+    const { everyMs, runtime } = this.#options;
+    if (this.#last === null) return true;
+    const nowMs = runtime.clock.wallMs();
+    const { timeMs } = this.#last;
+    // One from the future was dated by a wrong clock, or this one is: nobody waits for that day.
+    return Math.floor(nowMs / everyMs) > Math.floor(timeMs / everyMs) || timeMs > nowMs + everyMs;
+  }
+
+  #tick(): void {
+    const nowMs = this.#options.runtime.clock.nowMs();
+    if (this.#writes !== this.#options.writes()) {
+      this.#writes = !this.#writes;
+      this.#attempt?.ending.abort();
+      this.#failuresInRow = 0;
+      // By then whoever wrote before has noticed it as well.
+      this.#nextAttemptMs = nowMs + this.#tickMs;
+    }
+    this.#dueSinceMs = this.#isDue ? this.#dueSinceMs ?? nowMs : null;
+    this.#judge();
+    if (this.#dueSinceMs === null || this.#attempt !== null || nowMs < this.#nextAttemptMs) return;
+    const ending = new AbortController();
+    this.#attempt = { ending, ended: this.#try(ending.signal).finally(() => this.#attempt = null) };
+  }
+
+  /** There is a new one. The next may be due already, and has its own time. */
+  #arrived(): void {
+    this.#dueSinceMs = null;
+    this.#judge();
+  }
+
+  /** Raises the alarm, or ends it. */
+  #judge(): void {
+    const { everyMs, runtime: { clock }, logger, place } = this.#options;
+    const patienceMs = Math.min(everyMs / 2, this.#failure === null ? Infinity : FAILING_GRACE_MS);
+    const isOverdue = this.#dueSinceMs !== null &&
+      (this.#isLate || clock.nowMs() - this.#dueSinceMs > Math.max(GRACE_MS_MIN, patienceMs));
+    if (isOverdue === this.#isLate) return;
+    this.#isLate = isOverdue;
+    if (isOverdue) {
+      logger.error("A backup is late", { event: "backup_late", reason: this.#lateness });
+    } else {
+      const reason = `${place.name} has a new verified backup`;
+      logger.info("Backups are on time again", { event: "backup_on_time", reason });
+    }
+  }
+
+  get #lateness(): string {
+    const { place, everyMs } = this.#options;
+    const ageMs = this.#ageMs;
+    const last = ageMs === null
+      ? `no verified backup was found at ${place.name}`
+      : `the last verified backup at ${place.name} is ${formatDuration(ageMs)} old`;
+    const why = this.#failure ??
+      (this.#writes
+        ? "the current backup is still being written"
+        : "the leader writes the backups: check its log, check that it has the same --backup " +
+          "setting, and check that this setting points to the same storage on every node");
+    return `${last}, and the backup interval is ${formatDuration(everyMs)}; ${why}`;
+  }
+
+  /** Reads the place, and writes what is due if that is for this keeper; never rejects. */
+  async #try(signal: AbortSignal): Promise<void> {
+    const { runtime: { clock }, place, everyMs, logger } = this.#options;
+    let pauseMs = Math.min(BACKUP_LOOK_MS, everyMs / 10);
+    try {
+      const source = await this.#options.source();
+      const visit = place.visit(signal);
+      const earlier = await listBackups(visit, source.clusterName);
+      const isOwn = (one: Backup): boolean => one.isVerified && one.clusterId === source.clusterId;
+      const known = this.#last;
+      this.#last = earlier.findLast(isOwn) ?? null;
+      if (known !== null && (this.#last?.number ?? 0) > known.number) this.#arrived();
+      if (this.#writes && this.#isDue) await this.#write(visit, { source, earlier, signal });
+      this.#failure = null;
+      this.#failuresInRow = 0;
+    } catch (error) {
+      if (signal.aborted) return;
+      const reason = reasonOf(error);
+      const message = this.#writes ? "Backup failed" : "Cannot read the backup destination";
+      // The journal is not filled with one reason, whatever file or request it names this time.
+      const [now, before] = [reason, this.#failure].map((one) => one?.replace(/[\da-f]/gi, ""));
+      const event = now === before ? {} : { event: "backup_failed" };
+      logger.warn(message, { ...event, place: place.name, reason });
+      this.#failure = reason;
+      this.#failedCount += 1;
+      // Each attempt of a writer may cost a snapshot.
+      const longestMs = Math.min(everyMs, this.#writes ? BACKUP_RETRY_MS_MAX : BACKUP_LOOK_MS);
+      pauseMs = Math.min(longestMs, pauseMs * 2 ** this.#failuresInRow++);
+    }
+    this.#nextAttemptMs = clock.nowMs() + pauseMs;
+  }
+
+  async #write(visit: PlaceVisit, taking: Taking): Promise<void> {
+    const { runtime, place, logger, everyMs, taken } = this.#options;
+    const reason = this.#last === null
+      ? "first backup of this cluster at the destination"
+      : `scheduled every ${formatDuration(everyMs)}`;
+    const startMs = runtime.clock.nowMs();
+    await takeBackup(visit, {
+      ...taking,
+      runtime,
+      verified: (backup) => {
+        this.#last = backup;
+        this.#arrived();
+        const { file, index, bytes } = backup;
+        const tookMs = Math.round(runtime.clock.nowMs() - startMs);
+        const fields = { place: place.name, file, index, bytes, tookMs, reason };
+        logger.info("Backup completed and verified", { event: "backup", ...fields });
+        taken?.(backup);
+      },
+      prune: () => this.#prune(visit, taking),
+      pruneSkipped: (error) => {
+        const fields = { event: "backup_not_removed", place: place.name, reason: reasonOf(error) };
+        logger.warn(
+          "Old backups were not deleted: the check for backups of another cluster failed",
+          fields,
+        );
+      },
+    });
+  }
+
+  async #prune(visit: PlaceVisit, taking: Taking): Promise<void> {
+    const { runtime, place, keep, logger, everyMs } = this.#options;
+    const { clusterName, clusterId } = taking.source;
+    const gone = new Map<string, string[]>();
+    await pruneBackups(visit, {
+      clusterName,
+      clusterId,
+      keep,
+      everyMs,
+      nowMs: runtime.clock.wallMs(),
+      refused: (reason) => logger.warn(RETENTION_IGNORED, { reason }),
+      removed: (file, reason) => gone.get(reason)?.push(file) ?? gone.set(reason, [file]),
+    }).catch((error) => {
+      if (taking.signal.aborted) return;
+      const fields = { event: "backup_not_removed", place: place.name, reason: reasonOf(error) };
+      logger.warn("Cannot delete old backups", fields);
+    });
+    for (const [reason, files] of gone) {
+      const fields = { count: files.length, last: files.at(-1), reason };
+      logger.info("Deleted old backups", { event: "backup_removed", ...fields });
+    }
+  }
+}
+
+/** What has gone wrong, and the first way out, in one line. */
+export function reasonOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  const { message, fix } = saidOf(error);
+  return [message, ...fix.slice(0, 1)].map(commandWords).join("; ");
+}

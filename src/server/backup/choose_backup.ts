@@ -1,0 +1,85 @@
+/**
+ * The selection of backups for an operator's command: by file name, or the latest one.
+ *
+ * @module
+ */
+import { shellText } from "../../base/advice.ts";
+import { NotFoundError, RefusedError } from "../../base/errors.ts";
+import type { Runtime } from "../../base/runtime/runtime.ts";
+import { ambiguityAdvice } from "./backup_advice.ts";
+import { type Backup, backupsOf, prefixOf } from "./backup_names.ts";
+import type { BackupPlace } from "./backup_place.ts";
+import { surveyDestination } from "./destination_survey.ts";
+
+/** The backups that an operator has named. */
+export interface BackupSelection {
+  readonly signal: AbortSignal;
+  /** Selects the backups of this cluster name; all names if absent. */
+  readonly clusterName?: string | undefined;
+  /** Selects one backup by its file name, with or without the destination before it. */
+  readonly file?: string | undefined;
+}
+
+/**
+ * Returns the selected backups, the oldest first.
+ *
+ * @throws {NotFoundError} If there is none.
+ */
+export async function selectBackups(
+  place: BackupPlace,
+  { signal, clusterName, file }: BackupSelection,
+): Promise<Backup[]> {
+  const prefix = clusterName === undefined ? "" : prefixOf(clusterName);
+  const name = file?.slice(file.lastIndexOf("/") + 1);
+  const backups = backupsOf(await place.visit(signal).list(prefix))
+    .filter((backup) => name === undefined || backup.file === name);
+  if (backups.length > 0) return backups;
+  const named = file === undefined ? "" : ` "${file}"`;
+  const ofCluster = clusterName === undefined ? "" : ` of cluster "${clusterName}"`;
+  throw new NotFoundError(`${place.name} has no backup${named}${ofCluster}`, {
+    fix: [
+      `list the backups: raft backup ls ${shellText(place.name)}`,
+      "for a file written by raft snapshot save, use raft snapshot restore or raft snapshot " +
+      "verify",
+    ],
+  });
+}
+
+/**
+ * Returns the named backup, or else the one that `--restore latest` would restore.
+ *
+ * @throws {NotFoundError} If there is none.
+ * @throws {RefusedError} If several cluster names or several histories have a latest backup.
+ */
+export async function chooseBackup(
+  place: BackupPlace,
+  selection: BackupSelection & { readonly runtime: Pick<Runtime, "clock"> },
+): Promise<Backup> {
+  const backups = await selectBackups(place, selection);
+  if (selection.file !== undefined) return backups[0]!;
+  const names = [...new Set(backups.map(({ clusterName }) => clusterName))]
+    .sort((a, b) => a < b ? -1 : 1);
+  if (names.length > 1) {
+    throw new RefusedError(
+      `Cannot choose the latest backup: ${place.name} has backups of several clusters`,
+      [`their names are ${names.map((name) => `"${name}"`).join(", ")}`],
+      { fix: ["choose a cluster with --cluster NAME, or a backup with --file NAME"] },
+    );
+  }
+  const { runtime, signal } = selection;
+  const clusterName = names[0]!;
+  const { latest } = await surveyDestination(place.visit(signal), { clusterName, runtime });
+  if (latest.kind === "backup") return latest.backup;
+  const fix = [
+    `choose a backup with --file NAME; to list the names: raft backup ls ${shellText(place.name)}`,
+  ];
+  if (latest.kind === "ambiguous") {
+    const why = [ambiguityAdvice(place.name, latest.clusterIds)];
+    throw new RefusedError(`Cluster "${clusterName}" has no single latest backup`, why, { fix });
+  }
+  throw new NotFoundError(
+    `Every backup of cluster "${clusterName}" at ${place.name} is damaged or retired ` +
+      "(excluded with raft backup retire)",
+    { fix },
+  );
+}

@@ -1,0 +1,206 @@
+/**
+ * A survey of a backup destination: which clusters of one name have written there, and which
+ * backup `--restore latest` means.
+ *
+ * @module
+ */
+import type { Runtime } from "../../base/runtime/runtime.ts";
+import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
+import type { ClusterId } from "../../base/types.ts";
+import { type Backup, backupsOf, prefixOf } from "./backup_names.ts";
+import type { PlacedFile, PlaceVisit } from "./backup_place.ts";
+import { isMissing, readHead, readHeader } from "./file_head.ts";
+import { type History, type LatestBackup, resolveHistories } from "./histories.ts";
+import {
+  decodeRecord,
+  type MembershipRecord,
+  parseRecordName,
+  parseRetiredName,
+  type RecordedMember,
+} from "./membership_record.ts";
+import { isIntact } from "./take_backup.ts";
+
+export type { LatestBackup };
+
+/** A member of a cluster, as the destination records it. */
+export type SurveyedMember = RecordedMember;
+
+/** How often a survey starts again because a listed file was removed meanwhile. */
+const RELISTINGS_MAX = 3;
+
+/** A cluster that has written to the destination and is not retired. */
+export interface SurveyedCluster {
+  readonly clusterId: ClusterId;
+  /**
+   * False if a later cluster was restored from it or replaced it with `--new`, or if it began empty
+   * beside the backups of another cluster. Always true for the writer of the latest backup.
+   */
+  readonly isCurrent: boolean;
+  /** From the newest membership record, or from the newest snapshot if that is newer. */
+  readonly members: readonly SurveyedMember[];
+}
+
+/** The result of {@linkcode surveyDestination}. */
+export interface DestinationSurvey {
+  /** All backups of the cluster name, the oldest first. */
+  readonly backups: readonly Backup[];
+  readonly latest: LatestBackup;
+  readonly clusters: readonly SurveyedCluster[];
+}
+
+/** What earlier surveys of one destination have read from files that never change. */
+export class SurveyCache {
+  readonly members: Map<string, readonly SurveyedMember[]> = new Map();
+  readonly headers: Map<string, SnapshotMeta> = new Map();
+  readonly records: Map<string, MembershipRecord> = new Map();
+  /** The snapshots without a mark that were read. A file that is still being copied grows. */
+  readonly verdicts: Map<string, { bytes: number; isIntact: boolean }> = new Map();
+
+  /** Drops the entries of files that are no longer listed. */
+  retain(files: readonly PlacedFile[]): void {
+    const names = new Set(files.map(({ name }) => name));
+    for (const map of [this.members, this.headers, this.records, this.verdicts]) {
+      for (const name of map.keys()) if (!names.has(name)) map.delete(name);
+    }
+  }
+}
+
+/** The options of {@linkcode surveyDestination}. */
+export interface SurveyOptions {
+  readonly clusterName: string;
+  readonly runtime: Pick<Runtime, "clock">;
+  readonly cache?: SurveyCache;
+}
+
+/**
+ * Surveys the destination, and rejects if it cannot be read.
+ *
+ * A caller that repeats the survey creates one `new SurveyCache()` and passes it as `cache` each
+ * time. A repeated survey then costs one listing, plus the reading of new files.
+ */
+export async function surveyDestination(
+  visit: PlaceVisit,
+  { clusterName, runtime, cache = new SurveyCache() }: SurveyOptions,
+): Promise<DestinationSurvey> {
+  const listed = await readHistories(visit, clusterName, cache);
+  const histories = await verifyUnmarked(visit, listed, { runtime, cache });
+  const { latest, currentIds } = resolveHistories(histories);
+  const clusters: SurveyedCluster[] = [];
+  for (const history of histories.filter(({ isRetired }) => !isRetired)) {
+    const { clusterId } = history;
+    const members = await membersOf(visit, history, cache);
+    clusters.push({ clusterId, isCurrent: currentIds.includes(clusterId), members });
+  }
+  const backups = histories.flatMap((one) => one.backups).sort((a, b) => a.number - b.number);
+  return { backups, clusters, latest };
+}
+
+/** Lists the destination, and reads the newest record of each cluster of one name. */
+export async function readHistories(
+  visit: PlaceVisit,
+  clusterName: string,
+  cache: SurveyCache = new SurveyCache(),
+): Promise<History[]> {
+  for (let relistings = 0;; relistings += 1) {
+    const files = await visit.list(prefixOf(clusterName));
+    cache.retain(files);
+    try {
+      return await historiesIn(visit, files, cache);
+    } catch (error) {
+      // A leader has replaced its record after the listing.
+      if (!isMissing(error) || relistings === RELISTINGS_MAX) throw error;
+    }
+  }
+}
+
+/** The last known members of a cluster. A leader of an older release writes only snapshots. */
+export async function membersOf(
+  visit: PlaceVisit,
+  { record, backups }: History,
+  cache: SurveyCache,
+): Promise<readonly SurveyedMember[]> {
+  const newer = backups.filter(({ index }) => index > (record?.index ?? -1));
+  for (const backup of newer.sort((a, b) => b.index - a.index)) {
+    const members = cache.members.get(backup.file) ?? await membersIn(visit, backup);
+    if (members.length === 0) continue;
+    cache.members.set(backup.file, members);
+    return members;
+  }
+  return record?.members ?? [];
+}
+
+/**
+ * Snapshots may have been copied without their `.verified` files. If a cluster that could be the
+ * latest has no marked backup, its newest intact snapshot counts as verified.
+ */
+async function verifyUnmarked(
+  visit: PlaceVisit,
+  histories: readonly History[],
+  { runtime, cache }: Pick<Required<SurveyOptions>, "runtime" | "cache">,
+): Promise<History[]> {
+  const { latest, currentIds } = resolveHistories(histories);
+  const latestNumber = latest.kind === "backup" ? latest.backup.number : 0;
+  const withVerified = async (history: History): Promise<History> => {
+    const { clusterId, backups, isRetired } = history;
+    if (isRetired || backups.some(({ isVerified }) => isVerified)) return history;
+    const isNewer = backups.some(({ number }) => number > latestNumber);
+    if (!isNewer && !currentIds.includes(clusterId)) return history;
+    for (const backup of backups.toReversed().sort((a, b) => b.index - a.index)) {
+      const { file, bytes } = backup;
+      if (cache.verdicts.get(file)?.bytes !== bytes) {
+        cache.verdicts.set(file, { bytes, isIntact: await isIntact(visit, backup, runtime.clock) });
+      }
+      if (!cache.verdicts.get(file)?.isIntact) continue;
+      const verified = { ...backup, isVerified: true };
+      return { ...history, backups: backups.map((one) => one === backup ? verified : one) };
+    }
+    return history;
+  };
+  const result = [];
+  for (const history of histories) result.push(await withVerified(history));
+  return result;
+}
+
+async function historiesIn(
+  visit: PlaceVisit,
+  files: readonly PlacedFile[],
+  cache: SurveyCache,
+): Promise<History[]> {
+  const backups = backupsOf(files);
+  const records = files.flatMap(({ name: file, bytes }) => {
+    const name = parseRecordName(file);
+    return name === null ? [] : [{ ...name, file, bytes }];
+  }).sort((a, b) => a.sequence - b.sequence || (a.file < b.file ? -1 : 1));
+  const retired = files.flatMap(({ name }) => parseRetiredName(name) ?? []);
+  const ids = [...backups, ...records].map(({ clusterId }) => clusterId);
+  const histories: History[] = [];
+  for (const clusterId of new Set([...ids, ...retired])) {
+    const recordFiles = records.filter((one) => one.clusterId === clusterId);
+    const newest = recordFiles.at(-1);
+    let record = null;
+    if (newest !== undefined) {
+      record = cache.records.get(newest.file) ?? decodeRecord(await readHead(visit, newest));
+      if (record !== null) cache.records.set(newest.file, record);
+    }
+    histories.push({
+      clusterId,
+      backups: backups.filter((one) => one.clusterId === clusterId),
+      recordFiles,
+      record,
+      isRetired: retired.includes(clusterId),
+    });
+  }
+  return histories;
+}
+
+async function membersIn(visit: PlaceVisit, backup: Backup): Promise<SurveyedMember[]> {
+  const header = await readHeader(visit, backup);
+  if (header === null) return [];
+  const { voters, votersOld, learners, witness } = header.configuration;
+  const members = new Map([...votersOld, ...voters, ...learners].map((one) => [one.id, one]));
+  return [...members.values()].map(({ id, address }) => ({
+    id,
+    address,
+    isWitness: id === witness,
+  }));
+}

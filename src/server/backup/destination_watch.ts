@@ -1,0 +1,323 @@
+/**
+ * One node's watch over its backup destination. Every node lists the destination regularly, and the
+ * leader keeps the membership record of its cluster up to date.
+ *
+ * A leader responds to a new file of another cluster with a new record. Two clusters that cannot
+ * reach each other therefore keep seeing new files for exactly as long as both run.
+ *
+ * @module
+ */
+import { BACKUP_LOOK_MS } from "../../base/limits.ts";
+import type { BackedUpNode, ClusterAtDestination } from "../node/raft_options.ts";
+import { pause } from "../../base/runtime/pause.ts";
+import type { Runtime } from "../../base/runtime/runtime.ts";
+import type { ClusterId } from "../../base/types.ts";
+import type { Note } from "../../core/wire/messages/note_codes.ts";
+import {
+  ambiguityAdvice,
+  foreignBackupAdvice,
+  heldAdvice,
+  retiredAdvice,
+} from "./backup_advice.ts";
+import { reasonOf } from "./backup_keeper.ts";
+import { type Backup, prefixOf } from "./backup_names.ts";
+import type { BackupPlace, PlaceVisit } from "./backup_place.ts";
+import { membersOf, readHistories, SurveyCache } from "./destination_survey.ts";
+import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
+import {
+  firstLineage,
+  type History,
+  holdersOf,
+  nextLineage,
+  positionOf,
+  resolveHistories,
+} from "./histories.ts";
+import {
+  encodeRecord,
+  type Lineage,
+  type MembershipRecord,
+  parseRecordName,
+  recordFileOf,
+  retiredFileOf,
+} from "./membership_record.ts";
+
+/** How often the watch checks its node for a new configuration or leadership, in milliseconds. */
+const TICK_MS = 250;
+
+/** The time between listings after a failure, or while another cluster writes, in milliseconds. */
+const BUSY_LOOK_MS = 2_000;
+
+/** How long a new file proves that its cluster runs. The other side may list only every 10 s. */
+const EVIDENCE_MS = BACKUP_LOOK_MS + 3 * BUSY_LOOK_MS;
+
+/** The destination, and how the node was started. */
+export interface WatchOptions {
+  readonly runtime: Pick<Runtime, "clock" | "random">;
+  readonly place: BackupPlace;
+  readonly everyMs: number;
+  readonly startsNewHistory: boolean;
+}
+
+/** Keeps the record of one cluster, and reports what else is at the destination. */
+export class DestinationWatch {
+  readonly #node: BackedUpNode;
+  readonly #options: WatchOptions;
+  readonly #visit: PlaceVisit;
+  readonly #cache = new SurveyCache();
+  /** The last listing, with the record that this node wrote after it. */
+  #histories: readonly History[] = [];
+  /** The last known lineage. It outlives a change of what is mounted at the destination. */
+  #lineage: Lineage | null = null;
+  /** When a new file of each other cluster was last seen, by the monotonic clock. */
+  readonly #evidenceMs = new Map<ClusterId, number>();
+  #others: readonly Omit<ClusterAtDestination, "isWriting">[] = [];
+  /** True at the start and after a new file of another cluster, until a record is written. */
+  #owesRecord = true;
+  /** True once a listing had no backups of another cluster. */
+  #sawNoBackups = false;
+  /** A backup with the id of this cluster that another cluster has written. */
+  #foreign: Backup | null = null;
+  #alarm: string | null = null;
+  #ambiguity: string | null = null;
+  #isFailing = false;
+  #queue: Promise<unknown> = Promise.resolve();
+
+  constructor(node: BackedUpNode, options: WatchOptions) {
+    this.#node = node;
+    this.#options = options;
+    this.#visit = options.place.visit(node.stopping);
+  }
+
+  /** Status notes; each makes the cluster unhealthy. */
+  get notes(): Note[] {
+    if (this.#alarm === null) return [];
+    return [{ code: "backup_conflict", message: `ALARM: ${this.#alarm}` }];
+  }
+
+  /** The other clusters of this name that are not retired. */
+  get otherClusters(): ClusterAtDestination[] {
+    return this.#others.map((one) => ({ ...one, isWriting: this.#isWriting(one.clusterId) }));
+  }
+
+  /** Watches until the node stops. Never rejects. */
+  async run(): Promise<void> {
+    const { runtime: { clock }, everyMs } = this.#options;
+    const { stopping: signal, leads, membership } = this.#node;
+    let nextMs = 0;
+    let ledIndex = null;
+    for (; !signal.aborted; await pause(TICK_MS, { clock, signal })) {
+      const before: number | null = ledIndex;
+      ledIndex = leads() ? membership().index : null;
+      if (clock.nowMs() < nextMs && (ledIndex === null || ledIndex === before)) continue;
+      await this.#enqueue().catch(() => {});
+      const isBusy = this.#isFailing || this.otherClusters.some(({ isWriting }) => isWriting);
+      nextMs = clock.nowMs() + Math.min(everyMs, isBusy ? BUSY_LOOK_MS : BACKUP_LOOK_MS);
+    }
+  }
+
+  /**
+   * Writes the record if it is missing. Rejects if that fails beside another cluster, because a
+   * backup without a record could displace the backups of that cluster. Also rejects if the
+   * destination has a foreign backup with the id of this cluster.
+   */
+  async beforeBackup(): Promise<void> {
+    await this.#enqueue().catch((error) => {
+      const isAlone = this.#histories.every((one) => one === this.#own || one.isRetired);
+      if (!isAlone && !this.#own?.record) throw error;
+    });
+    if (this.#foreign !== null) throw new ForeignBackupError(this.#foreign);
+  }
+
+  get #own(): History | undefined {
+    return this.#histories.find(({ clusterId }) => clusterId === this.#node.cluster.clusterId);
+  }
+
+  #isWriting(clusterId: ClusterId): boolean {
+    const seenMs = this.#evidenceMs.get(clusterId) ?? -Infinity;
+    return this.#options.runtime.clock.nowMs() - seenMs < EVIDENCE_MS;
+  }
+
+  #enqueue(): Promise<void> {
+    const looked = this.#queue.then(() => this.#look());
+    this.#queue = looked.then(() => this.#isFailing = false, (error) => {
+      if (this.#isFailing || this.#node.stopping.aborted) return;
+      this.#isFailing = true;
+      const fields = { place: this.#options.place.name, reason: reasonOf(error) };
+      this.#node.logger.warn(
+        "Cannot check the membership record at the backup destination; retrying",
+        fields,
+      );
+    });
+    return looked;
+  }
+
+  async #look(): Promise<void> {
+    const histories = await readHistories(this.#visit, this.#node.cluster.clusterName, this.#cache);
+    this.#noteEvidence(histories);
+    this.#histories = histories;
+    this.#sawNoBackups ||= histories.every((one) => one === this.#own || one.backups.length === 0);
+    try {
+      await this.#checkBackups();
+      // The record of this cluster id must keep describing the cluster that wrote the backups.
+      if (this.#foreign === null) await this.#updateRecord();
+    } finally {
+      this.#report();
+    }
+    const others = [];
+    for (const history of this.#histories) {
+      if (history === this.#own || history.isRetired) continue;
+      const members = await membersOf(this.#visit, history, this.#cache);
+      const last = history.backups.findLast(({ isVerified }) => isVerified);
+      others.push({
+        clusterId: history.clusterId,
+        addresses: members.map(({ address }) => address),
+        lastBackup: last === undefined ? null : { timeMs: last.timeMs, index: last.index },
+      });
+    }
+    this.#others = others;
+  }
+
+  /** Keeps the previous result while this node cannot confirm its membership. */
+  async #checkBackups(): Promise<void> {
+    const backups = this.#own?.backups ?? [];
+    const known = this.#node.confirmedMembership();
+    if (known === null) return;
+    const { headers } = this.#cache;
+    this.#foreign = await findForeignBackup(this.#visit, { backups, known, headers });
+  }
+
+  /** Compares a listing with the previous one. */
+  #noteEvidence(histories: readonly History[]): void {
+    const ownBefore = this.#own;
+    const own = histories.find(({ clusterId }) => clusterId === ownBefore?.clusterId);
+    if (ownBefore === undefined || own === undefined) return;
+    // Files that appear because a share was mounted are not new.
+    const floor = positionOf(ownBefore);
+    if (floor.sequence === 0 || positionOf(own).sequence < floor.sequence) return;
+    for (const history of histories.filter((one) => one !== own && !one.isRetired)) {
+      const { clusterId, sequence, backupNumber } = positionOf(history);
+      const earlier = this.#histories.find((one) => one.clusterId === clusterId);
+      const before = earlier === undefined ? { sequence: 0, backupNumber: 0 } : positionOf(earlier);
+      const hasWritten = (sequence > before.sequence && sequence >= floor.sequence) ||
+        (backupNumber > before.backupNumber && backupNumber >= floor.backupNumber);
+      if (!hasWritten) continue;
+      this.#evidenceMs.set(clusterId, this.#options.runtime.clock.nowMs());
+      this.#owesRecord = true;
+    }
+  }
+
+  async #updateRecord(): Promise<void> {
+    const { leads, membership, formerClusterIds } = this.#node;
+    const own = this.#own;
+    const stored = own?.record ?? null;
+    // Only the node that restored the cluster knows the source, and it may no longer be the leader.
+    const lacksSource = formerClusterIds.length > 0 && !stored?.lineage.sources.length;
+    const lineage = stored === null || lacksSource
+      ? this.#firstLineage()
+      : nextLineage(own!, stored.lineage, this.#histories);
+    if (stored !== null) this.#lineage = lineage;
+    if (!leads() && !lacksSource) return;
+    const record = { ...membership(), lineage };
+    if (record.members.length === 0) return;
+    if (!this.#owesRecord && JSON.stringify(record) === JSON.stringify(stored)) return;
+    await this.#write(record);
+  }
+
+  #firstLineage(): Lineage {
+    const { cluster: { clusterId }, formerClusterIds } = this.#node;
+    const known = this.#lineage;
+    const sources = formerClusterIds.length > 0 ? formerClusterIds : known?.sources ?? [];
+    const sinceMs = known?.sinceMs ?? Math.floor(this.#options.runtime.clock.wallMs());
+    const origin = this.#origin(sources.length > 0);
+    return firstLineage({ clusterId, origin, sinceMs, sources }, this.#histories);
+  }
+
+  #origin(hasSources: boolean): Lineage["origin"] {
+    const own = this.#own;
+    const hasBackups = own?.backups.some(({ isVerified }) => isVerified) ?? false;
+    const known = this.#lineage?.origin;
+    if (hasSources) return hasBackups && known !== "restored" ? "existing" : "restored";
+    if (known !== undefined) return known;
+    if (own?.recordFiles.at(-1)?.isHeld) return "empty";
+    if (hasBackups) return "existing";
+    return this.#options.startsNewHistory ? "new" : "empty";
+  }
+
+  async #write(record: MembershipRecord): Promise<void> {
+    const { clusterName, clusterId } = this.#node.cluster;
+    const own = this.#own;
+    // A cluster whose files were deleted by hand may still be named in the record of another one.
+    const positions = this.#histories.flatMap((one) => [
+      positionOf(one),
+      ...one.record?.lineage.supersedes ?? [],
+    ]);
+    const name = {
+      sequence: Math.max(0, ...positions.map(({ sequence }) => sequence)) + 1,
+      clusterId,
+      token: this.#options.runtime.random.uint32().toString(16).padStart(8, "0"),
+      isHeld: record.lineage.yieldsTo.length > 0,
+    };
+    const file = recordFileOf(clusterName, name);
+    const bytes = encodeRecord(record);
+    this.#lineage = record.lineage;
+    await this.#visit.write(file, { totalBytes: bytes.length, chunks: [bytes] });
+    this.#owesRecord = false;
+    const { backups = [], isRetired = false, recordFiles: outdated = [] } = own ?? {};
+    this.#histories = [
+      ...this.#histories.filter((one) => one !== own),
+      { clusterId, backups, isRetired, record, recordFiles: [{ ...name, file }] },
+    ];
+    // Some credentials may not delete. An outdated record does no harm.
+    try {
+      for (const one of outdated) await this.#visit.remove(one.file);
+      const unfinished = await this.#visit.listUnfinished(prefixOf(clusterName));
+      for (const { name: left, discard } of unfinished) {
+        const other = parseRecordName(left);
+        if (other?.clusterId === clusterId && other.sequence < name.sequence) await discard();
+      }
+    } catch (error) {
+      this.#node.logger.debug(
+        "Cannot delete an outdated membership record from the backup destination",
+        { reason: reasonOf(error) },
+      );
+    }
+  }
+
+  #holderIds(): readonly ClusterId[] {
+    const own = this.#own;
+    if (own?.record) return holdersOf(own, this.#histories).map(({ clusterId }) => clusterId);
+    // The share may be read-only, or not yet mounted on the leader.
+    return this.#sawNoBackups ? this.#firstLineage().yieldsTo : [];
+  }
+
+  /** Raises or clears the alarm, and logs each change. */
+  #report(): void {
+    const { logger, cluster: { clusterName, clusterId } } = this.#node;
+    const place = this.#options.place.name;
+    const own = this.#own;
+    const holderIds = this.#holderIds();
+    let alarm = holderIds.length > 0 ? heldAdvice(place, holderIds) : null;
+    if (own?.isRetired) alarm = retiredAdvice(place, retiredFileOf(clusterName, clusterId));
+    if (this.#foreign !== null) alarm = foreignBackupAdvice(place, this.#foreign);
+    if (alarm !== null && alarm !== this.#alarm) {
+      const fields = { event: "backup_conflict", reason: alarm };
+      logger.error(
+        "Backup conflict: an automatic restore would not use this cluster's backups",
+        fields,
+      );
+    }
+    this.#alarm = alarm;
+    const { latest } = resolveHistories(this.#histories);
+    const ambiguity = latest.kind === "ambiguous"
+      ? ambiguityAdvice(place, latest.clusterIds.toSorted((a, b) => a < b ? -1 : 1))
+      : null;
+    if (ambiguity !== null && ambiguity !== this.#ambiguity) {
+      const fields = { event: "backup_conflict", reason: ambiguity };
+      logger.warn(
+        "Backup conflict: several clusters have competing backups, so none is the latest",
+        fields,
+      );
+    }
+    this.#ambiguity = ambiguity;
+  }
+}

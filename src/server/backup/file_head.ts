@@ -1,0 +1,51 @@
+/**
+ * The start of a file at a backup destination: a record, or the header of a snapshot.
+ *
+ * @module
+ */
+import { DeniedError, NotFoundError } from "../../base/errors.ts";
+import { FileError } from "../../base/runtime/runtime.ts";
+import { SnapshotScanner } from "../../core/storage/snapshots/snapshot_file.ts";
+import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
+import type { Backup } from "./backup_names.ts";
+import type { PlaceVisit } from "./backup_place.ts";
+
+/** No record and no snapshot header is longer, in bytes. */
+const HEAD_BYTES_MAX = 1_048_576;
+
+/** The start of a file; empty if this file is unreadable. Rejects if the destination fails. */
+export async function readHead(
+  visit: PlaceVisit,
+  { file, bytes }: Pick<Backup, "file" | "bytes">,
+): Promise<Uint8Array> {
+  if (bytes === 0) return new Uint8Array();
+  try {
+    return await visit.read(file, { offset: 0, bytes: Math.min(bytes, HEAD_BYTES_MAX) });
+  } catch (error) {
+    if (!isUnreadable(error)) throw error;
+    return new Uint8Array();
+  }
+}
+
+/** True if the error means that one file cannot be read, although the destination responds. */
+export function isUnreadable(error: unknown): error is FileError | DeniedError {
+  return error instanceof FileError
+    ? ["EIO", "EACCES", "EISDIR"].includes(error.code)
+    : error instanceof DeniedError;
+}
+
+/** True if the error means that a file does not exist. */
+export function isMissing(error: unknown): boolean {
+  return error instanceof FileError ? error.code === "ENOENT" : error instanceof NotFoundError;
+}
+
+/** The header of a backup; null if it is damaged, unreadable or no longer there. */
+export async function readHeader(visit: PlaceVisit, backup: Backup): Promise<SnapshotMeta | null> {
+  const scanner = new SnapshotScanner();
+  try {
+    scanner.push(await readHead(visit, backup));
+  } catch (error) {
+    if (!(error instanceof SnapshotFault) && !isMissing(error)) throw error;
+  }
+  return scanner.meta;
+}

@@ -1,0 +1,145 @@
+/**
+ * A folder as a place for backups. It is never made: one that is missing may be a disk that is not
+ * mounted.
+ *
+ * A call to a file system cannot be taken back. Where one outlasts its deadline no other is begun
+ * until it returns: a mount that hangs holds one thread, and leaves the others to the log.
+ *
+ * @module
+ */
+import { formatDuration } from "../../core/config/units.ts";
+import { NotFoundError } from "../../base/errors.ts";
+import { BACKUP_FOLDER_TIMEOUT_MS } from "../../base/limits.ts";
+import { FileError, type Runtime } from "../../base/runtime/runtime.ts";
+import {
+  type BackupPlace,
+  checkWanted,
+  type FileContent,
+  type PlacedFile,
+  type PlaceVisit,
+  type Stretch,
+} from "./backup_place.ts";
+import { SavedFile } from "./saved_file.ts";
+
+/** How saved_file.ts calls a file until it is whole. */
+const PARTIAL = /\.[0-9a-f]{8}\.partial$/;
+
+export class FolderPlace implements BackupPlace {
+  readonly name: string;
+  readonly #runtime: Runtime;
+  /** Resolves when the call that was given up returns; null where there is none. */
+  #hanging: Promise<void> | null = null;
+
+  constructor(runtime: Runtime, path: string) {
+    this.#runtime = runtime;
+    this.name = path.replace(/(?<=.)\/+$/, "");
+  }
+
+  visit(signal: AbortSignal): PlaceVisit {
+    const remove = (name: string): Promise<void> =>
+      this.#call(signal, () => this.#runtime.files.remove(this.#pathOf(name))).catch((error) => {
+        if (!isMissing(error)) throw error;
+      });
+    return {
+      list: (prefix) => this.#list(prefix, signal),
+      listUnfinished: async (prefix) =>
+        (await this.#names(prefix, signal)).filter((name) => PARTIAL.test(name))
+          .map((name) => ({ name: name.replace(PARTIAL, ""), discard: () => remove(name) })),
+      write: (name, content) => this.#write(name, content, signal),
+      read: (name, stretch) => this.#call(signal, () => this.#read(name, stretch)),
+      remove,
+    };
+  }
+
+  #pathOf(name: string): string {
+    return `${this.name}/${name}`;
+  }
+
+  async #names(prefix: string, signal: AbortSignal): Promise<string[]> {
+    try {
+      const names = await this.#call(signal, () => this.#runtime.files.readDirectory(this.name));
+      return names.filter((name) => name.startsWith(prefix));
+    } catch (cause) {
+      if (!isMissing(cause)) throw cause;
+      throw new NotFoundError(
+        `Cannot use "${this.name}" for backups: the directory does not exist`,
+        {
+          fix: ["check that its disk is mounted, or create the directory with mkdir -p"],
+          cause,
+        },
+      );
+    }
+  }
+
+  async #list(prefix: string, signal: AbortSignal): Promise<PlacedFile[]> {
+    const found: PlacedFile[] = [];
+    for (const name of await this.#names(prefix, signal)) {
+      // What is not ours is not looked at.
+      if (!/\.(?:snapshot|verified|restored|members|retired)$/.test(name)) continue;
+      const bytes = await this.#call(signal, () => this.#runtime.files.size(this.#pathOf(name)));
+      if (bytes !== null) found.push({ name, bytes });
+    }
+    return found;
+  }
+
+  async #write(name: string, { chunks }: FileContent, signal: AbortSignal): Promise<void> {
+    // The service that owns the folder must be able to restore a backup that root has written.
+    const options = { path: this.#pathOf(name), overwrite: true, isForDirectoryOwner: true };
+    let file: SavedFile | undefined;
+    try {
+      await this.#call(signal, async () => file = await SavedFile.create(this.#runtime, options));
+      for await (const chunk of chunks) await this.#call(signal, () => file!.write(chunk));
+      await this.#call(signal, () => file!.finish());
+    } catch (error) {
+      // What cannot be discarded now is, by whoever writes a later backup.
+      const discard = (): Promise<void> =>
+        this.#call(null, async () => await file?.discard()).catch(() => {});
+      if (this.#hanging === null) await discard();
+      else void this.#hanging.then(discard);
+      throw error;
+    }
+  }
+
+  async #read(name: string, { offset, bytes }: Stretch): Promise<Uint8Array> {
+    const file = await this.#runtime.files.open(this.#pathOf(name), "read");
+    try {
+      // What is verified is to come from the disk, and not from what the system remembers of it.
+      file.forget(offset, bytes);
+      const target = new Uint8Array(bytes);
+      return target.subarray(0, await file.read(target, offset));
+    } finally {
+      await file.close();
+    }
+  }
+
+  async #call<Result>(signal: AbortSignal | null, call: () => Promise<Result>): Promise<Result> {
+    if (signal !== null) checkWanted(signal);
+    if (this.#hanging !== null) throw this.#silence();
+    const { clock } = this.#runtime;
+    const called = call();
+    return await new Promise((resolve, reject) => {
+      const timer = clock.setTimer(() => {
+        const returned = (): void => void (this.#hanging = null);
+        this.#hanging = called.then(returned, returned);
+        reject(this.#silence());
+      }, BACKUP_FOLDER_TIMEOUT_MS);
+      called.then(resolve, reject).finally(() => clock.clearTimer(timer));
+    });
+  }
+
+  #silence(): FileError {
+    const waited = formatDuration(BACKUP_FOLDER_TIMEOUT_MS);
+    return new FileError(
+      "ETIMEDOUT",
+      this.name,
+      `The backup directory "${this.name}" did not respond within ${waited}`,
+      {
+        fix: ["check its disk, or the file server that it is mounted from"],
+      },
+    );
+  }
+}
+
+function isMissing(error: unknown): boolean {
+  return error instanceof FileError && (error.code === "ENOENT" || error.code === "ENOTDIR");
+}

@@ -1,0 +1,107 @@
+/**
+ * The restore of a backup that an operator has chosen. It may be older than the latest backup.
+ *
+ * The restore only reads the destination, so a trial restore has no effect on later restores. The
+ * restored node records its lineage and its first revision there when it starts with `--backup`.
+ *
+ * @module
+ */
+import { shellText } from "../../base/advice.ts";
+import { StorageError } from "../../base/errors.ts";
+import { INDEX_LEAP } from "../../base/limits.ts";
+import type { RestoredDirectory } from "../../core/storage/repair/restore_directory.ts";
+import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
+import { withBackupFile } from "./backup_file.ts";
+import type { Backup } from "./backup_names.ts";
+import { membersOf, readHistories, SurveyCache } from "./destination_survey.ts";
+import { isMissing, isUnreadable } from "./file_head.ts";
+import { type History, resolveHistories, rivalsOfRestore } from "./histories.ts";
+import { readContents, type SnapshotContents } from "./read_contents.ts";
+import { type RestoreChoice, restoreFromPlace, type RestoreSite } from "./restore_backup.ts";
+
+/** The options of {@linkcode restoreManually}. */
+interface ManualRestoreOptions extends Pick<RestoreChoice, "above" | "progressed"> {
+  readonly backup: Backup;
+  readonly nodeId: NodeId;
+}
+
+/** A restored directory, and what the operator must know before its node starts. */
+export interface ManualRestore extends RestoredDirectory {
+  /** True if the backup holds the state of a custom state machine. */
+  readonly hasCustomMachine: boolean;
+  /** The last known members of the clusters that may still be running. */
+  readonly oldAddresses: readonly Address[];
+  /** The clusters that keep the restored cluster's backups from becoming the latest. */
+  readonly rivalIds: readonly ClusterId[];
+}
+
+/** Creates the data directory of the only node of a new cluster, under the backup's name. */
+export async function restoreManually(
+  site: RestoreSite,
+  options: ManualRestoreOptions,
+): Promise<ManualRestore> {
+  const { backup, above = 0 } = options;
+  const visit = site.place.visit(site.signal);
+  const cache = new SurveyCache();
+  const histories = await readHistories(visit, backup.clusterName, cache);
+  const { currentIds } = resolveHistories(histories);
+  const oldAddresses = new Set<Address>();
+  for (const history of histories.filter(({ clusterId }) => currentIds.includes(clusterId))) {
+    for (const { address } of await membersOf(visit, history, cache)) oldAddresses.add(address);
+  }
+  const contents = await contentsOf(site, backup);
+  const restored = await restoreFromPlace(site, {
+    ...options,
+    isAutomatic: false,
+    above: Math.max(above, await highestStoredRevision(site, histories) + INDEX_LEAP / 2),
+    damageFix: `find an intact backup with raft backup verify ${shellText(site.place.name)}, ` +
+      "and choose it with --file NAME",
+  });
+  const beginning = {
+    clusterId: restored.clusterId,
+    sinceMs: site.runtime.clock.wallMs(),
+    sources: [backup.clusterId],
+  };
+  return {
+    ...restored,
+    hasCustomMachine: contents?.keyValue === null,
+    oldAddresses: [...oldAddresses].filter((address) => address !== ""),
+    rivalIds: rivalsOfRestore(beginning, histories),
+  };
+}
+
+/**
+ * The highest revision in the newest readable backup of each cluster. File names show only indexes,
+ * and an import after the chosen backup may have raised the revisions far above them.
+ */
+async function highestStoredRevision(
+  site: RestoreSite,
+  histories: readonly History[],
+): Promise<Index> {
+  let highest = 0;
+  for (const { backups } of histories) {
+    for (const backup of backups.toSorted((a, b) => b.index - a.index)) {
+      const contents = await contentsOf(site, backup);
+      if (contents === null) continue;
+      highest = Math.max(highest, contents.keyValue?.revision ?? 0);
+      break;
+    }
+  }
+  return highest;
+}
+
+/** Returns null if the backup is damaged, unreadable or deleted. Rejects if the destination fails. */
+async function contentsOf(
+  { runtime, place, signal }: RestoreSite,
+  backup: Backup,
+): Promise<SnapshotContents | null> {
+  const path = `${place.name}/${backup.file}`;
+  const reading = withBackupFile(runtime, { visit: place.visit(signal), backup, path });
+  try {
+    return await readContents(reading, path, backup.bytes);
+  } catch (error) {
+    const cause = error instanceof StorageError ? error.cause : error;
+    if (isMissing(cause) || isUnreadable(cause)) return null;
+    throw error;
+  }
+}

@@ -1,0 +1,108 @@
+/**
+ * The restore of a backup from its destination, at startup or by an operator's command.
+ *
+ * A restored cluster assigns revisions above all that the destination shows: those of its backups,
+ * and those at which earlier restored clusters began, which may have written no backup.
+ *
+ * @module
+ */
+import { formatSize } from "../../core/config/units.ts";
+import { BadDataError } from "../../base/errors.ts";
+import { INDEX_LEAP, SEGMENT_BYTES_DEFAULT } from "../../base/limits.ts";
+import type { Logger } from "../../core/observability/logger.ts";
+import type { Runtime } from "../../base/runtime/runtime.ts";
+import {
+  type RestoredDirectory,
+  restoreDirectory,
+  type RestoreOptions,
+} from "../../core/storage/repair/restore_directory.ts";
+import {
+  DamagedSnapshotError,
+  readBackupEnds,
+} from "../../core/storage/snapshots/snapshot_file.ts";
+import type { Index, NodeId } from "../../base/types.ts";
+import { matchesName, withBackupFile } from "./backup_file.ts";
+import {
+  type Backup,
+  fileOf,
+  highestRevisionOf,
+  prefixOf,
+  restoredFileOf,
+} from "./backup_names.ts";
+import type { BackupPlace, PlaceVisit } from "./backup_place.ts";
+import { givenRevisions } from "./given_revisions.ts";
+
+/** Where the backup is, and where it is restored to. */
+export interface RestoreSite {
+  readonly runtime: Runtime;
+  readonly place: BackupPlace;
+  readonly dataPath: string;
+  readonly segmentBytes?: number;
+  readonly signal: AbortSignal;
+}
+
+/** Which backup is restored, and how. */
+export interface RestoreChoice extends Pick<RestoreOptions, "nodeId" | "above" | "progressed"> {
+  readonly backup: Backup;
+  readonly isAutomatic: boolean;
+  /** The advice to give if the backup is damaged. */
+  readonly damageFix: string;
+}
+
+/** Restores the latest backup for a node that starts with `--restore latest`. */
+export async function restoreBackup(
+  site: RestoreSite & { readonly logger: Logger },
+  { backup, nodeId }: { readonly backup: Backup; readonly nodeId: NodeId },
+): Promise<void> {
+  const { place, logger } = site;
+  const file = `${place.name}/${backup.file}`;
+  const time = new Date(backup.timeMs).toISOString();
+  logger.info("Restoring the latest backup", { file, time, size: formatSize(backup.bytes) });
+  const mark = `${place.name}/${fileOf(backup, "verified")}`;
+  const damageFix = `to restore the previous backup instead, delete ${mark}`;
+  await restoreFromPlace(site, { backup, nodeId, isAutomatic: true, damageFix });
+}
+
+/** Makes the data directory that of the only node of a new cluster with the backup's state. */
+export async function restoreFromPlace(
+  site: RestoreSite,
+  { backup, damageFix, above = 0, ...options }: RestoreChoice,
+): Promise<RestoredDirectory> {
+  const { place, dataPath, segmentBytes = SEGMENT_BYTES_DEFAULT } = site;
+  const { clusterName } = backup;
+  const visit = place.visit(site.signal);
+  const files = await visit.list(prefixOf(clusterName));
+  const file = `${place.name}/${backup.file}`;
+  const runtime = withBackupFile(site.runtime, { visit, backup, path: file });
+  const damaged = (message: string, cause?: unknown): BadDataError =>
+    new BadDataError(message, [damageFix], { cause });
+  const explained = (error: unknown): never => {
+    const isDamage = error instanceof DamagedSnapshotError && error.path === file;
+    throw isDamage ? damaged(error.message, error) : error;
+  };
+  const { meta } = await readBackupEnds(runtime, file).catch(explained);
+  if (!matchesName(meta, backup)) {
+    throw damaged(`Cannot restore "${file}": its content does not match its file name`);
+  }
+  return await restoreDirectory(runtime, {
+    ...options,
+    file,
+    path: dataPath,
+    clusterName,
+    segmentBytes,
+    // The cluster that wrote these files went on writing after its last backup.
+    above: Math.max(above, highestRevisionOf(files) + INDEX_LEAP / 2),
+    aboveOf: (kept) => givenRevisions(runtime, kept),
+  }).catch(explained);
+}
+
+/** Records the revision at which a cluster begins, so that a later restore begins above it. */
+export async function claimRevision(
+  visit: PlaceVisit,
+  { clusterName, revision }: { readonly clusterName: string; readonly revision: Index },
+): Promise<void> {
+  const text = `A restored cluster began at revision ${revision}: the next one begins above.\n`;
+  const bytes = new TextEncoder().encode(text);
+  const file = restoredFileOf(clusterName, revision);
+  await visit.write(file, { totalBytes: bytes.length, chunks: [bytes] });
+}

@@ -1,0 +1,120 @@
+/**
+ * The credentials for an S3-compatible store, from the file or the variables that were named for
+ * them, and from nowhere else. No message repeats anything of them.
+ *
+ * @module
+ */
+import { UsageError } from "../../core/config/usage_error.ts";
+
+export interface S3Credentials {
+  readonly accessKeyId: string;
+  readonly secretAccessKey: string;
+  readonly sessionToken?: string;
+}
+
+/** Values by the names of the variables; `source` is what messages call them. */
+export function credentialsOf(
+  values: Readonly<Record<string, string | undefined>>,
+  source: string,
+): S3Credentials {
+  const valueOf = (name: string): string => {
+    const value = values[`RAFT_S3_${name}`]?.trim() ?? "";
+    // A header with such a sign is refused in words that repeat it.
+    if (/^[!-~]*$/.test(value)) return value;
+    throw new UsageError(
+      `Invalid ${name} in ${source}: it contains a space or a non-ASCII character`,
+      { fix: ["copy the value again from your S3 provider, without any surrounding text"] },
+    );
+  };
+  const accessKeyId = valueOf("ACCESS_KEY_ID");
+  const secretAccessKey = valueOf("SECRET_ACCESS_KEY");
+  const sessionToken = valueOf("SESSION_TOKEN");
+  if (accessKeyId !== "" && secretAccessKey !== "") {
+    return { accessKeyId, secretAccessKey, ...(sessionToken !== "" && { sessionToken }) };
+  }
+  const lacking = accessKeyId === "" ? "access key id" : "secret access key";
+  throw new UsageError(`Missing S3 credentials: there is no ${lacking} in ${source}`, {
+    why: ["raft does not read credentials from AWS_… variables or from ~/.aws"],
+    fix: [
+      "set RAFT_S3_ACCESS_KEY_ID and RAFT_S3_SECRET_ACCESS_KEY",
+      "or pass --s3-credentials FILE, with the lines aws_access_key_id=… and " +
+      "aws_secret_access_key=…",
+    ],
+  });
+}
+
+/** `NAME=VALUE` in a credentials file of the AWS tools, an environment file or a shell script. */
+const ASSIGNMENT = /^(export\s+)?(?:aws_|raft_s3_)?(\w+)\s*=(.*)$/i;
+
+/** The header of a profile. The AWS configuration file writes `[profile NAME]`. */
+const SECTION = /^\[([^\]]*)\]/;
+
+const KEY_ID = "RAFT_S3_ACCESS_KEY_ID";
+const SECRET = "RAFT_S3_SECRET_ACCESS_KEY";
+
+/** The name of the profile that holds the lines before the first header. */
+const NO_SECTION = "";
+
+/** A variable name, as {@linkcode credentialsOf} expects it, and its value. */
+type Assignment = readonly [name: string, value: string];
+
+/**
+ * Reads a file of `NAME=VALUE` lines. If several profiles have an access key id, `[default]` is
+ * used. Values of different named profiles are never combined.
+ */
+export function parseCredentials(text: string, path: string): S3Credentials {
+  const profiles = readProfiles(text);
+  const keyIdsOf = (name: string): string[] =>
+    (profiles.get(name) ?? []).filter(([key]) => key === KEY_ID).map(([, value]) => value);
+  const candidates = [...profiles.keys()].filter((name) => keyIdsOf(name).length > 0);
+  // An incomplete [default] is an error. Another profile may belong to another account.
+  const hasDefault = profiles.get("default")?.some(([key]) => key === KEY_ID || key === SECRET);
+  const chosen = hasDefault ? "default" : candidates[0] ?? NO_SECTION;
+  if (chosen !== "default" && candidates.length > 1) {
+    throw new UsageError(`Cannot use "${path}": it has several profiles, and none is [default]`, {
+      fix: ["rename the profile to use to [default], or copy it into a separate file"],
+    });
+  }
+  if (new Set(keyIdsOf(chosen)).size > 1) {
+    throw new UsageError(`Cannot use "${path}": it has several access key ids in one profile`, {
+      fix: ["remove the credentials that are not in use, or start their lines with #"],
+    });
+  }
+  // Lines before the first header apply to every profile, unless they have their own access key.
+  const shared = candidates.includes(NO_SECTION) ? [] : profiles.get(NO_SECTION)!;
+  return credentialsOf(Object.fromEntries([...shared, ...profiles.get(chosen)!]), `"${path}"`);
+}
+
+/** The assignments of each profile, in the order of the file. Other lines are ignored. */
+function readProfiles(text: string): Map<string, Assignment[]> {
+  let current: Assignment[] = [];
+  const profiles = new Map([[NO_SECTION, current]]);
+  for (const line of text.split(/[\r\n]/).map((line) => line.trim())) {
+    const header = SECTION.exec(line)?.[1];
+    if (header !== undefined) {
+      const name = header.trim().replace(/^profile\s+/, "").replace(/^default$/i, "default");
+      current = profiles.get(name) ?? [];
+      profiles.set(name, current);
+    }
+    const [, exported, name, value] = ASSIGNMENT.exec(line) ?? [];
+    if (name === undefined) continue;
+    current.push([
+      `RAFT_S3_${name.toUpperCase()}`,
+      readValue(value!.trim(), exported !== undefined),
+    ]);
+  }
+  return profiles;
+}
+
+/**
+ * Removes the quotes and the trailing comment of a value. Secrets may contain `#` and `;`, so these
+ * start a comment only after a blank or a closing quote.
+ *
+ * @param isShell Whether the line starts with `export`, so that a final `;` ends the statement.
+ */
+function readValue(text: string, isShell: boolean): string {
+  const quoted = /^(["'])(\S*)\1$/.exec(text) ?? /^(["'])(.*?)\1\s*(?:[#;].*)?$/.exec(text);
+  if (quoted !== null) return quoted[2]!;
+  const value = text.replace(/(?:^[#;]\s|\s[#;]).*/, "").trimEnd();
+  return isShell ? value.replace(/;$/, "") : value;
+}

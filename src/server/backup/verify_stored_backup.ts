@@ -1,0 +1,61 @@
+/**
+ * The verification of stored backups. It reads every byte, and changes nothing.
+ *
+ * @module
+ */
+import { BadDataError } from "../../base/errors.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+import { SnapshotFault } from "../../core/storage/snapshots/snapshot_format.ts";
+import { checkFormatVersion, NewerFormatError } from "../../core/storage/storage_errors.ts";
+import { FORMAT_MAX } from "../../base/types.ts";
+import { matchesName } from "./backup_file.ts";
+import { type Backup, fileOf } from "./backup_names.ts";
+import type { PlaceVisit } from "./backup_place.ts";
+import { isMissing, isUnreadable } from "./file_head.ts";
+import { readBack } from "./take_backup.ts";
+
+/** The length of a SHA-256 in hexadecimal, with which a `.verified` file begins. */
+const CHECKSUM_BYTES = 64;
+
+/** The reason why a backup has failed its verification. */
+export interface BackupProblem {
+  readonly kind: "bad_snapshot" | "bad_checksum" | "newer_format" | "unreadable";
+  readonly message: string;
+}
+
+/**
+ * Checks a backup against its own checksums, its name and its `.verified` file, if it has one.
+ * Rejects if the destination fails.
+ *
+ * @returns "removed" if the backup was deleted after the listing, as retention may do at any time.
+ */
+export async function verifyStoredBackup(
+  visit: PlaceVisit,
+  backup: Backup,
+  clock: Clock,
+): Promise<BackupProblem | "intact" | "removed"> {
+  try {
+    const { meta, checksum } = await readBack(visit, backup, clock);
+    if (!matchesName(meta, backup)) {
+      return { kind: "bad_snapshot", message: "its content does not match its name" };
+    }
+    checkFormatVersion(backup.file, meta.configuration.format, FORMAT_MAX);
+    if (!backup.isVerified) return "intact";
+    const mark = await visit.read(fileOf(backup, "verified"), { offset: 0, bytes: CHECKSUM_BYTES });
+    if (new TextDecoder().decode(mark) === checksum) return "intact";
+    return { kind: "bad_checksum", message: "its SHA-256 differs from its .verified file" };
+  } catch (error) {
+    return isMissing(error) ? "removed" : problemOf(error);
+  }
+}
+
+function problemOf(error: unknown): BackupProblem {
+  if (error instanceof NewerFormatError) return { kind: "newer_format", message: error.message };
+  if (error instanceof BadDataError && error.cause instanceof SnapshotFault) {
+    const { newerVersion, offset, message } = error.cause;
+    const kind = newerVersion === null ? "bad_snapshot" : "newer_format";
+    return { kind, message: `at offset ${offset}: ${message}` };
+  }
+  if (isUnreadable(error)) return { kind: "unreadable", message: error.message };
+  throw error;
+}

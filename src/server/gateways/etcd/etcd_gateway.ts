@@ -1,0 +1,166 @@
+/**
+ * The part of etcd's port that all its connections share: the node, its calls, ways to the leader.
+ *
+ * @module
+ */
+import { hostOf } from "../../../base/address.ts";
+import type { Requests } from "../../../core/driver/requests/requests.ts";
+import type { WatchLine } from "../../../core/driver/requests/unread_news.ts";
+import { ENTRY_BYTES_MAX, ETCD_WATCH_PROGRESS_MS } from "../../../base/limits.ts";
+import { etcdMetrics } from "../../../core/observability/etcd_metrics.ts";
+import type { Clock } from "../../../base/runtime/runtime.ts";
+import type { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import type { Term } from "../../../base/types.ts";
+import { Forwarders } from "../../node/clients/forwarder.ts";
+import { MetricsPage } from "../metrics_page.ts";
+import type { AnsweringNode } from "../../node/gateway.ts";
+import type { ThisNode } from "../../node/this_node.ts";
+import type { HttpAnswer, HttpClient, HttpOptions } from "../http/calls.ts";
+import { ClusterClient } from "./cluster/cluster_client.ts";
+import type { EtcdClient } from "./cluster/etcd_client.ts";
+import type { EtcdNode } from "./cluster/etcd_node.ts";
+import { NodeAdministration } from "./cluster/node_administration.ts";
+import { ServedCalls } from "./etcd_calls.ts";
+import { etcdCalls } from "./services/catalogue.ts";
+import { Stopping } from "./stopping.ts";
+
+export class EtcdGateway {
+  readonly #answering: AnsweringNode;
+  /** The node as the calls see it. */
+  readonly #node: EtcdNode;
+  /** The ways to the leader. */
+  readonly #forwarders: Forwarders;
+  readonly #metrics: MetricsPage;
+  /** Begins when the node stops. */
+  readonly stopping: Stopping = new Stopping();
+  readonly calls: ServedCalls;
+
+  /** Answers by this node. */
+  constructor(answering: AnsweringNode) {
+    this.#answering = answering;
+    this.calls = new ServedCalls(etcdCalls, answering.node.clock);
+    this.#forwarders = new Forwarders(answering.node.runtime, answering.requests);
+    this.#node = new SeenNode(answering);
+    const { node: { options } } = answering;
+    this.#metrics = new MetricsPage({
+      usage: options.usage ?? options.etcd?.usage ?? (() => null),
+      moreMetrics: etcdMetrics,
+    });
+  }
+
+  /** What takes the connections of HTTP needs. */
+  get world(): Pick<HttpOptions, "clock" | "limitReports"> {
+    const { clock, port } = this.#answering.node;
+    return { clock, limitReports: port.limitReports };
+  }
+
+  /** Judges who is there, once; `release` is to be called when the client is gone. */
+  admit(
+    { certificate, remoteAddress }: HttpClient,
+    line: WatchLine,
+  ): { readonly client: EtcdClient; readonly release: () => void } {
+    const { access, node, requests } = this.#answering;
+    const caller = access.callerOf(certificate, { forwarding: "none" });
+    const judge = access.judgeOf(caller, certificate);
+    const way = this.#forwarders.take(caller);
+    const client = new ClusterClient({
+      node: this.#node,
+      administration: new NodeAdministration(node, requests, judge),
+      requests: way.node,
+      random: node.runtime.random,
+      judge,
+      line,
+      clientName: caller?.name || hostOf(remoteAddress),
+    });
+    const release = (): void => {
+      client.close();
+      way.release();
+    };
+    return { client, release };
+  }
+
+  /** The page that `--http` has, for tools that expect it here, with etcd's names as well. */
+  metrics(): Promise<HttpAnswer> {
+    return this.#metrics.answer(this.#answering.requests.readings());
+  }
+
+  /** Ends what goes on for long. */
+  stop(): void {
+    this.stopping.begin();
+    this.#forwarders.close();
+  }
+}
+
+/** See {@linkcode EtcdNode}. */
+class SeenNode implements EtcdNode {
+  readonly clock: Clock;
+  readonly #node: ThisNode;
+  readonly #requests: Requests;
+  readonly #store: KeyValueStore;
+  #clusterId = 0n;
+
+  constructor({ node, requests, store }: AnsweringNode) {
+    this.clock = node.clock;
+    this.#node = node;
+    this.#requests = requests;
+    this.#store = store;
+  }
+
+  get nodeId(): EtcdNode["nodeId"] {
+    return this.#requests.nodeId;
+  }
+
+  /** The first half of the cluster's own, which is random: nothing before the node knows it. */
+  get clusterId(): bigint {
+    if (this.#clusterId !== 0n) return this.#clusterId;
+    return this.#clusterId = BigInt(`0x0${this.#node.identity.clusterId.slice(0, 16)}`);
+  }
+
+  get term(): Term {
+    return this.#node.running?.driver.term ?? 0;
+  }
+
+  get leader(): EtcdNode["leader"] {
+    return this.#requests.leader;
+  }
+
+  status(): ReturnType<EtcdNode["status"]> {
+    return this.#requests.status();
+  }
+
+  get appliedIndex(): EtcdNode["appliedIndex"] {
+    return this.#node.running?.driver.appliedIndex ?? 0;
+  }
+
+  get lastChange(): number {
+    return this.#store.history.lastRevision;
+  }
+
+  get keptFrom(): number {
+    return this.#store.history.keptFrom;
+  }
+
+  leaseOf(key: Uint8Array): number {
+    return this.#store.leaseOf(key);
+  }
+
+  get missedBytesMax(): number | undefined {
+    return this.#node.options.etcd?.missedBytesMax;
+  }
+
+  get watchProgressMs(): number {
+    return this.#node.options.etcd?.watchProgressMs ?? ETCD_WATCH_PROGRESS_MS;
+  }
+
+  get heldBytes(): number {
+    return this.#node.port.memory.heldBytes;
+  }
+
+  get maxRequestBytes(): number {
+    return this.#node.options.etcd?.maxRequestBytes ?? ENTRY_BYTES_MAX;
+  }
+
+  get leaseIds(): EtcdNode["leaseIds"] {
+    return this.#store.leaseIds;
+  }
+}

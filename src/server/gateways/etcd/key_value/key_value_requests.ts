@@ -1,0 +1,237 @@
+/**
+ * Requests of etcd's service KV as commands and queries of the key-value store, and what those
+ * found as its responses.
+ *
+ * @module
+ */
+import type { LeaseIds } from "../../../../core/state_machine/lease_ids.ts";
+import { type Index, INTEGER_MAX } from "../../../../base/types.ts";
+import type {
+  Compare,
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  KeyValue,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+  RequestOp,
+  ResponseHeader,
+  ResponseOp,
+  TxnRequest,
+  TxnResponse,
+} from "../../../../core/wire/etcd/key_value_messages.ts";
+import type {
+  KvCompare,
+  KvCompareOperand,
+  KvDeleteOperation,
+  KvDeleteOperationResult,
+  KvEntry,
+  KvLifetime,
+  KvOperation,
+  KvOperationResult,
+  KvOrder,
+  KvPutOperation,
+  KvPutOperationResult,
+  KvRange,
+  KvRangeResult,
+  KvTransaction,
+  KvTransactionResult,
+} from "../../../../core/wire/messages/kv_messages.ts";
+import type { EncodedItems } from "../../../../core/wire/protobuf/encoded_items.ts";
+import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+import { unreachable } from "../../../../base/assert.ts";
+
+/** The own ids of the leases that a request names. */
+export type NamedLeases = ReadonlyMap<bigint, Index>;
+
+const RELATIONS = { EQUAL: "=", GREATER: ">", LESS: "<", NOT_EQUAL: "!=" } as const;
+const ORDERS = {
+  KEY: "key",
+  VERSION: "version",
+  CREATE: "createRevision",
+  MOD: "revision",
+  VALUE: "value",
+} as const satisfies Record<RangeRequest["sortTarget"], KvOrder["by"]>;
+
+const ONE_KEY = new Uint8Array(0);
+const WITHOUT_END = new Uint8Array(1);
+
+/** A range. Clients are told how many keys there are, whatever the limit leaves out. */
+export function rangeOf(request: RangeRequest): KvRange {
+  const { key, rangeEnd, sortOrder, sortTarget, maxModRevision, maxCreateRevision } = request;
+  // No revision is as small as a negative one, nor as large as the largest.
+  const isNoneWanted = maxModRevision < 0 || maxCreateRevision < 0;
+  return {
+    type: "range",
+    keys: { key, end: endOf(rangeEnd) },
+    revision: Math.max(0, request.revision),
+    limit: Math.max(0, request.limit),
+    withValues: !request.keysOnly,
+    withCount: true,
+    countOnly: request.countOnly,
+    order: { by: ORDERS[sortTarget], descending: sortOrder === "DESCEND" },
+    revisionMin: isNoneWanted ? INTEGER_MAX : Math.max(0, request.minModRevision),
+    revisionMax: Math.max(0, maxModRevision),
+    createRevisionMin: Math.max(0, request.minCreateRevision),
+    createRevisionMax: Math.max(0, maxCreateRevision),
+  };
+}
+
+/** One that was sent without a byte means all from the key on, as libraries for Node say it. */
+function endOf(rangeEnd: Uint8Array | undefined): Uint8Array {
+  if (rangeEnd === undefined) return ONE_KEY;
+  return rangeEnd.length === 0 ? WITHOUT_END : rangeEnd;
+}
+
+/** A put as a step of a transaction. */
+export function putOf(request: PutRequest, leases: NamedLeases): KvPutOperation {
+  const { key, value, lease, prevKv, ignoreValue, ignoreLease } = request;
+  const lifetime: KvLifetime | null = lease === 0n
+    ? null
+    : { type: "lease", leaseId: leases.get(lease)! };
+  return {
+    type: "put",
+    key,
+    value,
+    returnPrevious: prevKv,
+    keepValue: ignoreValue,
+    keepLease: ignoreLease,
+    ...(lifetime === null ? {} : { lifetime }),
+  };
+}
+
+/** A delete as a step of a transaction. */
+export function deleteOf({ key, rangeEnd, prevKv }: DeleteRangeRequest): KvDeleteOperation {
+  return { type: "delete", keys: { key, end: rangeEnd }, returnPrevious: prevKv };
+}
+
+/** A transaction. */
+export function transactionOf(request: TxnRequest, leases: NamedLeases): KvTransaction {
+  const stepOf = (step: RequestOp): KvOperation => {
+    const { requestRange, requestPut, requestDeleteRange, requestTxn } = step;
+    if (requestRange !== undefined) return rangeOf(requestRange);
+    if (requestPut !== undefined) return putOf(requestPut, leases);
+    if (requestDeleteRange !== undefined) return deleteOf(requestDeleteRange);
+    return transactionOf(requestTxn!, leases);
+  };
+  return {
+    type: "transaction",
+    compares: request.compare.map((compare) => compareOf(compare, leases)),
+    then: request.success.map(stepOf),
+    else: request.failure.map(stepOf),
+  };
+}
+
+function compareOf(compare: Compare, leases: NamedLeases): KvCompare {
+  const { key, rangeEnd: end, result } = compare;
+  const operand = operandOf(compare, leases);
+  if (operand.target === "value" || operand.operand >= 0) {
+    return { keys: { key, end }, relation: RELATIONS[result], ...operand };
+  }
+  // Every number is above a negative one, and below the largest, which none is.
+  const relation = result === "GREATER" || result === "NOT_EQUAL" ? "!=" : "=";
+  return { keys: { key, end }, relation, ...operand, operand: INTEGER_MAX };
+}
+
+/** What was not sent counts as zero. */
+function operandOf(compare: Compare, leases: NamedLeases): KvCompareOperand {
+  const { target, version = 0, createRevision = 0, modRevision = 0, lease = 0n } = compare;
+  switch (target) {
+    case "VERSION":
+      return { target: "version", operand: version };
+    case "CREATE":
+      return { target: "createRevision", operand: createRevision };
+    case "MOD":
+      return { target: "revision", operand: modRevision };
+    case "VALUE":
+      return { target: "value", operand: compare.value ?? new Uint8Array(0) };
+    case "LEASE":
+      return { target: "lease", operand: lease === 0n ? 0 : leases.get(lease)! };
+    default:
+      return unreachable(target);
+  }
+}
+
+/** The ids of all leases that a transaction names. */
+export function leasesIn({ compare, success, failure }: TxnRequest): bigint[] {
+  const steps = [...success, ...failure];
+  const named = [
+    ...compare.map(({ lease = 0n }) => lease),
+    ...steps.flatMap(({ requestPut, requestTxn }) =>
+      requestTxn === undefined ? [requestPut?.lease ?? 0n] : leasesIn(requestTxn)
+    ),
+  ];
+  return named.filter((id) => id !== 0n);
+}
+
+type Header = Partial<ResponseHeader>;
+
+/** A key with all that is known of it. */
+export function etcdKeyValue(entry: KvEntry, leaseIds: LeaseIds): KeyValue {
+  const { key, value, revision, createRevision, version, leaseId } = entry;
+  const lease = leaseId === 0 ? 0n : leaseIds.theirs(leaseId);
+  return { key, value, modRevision: revision, createRevision, version, lease };
+}
+
+/** What a range found, whose keys are in binary form where they are more than a page. */
+export interface FoundRange extends KvRangeResult {
+  /** All keys; there are no `entries` then. */
+  readonly encoded?: EncodedItems<KeyValue>;
+}
+
+/** What a range found. */
+export function rangeResponse(
+  { entries, encoded, more, count }: FoundRange,
+  header: Header,
+  leaseIds: LeaseIds,
+): Sendable<RangeResponse> {
+  const kvs = encoded ?? entries.map((entry) => etcdKeyValue(entry, leaseIds));
+  return { header, kvs, more, count };
+}
+
+/** What a put found. */
+export function putResponse(
+  { previous }: Pick<KvPutOperationResult, "previous">,
+  header: Header,
+  leaseIds: LeaseIds,
+): Sendable<PutResponse> {
+  return { header, prevKv: previous === null ? undefined : etcdKeyValue(previous, leaseIds) };
+}
+
+/** What a delete found. */
+export function deleteResponse(
+  { count, previous }: KvDeleteOperationResult,
+  header: Header,
+  leaseIds: LeaseIds,
+): Sendable<DeleteRangeResponse> {
+  const prevKvs = previous.map((entry) => etcdKeyValue(entry, leaseIds));
+  return { header, deleted: count, prevKvs };
+}
+
+/**
+ * What a transaction found. The headers of its steps have nothing but a revision, and those of
+ * transactions within it not even that.
+ */
+export function transactionResponse(
+  { succeeded, results }: KvTransactionResult,
+  header: Header,
+  leaseIds: LeaseIds,
+): Sendable<TxnResponse> {
+  const responseOf = (result: KvOperationResult): Sendable<ResponseOp> => {
+    const revision = Math.max(1, result.revision);
+    switch (result.type) {
+      case "range":
+        return { responseRange: rangeResponse(result, { revision }, leaseIds) };
+      case "put":
+        return { responsePut: putResponse(result, { revision }, leaseIds) };
+      case "delete":
+        return { responseDeleteRange: deleteResponse(result, { revision }, leaseIds) };
+      case "transaction":
+        return { responseTxn: transactionResponse(result, {}, leaseIds) };
+      default:
+        return unreachable(result);
+    }
+  };
+  return { header, succeeded, responses: results.map(responseOf) };
+}

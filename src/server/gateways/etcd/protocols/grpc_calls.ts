@@ -1,0 +1,245 @@
+/**
+ * Calls of gRPC: each request is read and handed to its service, and what that answers is sent.
+ *
+ * @module
+ */
+import { ProtocolError } from "../../../../base/errors.ts";
+import { GRPC_MESSAGE_BYTES_MAX } from "../../../../base/limits.ts";
+import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
+import {
+  decodeMessage,
+  encodeMessage,
+  encodePieces,
+} from "../../../../core/wire/protobuf/binary.ts";
+import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+import type { GrpcCall, GrpcListener } from "../../http/calls.ts";
+import type { EtcdClient } from "../cluster/etcd_client.ts";
+import { etcdErrorOf } from "../cluster/refusal.ts";
+import {
+  type Answering,
+  type Reply,
+  type RequestStream,
+  type ResponseStream,
+  sendWhenThere,
+  type ServedCalls,
+  type SharedFields,
+  type StreamCall,
+  type UnaryCall,
+  Wait,
+} from "../etcd_calls.ts";
+import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
+import type { Stopping } from "../stopping.ts";
+
+/** How often a stream that wants a leader checks that there is one, in milliseconds. */
+const LEADER_CHECK_MS = 1_000;
+/** After how many checks without one it ends. */
+const LEADERLESS_CHECKS = 3;
+
+/** Answers a call that has begun. */
+export function answerGrpc(call: GrpcCall, { client, calls, stopping }: Answering): void {
+  const served = calls.grpc.get(call.path);
+  if (served !== undefined) call.tally = served.tally.begin();
+  const wantsLeader = call.header("hasleader") === "true";
+  if (served?.unary === null) {
+    call.isEndless = true;
+    const answer = new StreamAnswer(call, client, served.stream);
+    call.listen(answer);
+    return answer.begin(stopping, wantsLeader);
+  }
+  if (wantsLeader && client.node.leader === null) return finishCall(call, etcdError("noLeader"));
+  if (served === undefined) return finishCall(call, unknownError(call.path, calls));
+  call.isEndless = served.unary.isEndless === true;
+  call.listen(new UnaryAnswer(call, client, served.unary));
+}
+
+/** Says what there is not, as gRPC does elsewhere: clients find out by it what a server can do. */
+function unknownError(path: string, calls: ServedCalls): EtcdError {
+  const [, service = "", method = ""] = path.split("/");
+  const isKnown = [...calls.grpc.keys()].some((known) => known.startsWith(`/${service}/`));
+  return new EtcdError(
+    GRPC_STATUS.unimplemented,
+    isKnown ? `unknown method ${method} for service ${service}` : `unknown service ${service}`,
+  );
+}
+
+/** A call with one request and one answer. */
+class UnaryAnswer extends Wait implements GrpcListener, Reply<unknown> {
+  readonly #call: GrpcCall;
+  readonly #client: EtcdClient;
+  readonly #unary: UnaryCall;
+  #isAsked = false;
+
+  constructor(call: GrpcCall, client: EtcdClient, unary: UnaryCall) {
+    super();
+    this.#call = call;
+    this.#client = client;
+    this.#unary = unary;
+  }
+
+  message(bytes: Uint8Array): void {
+    // Whatever follows the request is none.
+    if (this.#isAsked) return;
+    this.#isAsked = true;
+    const { readUsual, request: type } = this.#unary;
+    const request = readUsual?.(bytes) ?? readRequest(this.#call, type, bytes);
+    if (request === null) return;
+    try {
+      const answer = this.#unary.answer(this.#client, request, this);
+      if (answer !== null) sendWhenThere(answer, this);
+    } catch (error) {
+      this.fail(error as Error);
+    }
+  }
+
+  ended(): void {
+    if (!this.#isAsked) this.#call.finish(GRPC_STATUS.internal, "The call has no request message");
+  }
+
+  cancelled(): void {
+    this.#isAsked = true;
+    this.abort();
+  }
+
+  drained(): void {}
+
+  send(response: Sendable<unknown> | Uint8Array): void {
+    if (this.aborted) return;
+    try {
+      if (response instanceof Uint8Array) this.#call.send(response);
+      else {
+        const [first, ...rest] = encodePieces(this.#unary.response, response);
+        this.#call.send(first!, rest);
+      }
+    } catch (error) {
+      return this.fail(error as Error);
+    }
+    finishCall(this.#call, null);
+  }
+
+  fail(error: Error): void {
+    if (!this.aborted) finishCall(this.#call, error);
+  }
+}
+
+/** A call in which both sides send any number of messages. */
+class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
+  readonly #call: GrpcCall;
+  readonly #client: EtcdClient;
+  readonly #stream: StreamCall;
+  /** Null before it has begun, and when it is over. */
+  #requests: RequestStream<unknown> | null = null;
+  #isOver = false;
+  #forget: () => void = () => {};
+
+  constructor(call: GrpcCall, client: EtcdClient, stream: StreamCall) {
+    this.#call = call;
+    this.#client = client;
+    this.#stream = stream;
+  }
+
+  begin(stopping: Stopping, wantsLeader: boolean): void {
+    const stop = (): void => this.#abandon(etcdError("stopped"));
+    const forgetStop = stopping.listen(stop);
+    const endChecks = wantsLeader ? this.#checkLeader() : null;
+    this.#forget = (): void => {
+      forgetStop();
+      endChecks?.();
+    };
+    const requests = this.#stream.open(this.#client, this);
+    if (!this.#isOver) this.#requests = requests;
+    if (stopping.hasBegun) stop();
+  }
+
+  message(bytes: Uint8Array): void {
+    if (this.#requests === null) return;
+    const request = readRequest(this.#call, this.#stream.request, bytes);
+    if (request !== null) this.#requests.message(request);
+    else this.cancelled();
+  }
+
+  ended(): void {
+    this.#requests?.ended();
+  }
+
+  cancelled(): void {
+    const requests = this.#requests;
+    this.#end();
+    requests?.cancelled();
+  }
+
+  drained(): void {
+    this.#requests?.drained();
+  }
+
+  get takesMore(): boolean {
+    return this.#call.takesMore;
+  }
+
+  /** Only etcd's own client says which version of the API it knows, and that one has no limit. */
+  get messageBytesMax(): number {
+    return this.#call.header("client-api-version") === null ? GRPC_MESSAGE_BYTES_MAX : Infinity;
+  }
+
+  send(response: Sendable<unknown>, shared?: SharedFields<unknown>): void {
+    if (this.#isOver) return;
+    this.#call.send(encodeMessage(this.#stream.response, response), shared?.pieces);
+  }
+
+  finish(error: Error | null): void {
+    if (this.#isOver) return;
+    this.#end();
+    finishCall(this.#call, error);
+  }
+
+  /** Ends it from this side while the service goes on. */
+  #abandon(error: EtcdError): void {
+    const requests = this.#requests;
+    this.finish(error);
+    requests?.cancelled();
+  }
+
+  /**
+   * Ends the stream where there is no leader for long. Not before: etcd's client for Go gives up a
+   * watch that hears of it, and one whose node has failed comes here while the others elect.
+   */
+  #checkLeader(): () => void {
+    const { node } = this.#client;
+    let leaderless = 0;
+    let timer: TimerHandle;
+    const check = (): void => {
+      leaderless = node.leader === null ? leaderless + 1 : 0;
+      if (leaderless === LEADERLESS_CHECKS) return this.#abandon(etcdError("noLeader"));
+      timer = node.clock.setTimer(check, LEADER_CHECK_MS);
+    };
+    timer = node.clock.setTimer(check, LEADER_CHECK_MS);
+    return () => node.clock.clearTimer(timer);
+  }
+
+  #end(): void {
+    this.#isOver = true;
+    this.#requests = null;
+    this.#forget();
+  }
+}
+
+/** Ends a call; `error` is null where all went well. */
+function finishCall(call: GrpcCall, error: Error | null): void {
+  if (error === null) return call.finish(GRPC_STATUS.ok);
+  const { status, message } = etcdErrorOf(error);
+  call.finish(status, message);
+}
+
+/** Reads a request; ends the call and returns null where it is none. */
+function readRequest<Request>(
+  call: GrpcCall,
+  type: MessageType<Request>,
+  bytes: Uint8Array,
+): Request | null {
+  try {
+    return decodeMessage(type, bytes);
+  } catch (error) {
+    if (!(error instanceof ProtocolError)) throw error;
+    call.finish(GRPC_STATUS.internal, error.message);
+    return null;
+  }
+}

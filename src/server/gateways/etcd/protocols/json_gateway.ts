@@ -1,0 +1,256 @@
+/**
+ * etcd's API as JSON over plain HTTP, and the pages that an etcd has beside it: for curl, Patroni
+ * and whoever has no gRPC. The calls are those of the catalogue.
+ *
+ * A stream is a line for each message, `{"result": …}`. What a client sends in it is one message.
+ *
+ * @module
+ */
+import { ProtocolError } from "../../../../base/errors.ts";
+import { nextTurn } from "../../../../base/runtime/next_turn.ts";
+import type { Clock } from "../../../../base/runtime/runtime.ts";
+import { fromJson, jsonPieces, parseJson, toJson } from "../../../../core/wire/protobuf/json.ts";
+import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+import type { HttpAnswer, HttpExchange, Tally } from "../../http/calls.ts";
+import type { EtcdClient } from "../cluster/etcd_client.ts";
+import type {
+  Answering,
+  RequestStream,
+  ResponseStream,
+  SharedFields,
+  StreamCall,
+  UnaryCall,
+} from "../etcd_calls.ts";
+import { EtcdError, etcdError, GRPC_STATUS, type GrpcStatus } from "../etcd_error.ts";
+import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from "../cluster/etcd_version.ts";
+import { HEALTH_PAGES } from "./health_pages.ts";
+import { PromisedReply } from "./promised_reply.ts";
+import { etcdErrorOf } from "../cluster/refusal.ts";
+
+/** Clients that were written for etcd 3.3 know the second. */
+const PREFIXES = ["/v3/", "/v3beta/"];
+const JSON_TYPE = "application/json";
+const TEXT_TYPE = "text/plain; charset=utf-8";
+
+/** The status of HTTP for each of gRPC; 500 for all others. */
+const HTTP_STATUS: Readonly<Partial<Record<GrpcStatus, number>>> = {
+  [GRPC_STATUS.invalidArgument]: 400,
+  [GRPC_STATUS.failedPrecondition]: 400,
+  [GRPC_STATUS.outOfRange]: 400,
+  [GRPC_STATUS.unauthenticated]: 401,
+  [GRPC_STATUS.permissionDenied]: 403,
+  [GRPC_STATUS.notFound]: 404,
+  [GRPC_STATUS.resourceExhausted]: 429,
+  [GRPC_STATUS.unimplemented]: 501,
+  [GRPC_STATUS.unavailable]: 503,
+};
+
+/** What is made of a page of keys in some milliseconds. */
+const TURN_CHARACTERS = 256 * 1024;
+
+const decoder = new TextDecoder();
+const encoder = new TextEncoder();
+
+/** What a request is answered with. */
+export interface JsonAnswering extends Answering {
+  /** The metrics of the node. */
+  metrics(): Promise<HttpAnswer>;
+}
+
+type Page = (answering: JsonAnswering, query: string) => Promise<HttpAnswer>;
+
+/** What an etcd shows to whoever reads it. */
+const pages: ReadonlyMap<string, Page> = new Map<string, Page>([
+  ["/version", versionPage],
+  ...HEALTH_PAGES,
+  ["/metrics", (answering) => answering.metrics()],
+]);
+
+/** Answers a request. */
+export function answerHttp(exchange: HttpExchange, answering: JsonAnswering): void {
+  const { method, path } = exchange;
+  const refuse = (status: number, reason: string): void =>
+    exchange.answer(status, TEXT_TYPE, `${reason}\n`);
+  // No page in a browser may write to a node that the machine of its reader can reach.
+  if (exchange.header("origin") !== null) {
+    return refuse(403, "Browser requests are not allowed: the request has an Origin header");
+  }
+  const page = pages.get(path);
+  if (page !== undefined) {
+    if (method === "GET" || method === "HEAD") {
+      return void answerPage(exchange, page(answering, exchange.query));
+    }
+    return refuse(405, "Method Not Allowed");
+  }
+  const prefix = PREFIXES.find((known) => path.startsWith(known));
+  if (prefix === undefined) return refuse(404, "404 page not found");
+  const served = answering.calls.json.get(path.slice(prefix.length));
+  if (served === undefined) return refuse(404, "Not Found");
+  exchange.isEndless = served.unary === null || served.unary.isEndless === true;
+  if (method !== "POST") return refuse(405, "Method Not Allowed");
+  const tally = served.tally.begin();
+  if (served.unary === null) {
+    void new StreamAnswer(exchange, served.stream, tally).answer(answering);
+  } else void answerUnary(exchange, answering.client, { unary: served.unary, tally });
+}
+
+async function answerPage(exchange: HttpExchange, page: Promise<HttpAnswer>): Promise<void> {
+  const { status, contentType, body } = await page;
+  exchange.answer(status, contentType, body);
+}
+
+function versionPage(): Promise<HttpAnswer> {
+  const body = JSON.stringify({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_CLUSTER_VERSION });
+  return Promise.resolve({ status: 200, contentType: JSON_TYPE, body });
+}
+
+async function readRequest<Request>(
+  exchange: HttpExchange,
+  type: MessageType<Request>,
+): Promise<Request> {
+  const bytes = await exchange.body().catch(() => {
+    throw etcdError("requestTooLarge");
+  });
+  const text = decoder.decode(bytes);
+  try {
+    return fromJson(type, text.trim() === "" ? {} : parseJson(text));
+  } catch (error) {
+    if (!(error instanceof ProtocolError)) throw error;
+    throw new EtcdError(GRPC_STATUS.invalidArgument, error.message);
+  }
+}
+
+function answerError(exchange: HttpExchange, { status, message }: EtcdError): void {
+  const body = JSON.stringify({ error: message, message, code: status });
+  exchange.answer(HTTP_STATUS[status] ?? 500, JSON_TYPE, body);
+}
+
+/** Puts a text together. Others have their turn each time that so many characters are written. */
+async function writeInTurns(
+  pieces: Iterable<string>,
+  clock: Clock,
+): Promise<readonly Uint8Array[]> {
+  const written: Uint8Array[] = [];
+  let text = "";
+  for (const piece of pieces) {
+    text += piece;
+    if (text.length < TURN_CHARACTERS) continue;
+    written.push(encoder.encode(text));
+    text = "";
+    await nextTurn(clock);
+  }
+  written.push(encoder.encode(text));
+  return written;
+}
+
+async function answerUnary(
+  exchange: HttpExchange,
+  client: EtcdClient,
+  { unary: call, tally }: { readonly unary: UnaryCall; readonly tally: Tally },
+): Promise<void> {
+  const reply = new PromisedReply(call);
+  exchange.listen({ cancelled: () => reply.abort(), drained: () => {} });
+  try {
+    const request = await readRequest(exchange, call.request);
+    const response = await reply.ask(client, request);
+    const text = await writeInTurns(jsonPieces(call.response, response), client.node.clock);
+    exchange.answer(200, JSON_TYPE, text);
+    tally.end(GRPC_STATUS.ok);
+  } catch (error) {
+    if (reply.aborted) return tally.end(GRPC_STATUS.cancelled);
+    const known = etcdErrorOf(error as Error);
+    tally.end(known.status);
+    answerError(exchange, known);
+  }
+}
+
+/** A call that goes on, as lines. */
+class StreamAnswer implements ResponseStream<unknown> {
+  readonly messageBytesMax = Infinity;
+  readonly #exchange: HttpExchange;
+  readonly #stream: StreamCall;
+  readonly #tally: Tally;
+  #requests: RequestStream<unknown> | null = null;
+  #hasBegun = false;
+  #isOver = false;
+  #forget: () => void = () => {};
+
+  constructor(exchange: HttpExchange, stream: StreamCall, tally: Tally) {
+    this.#exchange = exchange;
+    this.#stream = stream;
+    this.#tally = tally;
+  }
+
+  get takesMore(): boolean {
+    return this.#exchange.takesMore;
+  }
+
+  /** Reads what is asked for, and has it answered. */
+  async answer({ client, stopping }: Answering): Promise<void> {
+    this.#exchange.listen({
+      cancelled: () => this.#abandon(),
+      drained: () => this.#requests?.drained(),
+    });
+    try {
+      const request = await readRequest(this.#exchange, this.#stream.request);
+      if (this.#isOver) return;
+      const stop = (): void => {
+        this.finish(etcdError("stopped"));
+        this.#requests?.cancelled();
+      };
+      this.#forget = stopping.listen(stop);
+      this.#requests = this.#stream.open(client, this);
+      this.#requests.message(request);
+      this.#requests.ended();
+      if (stopping.hasBegun) stop();
+    } catch (error) {
+      this.finish(error as Error);
+    }
+  }
+
+  send(response: Sendable<unknown>, shared?: SharedFields<unknown>): void {
+    const whole = shared === undefined ? response : { ...response, ...shared.value };
+    this.#write({ result: toJson(this.#stream.response, whole) });
+  }
+
+  finish(error: Error | null): void {
+    if (this.#isOver) return;
+    const known = error === null ? null : etcdErrorOf(error);
+    if (known !== null && !this.#hasBegun) answerError(this.#exchange, known);
+    else {
+      if (known !== null) this.#write({ error: lineOf(known) });
+      this.#begin();
+      this.#exchange.end();
+    }
+    this.#end(known?.status ?? GRPC_STATUS.ok);
+  }
+
+  #write(line: unknown): void {
+    if (this.#isOver) return;
+    this.#begin();
+    this.#exchange.write(`${JSON.stringify(line)}\n`);
+  }
+
+  #begin(): void {
+    if (this.#hasBegun) return;
+    this.#hasBegun = true;
+    this.#exchange.begin(200, JSON_TYPE);
+  }
+
+  #abandon(): void {
+    if (this.#isOver) return;
+    this.#end(GRPC_STATUS.cancelled);
+    this.#requests?.cancelled();
+  }
+
+  #end(status: GrpcStatus): void {
+    this.#tally.end(status);
+    this.#isOver = true;
+    this.#forget();
+  }
+}
+
+/** An error within a stream, which has said already that all is well. */
+function lineOf({ status, message }: EtcdError): Readonly<Record<string, unknown>> {
+  return { grpc_code: status, http_code: HTTP_STATUS[status] ?? 500, message };
+}

@@ -1,0 +1,40 @@
+/**
+ * The answer to a call as a promise of a value, whichever path its service takes.
+ *
+ * @module
+ */
+import { decodeMessage } from "../../../../core/wire/protobuf/binary.ts";
+import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+import type { EtcdClient } from "../cluster/etcd_client.ts";
+import { type UnaryCall, Wait } from "../etcd_calls.ts";
+
+export class PromisedReply<Request, Response> extends Wait {
+  readonly #call: UnaryCall<Request, Response>;
+  #resolve: (response: Sendable<Response>) => void = () => {};
+  #reject: (error: Error) => void = () => {};
+
+  /** Is for one request of this call. */
+  constructor(call: UnaryCall<Request, Response>) {
+    super();
+    this.#call = call;
+  }
+
+  /** Has the service answer. */
+  ask(client: EtcdClient, request: Request): Promise<Sendable<Response>> {
+    return new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+      this.#call.answer(client, request, this)?.then(resolve, reject);
+    });
+  }
+
+  /** See {@linkcode Reply}, as for the next one. */
+  send(response: Sendable<Response> | Uint8Array): void {
+    if (!(response instanceof Uint8Array)) return this.#resolve(response);
+    this.#resolve(decodeMessage(this.#call.response, response) as Sendable<Response>);
+  }
+
+  fail(error: Error): void {
+    this.#reject(error);
+  }
+}

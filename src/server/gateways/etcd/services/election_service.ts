@@ -1,0 +1,178 @@
+/**
+ * The service Election of etcd's API, for clients that do not keep the queue themselves. Whose turn
+ * it is leads, and says something that others can read.
+ *
+ * @module
+ */
+import { HeaderResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
+import {
+  CampaignRequest,
+  CampaignResponse,
+  type LeaderKey,
+  LeaderRequest,
+  LeaderResponse,
+  ProclaimRequest,
+  ResignRequest,
+} from "../../../../core/wire/etcd/recipe_messages.ts";
+import { keyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import type { KvEntry } from "../../../../core/wire/messages/kv_messages.ts";
+import {
+  type EtcdCalls,
+  type RequestStream,
+  type ResponseStream,
+  stream,
+  unary,
+} from "../etcd_calls.ts";
+import type { EtcdClient } from "../cluster/etcd_client.ts";
+import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
+import { etcdKeyValue } from "../key_value/key_value_requests.ts";
+import { ownLeaseIdInStep } from "../cluster/etcd_leases.ts";
+import { expectResult } from "../cluster/refusal.ts";
+import { checkKey } from "./key_value_service.ts";
+import {
+  awaitTurn,
+  firstOf,
+  isGone,
+  leave,
+  putPlace,
+  queueOf,
+  untilChange,
+  whereCreated,
+} from "./lock_queue.ts";
+
+/** The calls of the service. */
+export const ELECTION_CALLS: EtcdCalls = {
+  unary: {
+    "v3electionpb.Election/Campaign": unary({
+      request: CampaignRequest,
+      response: CampaignResponse,
+      json: ["election/campaign"],
+      isEndless: true,
+      answer: async (client, request, { signal }) => {
+        const { key, lease, token: rev, revision } = await awaitTurn(client, request, signal);
+        const leader = { name: request.name, key, rev, lease };
+        return { header: client.header(revision), leader };
+      },
+    }),
+    "v3electionpb.Election/Proclaim": unary({
+      request: ProclaimRequest,
+      response: HeaderResponse,
+      json: ["election/proclaim"],
+      answer: async (client, { leader, value }, wait) => {
+        const { key, rev, lease } = given(leader);
+        const put = putPlace(key, value, await ownLeaseIdInStep(client, lease));
+        const said = await client.command(whereCreated(key, rev, put), wait);
+        const { succeeded, revision } = expectResult(said, "transaction");
+        if (!succeeded) throw electionError("not leader");
+        return { header: client.header(revision) };
+      },
+    }),
+    "v3electionpb.Election/Leader": unary({
+      request: LeaderRequest,
+      response: LeaderResponse,
+      json: ["election/leader"],
+      answer: async (client, { name }) => {
+        const { entries, revision } = expectResult(
+          await client.query(firstOf(queueOf(name))),
+          "range",
+        );
+        if (entries[0] === undefined) throw electionError("no leader");
+        const kv = etcdKeyValue(entries[0], client.node.leaseIds);
+        return { header: client.header(revision), kv };
+      },
+    }),
+    "v3electionpb.Election/Resign": unary({
+      request: ResignRequest,
+      response: HeaderResponse,
+      json: ["election/resign"],
+      answer: async (client, { leader }) => {
+        const { key, rev } = given(leader);
+        return { header: client.header(await leave(client, key, rev)) };
+      },
+    }),
+  },
+  streams: {
+    "v3electionpb.Election/Observe": stream({
+      request: LeaderRequest,
+      response: LeaderResponse,
+      json: ["election/observe"],
+      open: (client, responses) => new Observer(client, responses),
+    }),
+  },
+};
+
+/** Tells who leads, and all that the leader says, in order. */
+class Observer implements RequestStream<LeaderRequest> {
+  readonly #client: EtcdClient;
+  readonly #responses: ResponseStream<LeaderResponse>;
+  readonly #stop = new AbortController();
+  #isAsked = false;
+
+  constructor(client: EtcdClient, responses: ResponseStream<LeaderResponse>) {
+    this.#client = client;
+    this.#responses = responses;
+  }
+
+  message({ name }: LeaderRequest): void {
+    if (this.#isAsked) return;
+    this.#isAsked = true;
+    this.#observe(name).catch((error: Error) => {
+      if (!this.#stop.signal.aborted) this.#responses.finish(error);
+    });
+  }
+
+  ended(): void {
+    if (!this.#isAsked) this.#responses.finish(null);
+  }
+
+  cancelled(): void {
+    this.#stop.abort();
+  }
+
+  drained(): void {}
+
+  async #observe(name: Uint8Array): Promise<never> {
+    const client = this.#client;
+    const { signal } = this.#stop;
+    const takesMore = (): boolean => this.#responses.takesMore;
+    let told: KvEntry | undefined;
+    const tell = (leader: KvEntry): void => {
+      told = leader;
+      const kv = etcdKeyValue(leader, client.node.leaseIds);
+      this.#responses.send({ header: client.header(leader.revision), kv });
+    };
+    // Reads as of the revision at which something has changed, so that nobody is left out.
+    for (let revision = 0;;) {
+      const found = await client.query(firstOf(queueOf(name), revision));
+      signal.throwIfAborted();
+      if (found.type === "compacted") {
+        revision = 0;
+        continue;
+      }
+      const { entries: [leader], revision: last } = expectResult(found, "range");
+      const isTold = leader?.revision === told?.revision;
+      if (leader !== undefined && !isTold) tell(leader);
+      const from = (revision || last) + 1;
+      const keys = leader === undefined ? queueOf(name) : keyRange(leader.key);
+      revision = await untilChange(client, { keys, from, signal, takesMore }, (change) => {
+        if (leader === undefined) return change.op === "put";
+        if (isGone(change)) return true;
+        tell(change);
+        return false;
+      });
+    }
+  }
+}
+
+function given(leader: LeaderKey | undefined): LeaderKey {
+  if (leader === undefined) {
+    throw new EtcdError(GRPC_STATUS.unknown, `"leader" field must be provided`);
+  }
+  checkKey(leader);
+  // No key was created then, nor at a revision that is never reached, which can be asked for.
+  return leader.rev < 0 ? { ...leader, rev: Number.MAX_SAFE_INTEGER } : leader;
+}
+
+function electionError(what: string): EtcdError {
+  return new EtcdError(GRPC_STATUS.unknown, `election: ${what}`);
+}

@@ -1,0 +1,258 @@
+/**
+ * The service Lease of etcd's API. Its times are whole seconds.
+ *
+ * To keep a lease alive is a command, like any other write: so it ends at the same entry on all
+ * nodes, and in its time whoever leads.
+ *
+ * @module
+ */
+import { KEEP_ALIVES_AT_ONCE, LEASES_MAX, TTL_MS_MAX } from "../../../../base/limits.ts";
+import type { Index } from "../../../../base/types.ts";
+import { HeaderResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
+import {
+  LeaseGrantRequest,
+  LeaseGrantResponse,
+  LeaseKeepAliveRequest,
+  LeaseKeepAliveResponse,
+  LeaseLeasesRequest,
+  LeaseLeasesResponse,
+  LeaseRevokeRequest,
+  LeaseTimeToLiveRequest,
+  LeaseTimeToLiveResponse,
+} from "../../../../core/wire/etcd/lease_messages.ts";
+import { parseEtcdId } from "../../../../core/wire/messages/etcd_id.ts";
+import type { KvLease } from "../../../../core/wire/messages/kv_messages.ts";
+import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+import { type Carried, catchUp, type EtcdClient } from "../cluster/etcd_client.ts";
+import { grantLease } from "../cluster/etcd_leases.ts";
+import { expectResult } from "../cluster/refusal.ts";
+import {
+  type EtcdCalls,
+  type RequestStream,
+  type ResponseStream,
+  stream,
+  unary,
+  type Wait,
+} from "../etcd_calls.ts";
+import { etcdError } from "../etcd_error.ts";
+
+/** The least time of a lease, in seconds, as in an etcd with its default settings. */
+const TTL_MIN = 2;
+/** More than this is refused; what is above our own limit is lowered to that. */
+const TTL_MAX = 9_000_000_000;
+
+/** The calls of the service. */
+export const LEASE_CALLS: EtcdCalls = {
+  unary: {
+    "etcdserverpb.Lease/LeaseGrant": unary({
+      request: LeaseGrantRequest,
+      response: LeaseGrantResponse,
+      json: ["lease/grant"],
+      answer: grant,
+    }),
+    "etcdserverpb.Lease/LeaseRevoke": unary({
+      request: LeaseRevokeRequest,
+      response: HeaderResponse,
+      json: ["lease/revoke", "kv/lease/revoke"],
+      answer: revoke,
+    }),
+    "etcdserverpb.Lease/LeaseTimeToLive": unary({
+      request: LeaseTimeToLiveRequest,
+      response: LeaseTimeToLiveResponse,
+      json: ["lease/timetolive", "kv/lease/timetolive"],
+      answer: tellTimeToLive,
+    }),
+    "etcdserverpb.Lease/LeaseLeases": unary({
+      request: LeaseLeasesRequest,
+      response: LeaseLeasesResponse,
+      json: ["lease/leases", "kv/lease/leases"],
+      answer: list,
+    }),
+  },
+  streams: {
+    "etcdserverpb.Lease/LeaseKeepAlive": stream({
+      request: LeaseKeepAliveRequest,
+      response: LeaseKeepAliveResponse,
+      json: ["lease/keepalive"],
+      open: (client, responses) => new KeepAliveStream(client, responses),
+    }),
+  },
+};
+
+async function grant(
+  client: EtcdClient,
+  { ttl, id }: LeaseGrantRequest,
+  wait: Wait,
+): Promise<Sendable<LeaseGrantResponse>> {
+  if (ttl > TTL_MAX) throw etcdError("ttlTooLarge");
+  const ttlMs = Math.min(1000 * Math.max(ttl, TTL_MIN), TTL_MS_MAX);
+  const lease = await grantLease(
+    client,
+    id === 0n ? { type: "leaseGrant", ttlMs } : { type: "leaseGrantAs", ttlMs, etcdId: id },
+    wait,
+  );
+  return { header: client.header(), id: etcdIdOf(lease), ttl: secondsOf(lease.ttlMs) };
+}
+
+async function revoke(
+  client: EtcdClient,
+  { id }: LeaseRevokeRequest,
+  wait: Wait,
+): Promise<Sendable<HeaderResponse>> {
+  const result = await withLease(
+    client,
+    id,
+    (leaseId) => client.command({ type: "leaseRevoke", leaseId }, wait),
+  );
+  if (result === null) throw etcdError("leaseNotFound");
+  const { revision, count } = expectResult(result, "delete");
+  return { header: count === 0 ? client.header() : client.header(revision) };
+}
+
+async function tellTimeToLive(
+  client: EtcdClient,
+  { id, keys: withKeys }: LeaseTimeToLiveRequest,
+): Promise<Sendable<LeaseTimeToLiveResponse>> {
+  const keys: Uint8Array[] = [];
+  for (;;) {
+    const after = keys.at(-1) ?? new Uint8Array(0);
+    const limit = withKeys ? 0 : 1;
+    const result = await withLease(
+      client,
+      id,
+      (leaseId) => client.query({ type: "lease", leaseId, after, limit }),
+    );
+    if (result === null) return { header: client.header(), id, ttl: -1 };
+    const { lease, items, more } = expectResult(result, "lease");
+    if (withKeys) keys.push(...items.map(({ key }) => key));
+    if (more && withKeys) continue;
+    const ttl = Math.floor(lease.remainingMs / 1000);
+    return { header: client.header(), id, ttl, grantedTtl: secondsOf(lease.ttlMs), keys };
+  }
+}
+
+/** Those that end first come first. */
+async function list(client: EtcdClient): Promise<Sendable<LeaseLeasesResponse>> {
+  const leases: KvLease[] = [];
+  for (let more = true; more;) {
+    const afterId = leases.at(-1)?.id ?? 0;
+    const page = expectResult(await client.query({ type: "leases", afterId, limit: 0 }), "leases");
+    leases.push(...page.leases);
+    more = page.more;
+  }
+  leases.sort((a, b) => a.remainingMs - b.remainingMs);
+  return { header: client.header(), leases: leases.map((lease) => ({ id: etcdIdOf(lease) })) };
+}
+
+/**
+ * Answers each request, in order: some clients tell the answers apart by nothing else. Many are
+ * under way at once, as a client may keep thousands of leases by one stream.
+ */
+class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
+  readonly #client: EtcdClient;
+  readonly #responses: ResponseStream<LeaseKeepAliveResponse>;
+  readonly #over = new AbortController();
+  /** The leases that are still to be kept alive. */
+  #waiting: bigint[] = [];
+  #underWay = 0;
+  /** Settles when the last of those is answered. */
+  #answered: Promise<void> = Promise.resolve();
+  #hasEnded = false;
+
+  constructor(client: EtcdClient, responses: ResponseStream<LeaseKeepAliveResponse>) {
+    this.#client = client;
+    this.#responses = responses;
+  }
+
+  message({ id }: LeaseKeepAliveRequest): void {
+    // Nobody has more leases than there can be.
+    if (this.#waiting.length >= LEASES_MAX) return this.#finish(etcdError("tooManyRequests"));
+    this.#waiting.push(id);
+    this.#goOn();
+  }
+
+  ended(): void {
+    this.#hasEnded = true;
+    this.#goOn();
+  }
+
+  cancelled(): void {
+    this.#over.abort();
+    this.#waiting = [];
+  }
+
+  drained(): void {
+    this.#goOn();
+  }
+
+  #finish(error: Error | null): void {
+    if (this.#over.signal.aborted) return;
+    this.cancelled();
+    this.#responses.finish(error);
+  }
+
+  #goOn(): void {
+    let taken = 0;
+    while (
+      taken < this.#waiting.length && this.#underWay < KEEP_ALIVES_AT_ONCE &&
+      this.#responses.takesMore
+    ) {
+      this.#underWay += 1;
+      this.#answered = this.#keepAlive(this.#waiting[taken]!, this.#answered);
+      taken += 1;
+    }
+    if (taken > 0) this.#waiting.splice(0, taken);
+    if (this.#hasEnded && this.#underWay + this.#waiting.length === 0) this.#finish(null);
+  }
+
+  async #keepAlive(id: bigint, before: Promise<void>): Promise<void> {
+    const client = this.#client;
+    const { signal } = this.#over;
+    try {
+      const result = await withLease(
+        client,
+        id,
+        (leaseId) => client.command({ type: "leaseKeepAlive", leaseId }, signal),
+      );
+      await before;
+      if (signal.aborted) return;
+      // One that is gone has no time: that is how clients learn of it.
+      const ttl = result === null ? 0 : secondsOf(expectResult(result, "lease").lease.ttlMs);
+      this.#responses.send({ header: client.header(), id, ttl });
+    } catch (error) {
+      this.#finish(error as Error);
+    }
+    this.#underWay -= 1;
+    this.#goOn();
+  }
+}
+
+/**
+ * Asks for something by the own id of a lease; null where there is none. Another node may have
+ * granted it a moment ago, or another lease that has the same id since: any read waits for that.
+ */
+async function withLease(
+  client: EtcdClient,
+  etcdId: bigint,
+  ask: (leaseId: Index) => Promise<Carried>,
+): Promise<Carried | null> {
+  let gone: Index | null = null;
+  for (let isCurrent = false;; isCurrent = true) {
+    const leaseId = client.node.leaseIds.ours(etcdId);
+    if (leaseId !== null && leaseId !== gone) {
+      const result = await ask(leaseId);
+      if (result.type !== "leaseNotFound") return result;
+      gone = leaseId;
+    } else if (isCurrent) return null;
+    await catchUp(client);
+  }
+}
+
+function etcdIdOf({ id, etcdId }: KvLease): bigint {
+  return etcdId === undefined ? BigInt(id) : parseEtcdId(etcdId)!;
+}
+
+/** Leases of other clients may live for less than a second: 0 would say that they are gone. */
+function secondsOf(ttlMs: number): number {
+  return Math.max(1, Math.floor(ttlMs / 1000));
+}

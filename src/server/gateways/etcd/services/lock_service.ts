@@ -1,0 +1,45 @@
+/**
+ * The service Lock of etcd's API, for clients that do not keep the queue themselves.
+ *
+ * @module
+ */
+import { keyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { HeaderResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
+import {
+  LockRequest,
+  LockResponse,
+  UnlockRequest,
+} from "../../../../core/wire/etcd/recipe_messages.ts";
+import { expectResult } from "../cluster/refusal.ts";
+import { type EtcdCalls, unary } from "../etcd_calls.ts";
+import { checkKey } from "./key_value_service.ts";
+import { awaitTurn } from "./lock_queue.ts";
+
+/** The calls of the service. */
+export const LOCK_CALLS: EtcdCalls = {
+  unary: {
+    "v3lockpb.Lock/Lock": unary({
+      request: LockRequest,
+      response: LockResponse,
+      json: ["lock/lock"],
+      isEndless: true,
+      answer: async (client, { name, lease }, { signal }) => {
+        const { key, revision } = await awaitTurn(client, { name, lease, value: null }, signal);
+        return { header: client.header(revision), key };
+      },
+    }),
+    "v3lockpb.Lock/Unlock": unary({
+      request: UnlockRequest,
+      response: HeaderResponse,
+      json: ["lock/unlock"],
+      answer: async (client, request, wait) => {
+        checkKey(request);
+        const { key } = request;
+        const remove = { type: "delete", keys: keyRange(key), returnPrevious: false } as const;
+        const command = { type: "transaction", compares: [], then: [remove], else: [] } as const;
+        const { revision } = expectResult(await client.command(command, wait), "transaction");
+        return { header: client.header(revision) };
+      },
+    }),
+  },
+};

@@ -1,0 +1,197 @@
+/**
+ * The service Maintenance of etcd's API: how a node is, what is the matter with it, and who leads.
+ *
+ * @module
+ */
+import type { NodeReadings } from "../../../../core/observability/node_readings.ts";
+import { HASH_SEED, hashBytes, hashInteger } from "../../../../core/state_machine/content_hash.ts";
+import {
+  endOfRange,
+  keyRange,
+  prefixRange,
+} from "../../../../core/state_machine/key_value/key_range.ts";
+import type { Index, NodeId } from "../../../../base/types.ts";
+import {
+  AlarmRequest,
+  AlarmResponse,
+  DefragmentRequest,
+  HashKvRequest,
+  HashKvResponse,
+  HashRequest,
+  HashResponse,
+  MoveLeaderRequest,
+  StatusRequest,
+  StatusResponse,
+} from "../../../../core/wire/etcd/cluster_messages.ts";
+import { HeaderResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
+import { type KvKeys, PLAIN_RANGE } from "../../../../core/wire/messages/kv_messages.ts";
+import type { MessageValue, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+import type { EtcdClient } from "../cluster/etcd_client.ts";
+import { ETCD_VERSION } from "../cluster/etcd_version.ts";
+import { administrationOf } from "../cluster/node_administration.ts";
+import { expectResult } from "../cluster/refusal.ts";
+import { type EtcdCalls, unary } from "../etcd_calls.ts";
+import { leftOut, leftOutStream } from "./left_out.ts";
+import { isStuckAlarm } from "../../../../core/wire/messages/node_status.ts";
+
+/** The calls of the service. */
+export const MAINTENANCE_CALLS: EtcdCalls = {
+  unary: {
+    "etcdserverpb.Maintenance/Status": unary({
+      request: StatusRequest,
+      response: StatusResponse,
+      json: ["maintenance/status"],
+      answer: (client) => Promise.resolve(status(client)),
+    }),
+    "etcdserverpb.Maintenance/Alarm": unary({
+      request: AlarmRequest,
+      response: AlarmResponse,
+      json: ["maintenance/alarm"],
+      answer: (client, request) => Promise.resolve(alarm(client, request)),
+    }),
+    // Nothing is left behind by what was deleted.
+    "etcdserverpb.Maintenance/Defragment": unary({
+      request: DefragmentRequest,
+      response: HeaderResponse,
+      json: ["maintenance/defragment"],
+      answer: (client) => Promise.resolve({ header: client.header() }),
+    }),
+    "etcdserverpb.Maintenance/Hash": unary({
+      request: HashRequest,
+      response: HashResponse,
+      json: ["maintenance/hash"],
+      answer: async (client) => {
+        const { header, hash } = await hashKeys(client, 0);
+        return { header, hash };
+      },
+    }),
+    "etcdserverpb.Maintenance/HashKV": unary({
+      request: HashKvRequest,
+      response: HashKvResponse,
+      json: ["maintenance/hashkv"],
+      answer: (client, { revision }) => hashKeys(client, revision),
+    }),
+    "etcdserverpb.Maintenance/MoveLeader": unary({
+      request: MoveLeaderRequest,
+      response: HeaderResponse,
+      json: ["maintenance/transfer-leadership"],
+      answer: async (client, { targetId }) => {
+        await administrationOf(client).transferLeadership(Number(targetId));
+        return { header: client.header() };
+      },
+    }),
+    "etcdserverpb.Maintenance/Downgrade": leftOut("downgrade", "maintenance/downgrade"),
+  },
+  streams: {
+    "etcdserverpb.Maintenance/Snapshot": leftOutStream("snapshot", "maintenance/snapshot"),
+  },
+};
+
+function status(client: EtcdClient): Sendable<MessageValue<typeof StatusResponse>> {
+  const readings = administrationOf(client).readings();
+  const { status: { leaderId, role, term, commitIndex, appliedIndex } } = readings;
+  const dbSize = (readings.log?.bytes ?? 0) + readings.snapshotBytes;
+  return {
+    header: client.header(),
+    version: ETCD_VERSION,
+    dbSize,
+    // What the keys take in memory may be more than what they take on the disk.
+    dbSizeInUse: Math.min(dbSize, readings.quota?.usedBytes ?? dbSize),
+    dbSizeQuota: readings.quota?.quotaBytes ?? 0,
+    leader: BigInt(leaderId),
+    raftIndex: commitIndex,
+    raftTerm: term,
+    raftAppliedIndex: appliedIndex,
+    errors: [
+      ...(leaderId === 0 ? ["etcdserver: no leader"] : []),
+      ...alarmsOf(readings).map(({ memberId, alarm }) => `memberID:${memberId} alarm:${alarm} `),
+      ...(readings.status.stuck ?? []).map(({ nodeId, index }) =>
+        `memberID:${nodeId} is stuck at entry ${index}`
+      ),
+    ],
+    isLearner: role === "learner",
+  };
+}
+
+/** An alarm in the words of etcd. */
+export type Alarm = { readonly memberId: bigint; readonly alarm: "NOSPACE" | "CORRUPT" };
+
+/** What somebody must act upon, as etcd knows it. */
+export function alarmsOf({ status, quota, raft }: NodeReadings): readonly Alarm[] {
+  const isFull = quota?.fullness === 2 || raft?.isFull === true;
+  const own = BigInt(status.nodeId);
+  return [
+    ...(isFull ? [{ memberId: own, alarm: "NOSPACE" } as const] : []),
+    // It has no word for a stuck node, whose data are sound.
+    ...status.alarms.filter((alarm) => !isStuckAlarm(status, alarm)).map((
+      { nodeId },
+    ) => ({ memberId: BigInt(nodeId), alarm: "CORRUPT" } as const)),
+  ];
+}
+
+/**
+ * Alarms end with their cause, so nobody has to disarm them, and nobody can raise one. A leader
+ * tells of full disks elsewhere, too: clients do not reach those nodes.
+ */
+function alarm(
+  client: EtcdClient,
+  { action, memberId, alarm }: MessageValue<typeof AlarmRequest>,
+): Sendable<MessageValue<typeof AlarmResponse>> {
+  const administration = administrationOf(client);
+  const own = alarmsOf(administration.readings());
+  const isTold = (id: NodeId): boolean => own.some(({ memberId }) => memberId === BigInt(id));
+  const others = administration.withoutRoom.filter((id) => !isTold(id));
+  const all = [
+    ...own,
+    ...others.map((id): Alarm => ({ memberId: BigInt(id), alarm: "NOSPACE" })),
+  ];
+  const alarms = action === "GET"
+    ? all.filter((one) =>
+      (memberId === 0n || one.memberId === memberId) && (alarm === "NONE" || one.alarm === alarm)
+    )
+    : [];
+  return { header: client.header(), alarms };
+}
+
+/**
+ * The hash of all keys as this node has them, as of a revision; 0 for the newest. Whatever else
+ * happens meanwhile, nodes that hold the same have the same hash.
+ */
+async function hashKeys(
+  client: EtcdClient,
+  revision: Index,
+): Promise<
+  {
+    header: ReturnType<EtcdClient["header"]>;
+    hash: number;
+    compactRevision: Index;
+    hashRevision: Index;
+  }
+> {
+  const history = expectResult(
+    await client.query({ type: "history" }, { isSerializable: true }),
+    "history",
+  );
+  const hashRevision = revision === 0 ? history.revision : revision;
+  let keys: KvKeys = prefixRange(new Uint8Array(0));
+  let hash = HASH_SEED;
+  for (let more = hashRevision > 0; more;) {
+    const page = { ...PLAIN_RANGE, keys, revision: hashRevision };
+    const found = expectResult(await client.query(page, { isSerializable: true }), "range");
+    for (const entry of found.entries) {
+      hash = hashBytes(hashBytes(hash, entry.key), entry.value);
+      for (const number of [entry.revision, entry.createRevision, entry.version, entry.leaseId]) {
+        hash = hashInteger(hash, number);
+      }
+    }
+    more = found.more;
+    const last = found.entries.at(-1);
+    if (last !== undefined) keys = { ...keys, key: endOfRange(keyRange(last.key))! };
+  }
+  return {
+    header: client.header(),
+    hash: hash >>> 0,
+    compactRevision: history.keptFrom,
+    hashRevision,
+  };
+}

@@ -1,0 +1,110 @@
+/**
+ * The call RangeStream of etcd 3.7's service KV: a range in parts, which together are the answer to
+ * Range. Only the last has the header, `more` and `count`.
+ *
+ * A part is a page of the store, and is read when the client has taken the one before. So a node
+ * holds little for a range of any size; but a client that is too slow finds the revision forgotten.
+ *
+ * @module
+ */
+import { nextTurn } from "../../../../base/runtime/next_turn.ts";
+import {
+  RangeRequest,
+  RangeStreamResponse,
+} from "../../../../core/wire/etcd/key_value_messages.ts";
+import type { EtcdClient } from "../cluster/etcd_client.ts";
+import { type EtcdCalls, type RequestStream, type ResponseStream, stream } from "../etcd_calls.ts";
+import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
+import { etcdKeyValue, rangeOf } from "../key_value/key_value_requests.ts";
+import { nextPage } from "../key_value/whole_range.ts";
+import { checkRange, firstPage, isForThisNode } from "./key_value_service.ts";
+
+/** The call; etcd's gateway for JSON does not have it. */
+export const RANGE_STREAM_CALLS: EtcdCalls = {
+  streams: {
+    "etcdserverpb.KV/RangeStream": stream({
+      request: RangeRequest,
+      response: RangeStreamResponse,
+      open: (client, responses) => new RangeStream(client, responses),
+    }),
+  },
+};
+
+class RangeStream implements RequestStream<RangeRequest> {
+  readonly #client: EtcdClient;
+  readonly #responses: ResponseStream<RangeStreamResponse>;
+  #isAsked = false;
+  #isCancelled = false;
+  /** Ends the wait for the client to read. */
+  #wake: () => void = () => {};
+
+  constructor(client: EtcdClient, responses: ResponseStream<RangeStreamResponse>) {
+    this.#client = client;
+    this.#responses = responses;
+  }
+
+  message(request: RangeRequest): void {
+    // Whatever follows the request is none.
+    if (this.#isAsked) return;
+    this.#isAsked = true;
+    const finish = (error: Error | null): void => this.#responses.finish(error);
+    this.#answer(request).then(() => finish(null), finish);
+  }
+
+  ended(): void {
+    if (this.#isAsked) return;
+    this.#responses.finish(new EtcdError(GRPC_STATUS.internal, "The call has no request message"));
+  }
+
+  cancelled(): void {
+    this.#isCancelled = true;
+    this.#wake();
+  }
+
+  drained(): void {
+    this.#wake();
+  }
+
+  async #answer(request: RangeRequest): Promise<void> {
+    checkStreamed(request);
+    const client = this.#client;
+    const wanted = rangeOf(request);
+    let page = await firstPage(client, { wanted, isSerializable: isForThisNode(client, request) });
+    const { revision, count } = page;
+    const range = { ...wanted, revision: wanted.revision === 0 ? revision : wanted.revision };
+    for (let keyCount = 0;;) {
+      const { entries, more } = page;
+      const kvs = entries.map((entry) => etcdKeyValue(entry, client.node.leaseIds));
+      keyCount += kvs.length;
+      if (!more || keyCount === range.limit) {
+        const header = client.header(revision);
+        return this.#responses.send({ rangeResponse: { header, kvs, more, count } });
+      }
+      this.#responses.send({ rangeResponse: { kvs } });
+      await this.#untilTaken();
+      if (this.#isCancelled) return;
+      page = await nextPage(client, { range, last: entries.at(-1), keyCount });
+    }
+  }
+
+  async #untilTaken(): Promise<void> {
+    // Of what it knows a node answers at once, and nobody else would have their turn.
+    await nextTurn(this.#client.node.clock);
+    while (!this.#responses.takesMore && !this.#isCancelled) {
+      await new Promise<void>((resolve) => void (this.#wake = resolve));
+    }
+  }
+}
+
+/** The rules of Range, and what etcd leaves to that call. */
+function checkStreamed(request: RangeRequest): void {
+  checkRange(request);
+  const refusal = (what: string): EtcdError =>
+    new EtcdError(GRPC_STATUS.unimplemented, `RangeStream does not support ${what}`);
+  if (request.sortTarget !== "KEY" || request.sortOrder === "DESCEND") {
+    throw refusal("custom sort orders");
+  }
+  const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
+  const bounds = [minModRevision, maxModRevision, minCreateRevision, maxCreateRevision];
+  if (bounds.some((bound) => bound !== 0)) throw refusal("revision filters");
+}

@@ -1,0 +1,269 @@
+/**
+ * The reader of requests of HTTP/1.1 (RFC 9112) from bytes, in whatever pieces they come.
+ *
+ * It takes what is written as the standard says, and nothing else: where two programs read one
+ * request differently, whoever stands between them can be deceived. So lines end with both
+ * characters, no header goes on in the next line, and a body has one length.
+ *
+ * Libraries were tried on every runtime. `http-parser-js` takes lengths that are no numbers, and
+ * only the buffers of Node. `llhttp`, the parser of Node itself, reads well, but is published as
+ * WebAssembly only within an HTTP client of 2 MB, as a private file. It would do what this file
+ * does, and nothing of the rest; what this file takes was compared with it.
+ *
+ * @module
+ */
+import { joinBytes } from "../../../../base/bytes.ts";
+import { FRAME_BYTES_MAX, HTTP_HEADERS_BYTES_MAX } from "../../../../base/limits.ts";
+import { splitTarget } from "../exchange.ts";
+
+const NO_BYTES = new Uint8Array(0);
+const LINE_FEED = 10;
+const LINE_END = "\r";
+
+/** The longest line between two pieces of a body: a length, and what some clients say of it. */
+const CHUNK_LINE_BYTES_MAX = 256;
+
+const REQUEST_LINE = /^([!#$%&'*+.^_`|~\w-]+) ([\x21-\x7e]+) HTTP\/1\.([01])$/;
+// deno-lint-ignore no-control-regex -- These are what a value must not hold.
+const HEADER = /^([!#$%&'*+.^_`|~\w-]+):([^\x00-\x08\x0a-\x1f\x7f]*)$/;
+/** With the name of the server in front, as clients write it for a proxy. */
+const ABSOLUTE_TARGET = /^https?:\/\/[^/?#]+/i;
+const CHUNK_LINE = /^([\da-f]{1,8})(?:;.*)?$/i;
+
+const decoder = new TextDecoder();
+
+/** What stands in front of a body. */
+export interface RequestHead {
+  readonly method: string;
+  readonly path: string;
+  /** What stands behind the question mark; empty where there is none. */
+  readonly query: string;
+  /** By their names in lower case; what came twice is joined by a comma. */
+  readonly headers: ReadonlyMap<string, string>;
+  /** Whether the client speaks HTTP/1.0, which knows no answer in pieces. */
+  readonly isOld: boolean;
+  /** Whether another request may follow on this connection. */
+  readonly isKeptAlive: boolean;
+  /** Whether the client waits for a word before it sends the body. */
+  readonly asksToContinue: boolean;
+}
+
+/** What comes of a request: its head, pieces of its body, its end. */
+export type RequestPart = RequestHead | Uint8Array | "end";
+
+/** A request that cannot be read: its client is told, and the connection ends. */
+export class Http1Error extends Error {
+  /** The class name, stable under minification. */
+  override readonly name = "Http1Error";
+  /** 400, or what says it closer. */
+  readonly status: number;
+
+  /** Creates the error. */
+  constructor(status: number, message: string) {
+    super(message);
+    this.status = status;
+  }
+}
+
+/** Where it is in a request. */
+type Place = "line" | "headers" | "body" | "pieceLine" | "piece" | "pieceEnd" | "trailers" | "end";
+
+export class RequestReader {
+  readonly #headBytesMax: number;
+  #bytes: Uint8Array = NO_BYTES;
+  /** Before this everything was read. */
+  #at = 0;
+  #place: Place = "line";
+  #method = "";
+  #path = "";
+  #query = "";
+  #isOld = false;
+  #headers = new Map<string, string>();
+  /** Of the lines that were read since the request, or its last piece, began. */
+  #lineBytes = 0;
+  /** What is left of the body, or of a piece of it. */
+  #leftBytes = 0;
+  #bodyBytes = 0;
+
+  /** The line and the headers of a request may have so many bytes. */
+  constructor(headBytesMax: number = HTTP_HEADERS_BYTES_MAX) {
+    this.#headBytesMax = headBytesMax;
+  }
+
+  /** Whether a request has begun, and its head is not complete. */
+  get isWithinHead(): boolean {
+    return this.#place === "headers" || (this.#place === "line" && this.waitingBytes > 0);
+  }
+
+  /** How much came that was not read. */
+  get waitingBytes(): number {
+    return this.#bytes.length - this.#at;
+  }
+
+  /** More has come. */
+  push(chunk: Uint8Array): void {
+    this.#bytes = this.waitingBytes === 0
+      ? chunk
+      : joinBytes([this.#bytes.subarray(this.#at), chunk]);
+    this.#at = 0;
+  }
+
+  /**
+   * What comes next; null where that is not there yet.
+   *
+   * @throws {Http1Error} If it is no request; nothing can be read any more.
+   */
+  next(): RequestPart | null {
+    for (;;) {
+      if (this.#place === "body" || this.#place === "piece") return this.#readBody();
+      if (this.#place === "end") {
+        this.#place = "line";
+        this.#lineBytes = 0;
+        return "end";
+      }
+      const line = this.#line();
+      if (line === null) return null;
+      const head = this.#take(line);
+      if (head !== null) return head;
+    }
+  }
+
+  /** Takes a line; returns the head where this ends it. */
+  #take(line: string): RequestHead | null {
+    switch (this.#place) {
+      case "line":
+        // Some clients send an empty line behind a body.
+        if (line !== "") this.#readRequestLine(line);
+        return null;
+      case "headers":
+        if (line === "") return this.#endHead();
+        this.#readHeader(line);
+        return null;
+      case "pieceLine":
+        this.#beginPiece(line);
+        return null;
+      case "pieceEnd":
+        if (line !== "") throw new Http1Error(400, "A body chunk is longer than its declared size");
+        this.#place = "pieceLine";
+        return null;
+      default:
+        if (line === "") this.#place = "end";
+        // Headers behind a body say nothing that is needed here.
+        else if (!HEADER.test(line)) throw new Http1Error(400, "Malformed header line");
+        return null;
+    }
+  }
+
+  #line(): string | null {
+    const isOfBody = this.#place === "pieceLine" || this.#place === "pieceEnd";
+    const bytesMax = isOfBody ? CHUNK_LINE_BYTES_MAX : this.#headBytesMax;
+    const end = this.#bytes.indexOf(LINE_FEED, this.#at);
+    const length = (end < 0 ? this.#bytes.length : end + 1) - this.#at;
+    if (this.#lineBytes + length > bytesMax) {
+      if (isOfBody) throw new Http1Error(400, "The chunk size line is too long");
+      throw new Http1Error(431, `The headers have more than ${bytesMax} bytes`);
+    }
+    if (end < 0) return null;
+    const line = decoder.decode(this.#bytes.subarray(this.#at, end));
+    if (!line.endsWith(LINE_END)) {
+      throw new Http1Error(400, "A line ends without a carriage return");
+    }
+    this.#at = end + 1;
+    this.#lineBytes += length;
+    return line.slice(0, -1);
+  }
+
+  #readRequestLine(line: string): void {
+    const [, method, target, version] = REQUEST_LINE.exec(line) ?? [];
+    if (method === undefined) throw new Http1Error(400, "Malformed HTTP/1.1 request line");
+    const [path, query] = splitTarget(target!.replace(ABSOLUTE_TARGET, "").replace(/#.*/, ""));
+    if (!path.startsWith("/")) {
+      throw new Http1Error(400, `The request target "${target}" is not a path`);
+    }
+    this.#method = method;
+    this.#path = path;
+    this.#query = query;
+    this.#isOld = version === "0";
+    this.#headers = new Map();
+    this.#place = "headers";
+  }
+
+  #readHeader(line: string): void {
+    const [, name, value] = HEADER.exec(line) ?? [];
+    if (name === undefined) throw new Http1Error(400, "Malformed header line");
+    const key = name.toLowerCase();
+    const earlier = this.#headers.get(key);
+    this.#headers.set(key, earlier === undefined ? value!.trim() : `${earlier}, ${value!.trim()}`);
+  }
+
+  #endHead(): RequestHead {
+    const headers = this.#headers;
+    if (!this.#isOld && !headers.has("host")) {
+      throw new Http1Error(400, "The Host header is missing");
+    }
+    this.#lineBytes = 0;
+    this.#bodyBytes = 0;
+    this.#beginBody(headers.get("content-length"), headers.get("transfer-encoding"));
+    const connection = (headers.get("connection") ?? "").toLowerCase().split(/[ \t]*,[ \t]*/);
+    return {
+      method: this.#method,
+      path: this.#path,
+      query: this.#query,
+      headers,
+      isOld: this.#isOld,
+      isKeptAlive: !connection.includes("close") &&
+        (!this.#isOld || connection.includes("keep-alive")),
+      asksToContinue: !this.#isOld && headers.get("expect")?.toLowerCase() === "100-continue" &&
+        this.#place !== "end",
+    };
+  }
+
+  #beginBody(length: string | undefined, encoding: string | undefined): void {
+    if (encoding !== undefined) {
+      if (length !== undefined || this.#isOld) {
+        throw new Http1Error(
+          400,
+          "Transfer-Encoding is not allowed with Content-Length or in HTTP/1.0",
+        );
+      }
+      if (encoding.toLowerCase() !== "chunked") {
+        throw new Http1Error(
+          501,
+          `Unsupported Transfer-Encoding "${encoding}", expected "chunked"`,
+        );
+      }
+      this.#place = "pieceLine";
+      return;
+    }
+    if (length !== undefined && !/^\d+$/.test(length)) {
+      throw new Http1Error(400, `Invalid Content-Length "${length}", expected a number`);
+    }
+    this.#expect(Number(length ?? 0));
+    this.#place = this.#leftBytes === 0 ? "end" : "body";
+  }
+
+  #beginPiece(line: string): void {
+    const [, length] = CHUNK_LINE.exec(line) ?? [];
+    if (length === undefined) throw new Http1Error(400, "A body chunk has no valid size");
+    this.#lineBytes = 0;
+    this.#expect(parseInt(length, 16));
+    this.#place = this.#leftBytes === 0 ? "trailers" : "piece";
+  }
+
+  #expect(bytes: number): void {
+    this.#leftBytes = bytes;
+    this.#bodyBytes += bytes;
+    if (this.#bodyBytes <= FRAME_BYTES_MAX) return;
+    throw new Http1Error(413, `The body has more than ${FRAME_BYTES_MAX} bytes`);
+  }
+
+  #readBody(): Uint8Array | null {
+    const count = Math.min(this.#leftBytes, this.waitingBytes);
+    if (count === 0) return null;
+    const bytes = this.#bytes.subarray(this.#at, this.#at + count);
+    this.#at += count;
+    this.#leftBytes -= count;
+    if (this.#leftBytes === 0) this.#place = this.#place === "piece" ? "pieceEnd" : "end";
+    return bytes;
+  }
+}

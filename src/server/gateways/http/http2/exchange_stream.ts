@@ -1,0 +1,104 @@
+/**
+ * A request over HTTP/2 that is no call of gRPC.
+ *
+ * @module
+ */
+import { toBytes } from "../../../../base/checks.ts";
+import { WRITE_BUFFER_BYTES_MAX } from "../../../../base/limits.ts";
+import type { AnswerBody, ExchangeListener, HttpExchange } from "../calls.ts";
+import { bodyPieces, lengthOf, NOBODY, RequestBody } from "../exchange.ts";
+import { GRPC_STATUS, type GrpcStatus } from "../grpc_status.ts";
+import { Flag, FrameType } from "./frames.ts";
+import { Http2Stream, type StreamOwner, type StreamStart } from "./http2_stream.ts";
+
+export class ExchangeStream extends Http2Stream implements HttpExchange {
+  readonly method: string;
+  readonly query: string;
+  #listener: ExchangeListener = NOBODY;
+  readonly #body = new RequestBody();
+  #hasBegun = false;
+
+  /** A request that has begun. */
+  constructor(owner: StreamOwner, start: StreamStart) {
+    super(owner, start);
+    this.method = start.head.method;
+    this.query = start.head.query;
+  }
+
+  /** All that was sent with it. */
+  body(): Promise<Uint8Array> {
+    return this.#body.read();
+  }
+
+  /** Answers as a whole. */
+  answer(status: number, contentType: string, body: AnswerBody): void {
+    const pieces = bodyPieces(body);
+    this.#writeStart(status, contentType, lengthOf(pieces));
+    this.#send(pieces);
+    this.end();
+  }
+
+  /** Begins an answer that goes on until `end`. */
+  begin(status: number, contentType: string): void {
+    this.#writeStart(status, contentType, null);
+  }
+
+  /** Sends a piece of it. */
+  write(piece: string | Uint8Array): void {
+    this.#send([toBytes(piece)]);
+  }
+
+  /** Ends it. */
+  end(): void {
+    if (!this.isFinished) this.finishQueued();
+  }
+
+  /** Says who hears that the client is gone, or reads again. */
+  listen(listener: ExchangeListener): void {
+    this.#listener = listener;
+  }
+
+  override received(bytes: Uint8Array, start: number, end: number): void {
+    this.#body.push(bytes.subarray(start, end));
+  }
+
+  override ended(): void {
+    this.#body.end();
+  }
+
+  override cancelled(): void {
+    this.#body.fail("The client disconnected");
+    this.#listener.cancelled();
+  }
+
+  override drained(): void {
+    this.#listener.drained();
+  }
+
+  override refuse(_status: GrpcStatus, message: string): void {
+    if (this.isFinished) return;
+    if (!this.#hasBegun) this.answer(503, "text/plain", `${message}\n`);
+    else this.end();
+    this.cancelled();
+  }
+
+  protected override writeEnd(): void {
+    this.sender.frame(FrameType.data, Flag.endStream, this.id, 0);
+    this.owner.answered(this);
+  }
+
+  #send(pieces: readonly Uint8Array[]): void {
+    if (this.isFinished || this.method === "HEAD") return;
+    for (const piece of pieces) this.sender.sendData(this, piece);
+    if (this.sender.heldBytes <= 2 * WRITE_BUFFER_BYTES_MAX) return;
+    this.refuse(GRPC_STATUS.unavailable, "The client is not reading its responses");
+  }
+
+  #writeStart(status: number, contentType: string, length: number | null): void {
+    if (this.isFinished || this.#hasBegun) return;
+    this.#hasBegun = true;
+    this.sender.beginHeaders();
+    this.sender.headers.writeHttpStart(status, contentType, length);
+    this.sender.endHeaders(this.id, false);
+  }
+}

@@ -1,0 +1,150 @@
+/**
+ * A call of gRPC over HTTP/2: messages each way, and a status at the end.
+ *
+ * @module
+ */
+import { getUint32BigEndian } from "../../../../base/bytes.ts";
+import { WRITE_BUFFER_BYTES_MAX } from "../../../../base/limits.ts";
+import type { GrpcCall, GrpcListener } from "../calls.ts";
+import { GRPC_STATUS, type GrpcStatus } from "../grpc_status.ts";
+import { Http2Stream } from "./http2_stream.ts";
+import { MESSAGE_HEADER_BYTES, MessageReader, UnreadableMessage } from "./message_reader.ts";
+
+/** So much of a text goes with a status: every client takes headers of that size. */
+const STATUS_CHARACTERS_MAX = 1024;
+
+const NOBODY: GrpcListener = {
+  message: () => {},
+  ended: () => {},
+  cancelled: () => {},
+  drained: () => {},
+};
+
+/** The first answer of this size is always sent: it may say that something was changed. */
+const SMALL_BYTES = 1024;
+/** One of this size is worth a look at what all connections hold. */
+const LARGE_BYTES = 64 * 1024;
+
+const NO_PIECES: readonly Uint8Array[] = [];
+
+const encoder = new TextEncoder();
+
+export class GrpcStream extends Http2Stream implements GrpcCall {
+  /** See {@linkcode GrpcCall}. */
+  tally: GrpcCall["tally"] = null;
+  #listener: GrpcListener = NOBODY;
+  /** None while every message has come in a frame of its own. */
+  #reader: MessageReader | null = null;
+  #hasBegun = false;
+  #status = 0;
+  #statusText = "";
+
+  /** Says who hears what comes. */
+  listen(listener: GrpcListener): void {
+    this.#listener = listener;
+  }
+
+  /** Sends a message. */
+  send(message: Uint8Array, rest: readonly Uint8Array[] = NO_PIECES): void {
+    if (this.isFinished) return;
+    let messageBytes = message.length;
+    for (const { length } of rest) messageBytes += length;
+    const unreadBytes = this.sender.heldBytes;
+    const mayWait = messageBytes <= SMALL_BYTES && this.queue.length === 0;
+    const isTooMuch = unreadBytes > WRITE_BUFFER_BYTES_MAX ||
+      (unreadBytes > 0 && messageBytes > LARGE_BYTES && this.owner.isCrowded);
+    if (isTooMuch && !mayWait) {
+      // Whoever hears this status does not conclude that nothing was changed.
+      const reason = `The client has not read ${unreadBytes} bytes of responses`;
+      return this.refuse(GRPC_STATUS.unavailable, reason);
+    }
+    if (this.heldBytes > 0 && !this.hasEnded) this.owner.release(this, this.#partialBytes);
+    if (!this.#hasBegun) {
+      this.#hasBegun = true;
+      this.sender.beginHeaders();
+      this.sender.headers.writeGrpcStart();
+      this.sender.endHeaders(this.id, false);
+    }
+    if (this.tally !== null) this.tally.traffic.sentBytes += messageBytes;
+    this.sender.sendMessage(this, messageBytes, message, rest);
+  }
+
+  /** Ends the call. */
+  finish(status: number, message = ""): void {
+    if (this.isFinished) return;
+    this.tally?.end(status);
+    this.#status = status;
+    this.#statusText = message;
+    this.finishQueued();
+  }
+
+  override received(bytes: Uint8Array, start: number, end: number): void {
+    const length = end - start - MESSAGE_HEADER_BYTES;
+    const isWhole = this.#reader === null && length >= 0 && bytes[start] === 0 &&
+      getUint32BigEndian(bytes, start + 1) === length;
+    if (isWhole) return this.#handOn(bytes.subarray(start + MESSAGE_HEADER_BYTES, end));
+    const reader = this.#reader ??= new MessageReader();
+    reader.push(bytes, start, end);
+    try {
+      for (let message = reader.next(); message !== null; message = reader.next()) {
+        this.#handOn(message);
+        if (this.isFinished) return;
+      }
+    } catch (error) {
+      if (!(error instanceof UnreadableMessage)) throw error;
+      this.refuse(error.status, error.message);
+    }
+  }
+
+  override ended(): void {
+    if (this.#partialBytes === 0) return this.#listener.ended();
+    this.refuse(GRPC_STATUS.internal, "The last message is truncated");
+  }
+
+  override cancelled(): void {
+    this.tally?.end(GRPC_STATUS.cancelled);
+    this.#listener.cancelled();
+  }
+
+  override drained(): void {
+    this.#listener.drained();
+  }
+
+  override refuse(status: GrpcStatus, message: string): void {
+    if (this.isFinished) return;
+    this.finish(status, message);
+    this.#listener.cancelled();
+  }
+
+  #handOn(message: Uint8Array): void {
+    this.hasMessage = true;
+    if (this.tally !== null) this.tally.traffic.receivedBytes += message.length;
+    this.#listener.message(message);
+  }
+
+  /** What is kept of a request that goes on. */
+  get #partialBytes(): number {
+    return this.#reader?.partialBytes ?? 0;
+  }
+
+  protected override writeEnd(): void {
+    const { headers } = this.sender;
+    this.sender.beginHeaders();
+    if (!this.#hasBegun) headers.writeGrpcStart();
+    headers.writeGrpcEnd(this.#status, this.#statusText === "" ? "" : onLine(this.#statusText));
+    this.sender.endHeaders(this.id, true);
+    this.owner.answered(this);
+  }
+}
+
+/** A text as `grpc-message` has it: printable ASCII, and all else as `%` and two digits. */
+function onLine(text: string): string {
+  const bytes = encoder.encode(text.slice(0, STATUS_CHARACTERS_MAX));
+  return Array.from(
+    bytes,
+    (byte) =>
+      byte >= 0x20 && byte <= 0x7e && byte !== 0x25
+        ? String.fromCharCode(byte)
+        : `%${byte.toString(16).toUpperCase().padStart(2, "0")}`,
+  ).join("");
+}

@@ -1,0 +1,192 @@
+/**
+ * The reader of header blocks (RFC 7541). A block may name what earlier ones had, so each is read
+ * whole, also where nobody wants its headers.
+ *
+ * What a client can cost is bounded: the table has {@linkcode TABLE_BYTES_MAX}, and a list ends at
+ * HTTP_HEADERS_BYTES_MAX, however few bytes stand for it.
+ *
+ * @module
+ */
+import { HTTP_HEADERS_BYTES_MAX } from "../../../../base/limits.ts";
+import { toByteString } from "../../../../core/state_machine/byte_string.ts";
+import { STATIC_TABLE } from "./header_tables.ts";
+import { ErrorCode, Http2Error } from "./http2_error.ts";
+import { readHuffman } from "./huffman.ts";
+
+/**
+ * A header, and whether it may stand in a request (RFC 9113, 8.2 and 8.3): that is found when it is
+ * read, as most are kept in a table and come again with every request.
+ */
+interface HeaderField {
+  readonly name: string;
+  readonly value: string;
+  readonly isValid: boolean;
+}
+
+/** They belong to a connection, which HTTP/2 has other means for. */
+const FOREIGN = new Set([
+  ...["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"],
+]);
+const OF_REQUEST = new Set([":method", ":scheme", ":path", ":authority"]);
+
+const NAME = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
+const BAD_VALUE = /[\0\r\n]|^[ \t]|[ \t]$/;
+
+/** The field with this name and this value. */
+function headerField(name: string, value: string): HeaderField {
+  const isNamed = OF_REQUEST.has(name) || (NAME.test(name) && !FOREIGN.has(name));
+  const isValid = isNamed && !BAD_VALUE.test(value) && (name !== "te" || value === "trailers");
+  return { name, value, isValid };
+}
+
+/** The headers of a block, in order. */
+export interface HeaderList {
+  readonly fields: readonly HeaderField[];
+  /** As RFC 7541 counts them: each field has 32 bytes more than its letters. */
+  readonly bytes: number;
+  /** Whether fields are missing because there are too many bytes. */
+  readonly isCut: boolean;
+}
+
+/** The size of the table that every client may use. */
+const TABLE_BYTES_MAX = 4096;
+const FIELD_BYTES = 32;
+/** As many fields as the table can have: a power of two. */
+const TABLE_FIELDS_MAX = TABLE_BYTES_MAX / FIELD_BYTES;
+
+const staticFields: readonly HeaderField[] = STATIC_TABLE.map(([name, value]) =>
+  headerField(name, value)
+);
+
+/** Reads the header blocks of one connection, in the order in which they come. */
+export class HeaderReader {
+  /** A ring: the newest field lies before `#added`. */
+  readonly #table: HeaderField[] = [];
+  #added = 0;
+  #tableCount = 0;
+  #tableVersion = 0;
+  #tableBytes = 0;
+  #tableBytesMax = TABLE_BYTES_MAX;
+  #bytes: Uint8Array = new Uint8Array(0);
+  #at = 0;
+  #end = 0;
+
+  /** Another number whenever the table has changed. */
+  get tableVersion(): number {
+    return this.#tableVersion;
+  }
+
+  /** The headers in `bytes` from `start` to `end`. Throws an {@linkcode Http2Error}. */
+  read(bytes: Uint8Array, start: number, end: number): HeaderList {
+    this.#bytes = bytes;
+    this.#at = start;
+    this.#end = end;
+    const fields: HeaderField[] = [];
+    let listBytes = 0;
+    while (this.#at < end) {
+      const field = this.#next(fields.length === 0 && listBytes === 0);
+      if (field === null) continue;
+      listBytes += sizeOf(field);
+      if (listBytes <= HTTP_HEADERS_BYTES_MAX) fields.push(field);
+    }
+    this.#bytes = NOTHING;
+    return { fields, bytes: listBytes, isCut: listBytes > HTTP_HEADERS_BYTES_MAX };
+  }
+
+  /** The next field, or null where the size of the table changes. */
+  #next(isFirst: boolean): HeaderField | null {
+    const first = this.#bytes[this.#at]!;
+    if ((first & 0x80) !== 0) return this.#fieldAt(this.#integer(7));
+    if ((first & 0x40) !== 0) {
+      const field = this.#literal(6);
+      this.#add(field);
+      return field;
+    }
+    if ((first & 0x20) === 0) return this.#literal(4);
+    const bytesMax = this.#integer(5);
+    if (!isFirst || bytesMax > TABLE_BYTES_MAX) {
+      throw fault(`a header table size update to ${bytesMax} bytes is not allowed here`);
+    }
+    this.#tableBytesMax = bytesMax;
+    this.#tableVersion += 1;
+    this.#makeRoom(0);
+    return null;
+  }
+
+  #literal(indexBits: number): HeaderField {
+    const index = this.#integer(indexBits);
+    const name = index === 0 ? this.#string() : this.#fieldAt(index).name;
+    return headerField(name, this.#string());
+  }
+
+  #fieldAt(index: number): HeaderField {
+    const age = index - staticFields.length;
+    const field = age <= 0
+      ? staticFields[index - 1]
+      : age <= this.#tableCount
+      ? this.#table[(this.#added - age) % TABLE_FIELDS_MAX]
+      : undefined;
+    if (field === undefined) throw fault(`the header table has no index ${index}`);
+    return field;
+  }
+
+  /** A field that is larger than the table empties it, and is not kept. */
+  #add(field: HeaderField): void {
+    const bytes = sizeOf(field);
+    this.#tableVersion += 1;
+    this.#makeRoom(bytes);
+    if (bytes > this.#tableBytesMax) return;
+    this.#table[this.#added % TABLE_FIELDS_MAX] = field;
+    this.#added += 1;
+    this.#tableCount += 1;
+    this.#tableBytes += bytes;
+  }
+
+  #makeRoom(bytes: number): void {
+    while (this.#tableCount > 0 && this.#tableBytes + bytes > this.#tableBytesMax) {
+      const oldest = this.#table[(this.#added - this.#tableCount) % TABLE_FIELDS_MAX]!;
+      this.#tableBytes -= sizeOf(oldest);
+      this.#tableCount -= 1;
+    }
+  }
+
+  /** An integer whose first `bits` bits end the next byte. */
+  #integer(bits: number): number {
+    const mask = (1 << bits) - 1;
+    let value = this.#byte() & mask;
+    if (value < mask) return value;
+    for (let shift = 0; shift <= 21; shift += 7) {
+      const byte = this.#byte();
+      value += (byte & 0x7f) << shift;
+      if (byte < 0x80) return value;
+    }
+    throw fault("an integer is too long");
+  }
+
+  #string(): string {
+    const isHuffman = (this.#bytes[this.#at]! & 0x80) !== 0;
+    const length = this.#integer(7);
+    const start = this.#at;
+    this.#at += length;
+    if (this.#at > this.#end) throw fault("a string extends past the end of the header block");
+    if (isHuffman) return readHuffman(this.#bytes, start, this.#at);
+    return toByteString(this.#bytes.subarray(start, this.#at));
+  }
+
+  #byte(): number {
+    if (this.#at >= this.#end) throw fault("an integer extends past the end of the header block");
+    const byte = this.#bytes[this.#at]!;
+    this.#at += 1;
+    return byte;
+  }
+}
+
+const NOTHING = new Uint8Array(0);
+
+function sizeOf({ name, value }: HeaderField): number {
+  return name.length + value.length + FIELD_BYTES;
+}
+
+function fault(reason: string): Http2Error {
+  return new Http2Error(ErrorCode.compression, `Cannot read the headers: ${reason}`);
+}

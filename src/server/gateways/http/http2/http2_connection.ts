@@ -1,0 +1,617 @@
+/**
+ * A connection that speaks HTTP/2 (RFC 9113), as a server does, and as far as gRPC needs it: no
+ * push, and no priorities.
+ *
+ * It is made here and not by a library: the one of the runtimes costs several times as much a call,
+ * those on top of it more, and a client that leaves in the middle of calls makes it abort Deno.
+ *
+ * What a client can cost is bounded: what it sends by {@linkcode RequestRoom}, and how often it
+ * asks for nothing by HTTP_IDLE_FRAMES_MAX. Of answers that it does not take,
+ * WRITE_BUFFER_BYTES_MAX wait, each for UNREAD_MS_MAX. Nothing is read while it does not read.
+ *
+ * @module
+ */
+import { hostOf } from "../../../../base/address.ts";
+import { getUint32BigEndian, joinBytes, putUint32BigEndian } from "../../../../base/bytes.ts";
+import {
+  CLIENT_REQUESTS_MAX,
+  HELLO_TIMEOUT_MS,
+  HTTP_HEADERS_BYTES_MAX,
+  HTTP_IDLE_FRAMES_MAX,
+  HTTP_IDLE_FRAMES_PER_MS,
+  STOP_GRACE_MS,
+  STOP_PATIENCE_MS,
+  UNREAD_MS_MAX,
+} from "../../../../base/limits.ts";
+import type { LimitName } from "../../../../core/observability/limit_reports.ts";
+import type { ByteStream, TimerHandle } from "../../../../base/runtime/runtime.ts";
+import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
+import { closeWhenSent } from "../close_when_sent.ts";
+import { GRPC_STATUS } from "../grpc_status.ts";
+import { ExchangeStream } from "./exchange_stream.ts";
+import { checkFrame, Flag, type Frame, FrameReader, FrameType, PREFACE, unpad } from "./frames.ts";
+import { GrpcStream } from "./grpc_stream.ts";
+import { ErrorCode, Http2Error } from "./http2_error.ts";
+import { Http2Sender, WINDOW_BYTES_FIRST, WINDOW_BYTES_MAX } from "./http2_sender.ts";
+import {
+  type Http2Stream,
+  OpenStreams,
+  StreamDeadlines,
+  type StreamOwner,
+} from "./http2_stream.ts";
+import { areTrailers, type ReadBlock, RequestReader } from "./request_reader.ts";
+import { FIRST_WINDOW_BYTES, RequestRoom } from "./request_room.ts";
+
+/** Settings by their numbers (RFC 9113, 6.5.2). */
+const Setting = {
+  headerTableSize: 1,
+  enablePush: 2,
+  maxConcurrentStreams: 3,
+  initialWindowSize: 4,
+  maxFrameSize: 5,
+  maxHeaderListSize: 6,
+} as const;
+const SETTING_BYTES = 6;
+
+/** What a stream takes in memory besides its headers and data, at most, with its timers. */
+const STREAM_BYTES = 4096;
+
+/** A call that was answered pays for so many: some clients send a ping or a window with each. */
+const IDLE_FRAMES_A_CALL = 4;
+
+/** The greatest id that a stream can have. */
+const STREAM_ID_MAX = 2 ** 31 - 1;
+
+/** What the only ping of this side carries. */
+const LAST_PING = new TextEncoder().encode("farewell");
+
+/** Headers of which not all has come. */
+interface PartialHeaders {
+  readonly streamId: number;
+  readonly isEnd: boolean;
+  readonly pieces: Uint8Array[];
+  bytes: number;
+}
+
+export class Http2Connection implements HttpProtocol, StreamOwner {
+  readonly client: HttpClient;
+  readonly sender: Http2Sender;
+  sendWindowFirst = WINDOW_BYTES_FIRST;
+  readonly #stream: ByteStream;
+  readonly #options: HttpOptions;
+  readonly #frames = new FrameReader();
+  readonly #requests = new RequestReader();
+  readonly #streams = new OpenStreams<Http2Stream>();
+  readonly #deadlines: StreamDeadlines;
+  readonly #room: RequestRoom<Http2Stream>;
+  /** How much of the preface has come. */
+  #prefaceBytes = 0;
+  #hasSettings = false;
+  #lastStreamId = 0;
+  #partialHeaders: PartialHeaders | null = null;
+  /** Frames that brought no call further and are not paid for, and when they were too many last. */
+  #idleCount = 0;
+  #tooIdleAtMs: number;
+  #isStopping = false;
+  #isDismissed = false;
+  /** Why the client is to leave, and what ends the wait for its answer to the ping; null before. */
+  #leaving: { readonly reason: string; readonly timer: TimerHandle } | null = null;
+  #isClosed = false;
+  /** Ends the connection of a client that says no hello, or whose calls do not end. */
+  #timer: TimerHandle;
+
+  /** A connection whose first bytes are those of HTTP/2. */
+  constructor(stream: ByteStream, options: HttpOptions) {
+    const { clock } = options;
+    this.#stream = stream;
+    this.#options = options;
+    const { remoteAddress, certificate = null } = stream;
+    this.client = { remoteAddress, certificate };
+    this.sender = new Http2Sender(stream, clock, (isFull) => this.#fullChanged(isFull));
+    this.#deadlines = new StreamDeadlines(clock, this.#streams);
+    this.#tooIdleAtMs = clock.nowMs();
+    this.#timer = clock.setTimer(() => this.#checkGreeted(), HELLO_TIMEOUT_MS);
+    this.#greet();
+    this.#room = new RequestRoom(this.sender, this.#streams, (refused, reason) => {
+      this.#report("bytes_in_flight", reason);
+      refused.refuse(GRPC_STATUS.resourceExhausted, reason);
+    });
+  }
+
+  /** See {@linkcode StreamOwner}. */
+  get nowMs(): number {
+    return this.#options.clock.nowMs();
+  }
+
+  /** See {@linkcode StreamOwner}. */
+  get isCrowded(): boolean {
+    return this.#options.isCrowded?.() ?? false;
+  }
+
+  /** See {@linkcode HttpProtocol}. */
+  get heldBytes(): number {
+    // A message that goes on has up to twice the room that it needs so far.
+    return 2 * this.#room.heldBytes + this.sender.heldBytes + STREAM_BYTES * this.#streams.size;
+  }
+
+  /** See {@linkcode HttpProtocol}. */
+  get unreadBytes(): number {
+    let { readyBytes: bytes } = this.sender;
+    for (const stream of this.#streams.values()) {
+      if (!stream.isFinished) bytes += stream.queuedBytes;
+    }
+    return bytes;
+  }
+
+  /** Bytes arrived. */
+  data(chunk: Uint8Array): void {
+    if (this.#isClosed) return;
+    this.sender.hold();
+    try {
+      this.#frames.push(this.#prefaceBytes < PREFACE.length ? this.#readPreface(chunk) : chunk);
+      for (let frame = this.#frames.next(); frame !== null; frame = this.#frames.next()) {
+        this.#take(frame);
+        if (this.#isClosed) return;
+      }
+    } catch (error) {
+      if (!(error instanceof Http2Error)) throw error;
+      this.#fail(error);
+    } finally {
+      this.sender.release();
+    }
+  }
+
+  /** The client is gone. */
+  closed(_error: Error | null): void {
+    this.#end(null);
+  }
+
+  /** See {@linkcode HttpProtocol}. */
+  stop(): void {
+    if (this.#isClosed || this.#isStopping) return;
+    this.#isStopping = true;
+    const { clock } = this.#options;
+    clock.clearTimer(this.#timer);
+    this.#timer = clock.setTimer(() => this.#close(null), STOP_PATIENCE_MS);
+    this.#sayGoAway(ErrorCode.noError, "");
+    for (const stream of this.#streams.values()) {
+      if (!stream.hasEnded) stream.refuse(GRPC_STATUS.unavailable, "The node is stopping");
+    }
+    this.#closeIfDone();
+  }
+
+  /**
+   * See {@linkcode HttpProtocol}, and RFC 9113, 6.8. The first GOAWAY refuses nothing. Behind the
+   * answer to the ping no stream begins any more, so the second one refuses nothing either.
+   */
+  leave(reason: string): void {
+    if (this.#isClosed || this.#isStopping || this.#leaving !== null) return;
+    const timer = this.#options.clock.setTimer(() => this.#takeNoMore(), STOP_GRACE_MS);
+    this.#leaving = { reason, timer };
+    this.#sayGoAway(ErrorCode.noError, "", STREAM_ID_MAX);
+    const at = this.sender.frame(FrameType.ping, 0, 0, LAST_PING.length);
+    this.sender.bytes.set(LAST_PING, at);
+  }
+
+  /** See {@linkcode HttpProtocol}. */
+  dismiss(reason: string): void {
+    if (this.#isClosed || this.#isStopping) return;
+    this.#isStopping = true;
+    this.#isDismissed = true;
+    // First, so that a client which begins a stream anew does it on another connection.
+    this.#sayGoAway(ErrorCode.noError, reason);
+    for (const stream of [...this.#streams.values()]) {
+      if (stream.isEndless) stream.refuse(GRPC_STATUS.unavailable, reason);
+      else if (!stream.hasEnded && !stream.hasMessage && !stream.isFinished) {
+        // By this code a client knows that nothing was done, and asks again.
+        this.sender.reset(stream.id, ErrorCode.refusedStream);
+        this.#cancel(stream);
+      }
+    }
+    this.#closeIfDone();
+  }
+
+  /** See {@linkcode StreamOwner}. */
+  wakeAt(atMs: number): void {
+    this.#deadlines.wakeAt(atMs);
+  }
+
+  /** See {@linkcode StreamOwner}. */
+  release(stream: Http2Stream, keptBytes = 0): void {
+    this.#room.release(stream, keptBytes);
+  }
+
+  /** See {@linkcode StreamOwner}. */
+  answered(stream: Http2Stream): void {
+    // The client need not send the rest.
+    if (!stream.hasEnded) this.sender.reset(stream.id, ErrorCode.noError);
+    this.#idleCount = Math.max(0, this.#idleCount - IDLE_FRAMES_A_CALL);
+    this.#forget(stream);
+    if (this.#isStopping) this.#closeIfDone();
+  }
+
+  /** See {@linkcode StreamOwner}. */
+  unread(stream: Http2Stream): void {
+    this.#report(
+      "http_unread_answers",
+      `The client left ${stream.queuedBytes} bytes of a response unread for ` +
+        `${UNREAD_MS_MAX / 1000} s`,
+    );
+    // The code by which clients of a watch begin it anew, if they come to life again.
+    this.sender.reset(stream.id, ErrorCode.internal);
+    this.#cancel(stream);
+  }
+
+  #greet(): void {
+    const settings = [
+      [Setting.maxConcurrentStreams, CLIENT_REQUESTS_MAX],
+      [Setting.initialWindowSize, FIRST_WINDOW_BYTES],
+      [Setting.maxHeaderListSize, HTTP_HEADERS_BYTES_MAX],
+    ] as const;
+    let at = this.sender.frame(FrameType.settings, 0, 0, SETTING_BYTES * settings.length);
+    for (const [name, value] of settings) {
+      this.sender.bytes[at + 1] = name;
+      putUint32BigEndian(this.sender.bytes, at + 2, value);
+      at += SETTING_BYTES;
+    }
+  }
+
+  #checkGreeted(): void {
+    if (!this.#hasSettings) {
+      this.#fail(
+        new Http2Error(
+          ErrorCode.protocol,
+          "The client did not complete the HTTP/2 handshake in time",
+        ),
+      );
+    }
+  }
+
+  /** Compares what comes first with what must; returns what stands behind it. */
+  #readPreface(chunk: Uint8Array): Uint8Array {
+    const count = Math.min(chunk.length, PREFACE.length - this.#prefaceBytes);
+    for (let i = 0; i < count; i += 1) {
+      if (chunk[i] === PREFACE[this.#prefaceBytes + i]) continue;
+      throw new Http2Error(ErrorCode.protocol, "Invalid HTTP/2 connection preface");
+    }
+    this.#prefaceBytes += count;
+    return chunk.subarray(count);
+  }
+
+  #take(frame: Frame): void {
+    const { type, flags, streamId } = frame;
+    checkFrame(frame);
+    if ((this.#partialHeaders !== null) !== (type === FrameType.continuation)) {
+      throw new Http2Error(
+        ErrorCode.protocol,
+        `A frame of type ${type} is not allowed inside a header block`,
+      );
+    }
+    if (!this.#hasSettings && (type !== FrameType.settings || (flags & Flag.ack) !== 0)) {
+      throw new Http2Error(ErrorCode.protocol, "The first frame is not a SETTINGS frame");
+    }
+    const mayBegin = type === FrameType.headers || type === FrameType.priority;
+    const isIdle = streamId > this.#lastStreamId && !this.#isStopping;
+    if (isIdle && !mayBegin && type < FrameType.continuation) {
+      throw new Http2Error(ErrorCode.protocol, `Stream ${streamId} is not open yet`);
+    }
+    switch (type) {
+      case FrameType.data:
+        return this.#takeData(frame);
+      case FrameType.headers:
+        return this.#takeHeaders(frame);
+      case FrameType.continuation:
+        return this.#takeContinuation(frame);
+      case FrameType.resetStream:
+        return this.#takeReset(streamId);
+      case FrameType.settings:
+        return this.#takeSettings(frame);
+      case FrameType.ping:
+        return this.#takePing(frame);
+      case FrameType.windowUpdate:
+        return this.#takeWindowUpdate(frame);
+      default:
+        return this.#countIdle();
+    }
+  }
+
+  #takeData(frame: Frame): void {
+    const length = frame.end - frame.start;
+    this.#room.receive(length);
+    unpad(frame);
+    const bodyBytes = frame.end - frame.start;
+    const stream = this.#streams.get(frame.streamId);
+    const isEnd = (frame.flags & Flag.endStream) !== 0;
+    // What comes for a stream that is over may have been under way when it ended.
+    if (stream === null || (bodyBytes === 0 && !isEnd)) this.#countIdle();
+    if (stream === null) return;
+    if (stream.hasEnded) return this.#reset(frame.streamId, ErrorCode.streamClosed);
+    stream.hasEnded = isEnd;
+    stream.missingBytes -= bodyBytes;
+    stream.receiveWindow -= length;
+    this.#room.hold(stream, bodyBytes);
+    if (isEnd) this.#room.pass(stream);
+    else this.#room.goOn(stream);
+    if (bodyBytes > 0 && !stream.isFinished) stream.received(frame.bytes, frame.start, frame.end);
+    if (isEnd) this.#requestEnded(stream);
+  }
+
+  #takeHeaders(frame: Frame): void {
+    const { flags, streamId, bytes } = frame;
+    const isEnd = (flags & Flag.endStream) !== 0;
+    unpad(frame);
+    if ((flags & Flag.endHeaders) !== 0) {
+      const block = this.#requests.read(bytes, frame.start, frame.end);
+      return this.#headersEnded(streamId, isEnd, block);
+    }
+    const first = bytes.slice(frame.start, frame.end);
+    this.#partialHeaders = { streamId, isEnd, pieces: [first], bytes: first.length };
+  }
+
+  #takeContinuation({ flags, streamId, bytes, start, end }: Frame): void {
+    const partial = this.#partialHeaders!;
+    if (partial.streamId !== streamId) {
+      throw new Http2Error(
+        ErrorCode.protocol,
+        `The header block of stream ${partial.streamId} continues on stream ${streamId}`,
+      );
+    }
+    this.#countIdle();
+    partial.pieces.push(bytes.slice(start, end));
+    partial.bytes += end - start;
+    if (partial.bytes > HTTP_HEADERS_BYTES_MAX) {
+      const reason = `Headers have more than ${HTTP_HEADERS_BYTES_MAX} bytes`;
+      throw new Http2Error(ErrorCode.enhanceYourCalm, reason, "http_headers");
+    }
+    if ((flags & Flag.endHeaders) === 0) return;
+    this.#partialHeaders = null;
+    const block = this.#requests.read(joinBytes(partial.pieces), 0, partial.bytes);
+    this.#headersEnded(streamId, partial.isEnd, block);
+  }
+
+  /** The headers of a request are there, or those behind its body. */
+  #headersEnded(id: number, isEnd: boolean, block: ReadBlock): void {
+    if (id > this.#lastStreamId) return this.#begin(id, isEnd, block);
+    const stream = this.#streams.get(id);
+    if (stream === null) {
+      // Under way when the stream ended, or a request whose number was passed over.
+      this.#countIdle();
+      if (areTrailers(block.headers)) return;
+      throw new Http2Error(
+        ErrorCode.protocol,
+        `Stream id ${id} is not higher than the earlier stream ids`,
+      );
+    }
+    if (stream.hasEnded) return this.#reset(id, ErrorCode.streamClosed);
+    if (!isEnd || !areTrailers(block.headers)) return this.#reset(id, ErrorCode.protocol);
+    stream.hasEnded = true;
+    this.#requestEnded(stream);
+  }
+
+  #begin(id: number, isEnd: boolean, { headers, head }: ReadBlock): void {
+    if (id % 2 === 0) {
+      throw new Http2Error(
+        ErrorCode.protocol,
+        `A client must not open the even-numbered stream ${id}`,
+      );
+    }
+    // Whoever has heard that the node goes away sends it elsewhere.
+    if (this.#isStopping) return;
+    this.#lastStreamId = id;
+    if (headers.isCut) return this.#refuseHeaders(id, isEnd, headers);
+    if (head === null) return this.#reset(id, ErrorCode.protocol);
+    if (this.#streams.size >= CLIENT_REQUESTS_MAX) return this.#reset(id, ErrorCode.refusedStream);
+    const start = { id, head, headers };
+    if (head.isGrpc) {
+      const call = new GrpcStream(this, start);
+      this.#open(call, isEnd, headers.bytes);
+      this.#options.handler.grpc(call);
+      if (isEnd) this.#requestEnded(call);
+    } else {
+      const exchange = new ExchangeStream(this, start);
+      this.#open(exchange, isEnd, headers.bytes);
+      this.#options.handler.http(exchange);
+      if (isEnd) this.#requestEnded(exchange);
+    }
+  }
+
+  #open(stream: Http2Stream, hasEnded: boolean, headerBytes: number): void {
+    stream.hasEnded = hasEnded;
+    this.#streams.add(stream);
+    this.#room.hold(stream, headerBytes);
+  }
+
+  #requestEnded(stream: Http2Stream): void {
+    if (stream.isFinished) return;
+    const { missingBytes } = stream;
+    if (missingBytes === 0 || missingBytes === Infinity) stream.ended();
+    else this.#reset(stream.id, ErrorCode.protocol);
+  }
+
+  /** The client is told that its headers are too large, in the words of HTTP. */
+  #refuseHeaders(id: number, isEnd: boolean, { bytes }: ReadBlock["headers"]): void {
+    this.#countIdle();
+    this.#report("http_headers", `The headers of a request have ${bytes} bytes`);
+    this.sender.beginHeaders();
+    this.sender.headers.writeHttpStart(431, "", null);
+    this.sender.endHeaders(id, true);
+    if (!isEnd) this.sender.reset(id, ErrorCode.noError);
+  }
+
+  #takeReset(id: number): void {
+    this.#countIdle();
+    const stream = this.#streams.get(id);
+    if (stream !== null) this.#cancel(stream);
+  }
+
+  #takePing({ flags, bytes, start, end }: Frame): void {
+    this.#countIdle();
+    if ((flags & Flag.ack) !== 0) return this.#takeNoMore();
+    const at = this.sender.frame(FrameType.ping, Flag.ack, 0, end - start);
+    this.sender.bytes.set(bytes.subarray(start, end), at);
+  }
+
+  #takeSettings({ flags, bytes, start, end }: Frame): void {
+    this.#countIdle();
+    if (!this.#hasSettings) {
+      this.#hasSettings = true;
+      this.#options.clock.clearTimer(this.#timer);
+    }
+    if ((flags & Flag.ack) !== 0) {
+      if (start === end) return;
+      throw new Http2Error(ErrorCode.frameSize, "A SETTINGS acknowledgement must be empty");
+    }
+    // In front of all that is sent by them: clients end a stream whose data is ahead of its window.
+    this.sender.frame(FrameType.settings, Flag.ack, 0, 0);
+    for (let at = start; at < end; at += SETTING_BYTES) {
+      const name = (bytes[at]! << 8) | bytes[at + 1]!;
+      this.#set(name, getUint32BigEndian(bytes, at + 2));
+    }
+  }
+
+  /** Settings that this side has no use for are checked all the same: their sender is broken. */
+  #set(name: number, value: number): void {
+    switch (name) {
+      case Setting.headerTableSize:
+        return this.sender.headers.limitTable(value);
+      case Setting.enablePush:
+        if (value <= 1) return;
+        throw new Http2Error(
+          ErrorCode.protocol,
+          `SETTINGS_ENABLE_PUSH is ${value}, expected 0 or 1`,
+        );
+      case Setting.maxFrameSize:
+        if (value >= 2 ** 14 && value < 2 ** 24) return;
+        throw new Http2Error(ErrorCode.protocol, `Invalid maximum frame size of ${value} bytes`);
+      case Setting.initialWindowSize:
+        return this.#setWindows(value);
+    }
+  }
+
+  /** What is open gets as much more or less; that may be less than nothing. */
+  #setWindows(bytes: number): void {
+    const change = bytes - this.sendWindowFirst;
+    this.sendWindowFirst = bytes;
+    const areValid = [...this.#streams.values()].every((stream) =>
+      this.sender.widenStream(stream, change)
+    );
+    if (areValid && bytes <= WINDOW_BYTES_MAX) return;
+    throw new Http2Error(ErrorCode.flowControl, `Invalid initial window size of ${bytes} bytes`);
+  }
+
+  #takeWindowUpdate({ streamId, bytes, start }: Frame): void {
+    const more = getUint32BigEndian(bytes, start) & WINDOW_BYTES_MAX;
+    const stream = this.#streams.get(streamId);
+    if (!this.sender.payForWindow()) this.#countIdle();
+    if (streamId === 0) {
+      if (more > 0 && this.sender.widen(more)) return;
+      const code = more === 0 ? ErrorCode.protocol : ErrorCode.flowControl;
+      throw new Http2Error(code, `Invalid connection window increment of ${more}`);
+    }
+    if (stream === null) return;
+    if (more === 0) this.#reset(streamId, ErrorCode.protocol);
+    else if (!this.sender.widenStream(stream, more)) this.#reset(streamId, ErrorCode.flowControl);
+  }
+
+  /** Ends a stream, whether it is open or was to be. */
+  #reset(id: number, code: ErrorCode): void {
+    this.#countIdle();
+    this.sender.reset(id, code);
+    const stream = this.#streams.get(id);
+    if (stream !== null) this.#cancel(stream);
+  }
+
+  #cancel(stream: Http2Stream): void {
+    const isAwaited = !stream.isFinished;
+    stream.isFinished = true;
+    this.#forget(stream);
+    if (isAwaited) stream.cancelled();
+    if (this.#isStopping) this.#closeIfDone();
+  }
+
+  #forget(stream: Http2Stream): void {
+    this.#streams.delete(stream);
+    this.sender.forget(stream);
+    this.#room.forget(stream);
+  }
+
+  /**
+   * A frame has brought no call further: a ping, settings, a reset, or what comes for a stream that
+   * is over. Each costs little, and a client could go on for ever.
+   */
+  #countIdle(): void {
+    this.#idleCount += 1;
+    if (this.#idleCount <= HTTP_IDLE_FRAMES_MAX) return;
+    const { nowMs } = this;
+    const regained = (nowMs - this.#tooIdleAtMs) * HTTP_IDLE_FRAMES_PER_MS;
+    this.#tooIdleAtMs = nowMs;
+    this.#idleCount = Math.max(0, this.#idleCount - Math.floor(regained));
+    if (this.#idleCount <= HTTP_IDLE_FRAMES_MAX) return;
+    const reason =
+      `The client sent a burst of more than ${HTTP_IDLE_FRAMES_MAX} frames without a request`;
+    throw new Http2Error(ErrorCode.enhanceYourCalm, reason, "http_idle_frames");
+  }
+
+  #fullChanged(isFull: boolean): void {
+    if (isFull) return this.#stream.pause();
+    this.#stream.resume();
+    for (const stream of this.#streams.values()) {
+      if (!stream.isFinished && stream.takesMore) stream.drained();
+    }
+  }
+
+  #report(limit: LimitName, reason: string): void {
+    const client = hostOf(this.#stream.remoteAddress);
+    const fix = "investigate this client: normal clients do not reach this limit";
+    this.#options.limitReports.refused(limit, { client, reason, fix });
+  }
+
+  /** A client that is to leave has heard of it, or has had its time. */
+  #takeNoMore(): void {
+    if (this.#leaving === null || this.#isStopping) return;
+    this.#isStopping = true;
+    this.#sayGoAway(ErrorCode.noError, "");
+    for (const stream of this.#streams.values()) {
+      if (stream.isEndless) stream.refuse(GRPC_STATUS.unavailable, this.#leaving.reason);
+    }
+    this.#closeIfDone();
+  }
+
+  #sayGoAway(code: ErrorCode, reason: string, lastStreamId = this.#lastStreamId): void {
+    const text = new TextEncoder().encode(reason);
+    const at = this.sender.frame(FrameType.goAway, 0, 0, 8 + text.length);
+    putUint32BigEndian(this.sender.bytes, at, lastStreamId);
+    putUint32BigEndian(this.sender.bytes, at + 4, code);
+    this.sender.bytes.set(text, at + 8);
+  }
+
+  #fail(error: Http2Error): void {
+    if (this.#isClosed) return;
+    this.#sayGoAway(error.code, error.message);
+    if (error.limit !== null) this.#report(error.limit, error.message);
+    this.#close(error.limit === null ? error.message : null);
+  }
+
+  #closeIfDone(): void {
+    if (this.#streams.size === 0) this.#close(null);
+  }
+
+  #close(complaint: string | null): void {
+    if (this.#isClosed) return;
+    this.sender.flush();
+    if (this.#isDismissed) closeWhenSent(this.#stream, this.#options.clock);
+    else this.#stream.close();
+    this.#end(complaint);
+  }
+
+  #end(complaint: string | null): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.sender.close();
+    for (const stream of this.#streams.values()) this.#cancel(stream);
+    this.#deadlines.close();
+    this.#options.clock.clearTimer(this.#timer);
+    if (this.#leaving !== null) this.#options.clock.clearTimer(this.#leaving.timer);
+    this.#options.closed(complaint);
+  }
+}

@@ -1,0 +1,11 @@
+/**
+ * The messages about --leave-on-stop.
+ *
+ * @module
+ */
+import type { NodeId } from "../../base/types.ts";
+
+/** For a node that stopped without leaving its cluster. */
+export function stayedMemberFix(id: NodeId): string {
+  return `if the node will not be restarted and is still a member: raft leave ${id}`;
+}

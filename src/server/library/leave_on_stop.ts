@@ -1,0 +1,67 @@
+/**
+ * The stop of a node that runs with --leave-on-stop: it leaves its cluster first. If it cannot
+ * leave, it logs the reason and stops as a member. A node that holds back an upgrade gives up only
+ * its vote, because its removal would release the hold.
+ *
+ * @module
+ */
+import { leaveBeforeStop } from "../../client/administration/leave_before_stop.ts";
+import { STOP_PATIENCE_MS } from "../../base/limits.ts";
+import { stoppedHolderAdvice } from "../node/cluster/hold_advice.ts";
+import { RemovedError } from "../node/cluster/removed_error.ts";
+import type { Logger } from "../../core/observability/logger.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+import { SPARE_FORMAT } from "../../base/types.ts";
+import { stayedMemberFix } from "./leave_advice.ts";
+import type { Raft } from "./raft.ts";
+
+/** The least time reserved for the stop itself, in milliseconds, unless that is more than half. */
+const STOP_RESERVE_MS_MIN = 1_000;
+
+interface LeaveOnStopOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** The time for the leave and the stop together, in milliseconds. */
+  readonly timeoutMs: number;
+}
+
+/** Leaves the cluster and stops the node. Resolves after the node has stopped. */
+export async function leaveOnStop(
+  node: Raft,
+  { clock, logger, timeoutMs }: LeaveOnStopOptions,
+): Promise<void> {
+  // Members that stop at the same time must not count on this node.
+  node.announceStop();
+  // A node stops as soon as it learns of its removal, and that closes its client.
+  const stopped = new AbortController();
+  void node.stopped.then(() => stopped.abort());
+  const reserveMs = stopReserveMs(timeoutMs);
+  const { holdsUpgrade } = node;
+  // Older formats have no spares, so a holder keeps its vote there.
+  const staysVoter = holdsUpgrade && node.status().format < SPARE_FORMAT;
+  const failure = staysVoter ? null : await leaveBeforeStop(node.client, {
+    id: node.nodeId,
+    staysSpare: holdsUpgrade,
+    clock,
+    timeoutMs: timeoutMs - reserveMs,
+    signal: stopped.signal,
+  }).then(() => null, (error: Error) => error);
+  // The other half of the reserve is for closing the files.
+  await node.stop({ timeoutMs: reserveMs / 2 });
+  const { error } = await node.stopped;
+  if (holdsUpgrade && !(error instanceof RemovedError)) {
+    return logger.warn("Stopping without leaving the cluster", {
+      ...stoppedHolderAdvice(node.nodeId),
+    });
+  }
+  if (error instanceof RemovedError || failure === null) return logger.info("Left the cluster");
+  logger.warn("Stopping without leaving the cluster", {
+    reason: failure.message,
+    fix: stayedMemberFix(node.nodeId),
+  });
+}
+
+function stopReserveMs(timeoutMs: number): number {
+  const wantedMs = Math.max(STOP_RESERVE_MS_MIN, timeoutMs / 4);
+  return Math.min(wantedMs, timeoutMs / 2, 2 * STOP_PATIENCE_MS);
+}

@@ -1,0 +1,45 @@
+/**
+ * The requests of a program to the node in its process, as promises.
+ *
+ * @module
+ */
+import { checkFreshness } from "../../base/checks.ts";
+import type { ProposeOutcome } from "../../client/proposer.ts";
+import type { ProposalSink, QuerySink, Requests } from "../../core/driver/requests/requests.ts";
+import { ofCommand } from "../../base/errors.ts";
+import type { Bytes } from "../../base/types.ts";
+import type { QueryFreshness, QueryOutcome } from "../../core/wire/messages/client_messages.ts";
+
+/** Has a node take a command; resolves when it is applied there. */
+export function awaitProposal(
+  node: Requests,
+  command: Uint8Array,
+  commandId: Bytes,
+): Promise<ProposeOutcome> {
+  return new Promise((resolve, reject) => {
+    const sink: ProposalSink = {
+      client: node,
+      proposalApplied: (_, { index, term, duplicate, result }) =>
+        resolve({ index, term, duplicate, result: result.slice(), commandId }),
+      proposalFailed: (_, error) => reject(ofCommand(error, commandId)),
+    };
+    node.proposeTo(commandId, command, sink, 0);
+  });
+}
+
+/** Has a node answer a query. */
+export function awaitAnswer(
+  node: Requests,
+  query: Uint8Array,
+  freshness: QueryFreshness,
+): Promise<QueryOutcome> {
+  return new Promise((resolve, reject) => {
+    checkFreshness(freshness);
+    const sink: QuerySink = {
+      client: node,
+      queryAnswered: (_, outcome) => resolve({ ...outcome, result: outcome.result.slice() }),
+      queryFailed: (_, error) => reject(error),
+    };
+    node.queryTo(query, freshness, sink, 0);
+  });
+}

@@ -1,0 +1,198 @@
+/**
+ * The detection of a fork: another running cluster with the same name and a different id.
+ *
+ * A handshake or the backup destination only suggests an address. The status of the node at that
+ * address decides. Each probe also introduces this cluster, so that both sides raise the alarm.
+ *
+ * The alarm lasts while something links the clusters: discovery, a member's address or the backup
+ * destination. An introduction is not answered with another one. Otherwise two installations that
+ * met once through a stale address would keep each other's alarm raised for ever.
+ *
+ * @module
+ */
+import { splitAddress } from "../../../base/address.ts";
+import { HELLO_TIMEOUT_MS, MEMBERS_MAX, NAMED_NODE_PAUSE_MS } from "../../../base/limits.ts";
+import { pause } from "../../../base/runtime/pause.ts";
+import { askNode } from "../../../core/transport/ask_node.ts";
+import { helloOfClient } from "../../../core/transport/dial.ts";
+import type { Address, ClusterId } from "../../../base/types.ts";
+import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
+import { isOfWitness } from "../../../core/wire/messages/node_status.ts";
+import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { ClusterAtDestination } from "../raft_options.ts";
+import type { ThisNode } from "../this_node.ts";
+import { forkAlarmText, type ForkSide } from "../../../client/administration/fork_advice.ts";
+import { askStatus } from "./new_start.ts";
+
+/** A link is renewed every few seconds, and has ended if it is older than this. */
+const LINK_MEMORY_MS = 10_000;
+
+/** What the watch needs from its node. */
+interface ForkWatchParts {
+  readonly atDestination: () => readonly ClusterAtDestination[];
+  /** Called with a cluster that an operator has recovered or restored from this one. */
+  readonly succeededBy: (clusterId: ClusterId) => void;
+  readonly signal: AbortSignal;
+}
+
+/** The forks that one node sees. */
+export class ForkWatch {
+  readonly #node: ThisNode;
+  readonly #parts: ForkWatchParts;
+  /** The addresses for the next round of probes. */
+  readonly #suspects = new Set<Address>();
+  #forks = new Map<ClusterId, ForkSide>();
+  /** The clusters in `#forks` that the last round of probes did not reach. */
+  #missed = new Set<ClusterId>();
+  /** When each cluster was last met, and when that was not through its introduction. */
+  readonly #links = new Map<ClusterId, { readonly metMs: number; readonly directMs: number }>();
+  #isWatching = false;
+
+  /** Starts no timer before `met` or `watch` is called. */
+  constructor(node: ThisNode, parts: ForkWatchParts) {
+    this.#node = node;
+    this.#parts = parts;
+  }
+
+  /** The ids of the other running clusters with this name. */
+  get clusterIds(): ClusterId[] {
+    return [...this.#forks.keys()];
+  }
+
+  /**
+   * One status note for each fork, in the order of `clusterIds`. A note makes the cluster unhealthy,
+   * also for older clients.
+   */
+  get notes(): Note[] {
+    return this.clusterIds.map((id) => ({
+      code: "forked_cluster",
+      message: `ALARM: ${this.#describe(id)}`,
+    }));
+  }
+
+  /** Takes the other side of a handshake, in either direction. */
+  met(other: Hello | HelloReply): void {
+    if (!this.#isRival(other)) return;
+    const isIntroduction = "role" in other && other.dialedAddress === undefined;
+    this.#link(other.clusterId, { isDirect: !isIntroduction });
+    this.#suspect(other.address);
+    void this.watch();
+  }
+
+  /** Probes until the node stops. */
+  async watch(): Promise<void> {
+    if (this.#isWatching) return;
+    this.#isWatching = true;
+    const { signal } = this.#parts;
+    while (!signal.aborted) {
+      await this.#look();
+      if (!signal.aborted) await pause(NAMED_NODE_PAUSE_MS, { clock: this.#node.clock, signal });
+    }
+  }
+
+  #link(clusterId: ClusterId, { isDirect }: { readonly isDirect: boolean }): void {
+    const metMs = this.#node.clock.nowMs();
+    const before = this.#links.get(clusterId);
+    if (before === undefined && this.#links.size >= MEMBERS_MAX) return;
+    const directMs = isDirect ? metMs : before?.directMs ?? -Infinity;
+    this.#links.set(clusterId, { metMs, directMs });
+  }
+
+  #isRival({ clusterId, clusterName }: Pick<Hello, "clusterId" | "clusterName">): boolean {
+    const own = this.#node.identity;
+    return clusterName !== "" && clusterName === own.clusterName && clusterId !== "" &&
+      clusterId !== own.clusterId;
+  }
+
+  async #look(): Promise<void> {
+    const { identity, logger, running } = this.#node;
+    if (running === null || !identity.born || identity.isWitness === true) return;
+    const recorded = this.#parts.atDestination();
+    for (const [clusterId, { metMs }] of this.#links) {
+      if (this.#node.clock.nowMs() - metMs > LINK_MEMORY_MS) this.#links.delete(clusterId);
+    }
+    for (const { clusterId } of recorded) this.#link(clusterId, { isDirect: true });
+    const addresses = new Set([...this.#suspects, ...recorded.flatMap((one) => one.addresses)]);
+    addresses.delete(this.#node.address);
+    this.#suspects.clear();
+    const forks = new Map<ClusterId, ForkSide>();
+    await Promise.all([...addresses].map((address) => this.#probe(address, forks)));
+    if (this.#parts.signal.aborted) return;
+    for (const { clusterId, isWriting, addresses, lastBackup } of recorded) {
+      if (!isWriting || forks.has(clusterId)) continue;
+      forks.set(clusterId, { clusterId, addresses, seen: "backup", last: lastBackup ?? undefined });
+    }
+    const before = this.#forks;
+    // The alarm survives one round of failed probes.
+    const missed = [...before.values()].filter(({ clusterId, seen }) =>
+      seen === "node" && !forks.has(clusterId) && !this.#missed.has(clusterId)
+    );
+    this.#missed = new Set(missed.map(({ clusterId }) => clusterId));
+    for (const side of missed) {
+      forks.set(side.clusterId, side);
+      for (const address of addresses) this.#suspect(address);
+    }
+    this.#forks = forks;
+    for (const id of forks.keys()) {
+      if (before.has(id)) continue;
+      logger.error("The cluster has forked", { event: "fork", reason: this.#describe(id) });
+    }
+    for (const clusterId of before.keys()) {
+      if (forks.has(clusterId)) continue;
+      logger.info("The other side of the cluster fork is no longer detected", {
+        event: "fork_ended",
+        clusterId,
+      });
+    }
+  }
+
+  async #probe(address: Address, forks: Map<ClusterId, ForkSide>): Promise<void> {
+    const { signal } = this.#parts;
+    const node = this.#node;
+    const status = await askStatus(node, { address, signal });
+    if (status === null || !this.#isRival(status) || signal.aborted) return;
+    if (status.configurationIndex === 0 || isOfWitness(status)) return;
+    const { clusterId, lastWrite: last } = status;
+    const link = this.#links.get(clusterId);
+    if (link === undefined) return;
+    if (isBetterEvidence(last, forks.get(clusterId)?.last)) {
+      forks.set(clusterId, { clusterId, addresses: [address], seen: "node", last });
+    }
+    // The other members keep the alarm raised if this one fails.
+    this.#suspect(address);
+    for (const member of status.members) this.#suspect(member.address);
+    if (node.clock.nowMs() - link.directMs > LINK_MEMORY_MS) return;
+    // The other node refuses this handshake, and then probes the address in it.
+    const introduced = await askNode(node.runtime, {
+      address,
+      signal,
+      hello: { ...helloOfClient(node.identity), address: node.address },
+      ask: () => null,
+      connectTimeoutMs: HELLO_TIMEOUT_MS,
+      timeoutMs: HELLO_TIMEOUT_MS,
+    }).catch(() => null);
+    if (introduced?.reply.refusal === "formerCluster") {
+      this.#parts.succeededBy(introduced.reply.clusterId);
+    }
+  }
+
+  #suspect(address: Address): void {
+    if (splitAddress(address) === null || this.#suspects.size >= MEMBERS_MAX) return;
+    this.#suspects.add(address);
+  }
+
+  #describe(otherId: ClusterId): string {
+    const { identity: { clusterId, clusterName }, running, address } = this.#node;
+    const last = running?.driver.applyLoop.lastWrite;
+    return forkAlarmText(clusterName, {
+      own: { clusterId, addresses: [address], seen: "node", last },
+      other: this.#forks.get(otherId)!,
+    });
+  }
+}
+
+/** The highest index counts. Of nodes that have the same, the first to apply it knows the time. */
+function isBetterEvidence(last: ForkSide["last"], known: ForkSide["last"]): boolean {
+  if (last === undefined || known === undefined) return known === undefined;
+  return last.index === known.index ? last.timeMs < known.timeMs : last.index > known.index;
+}

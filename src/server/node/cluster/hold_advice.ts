@@ -1,0 +1,56 @@
+/**
+ * The messages about --hold-format and --hold-version.
+ *
+ * @module
+ */
+import type { Format, MachineVersion, NodeId } from "../../../base/types.ts";
+
+/** The fields of a warning. */
+interface Advice {
+  readonly reason: string;
+  readonly fix: string;
+}
+
+/** For a witness that was started with --hold-version. */
+export const WITNESS_VERSION_HOLD: Advice = {
+  reason: "--hold-version is ignored on a witness, because a witness has no state machine",
+  fix: "set the flag on a server",
+};
+
+/** For a node that holds the format, and supports no later one than the cluster uses. */
+export function idleFormatHold(format: Format): Advice {
+  return {
+    reason: `--hold-format has no effect: the cluster already uses format ${format}, the newest ` +
+      "that this program supports, and cannot return to an older one; a cluster that is " +
+      "bootstrapped with --find starts in format 8",
+    fix: "remove the flag, or keep it for the next upgrade",
+  };
+}
+
+/** The same for the version. `newest` is null if the state machine declares no versions. */
+export function idleVersionHold(newest: MachineVersion | null): Advice {
+  const why = newest === null
+    ? "the state machine declares no versions; for an upgrade of raft itself, use --hold-format"
+    : `the cluster already uses version ${newest}, the newest of this state machine, and cannot ` +
+      "return to an older one";
+  return {
+    reason: `--hold-version has no effect: ${why}`,
+    fix: "remove the flag, or keep it for the next release",
+  };
+}
+
+/** Why an unreachable member is not removed, and how an operator releases its hold. */
+export function keptHolderNote(id: NodeId): string {
+  return `node ${id} is unreachable and remains a member, because it may have been started ` +
+    "with --hold-version or --hold-format to block an upgrade: start it, or allow the upgrade " +
+    `with raft member remove ${id}`;
+}
+
+/** Why a node with --leave-on-stop remains a member. */
+export function stoppedHolderAdvice(id: NodeId): Advice {
+  return {
+    reason: "it stays a member because --hold-version or --hold-format must keep blocking the " +
+      "upgrade while it is stopped",
+    fix: `to allow the upgrade, start it without the flag, or run raft member remove ${id}`,
+  };
+}

@@ -1,0 +1,266 @@
+/**
+ * The replacement of dead members by spares, at a leader that was told how many voters there are to
+ * be. It looks once an election timeout, and does what replacement_plan.ts says. Silence counts
+ * from when this node leads: what an earlier leader has heard, it does not know.
+ *
+ * @module
+ */
+import { allMembers, isVoter, memberOf, votingServers } from "../../../core/consensus/quorum.ts";
+import { ChangeInProgressError, RefusedError } from "../../../base/errors.ts";
+import type { TimerHandle } from "../../../base/runtime/runtime.ts";
+import {
+  type Address,
+  ANY_ID,
+  type Member,
+  type MemberChange,
+  type NodeId,
+  type Term,
+} from "../../../base/types.ts";
+import type { PendingReplacement } from "../../../core/wire/messages/node_status.ts";
+import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import { programWordOf } from "../raft_options.ts";
+import type { Running, ThisNode } from "../this_node.ts";
+import { waitingWitnessMessage } from "./replacement_advice.ts";
+import {
+  forecastReplacements,
+  keptHolderNotes,
+  planReplacement,
+  type ReplacementFacts,
+  type ReplacementStep,
+} from "./replacement_plan.ts";
+import { type HoldFacts, mayBeLastHolder } from "./upgrade_holds.ts";
+
+/** A look that comes so many election timeouts after the last was held up. */
+const LOOKS_MISSED_MAX = 2;
+
+/** A new witness repeats its request. It counts as waiting for this many milliseconds after one. */
+const NEW_WITNESS_MEMORY_MS = 10_000;
+
+/** The period for which a member has been unreachable. */
+interface Silence {
+  /** The member's data directory and vote. The period restarts if either changes. */
+  readonly part: string;
+  readonly sinceMs: number;
+}
+
+export class Replacement {
+  readonly #node: ThisNode;
+  /** Since when members are silent, as far as this node has seen that in `#term`. */
+  #silences = new Map<NodeId, Silence>();
+  #term: Term = 0;
+  /** The highest id at its first look in that term. */
+  #lastId: NodeId = 0;
+  #lookedMs = -Infinity;
+  /** When the timer of the next check expires. */
+  #nextLookMs = 0;
+  #waits: string | null = null;
+  #holderNotes: Note[] = [];
+  /** The last request of a new witness for the seat of an unreachable one. */
+  #newWitness:
+    | { readonly address: Address; readonly replaces: NodeId; readonly atMs: number }
+    | null = null;
+  #timer: TimerHandle | null = null;
+
+  /** Looks at nothing before {@linkcode Replacement.begin}. */
+  constructor(node: ThisNode) {
+    this.#node = node;
+  }
+
+  /** What the voters wait for, for people. */
+  get notes(): Note[] {
+    const { options: { found }, running } = this.#node;
+    if (found === undefined || !running?.consensus.isLeader) return [];
+    if (this.#waits !== null) {
+      return [{ code: "voters_missing", message: this.#waits }, ...this.#holderNotes];
+    }
+    // Also report missing voters before the first check, and while a promotion is in progress.
+    const { configuration } = running.consensus;
+    const drained = configuration.drained.filter((id) => !configuration.spares?.includes(id));
+    const count = votingServers(configuration).length + drained.length;
+    if (count >= found.voters) return this.#holderNotes;
+    const message = `only ${count} of ${found.voters} servers have a vote`;
+    return [{ code: "voters_missing", message }, ...this.#holderNotes];
+  }
+
+  /** The unreachable voters that this leader will replace, including those not yet checked. */
+  get pending(): PendingReplacement[] {
+    const { clock, options: { found }, running, timing: { electionTimeoutMs } } = this.#node;
+    const replaceAfterMs = found?.replaceAfterMs ?? null;
+    if (replaceAfterMs === null || !running?.consensus.isLeader) return [];
+    const nowMs = clock.nowMs();
+    const lookMs = Math.max(nowMs, this.#nextLookMs);
+    const silences = this.#silencesAt(running, lookMs);
+    return forecastReplacements({
+      configuration: running.consensus.configuration,
+      silentMs: (id) => silences.has(id) ? lookMs - silences.get(id)!.sinceMs : null,
+      isFit: (id) => isFit(running, id),
+    }, (id) => {
+      const dueMs = silences.get(id)!.sinceMs + replaceAfterMs;
+      if (dueMs <= this.#lookedMs) return 0;
+      // The leader acts at its first check at or after `dueMs`.
+      const laterLooks = Math.max(0, Math.ceil((dueMs - lookMs) / electionTimeoutMs));
+      return Math.ceil(lookMs + laterLooks * electionTimeoutMs - nowMs);
+    });
+  }
+
+  /** The node takes part from now on. */
+  begin(): void {
+    const { clock, options, running, timing } = this.#node;
+    if (options.found === undefined || running === null) return;
+    this.#nextLookMs = clock.nowMs() + timing.electionTimeoutMs;
+    this.#timer = clock.setTimer(() => {
+      this.begin();
+      if (running.consensus.isLeader) this.#look(running);
+    }, timing.electionTimeoutMs);
+  }
+
+  /** Looks no more. */
+  close(): void {
+    if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
+  }
+
+  /**
+   * Refuses to give the vote of a member that leaves to a spare that the leader would not choose.
+   *
+   * @throws {RefusedError} If the changes would.
+   */
+  checkHeir(running: Running, changes: readonly MemberChange[]): void {
+    // `addSpare` beside `promote` is the demotion of a voter that holds back an upgrade.
+    if (!changes.some(({ action }) => action === "remove" || action === "addSpare")) return;
+    for (const { action, id } of changes) {
+      if (action !== "promote" || !running.consensus.configuration.spares?.includes(id)) continue;
+      const fault = faultOf(running, id);
+      if (fault !== null) {
+        throw new RefusedError(`Cannot promote spare ${id} because ${fault}`, []);
+      }
+    }
+  }
+
+  /**
+   * Makes a new witness wait while the current one is unreachable and may be replaced.
+   *
+   * @throws {ChangeInProgressError} If the changes add such a witness.
+   */
+  checkNewWitness({ consensus }: Running, changes: readonly MemberChange[]): void {
+    const { clock, options: { found }, transport } = this.#node;
+    const { configuration } = consensus;
+    const asking = changes.find(({ action, id }) => action === "addWitness" && id === ANY_ID);
+    const old = configuration.witness === undefined
+      ? null
+      : memberOf(configuration, configuration.witness);
+    if (asking === undefined || old === null || (found?.replaceAfterMs ?? null) === null) return;
+    // A repeated request, or a reserved member slot, which only an operator releases.
+    if (old.instanceId === asking.instanceId || old.instanceId === "") return;
+    const isUp = consensus.isUp(old.id) && transport.isConnected(old.id);
+    if (isUp && old.address !== asking.address) return;
+    this.#newWitness = { address: asking.address, replaces: old.id, atMs: clock.nowMs() };
+    throw new ChangeInProgressError(waitingWitnessMessage(old.id));
+  }
+
+  /** Whether a check at `atMs` may use the results of the previous check. */
+  #isContinuous({ consensus }: Running, atMs: number): boolean {
+    // After a pause of this process, any member may have failed or responded in the meantime.
+    return consensus.term === this.#term &&
+      atMs - this.#lookedMs < LOOKS_MISSED_MAX * this.#node.timing.electionTimeoutMs;
+  }
+
+  /** The members that are unreachable now, as a check at `atMs` would record them. */
+  #silencesAt(running: Running, atMs: number): Map<NodeId, Silence> {
+    const { options: { nodeId }, transport } = this.#node;
+    const { consensus } = running;
+    const { configuration } = consensus;
+    const before = this.#isContinuous(running, atMs) ? this.#silences : null;
+    const unreachable = allMembers(configuration)
+      .filter(({ id }) => id !== nodeId && !(consensus.isUp(id) && transport.isConnected(id)));
+    return new Map(unreachable.map(({ id, instanceId }) => {
+      const part = `${instanceId} ${isVoter(configuration, id)}`;
+      const known = before?.get(id);
+      return [id, known?.part === part ? known : { part, sinceMs: atMs }];
+    }));
+  }
+
+  #look(running: Running): void {
+    const { clock, logger, options } = this.#node;
+    const { consensus } = running;
+    const { term, configuration, followers } = consensus.status();
+    const nowMs = clock.nowMs();
+    const isContinuous = this.#isContinuous(running, nowMs);
+    this.#silences = this.#silencesAt(running, nowMs);
+    this.#lookedMs = nowMs;
+    if (term !== this.#term) {
+      this.#lastId = Math.max(...allMembers(configuration).map(({ id }) => id));
+    }
+    this.#term = term;
+    if (!isContinuous) {
+      this.#waits = null;
+      this.#holderNotes = [];
+    }
+    const { latest, committed } = consensus.membership;
+    if (latest.index !== committed?.index || configuration.votersOld.length > 0) return;
+    const holdFacts = (member: Member): HoldFacts => ({
+      isWitness: member.id === configuration.witness,
+      declared: this.#declarationOf(member),
+    });
+    const reachable = allMembers(configuration).filter(({ id }) => !this.#silences.has(id));
+    const newWitness = this.#newWitness;
+    const isWitnessWaiting = newWitness !== null && newWitness.replaces === configuration.witness &&
+      nowMs - newWitness.atMs < NEW_WITNESS_MEMORY_MS;
+    const facts: ReplacementFacts = {
+      voters: options.found!.voters,
+      replaceAfterMs: options.found!.replaceAfterMs,
+      configuration,
+      silentMs: (id) => this.#silences.has(id) ? nowMs - this.#silences.get(id)!.sinceMs : null,
+      isStarting: (id) =>
+        id > this.#lastId && followers.some((one) => one.id === id && one.matchIndex === 0),
+      isFit: (id) => isFit(running, id),
+      applyBehind: consensus.applyBehind,
+      mayHold: (id) =>
+        mayBeLastHolder(
+          holdFacts(memberOf(configuration, id)!),
+          reachable.map(holdFacts),
+          configuration,
+        ),
+      newWitnessAddress: isWitnessWaiting ? newWitness.address : null,
+    };
+    const { step, waits } = planReplacement(facts);
+    this.#holderNotes = keptHolderNotes(facts);
+    if (waits !== null && waits !== this.#waits) {
+      logger.warn("The cluster is missing voters", { event: "voters_wait", reason: waits });
+    }
+    this.#waits = waits;
+    if (step !== null) this.#take(running, step);
+  }
+
+  /** The transport keeps a peer's last handshake after the connection has ended. */
+  #declarationOf({ id, instanceId }: Member): HoldFacts["declared"] {
+    const { options, transport } = this.#node;
+    if (id === options.nodeId) return programWordOf(options);
+    const reply = transport.peerReply(id);
+    return reply?.refusal === "none" && reply.instanceId === instanceId ? reply : null;
+  }
+
+  /** What is refused now is planned anew at the next look. */
+  #take({ driver }: Running, { event, changes, message }: ReplacementStep): void {
+    const { logger } = this.#node;
+    driver.changeMembership({ changes, force: false }).then(
+      () => logger.info(message, { event, nodes: changes.map(({ id }) => id) }),
+      (error: Error) => logger.debug("Cannot change the voters now", { reason: error.message }),
+    );
+  }
+}
+
+function isFit(running: Running, id: NodeId): boolean {
+  return running.consensus.isCaughtUp(id) && faultOf(running, id) === null;
+}
+
+/** Why a spare is to get no vote, however far it has caught up; null where it may. */
+function faultOf({ consensus, driver }: Running, id: NodeId): string | null {
+  if (consensus.configuration.drained.includes(id)) {
+    return "it is drained (its vote was removed for maintenance)";
+  }
+  if (consensus.status().withoutRoom.includes(id)) return "its disk is full";
+  const alarms = [...driver.states.alarms, ...driver.stuckNodes.all];
+  return alarms.some(({ nodeId }) => nodeId === id)
+    ? "its state machine is stuck or has diverged"
+    : null;
+}

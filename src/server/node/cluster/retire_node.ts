@@ -1,0 +1,59 @@
+/**
+ * The retirement of one node, as part of one side of a fork. It needs no quorum and changes no log.
+ *
+ * @module
+ */
+import { RefusedError } from "../../../base/errors.ts";
+import { RETIRE_BACKUPS_MS } from "../../../base/limits.ts";
+import { pause } from "../../../base/runtime/pause.ts";
+import type { RetireAnswer, RetireRequest } from "../../../core/wire/messages/client_messages.ts";
+import type { NodeBackups } from "../raft_options.ts";
+import type { ThisNode } from "../this_node.ts";
+import type { Members } from "./members.ts";
+import { removedError } from "./removed_error.ts";
+
+/** The request, and the parts of the node that it changes. */
+interface Retirement {
+  readonly request: RetireRequest;
+  readonly members: Members;
+  readonly backups: NodeBackups | null;
+}
+
+/**
+ * Records the retirement in the data directory and at the backup destination. The node stops after
+ * the response is sent.
+ *
+ * @throws {RefusedError} If the node belongs to another cluster.
+ */
+export async function retireNode(
+  node: ThisNode,
+  { request: { requestId, clusterId }, members, backups }: Retirement,
+): Promise<RetireAnswer> {
+  const { clock, directory, identity, logger, owner } = node;
+  if (clusterId !== identity.clusterId) {
+    throw new RefusedError(
+      `Cannot retire node ${identity.nodeId}: its cluster is ${identity.clusterId}, ` +
+        `expected ${clusterId}`,
+      [],
+    );
+  }
+  await members.saveRetired();
+  logger.warn("An operator has retired this cluster (marked it as no longer in use)", {
+    clusterId,
+  });
+  const backupFailure = backups === null ? "" : await markDestination(node, backups);
+  clock.setTimer(() => owner.fail(removedError(directory)), 0);
+  return { type: "retireAnswer", requestId, backupFailure };
+}
+
+/** Returns why it failed, or an empty string. A hanging destination must not keep the node up. */
+async function markDestination({ clock }: ThisNode, backups: NodeBackups): Promise<string> {
+  const ending = new AbortController();
+  const failure = await Promise.race([
+    backups.retire().then(() => "", (error: Error) => error.message),
+    pause(RETIRE_BACKUPS_MS, { clock, signal: ending.signal })
+      .then(() => `no response within ${RETIRE_BACKUPS_MS} ms`),
+  ]);
+  ending.abort();
+  return failure;
+}

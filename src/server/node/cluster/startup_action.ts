@@ -1,0 +1,60 @@
+/**
+ * The startup decision as a node applies it to its own options and identity. A node that is started
+ * through the library has no discovery and no backup destination.
+ *
+ * @module
+ */
+import { ADDRESS_CHECK_TIMEOUT_MS } from "../../../base/limits.ts";
+import { decideStartup } from "../../startup/decide_startup.ts";
+import { classifyReply } from "../../startup/probe_result.ts";
+import type { StartupDecision } from "../../startup/startup_decision.ts";
+import { blankState, type Probe } from "../../startup/startup_facts.ts";
+import { askNode } from "../../../core/transport/ask_node.ts";
+import { helloOfClient } from "../../../core/transport/dial.ts";
+import type { Address } from "../../../base/types.ts";
+import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
+import type { ClusterFormation } from "../raft_options.ts";
+import type { ThisNode } from "../this_node.ts";
+
+/** What a node with this identity does. `probes` are those of the endpoints of a join. */
+export function startupAction(
+  identity: Identity,
+  { formation, probes = [] }: {
+    readonly formation: ClusterFormation;
+    readonly probes?: readonly Probe[];
+  },
+): StartupDecision {
+  const { born, replaces, clusterName, nodeId, instanceId } = identity;
+  return decideStartup({
+    options: { clusterName, nodeId, address: null, formation },
+    directory: born || replaces.length > 0
+      ? { kind: "member" }
+      : { kind: "empty", own: blankState(instanceId), formingClusterId: null },
+    probes,
+    discoveryFailure: null,
+    backups: null,
+  });
+}
+
+/** Probes the endpoints in parallel. Leaves out those that do not respond. */
+export async function probeEndpoints(
+  { runtime, identity, address: own }: ThisNode,
+  { endpoints, signal }: { readonly endpoints: readonly Address[]; readonly signal: AbortSignal },
+): Promise<Probe[]> {
+  const probes = await Promise.all(endpoints.map(async (address): Promise<Probe[]> => {
+    const response = await askNode(runtime, {
+      address,
+      signal,
+      hello: helloOfClient(identity),
+      ask: ({ refusal }) => refusal === "none" ? { type: "status", requestId: 1 } : null,
+      connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
+      timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
+    }).catch(() => null);
+    if (response === null) return [];
+    const { reply, answer } = response;
+    const status = answer?.type === "statusAnswer" ? answer : null;
+    const result = classifyReply({ reply, status }, { ...identity, address: own });
+    return [{ address, source: "configured", result, inconclusiveMs: 0 }];
+  }));
+  return probes.flat();
+}

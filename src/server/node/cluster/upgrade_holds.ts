@@ -1,0 +1,105 @@
+/**
+ * The rules for holds on an upgrade (`holdFormat`, `holdVersion`). A hold is not stored: a member
+ * declares it in its handshake, and it ends when that member is removed. An upgrade cannot be
+ * undone, so no automatic step may remove the last member that holds it.
+ *
+ * @module
+ */
+import type { FormatWord } from "../../../core/consensus/input.ts";
+import { type Configuration, MACHINE_VERSION_MIN, machineVersionOf } from "../../../base/types.ts";
+import { programWordOf } from "../raft_options.ts";
+import type { Running, ThisNode } from "../this_node.ts";
+import { idleFormatHold, idleVersionHold, WITNESS_VERSION_HOLD } from "./hold_advice.ts";
+
+/** What a member declares about formats and versions. */
+type Declaration = Omit<FormatWord, "instanceId">;
+
+/** What is known about one member. */
+export interface HoldFacts {
+  readonly isWitness: boolean;
+  /** From its last handshake with this process; null if there was none. */
+  readonly declared: Declaration | null;
+}
+
+/** One of the two things that can be upgraded. */
+interface Upgrade {
+  /** Whether the member supports a later one than the cluster uses. */
+  isNewer(declared: Declaration, configuration: Configuration): boolean;
+  isHeld(declared: Declaration): boolean;
+  readonly appliesToWitness: boolean;
+}
+
+const FORMAT: Upgrade = {
+  isNewer: ({ formatMax }, { format }) => formatMax > format,
+  isHeld: ({ holdsFormat }) => holdsFormat,
+  appliesToWitness: true,
+};
+
+const VERSION: Upgrade = {
+  isNewer: ({ machineVersions }, configuration) =>
+    (machineVersions?.newest ?? MACHINE_VERSION_MIN) > machineVersionOf(configuration),
+  isHeld: ({ holdsVersion }) => holdsVersion === true,
+  appliesToWitness: false,
+};
+
+/** Whether this node currently holds back an upgrade. */
+export function isHoldingUpgrade({ options, running }: ThisNode): boolean {
+  if (running === null) return false;
+  const { configuration } = running.consensus;
+  return [FORMAT, VERSION].some((upgrade) => holds(upgrade, programWordOf(options), configuration));
+}
+
+/**
+ * Whether the removal of an unreachable member could release a hold. A member whose declaration is
+ * unknown counts as a holder if a reachable member supports an upgrade. The removal releases
+ * nothing if a reachable member holds the same upgrade.
+ */
+export function mayBeLastHolder(
+  member: HoldFacts,
+  reachable: readonly HoldFacts[],
+  configuration: Configuration,
+): boolean {
+  return [FORMAT, VERSION].some((upgrade) => {
+    const applies = ({ isWitness }: HoldFacts): boolean => upgrade.appliesToWitness || !isWitness;
+    const others = reachable.filter(applies).flatMap(({ declared }) => declared ?? []);
+    if (!applies(member) || others.some((one) => holds(upgrade, one, configuration))) return false;
+    return member.declared === null
+      ? others.some((one) => upgrade.isNewer(one, configuration))
+      : holds(upgrade, member.declared, configuration);
+  });
+}
+
+/** Logs one warning for each hold of this node that has no effect, as soon as that is known. */
+export function warnOfIdleHolds(node: ThisNode, { consensus }: Running): void {
+  const { options, logger, afterApplied } = node;
+  const declared = programWordOf(options);
+  const pending = new Set([FORMAT, VERSION].filter((upgrade) => upgrade.isHeld(declared)));
+  if (options.witness === true && options.holdVersion === true) {
+    logger.warn("A flag that should block an upgrade has no effect", {
+      event: "hold_ignored",
+      ...WITNESS_VERSION_HOLD,
+    });
+  }
+  // A node that joins or catches up learns the current format and version from later entries.
+  const check = (): void => {
+    const { configuration } = consensus;
+    for (const upgrade of pending) {
+      if (upgrade.isNewer(declared, configuration)) continue;
+      pending.delete(upgrade);
+      const advice = upgrade === FORMAT
+        ? idleFormatHold(configuration.format)
+        : idleVersionHold(declared.machineVersions?.newest ?? null);
+      logger.warn("A flag that should block an upgrade has no effect", {
+        event: "hold_ignored",
+        ...advice,
+      });
+    }
+    if (pending.size === 0) afterApplied.delete(check);
+  };
+  afterApplied.add(check);
+  check();
+}
+
+function holds(upgrade: Upgrade, declared: Declaration, configuration: Configuration): boolean {
+  return upgrade.isHeld(declared) && upgrade.isNewer(declared, configuration);
+}

@@ -1,0 +1,73 @@
+/**
+ * A node as a witness (consensus/witness.ts): what it may be started with, and what stands in the
+ * place of its state machine.
+ *
+ * @module
+ */
+import { unreachable } from "../../../base/assert.ts";
+import { InvalidRequestError, RefusedError } from "../../../base/errors.ts";
+import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
+import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
+import type { NodeId } from "../../../base/types.ts";
+import type { NodeOptions } from "../raft_options.ts";
+
+/**
+ * Refuses to make a witness of what cannot be one, before a data directory is made for it.
+ *
+ * @throws {InvalidRequestError} If the options do.
+ */
+export function checkWitnessOptions({ formation, etcd }: NodeOptions): void {
+  if (etcd !== undefined) {
+    throw new InvalidRequestError(
+      "Cannot serve etcd's API on a witness: a witness stores no keys",
+      {
+        fix: ["point etcd clients at the servers"],
+      },
+    );
+  }
+  if (formation.kind === "bootstrap" || formation.kind === "peers") {
+    throw new InvalidRequestError(
+      "Cannot bootstrap a cluster with a witness: a witness stores no state",
+      {
+        fix: ["start the servers first, and have the witness join them"],
+      },
+    );
+  }
+  if (formation.kind === "join" && formation.learner) {
+    throw new InvalidRequestError(
+      "Cannot join a witness as a learner: a witness votes automatically while the number of " +
+        "voting servers is even",
+    );
+  }
+}
+
+/**
+ * The options of a node on this data directory, which says whether it is a witness.
+ *
+ * @throws {InvalidRequestError} If they are those of the other kind.
+ */
+export function optionsFor({ path, identity }: DataDirectory, options: NodeOptions): NodeOptions {
+  if (identity.isWitness === true) {
+    checkWitnessOptions({ ...options, ...(identity.born && { formation: { kind: "existing" } }) });
+    return { ...options, witness: true, stateMachine: noMachine() };
+  }
+  if (options.witness !== true) return options;
+  throw new InvalidRequestError(
+    `Cannot use "${path}" for a witness: it is a server's data directory`,
+    {
+      fix: ["a witness joins with its own id, with an empty data directory"],
+    },
+  );
+}
+
+/** The refusal of what only a node with a state can do. */
+export function witnessHasNoState(id: NodeId): RefusedError {
+  return new RefusedError(`Node ${id} is the witness, which stores no state`, [], {
+    fix: ["send the request to one of the servers"],
+  });
+}
+
+function noMachine(): StateMachine {
+  const never = (): never => unreachable("a witness has no state machine" as never);
+  return { apply: never, query: never, takeSnapshot: never, restoreSnapshot: never };
+}

@@ -1,0 +1,46 @@
+/**
+ * The alarm that a member runs as two processes. It appears in the log, in the events and in the
+ * notes of the status, where it fails the health check.
+ *
+ * @module
+ */
+import type { NodeId } from "../../../base/types.ts";
+import type { ClonePair } from "../../../core/wire/messages/hello.ts";
+import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { ThisNode } from "../this_node.ts";
+import { cloneAlarmText } from "./clone_advice.ts";
+
+/** How long the alarm lasts after the clone was last seen. */
+const ALARM_MS = 10_000;
+
+export class CloneAlarm {
+  readonly #node: ThisNode;
+  readonly #latest = new Map<NodeId, { readonly pair: ClonePair; readonly atMs: number }>();
+
+  constructor(node: ThisNode) {
+    this.#node = node;
+  }
+
+  /** One note for each member whose clone was seen recently. */
+  get notes(): Note[] {
+    const sinceMs = this.#node.clock.nowMs() - ALARM_MS;
+    return [...this.#latest].filter(([, { atMs }]) => atMs > sinceMs)
+      .map(([nodeId, { pair }]) => ({
+        code: "cloned_node",
+        message: cloneAlarmText(nodeId, pair),
+      }));
+  }
+
+  /** Raises or prolongs the alarm. Each clone is logged once. */
+  raise(nodeId: NodeId, pair: ClonePair): void {
+    const { clock, logger } = this.#node;
+    const isLogged = this.#latest.get(nodeId)?.pair.laterId === pair.laterId;
+    this.#latest.set(nodeId, { pair, atMs: clock.nowMs() });
+    if (isLogged) return;
+    logger.error("Alarm: two processes are running as the same member", {
+      event: "clone",
+      node: nodeId,
+      reason: cloneAlarmText(nodeId, pair),
+    });
+  }
+}

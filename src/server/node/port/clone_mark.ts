@@ -1,0 +1,44 @@
+/**
+ * The mark on the data directory of a clone, and the error with which the clone exits.
+ *
+ * The other copy goes on to vote and to acknowledge writes, and this directory has none of that. If
+ * a service manager restarted the clone while the other copy was down, the clone would take its
+ * place with an outdated log. The mark prevents every later start.
+ *
+ * @module
+ */
+import { DeniedError } from "../../../base/errors.ts";
+import type { FileSystem } from "../../../base/runtime/runtime.ts";
+import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
+import { setMark } from "../../../core/storage/directory/directory_steps.ts";
+import type { Address } from "../../../base/types.ts";
+import { cloneFix } from "./clone_advice.ts";
+
+type Directory = Pick<DataDirectory, "identity" | "path">;
+
+/** The data directory is a copy of that of another process. */
+export class ClonedNodeError extends DeniedError {
+  /** `otherAddress` is null if the clone was detected in an earlier run. */
+  constructor({ identity, path }: Directory, otherAddress: Address | null) {
+    const evidence = otherAddress === null
+      ? `an earlier start found another process running on a copy of "${path}"`
+      : `a process that started earlier runs on a copy of "${path}", at ${otherAddress}`;
+    super(`Node ${identity.nodeId} is a clone: ${evidence}`, { fix: cloneFix(path) });
+  }
+}
+
+/** Marks the directory durably. */
+export function markAsClone(files: FileSystem, directory: Directory): Promise<void> {
+  return setMark(files, directory.path, markName(directory));
+}
+
+/** @throws {ClonedNodeError} If the directory is marked. */
+export async function checkNotClone(files: FileSystem, directory: Directory): Promise<void> {
+  if (await files.size(`${directory.path}/${markName(directory)}`) === null) return;
+  throw new ClonedNodeError(directory, null);
+}
+
+/** The name contains the instance id, so the mark does not apply to a later identity. */
+function markName({ identity }: Directory): string {
+  return `clone-of-${identity.instanceId}`;
+}

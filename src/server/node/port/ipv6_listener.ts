@@ -1,0 +1,101 @@
+/**
+ * The additional listener of a node that listens on 0.0.0.0 but advertises an IPv6 address, or a
+ * name that has only IPv6 addresses. Without it, no other node could connect.
+ *
+ * It binds only the advertised addresses. Binding `::` would expose the port on every IPv6
+ * interface, which a firewall for IPv4 does not cover.
+ *
+ * @module
+ */
+import { hostOf, joinAddress } from "../../../base/address.ts";
+import { ROUTE_KEPT_MS, ROUTE_RETRY_MS } from "../../../base/limits.ts";
+import { NetworkError, type Routes, type TimerHandle } from "../../../base/runtime/runtime.ts";
+import type { Address } from "../../../base/types.ts";
+import { ABSENT_CODES, type NamedListenerOptions, type Opened } from "./named_listener.ts";
+
+export interface Ipv6ListenerOptions extends NamedListenerOptions<Opened> {
+  readonly routes: Routes;
+  readonly port: number;
+  /** Called for each address on which it starts to listen. */
+  readonly onListening: (address: Address) => void;
+}
+
+export class Ipv6Listener {
+  readonly #options: Ipv6ListenerOptions;
+  readonly #listeners = new Map<string, Opened>();
+  /** The hosts whose failure has been logged. */
+  readonly #failed = new Set<string>();
+  /** The advertised host; null before it is known, and after `close`. */
+  #host: string | null = null;
+  #isClosed = false;
+  #timer: TimerHandle | null = null;
+  /** Listeners are opened and closed in sequence. */
+  #changing: Promise<void> = Promise.resolve();
+
+  constructor(options: Ipv6ListenerOptions) {
+    this.#options = options;
+  }
+
+  /** Sets the advertised address. Returns at once, because a lookup can hang. */
+  advertise(address: Address): void {
+    const host = hostOf(address);
+    if (this.#isClosed || host === this.#host) return;
+    this.#host = host;
+    void this.#refresh(host);
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#host = null;
+    this.#clearTimer();
+    await this.#listenOn([]);
+  }
+
+  async #refresh(host: string): Promise<void> {
+    const { routes, clock } = this.#options;
+    const found = await routes.lookUp(host).catch(() => null);
+    if (host !== this.#host) return;
+    const hasIpv4 = found?.some((address) => !address.includes(":")) === true;
+    // A failed lookup changes nothing: the node must stay reachable during a DNS outage.
+    if (found !== null) await this.#listenOn(hasIpv4 ? [] : found);
+    if (hasIpv4 || host !== this.#host) return;
+    const delayMs = this.#listeners.size > 0 ? ROUTE_KEPT_MS : ROUTE_RETRY_MS;
+    this.#clearTimer();
+    this.#timer = clock.setTimer(() => void this.#refresh(host), delayMs);
+  }
+
+  #clearTimer(): void {
+    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
+    this.#timer = null;
+  }
+
+  #listenOn(hosts: readonly string[]): Promise<void> {
+    return this.#changing = this.#changing.then(async () => {
+      for (const [host, listener] of this.#listeners) {
+        if (hosts.includes(host)) continue;
+        this.#listeners.delete(host);
+        await listener.close();
+      }
+      for (const host of hosts) if (!this.#listeners.has(host)) await this.#open(host);
+    });
+  }
+
+  async #open(host: string): Promise<void> {
+    const { open, port, logger, onListening } = this.#options;
+    const address = joinAddress({ host, port });
+    try {
+      this.#listeners.set(host, await open({ host, port }));
+    } catch (error) {
+      // The address may belong to a proxy, or the name may still lead to an earlier machine.
+      const isAbsent = error instanceof NetworkError && ABSENT_CODES.includes(error.code);
+      if (isAbsent || this.#failed.has(host)) return;
+      this.#failed.add(host);
+      const reason = error instanceof Error ? error.message : String(error);
+      logger.error("Cannot listen on the advertised IPv6 address, retrying", { address, reason });
+      return;
+    }
+    this.#failed.delete(host);
+    logger.info("Also listening on the advertised IPv6 address", { address });
+    onListening(address);
+  }
+}

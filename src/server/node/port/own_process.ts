@@ -1,0 +1,148 @@
+/**
+ * This process as one of possibly two copies of a member. It acknowledges the notices of peers,
+ * checks at startup whether another copy is running, and exits if it is the later copy.
+ * clone_pair.ts explains the rule.
+ *
+ * @module
+ */
+import { ADDRESS_CHECK_TIMEOUT_MS } from "../../../base/limits.ts";
+import { randomHexId } from "../../../base/runtime/runtime.ts";
+import { askNode } from "../../../core/transport/ask_node.ts";
+import { helloOfClient } from "../../../core/transport/dial.ts";
+import type { Address, NodeId } from "../../../base/types.ts";
+import type {
+  ClonePair,
+  Hello,
+  HelloReply,
+  NodeProcess,
+} from "../../../core/wire/messages/hello.ts";
+import type { ThisNode } from "../this_node.ts";
+import type { CloneAlarm } from "./clone_alarm.ts";
+import { ClonedNodeError, markAsClone } from "./clone_mark.ts";
+import { confirmPair, otherInPair, proposePair, remember } from "./clone_pair.ts";
+
+export class OwnProcess {
+  readonly #node: ThisNode;
+  readonly #alarm: CloneAlarm;
+  readonly #id: string;
+  /** The first order that was proposed, by the id of the other process. */
+  readonly #orders = new Map<string, ClonePair>();
+  /** The acknowledgement of the last notice from each peer. */
+  readonly #acks = new Map<NodeId, ClonePair>();
+  readonly #closing = new AbortController();
+  /** Resolves with the error after the directory is marked. Null unless this is a clone. */
+  #exit: Promise<Error> | null = null;
+
+  constructor(node: ThisNode, alarm: CloneAlarm) {
+    this.#node = node;
+    this.#alarm = alarm;
+    this.#id = randomHexId(node.runtime.random);
+  }
+
+  /** This process, for a handshake. */
+  get current(): NodeProcess {
+    return { id: this.#id, uptimeMs: this.#node.uptimeMs };
+  }
+
+  /** The acknowledgement to send in the next hello to `peer`. */
+  ackFor(peer: NodeId): ClonePair | undefined {
+    return this.#acks.get(peer);
+  }
+
+  /** The recorded order for a notice that is about this process. */
+  acknowledge(notice: ClonePair | undefined): ClonePair | undefined {
+    const otherId = notice === undefined ? null : otherInPair(notice, this.#id);
+    if (notice === undefined || otherId === null) return undefined;
+    const order = this.#orders.get(otherId) ?? { ...notice, isConfirmed: false };
+    remember(this.#orders, otherId, order);
+    return order;
+  }
+
+  /** Acts on the notice in a handshake of a node. Never pass the hello of a client. */
+  receive({ clusterId, nodeId, cloneNotice }: Hello | HelloReply): void {
+    if (cloneNotice === undefined || clusterId !== this.#node.identity.clusterId) return;
+    const ack = this.acknowledge(cloneNotice);
+    if (ack === undefined) return;
+    this.#acks.set(nodeId, ack);
+    if (cloneNotice.isConfirmed) this.#obey(cloneNotice);
+  }
+
+  /**
+   * Probes the address that the data directory records for this member. This finds a clone without
+   * the help of peers, which may be absent or run an older version.
+   *
+   * @throws {ClonedNodeError} If this process is the later copy.
+   */
+  async checkRecordedAddress(): Promise<void> {
+    const { identity, port, keptAddress } = this.#node;
+    const address = identity.members.find(({ id }) => id === identity.nodeId)?.address ?? "";
+    if (address === "" || address === port.address) return;
+    const compared = this.#compareWith(address);
+    // Wait only if the address has just responded. An unreachable one must not delay a restart.
+    if (keptAddress === null) return;
+    await compared;
+    if (this.#exit !== null) throw await this.#exit;
+  }
+
+  /** Cancels the probes. */
+  close(): void {
+    this.#closing.abort();
+  }
+
+  async #compareWith(address: Address): Promise<void> {
+    const { clock, identity, port } = this.#node;
+    const { nodeId, instanceId } = identity;
+    const { signal } = this.#closing;
+    const send = (hello: Hello) => probe(this.#node, { address, hello, signal });
+    const asClient = helloOfClient(identity, nodeId);
+    const first = await send(asClient);
+    if (first?.instanceId !== instanceId || first.process?.id === this.#id) return;
+    // An older version cannot be asked to exit.
+    if (first.process === undefined) return this.#stop(address);
+    const { id: otherId, uptimeMs } = first.process;
+    const nowMs = clock.nowMs();
+    const ownAddress = this.#node.options.advertise ?? port.address;
+    const order = this.acknowledge(proposePair(
+      { id: otherId, address, startedAtMs: nowMs - uptimeMs },
+      { id: this.#id, address: ownAddress, startedAtMs: nowMs - this.#node.uptimeMs },
+    ))!;
+    const second = await send({ ...asClient, cloneNotice: order });
+    if (second?.process?.id !== otherId || second.cloneAck === undefined) return;
+    const pair = confirmPair(new Map([[this.#id, order], [otherId, second.cloneAck]]))!;
+    // The other copy obeys only a peer, because a peer must present the certificate of a node.
+    await send({ ...asClient, role: "peer", nodeId, instanceId, address, cloneNotice: pair });
+    this.#obey(pair);
+  }
+
+  #obey(pair: ClonePair): void {
+    if (pair.laterId === this.#id) this.#stop(pair.earlierAddress);
+    else this.#alarm.raise(this.#node.identity.nodeId, pair);
+  }
+
+  #stop(otherAddress: Address): void {
+    if (this.#exit !== null || this.#closing.signal.aborted) return;
+    const { directory, logger, owner, runtime } = this.#node;
+    const error = new ClonedNodeError(directory, otherAddress);
+    this.#exit = markAsClone(runtime.files, directory).catch((failure: Error) => {
+      logger.warn("Cannot mark the data directory as a clone", { reason: failure.message });
+    }).then(() => {
+      owner.fail(error);
+      return error;
+    });
+  }
+}
+
+/** Sends a hello on a connection of its own. Returns the reply, or null if there is none. */
+export async function probe(
+  { runtime }: ThisNode,
+  question: { readonly address: Address; readonly hello: Hello; readonly signal: AbortSignal },
+): Promise<HelloReply | null> {
+  if (question.signal.aborted) return null;
+  const answers = await askNode(runtime, {
+    ...question,
+    ask: () => null,
+    connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
+    timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
+  }).catch(() => null);
+  return answers?.reply ?? null;
+}

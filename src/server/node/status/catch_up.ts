@@ -1,0 +1,86 @@
+/**
+ * The catch-up of a node: whether it holds its cluster's data. `/readyz` depends on this, because
+ * an orchestrator stops an old node as soon as the new one is ready.
+ *
+ * A node that joins is stored as a member (`born`) only after its log reaches the entry that added
+ * it. A restart in the middle of the copy therefore does not count as having the data.
+ *
+ * A node that has the log is not ready before its state machine has applied that log.
+ *
+ * A node that holds data must not wait for a leader. Otherwise nodes that start in order would
+ * never reach a quorum.
+ *
+ * @module
+ */
+import { isVoter } from "../../../core/consensus/quorum.ts";
+import type { Birth } from "../cluster/birth.ts";
+import type { Running, ThisNode } from "../this_node.ts";
+
+/** The state counts as current if it lags the leader by at most this many election timeouts. */
+const LAG_ELECTION_TIMEOUTS = 3;
+
+/** A restarted node waits this many election timeouts for a leader to report its lag. */
+const LEADER_WAIT_ELECTION_TIMEOUTS = 3;
+
+export class CatchUp {
+  readonly #node: ThisNode;
+  readonly #birth: Pick<Birth, "isJoining">;
+  #startedAtMs = 0;
+  /** Stays true, so that a later partition or election does not make the node unready. */
+  #hasCaughtUp = false;
+  /** Stays true, so that load does not make the node unready. */
+  #hasApplied = false;
+
+  constructor(node: ThisNode, birth: Pick<Birth, "isJoining">) {
+    this.#node = node;
+    this.#birth = birth;
+  }
+
+  /** Call when the node has read its disk and starts to exchange Raft messages. */
+  begin(): void {
+    this.#startedAtMs = this.#node.clock.nowMs();
+  }
+
+  /** False for a witness, which stores no data, and while the first bootstrap is pending. */
+  get lacksData(): boolean {
+    return this.#lacksLog() || this.#isReplaying();
+  }
+
+  #isReplaying(): boolean {
+    const { clock, running, timing } = this.#node;
+    if (this.#hasApplied || running === null) return false;
+    const { applyLag, contact } = running.driver;
+    if (applyLag?.isBehind !== true) {
+      this.#hasApplied = Number.isFinite(contact.ageMs);
+      return false;
+    }
+    if (running.driver.appliedIndex < running.consensus.commitIndex) return true;
+    // Without a leader, the node cannot learn how much of its log is committed.
+    const leaderlessMs = Math.min(contact.ageMs, clock.nowMs() - this.#startedAtMs);
+    return leaderlessMs < LEADER_WAIT_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
+  }
+
+  #lacksLog(): boolean {
+    const { identity, running } = this.#node;
+    if (identity.isWitness === true || this.#hasCaughtUp) return false;
+    if (running === null) return this.#birth.isJoining;
+    if (!running.consensus.membership.hasJoined) return true;
+    this.#hasCaughtUp = this.#isCurrent(running);
+    return !this.#hasCaughtUp && !this.#isReadyWithoutLeader(running);
+  }
+
+  #isCurrent({ consensus, driver: { contact } }: Running): boolean {
+    // The leader promotes only a learner that has caught up.
+    if (isVoter(consensus.configuration, consensus.nodeId)) return true;
+    const { ageMs, stateAgeMs } = contact;
+    // The lag at the last contact counts: the leader may have failed since then.
+    const lagMsMax = LAG_ELECTION_TIMEOUTS * this.#node.timing.electionTimeoutMs;
+    return Number.isFinite(stateAgeMs) && stateAgeMs - ageMs <= lagMsMax;
+  }
+
+  #isReadyWithoutLeader({ driver: { contact } }: Running): boolean {
+    const { clock, timing } = this.#node;
+    const waitMs = LEADER_WAIT_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
+    return !Number.isFinite(contact.ageMs) && clock.nowMs() - this.#startedAtMs >= waitMs;
+  }
+}

@@ -1,0 +1,210 @@
+/**
+ * The status of a node and of its cluster, and the readings taken off it for metrics.
+ *
+ * @module
+ */
+import { viewWitness } from "../../../client/administration/witness_view.ts";
+import type { ConsensusStatus } from "../../../core/consensus/consensus.ts";
+import { allMembers, isVoter } from "../../../core/consensus/quorum.ts";
+import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
+import type { RaftReadings } from "../../../core/observability/node_readings.ts";
+import type { NodeId } from "../../../base/types.ts";
+import type { BackupStatus, StatusMember } from "../../../core/wire/messages/node_status.ts";
+import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import { noteFields } from "../../../core/wire/messages/status_notes.ts";
+import type { Birth } from "../cluster/birth.ts";
+import { codeOf } from "../cluster/code_warnings.ts";
+import { machineStatus } from "../cluster/machine_versions.ts";
+import type { NodeBackups } from "../raft_options.ts";
+import type { Running, ThisNode } from "../this_node.ts";
+import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
+
+/** The status of a node that takes part; `notes` say what is the matter with its members. */
+export function runningStatus(
+  node: ThisNode,
+  running: Running,
+  { notes, warnings, watch }: {
+    readonly notes: readonly Note[];
+    readonly warnings: readonly string[];
+    readonly watch: WitnessWatch;
+  },
+): RaftStatus {
+  const { consensus, driver } = running;
+  const machine = machineStatus(node, running);
+  const stuck = driver.stuckNodes.all;
+  const { log, snapshots } = node.storage;
+  const { writer, trouble } = driver;
+  const core = consensus.status();
+  const witness = watch.statusOf(core);
+  const members = allMembers(core.configuration);
+  // The log of a node that rejoins may know the vote of its predecessor.
+  const { hasJoined } = consensus.membership;
+  const leader = members.find((member) => member.id === core.leaderId);
+  const { lastWrite } = driver.applyLoop;
+  const { applyBehind, outgoingVoters } = consensus;
+  const allNotes = [
+    ...notes,
+    ...writer.notes,
+    ...driver.witness?.notes ?? [],
+    ...trouble.notes,
+    ...applyLagNotes(running),
+    ...certificateNotes(node),
+  ];
+  const status: RaftStatus = {
+    ...common(node),
+    ...noteFields(allNotes),
+    role: hasJoined ? roleName(core) : "learner",
+    term: core.term,
+    leaderId: core.leaderId ?? 0,
+    leaderAddress: leader?.address ?? "",
+    commitIndex: core.commitIndex,
+    appliedIndex: driver.appliedIndex,
+    firstIndex: log.firstIndex,
+    lastIndex: core.lastIndex,
+    logTimeMs: driver.logTimeMs,
+    leaderContactAgeMs: Math.floor(Math.min(driver.contact.ageMs, node.uptimeMs)),
+    configurationIndex: core.configurationIndex,
+    snapshotIndex: snapshots.latest?.meta.lastIncludedIndex ?? 0,
+    joint: core.configuration.votersOld.length > 0,
+    promotions: core.configuration.promotions,
+    transferTarget: core.transferTarget ?? 0,
+    alarms: [...driver.states.alarms, ...driver.stuckNodes.alarms],
+    format: core.configuration.format,
+    formatWaits: core.formatWaits,
+    ...(machine && { machine }),
+    ...(lastWrite && { lastWrite }),
+    ...(stuck.length > 0 && { stuck }),
+    ...(applyBehind.length > 0 && { applyBehind }),
+    ...(core.role === "leader" && core.withoutRoom.length > 0 &&
+      { withoutSpace: core.withoutRoom }),
+    ...(outgoingVoters.length > 0 && {
+      outgoingVoters,
+      incomingVoters: core.configuration.voters.map(({ id }) => id),
+    }),
+    ...(witness && { witness }),
+    ...(warnings.length > 0 && { warnings }),
+    drained: core.configuration.drained,
+    ...(core.configuration.spares && { spares: core.configuration.spares }),
+    members: members.map((member) => ({
+      id: member.id,
+      address: member.address,
+      voter: isVoter(core.configuration, member.id) &&
+        (hasJoined || member.id !== core.nodeId),
+      ...reach(node, member.id, core),
+    })),
+  };
+  // Older clients would take them for states that differ if they were among the alarms.
+  const alarms = witness === null ? [] : viewWitness([status])?.alarms ?? [];
+  const own = alarms.filter(({ node }) => node === core.nodeId)
+    .map(({ name, message }): Note => ({ code: name, message }));
+  return own.length === 0 ? status : { ...status, ...noteFields([...own, ...allNotes]) };
+}
+
+/** The status of a node whose cluster has not formed. */
+export function formingStatus(
+  node: ThisNode,
+  { isJoining, members, notes }: Pick<Birth, "isJoining" | "members" | "notes">,
+): RaftStatus {
+  return {
+    ...common(node),
+    ...noteFields([...notes, ...certificateNotes(node)]),
+    role: isJoining ? "learner" : "follower",
+    term: 0,
+    leaderId: 0,
+    leaderAddress: "",
+    commitIndex: 0,
+    appliedIndex: 0,
+    firstIndex: 1,
+    lastIndex: 0,
+    logTimeMs: 1,
+    leaderContactAgeMs: node.uptimeMs,
+    configurationIndex: 0,
+    snapshotIndex: 0,
+    joint: false,
+    promotions: [],
+    transferTarget: 0,
+    alarms: [],
+    ...(node.identity.isWitness && { witness: { ...UNKNOWN_WITNESS, id: node.options.nodeId } }),
+    format: 0,
+    formatWaits: [],
+    drained: [],
+    members: members.map(({ id, address }) => ({
+      id,
+      address,
+      voter: !isJoining,
+      ...reach(node, id, null),
+    })),
+  };
+}
+
+/** The scheduled backups, from the same readings as the metrics. */
+export function backupStatus({ readings: { ageMs }, everyMs }: NodeBackups): BackupStatus {
+  return { ageMs: ageMs === null ? null : Math.floor(ageMs), everyMs };
+}
+
+/** A stuck node has an alarm instead. A node that only lacks entries shows that as its lag. */
+function applyLagNotes({ driver }: Running): readonly Note[] {
+  const { appliedIndex, applyLag, stuckNodes } = driver;
+  if (applyLag?.isBehind !== true || stuckNodes.isStuck) return [];
+  const { dueIndex } = applyLag;
+  if (appliedIndex >= dueIndex) return [];
+  const message =
+    `its state machine is behind: it has applied ${appliedIndex} of ${dueIndex} entries`;
+  return [{ code: "apply_behind", message }];
+}
+
+function certificateNotes({ port }: ThisNode): readonly Note[] {
+  return port.certificate?.notes ?? [];
+}
+
+function common({ identity, options, uptimeMs, clock }: ThisNode) {
+  const { nodeId, clusterId, clusterName } = identity;
+  const wallTimeMs = Math.floor(clock.wallMs());
+  const code = codeOf(options);
+  const program = { version: options.version ?? "", ...(code !== undefined && { code }) };
+  return { nodeId, clusterId, clusterName, ...program, uptimeMs, wallTimeMs };
+}
+
+function roleName(core: ConsensusStatus): RaftStatus["role"] {
+  if (core.role === "leader") return "leader";
+  if (core.role === "candidate" || core.role === "preCandidate") return "candidate";
+  return isVoter(core.configuration, core.nodeId) ? "follower" : "learner";
+}
+
+function reach(
+  { options, transport }: ThisNode,
+  id: NodeId,
+  core: ConsensusStatus | null,
+): Pick<StatusMember, "reachable" | "matchIndex" | "version"> {
+  if (id === options.nodeId) {
+    const matchIndex = core?.role === "leader" ? core.durableIndex : 0;
+    return { reachable: true, matchIndex, version: options.version ?? "" };
+  }
+  return {
+    reachable: transport.isConnected(id),
+    matchIndex: core?.followers.find((follower) => follower.id === id)?.matchIndex ?? 0,
+    version: transport.peerReply(id)?.version ?? "",
+  };
+}
+
+/** Reads off a node that takes part in a cluster. */
+export function readRaft({ consensus, driver, gate }: Running): RaftReadings {
+  const { writer, proposals, taker, trouble, states, contact } = driver;
+  const { stateAgeMs } = contact;
+  return {
+    durableIndex: consensus.status().durableIndex,
+    leaderChanges: contact.changesCount,
+    stateAgeMs: Number.isFinite(stateAgeMs) ? stateAgeMs : null,
+    syncs: writer.durations.read(),
+    proposals: proposals.readings,
+    snapshots: { ...taker.readings, ...trouble.readings },
+    deviates: states.deviatesSince > 0,
+    isStuck: driver.stuckNodes.isStuck,
+    isStalled: writer.isStalled,
+    isFull: (writer.isFull && !writer.isDirectoryGone) || driver.witness?.isDiskShort === true,
+    isDirectoryGone: writer.isDirectoryGone,
+    isRestoring: driver.isRestoring,
+    sessions: gate.sessionCount,
+    rememberedAnswers: gate.answerCount,
+  };
+}

@@ -1,0 +1,37 @@
+/**
+ * The opening of a node's black box. Nothing needs its file, so no fault of that keeps a node from
+ * starting.
+ *
+ * @module
+ */
+import { BlackBox, type BlackBoxOptions } from "../../../core/black_box/black_box.ts";
+import { readLeftFile } from "../../../core/black_box/box_file.ts";
+import { BLACK_BOX_BYTES_DEFAULT } from "../../../base/limits.ts";
+import type { File } from "../../../base/runtime/runtime.ts";
+import type { ThisNode } from "../this_node.ts";
+
+/** Opens it, and has it told the node's events; null where the node is to keep none. */
+export async function openBlackBox(node: ThisNode): Promise<BlackBox | null> {
+  const { blackBoxBytes: bytesMax = BLACK_BOX_BYTES_DEFAULT, savesBlackBox } = node.options;
+  if (bytesMax === 0) return null;
+  const saved = savesBlackBox === true ? await openFile(node, bytesMax) : {};
+  const box = new BlackBox({ clock: node.clock, bytesMax, ...saved });
+  node.logger.listener = (name, fields) => box.event(name, fields);
+  return box;
+}
+
+async function openFile(
+  { directory, logger }: ThisNode,
+  bytesMax: number,
+): Promise<Pick<BlackBoxOptions, "saved">> {
+  let file: File | null = null;
+  try {
+    file = await directory.openBlackBox();
+    return { saved: await readLeftFile(file, bytesMax) };
+  } catch (error) {
+    await file?.close().catch(() => {});
+    const reason = error instanceof Error ? error.message : String(error);
+    logger.warn("Cannot use the flight recorder file, recording in memory only", { reason });
+    return {};
+  }
+}

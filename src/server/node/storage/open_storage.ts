@@ -1,0 +1,243 @@
+/**
+ * The opening of a node's storage on disk, with the check that its parts belong together.
+ *
+ * @module
+ */
+import { DAMAGED_DIRECTORY_FIX, FORMATION_FIX, noFormation } from "../../../base/advice.ts";
+import { checkMethods, checkObject } from "../../../base/checks.ts";
+import { BadDataError, InvalidRequestError } from "../../../base/errors.ts";
+import { randomHexId, type Runtime } from "../../../base/runtime/runtime.ts";
+import { checkVersions } from "../../../core/state_machine/version_in_force.ts";
+import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
+import {
+  type DataDirectory,
+  openDataDirectory,
+} from "../../../core/storage/directory/data_directory.ts";
+import type { HardStateStore } from "../../../core/storage/directory/hard_state_store.ts";
+import { foreignInstance } from "../../../core/storage/directory/log_owner.ts";
+import type { Log } from "../../../core/storage/log/log.ts";
+import { neededVersions } from "../../../core/storage/needed_versions.ts";
+import { openSnapshotObjects } from "../../../core/storage/snapshots/object_files.ts";
+import type { SnapshotMeta } from "../../../core/storage/snapshots/snapshot_format.ts";
+import type { SnapshotStore } from "../../../core/storage/snapshots/snapshot_store.ts";
+import { checkFormatVersion, NoRoomError } from "../../../core/storage/storage_errors.ts";
+import { checkNoGap, checkTerm, type RaftStorage } from "../../../core/storage/stores.ts";
+import {
+  type Configuration,
+  type Format,
+  FORMAT_MIN,
+  MACHINE_VERSION_MIN,
+  ONE_MACHINE_VERSION,
+} from "../../../base/types.ts";
+import { decodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
+import { deriveClusterId } from "../../startup/cluster_id.ts";
+import { removedError } from "../cluster/removed_error.ts";
+import { startupAction } from "../cluster/startup_action.ts";
+import { checkWitnessOptions, optionsFor } from "../cluster/witness_node.ts";
+import { checkNotClone } from "../port/clone_mark.ts";
+import { formatMaxOf, type NodeOptions, timingOf } from "../raft_options.ts";
+import { allowPromises } from "./remembered_promises.ts";
+
+/**
+ * Opens the data directory with its log and hard state; rejects with the reason where it cannot.
+ */
+export async function openStorage(runtime: Runtime, options: NodeOptions): Promise<RaftStorage> {
+  const { segmentBytes } = options;
+  if (options.witness === true) checkWitnessOptions(options);
+  const segments = segmentBytes === undefined ? {} : { segmentBytes };
+  const directory = await openDataDirectory(runtime, {
+    path: options.dataPath,
+    nodeId: options.nodeId,
+    isWitness: options.witness === true,
+    ...segments,
+    ...(options.clusterName === undefined ? {} : { clusterName: options.clusterName }),
+  });
+  const opened: { close(): Promise<void> }[] = [directory];
+  try {
+    checkFormat(directory, formatMaxOf(options));
+    await checkNotClone(runtime.files, directory);
+    const { witness = false } = optionsFor(directory, options);
+    await chooseCluster(runtime, directory, options);
+    const hardState = await openHardState(directory, options);
+    opened.unshift(hardState);
+    const log = options.openLog === undefined
+      ? await directory.openLog(segments)
+      : await options.openLog(directory);
+    checkObject("the result of openLog", log, "a log");
+    opened.unshift(log);
+    // A birth that was cut off may have left the first entry of another list of nodes.
+    // What a node that joins has got of the log it has acknowledged, so that stays.
+    const isForming = startupAction(directory.identity, options).action === "bootstrap";
+    if (isForming) await log.truncateSuffix(log.firstIndex - 1);
+    const { tornTailBytes } = log.recovery;
+    if (tornTailBytes > 0) {
+      options.logger?.warn(
+        "Truncated an incomplete write at the end of the log; it was never durable",
+        {
+          bytes: tornTailBytes,
+          lastIndex: log.lastIndex,
+        },
+      );
+    }
+    const snapshots = await openSnapshots(runtime, directory, options);
+    opened.unshift(snapshots);
+    const meta = snapshots.latest?.meta ?? null;
+    checkSnapshot(directory, meta);
+    checkNoGap(log, meta);
+    const inLog = log.recovery.configurations.map(({ payload }) => decodeConfiguration(payload));
+    const configurations = meta === null ? inLog : [meta.configuration, ...inLog];
+    checkOwner(directory, configurations);
+    checkTerm(hardState.state, log, meta);
+    if (!witness) await checkMachine(options, { log, meta });
+    await allowPromises(directory, timingOf(options), options.logger);
+    await lowerFormat(directory, configurations);
+    return { directory, log, hardState, snapshots };
+  } catch (error) {
+    for (const part of opened) await part.close();
+    throw error;
+  }
+}
+
+async function openHardState(
+  directory: DataDirectory,
+  { openHardState, logger }: NodeOptions,
+): Promise<HardStateStore> {
+  if (openHardState !== undefined) {
+    const store = await openHardState(directory);
+    checkObject("the result of openHardState", store, "a store");
+    return store;
+  }
+  const file = await directory.openHardState();
+  if (file.note !== null) logger?.warn(file.note);
+  return file;
+}
+
+async function openSnapshots(
+  { clock }: Runtime,
+  directory: DataDirectory,
+  { openSnapshots }: NodeOptions,
+): Promise<SnapshotStore> {
+  if (openSnapshots === undefined) return await directory.openSnapshots();
+  const store = await openSnapshots(directory);
+  checkMethods("the result of openSnapshots", store, ["put", "get", "remove", "list", "close"]);
+  return await openSnapshotObjects(clock, store);
+}
+
+/** Closes everything, the port as well; returns the first failure, if there is one. */
+export async function closeStorage(
+  { log, hardState, snapshots, directory }: RaftStorage,
+  port: { close(): Promise<void> },
+): Promise<Error | null> {
+  const steps = [port, log, hardState, snapshots].map((part) => part.close());
+  const ends = await Promise.allSettled(steps);
+  // Last, for whoever gets the directory next must not meet what this node still does to it.
+  ends.push(...await Promise.allSettled([directory.close()]));
+  const failed = ends.find((step) => step.status === "rejected");
+  return (failed?.reason as Error | undefined) ?? null;
+}
+
+/** Refuses a directory as an older program would, where this one is to act like one. */
+function checkFormat({ path, identity }: DataDirectory, formatMax: Format): void {
+  checkFormatVersion(path, identity.formatVersion, formatMax);
+}
+
+/** Refuses a state machine that lacks a version which the log or the snapshot needs. */
+async function checkMachine(
+  { dataPath, stateMachine }: NodeOptions,
+  { log, meta }: { readonly log: Log; readonly meta: SnapshotMeta | null },
+): Promise<void> {
+  const own = versionsOf(stateMachine) ?? ONE_MACHINE_VERSION;
+  // Only one that has deleted rules has to know what the log begins with.
+  const needed = await neededVersions(log, meta, { isExact: own.oldest > MACHINE_VERSION_MIN });
+  if (needed !== null) checkVersions(`use "${dataPath}"`, { needed, own });
+}
+
+/**
+ * A format that the directory was prepared for may never have come: then the node can go back to
+ * the program that reads what the log and the snapshot hold.
+ */
+async function lowerFormat(
+  directory: DataDirectory,
+  configurations: readonly Configuration[],
+): Promise<void> {
+  const { identity } = directory;
+  // An older program would take the directory of a witness for that of a server.
+  if (identity.formatVersion === FORMAT_MIN || identity.isWitness === true) return;
+  const formatVersion = Math.max(FORMAT_MIN, ...configurations.map(({ format }) => format));
+  if (formatVersion >= identity.formatVersion) return;
+  try {
+    await directory.saveIdentity({ ...identity, formatVersion });
+  } catch (error) {
+    if (!(error instanceof NoRoomError)) throw error;
+  }
+}
+
+/** Gives a directory without a cluster the id of the one that it is to form. */
+async function chooseCluster(
+  runtime: Runtime,
+  directory: DataDirectory,
+  options: NodeOptions,
+): Promise<void> {
+  const { identity } = directory;
+  const { formation, nodeId } = options;
+  if (identity.removed) throw removedError(directory);
+  const { action } = startupAction(identity, options);
+  if (action === "resume" || action === "join") return;
+  if (action === "refuse") {
+    throw new InvalidRequestError(noFormation(nodeId, options.dataPath), { fix: FORMATION_FIX });
+  }
+  if (formation.kind === "peers" && !formation.peers.some((peer) => peer.id === nodeId)) {
+    throw new InvalidRequestError(
+      `Cannot start node ${nodeId} because it is not in the list of peers: ` +
+        formation.peers.map((peer) => peer.id).join(", "),
+    );
+  }
+  if (identity.isAgreed) return;
+  // Who founds a cluster alone has nobody to agree with. An id that follows from the list would
+  // make a directory that was lost look like the one that takes its place.
+  const clusterId = formation.kind === "peers" && formation.peers.length > 1
+    ? deriveClusterId(identity.clusterName, formation.peers)
+    : randomHexId(runtime.random);
+  if (clusterId === identity.clusterId) return;
+  // Another list than before: what was learned under the old one is void.
+  await directory.saveIdentity({ ...identity, clusterId, members: [] });
+}
+
+/** A snapshot of another cluster is not the state of this one. */
+function checkSnapshot(directory: DataDirectory, snapshot: SnapshotMeta | null): void {
+  const { clusterId, isWitness } = directory.identity;
+  if (snapshot !== null && snapshot.isBase !== isWitness) {
+    const what = isWitness
+      ? "from a server, but the directory belongs to a witness"
+      : "from a witness, and contains no state";
+    throw new BadDataError(
+      `Cannot use "${directory.path}": its snapshot is ${what}`,
+      ["move snapshots of other nodes out of this data directory"],
+    );
+  }
+  if (snapshot === null || snapshot.clusterId === clusterId) return;
+  throw new BadDataError(
+    `Cannot use "${directory.path}": its snapshot at index ${snapshot.lastIncludedIndex} ` +
+      `belongs to cluster ${snapshot.clusterId}, but the directory belongs to ` +
+      `${clusterId || "none"}`,
+    ["move snapshots of other nodes out of this data directory"],
+  );
+}
+
+/** The log of another directory is not that of this one, though it may look like its beginning. */
+function checkOwner(
+  { path, identity }: DataDirectory,
+  configurations: readonly Configuration[],
+): void {
+  const foreign = foreignInstance(identity, configurations);
+  if (foreign === null) return;
+  throw new BadDataError(
+    `Cannot use "${path}": its log and snapshots come from another data directory of node ` +
+      `${identity.nodeId} (they have the directory id ${foreign}; this directory has ` +
+      `${identity.instanceId})`,
+    [
+      "if files of two data directories were mixed up, put the original log and snapshots back",
+      ...DAMAGED_DIRECTORY_FIX,
+    ],
+  );
+}

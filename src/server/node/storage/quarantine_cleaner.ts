@@ -1,0 +1,90 @@
+/**
+ * The deletion of quarantined data (`replaced-…/`) when the node needs the space.
+ *
+ * Nothing is deleted unless the node is in contact with a leader. A leader has every committed
+ * entry of its cluster, so quarantined data of that cluster is redundant. Any other data may be the
+ * only copy, and is deleted only when the node cannot work otherwise.
+ *
+ * @module
+ */
+import { SEGMENT_BYTES_DEFAULT } from "../../../base/limits.ts";
+import { pause } from "../../../base/runtime/pause.ts";
+import {
+  deleteQuarantinedData,
+  listQuarantined,
+  type Quarantined,
+} from "../../../core/storage/repair/old_files.ts";
+import type { Running, ThisNode } from "../this_node.ts";
+
+const CHECK_INTERVAL_MS = 500;
+
+/** Checks the free space until no quarantined data is left, or until `signal` aborts. */
+export async function cleanQuarantine(node: ThisNode, signal: AbortSignal): Promise<void> {
+  const { clock, directory, logger, runtime, timing } = node;
+  // Files are quarantined only while no node runs, so a node without any needs no timer.
+  let hasMore = true;
+  let lastFailure = "";
+  let folders: Quarantined[] | null = null;
+  while (hasMore && !signal.aborted) {
+    try {
+      folders ??= await listQuarantined(runtime, directory.path);
+      hasMore = folders.length > 0;
+      const { running, leader } = node;
+      const isLed = running !== null && leader !== null &&
+        running.driver.contact.ageMs < timing.electionTimeoutMs;
+      if (hasMore && isLed && await deleteOne(node, { running, folders, signal })) folders = null;
+    } catch (error) {
+      const reason = (error as Error).message;
+      if (reason !== lastFailure && !signal.aborted) {
+        logger.warn("Cannot check or delete the old data in the replaced-* directories", {
+          reason,
+        });
+      }
+      lastFailure = reason;
+      folders = null;
+    }
+    if (hasMore) await pause(CHECK_INTERVAL_MS, { clock, signal });
+  }
+}
+
+/** Empties one folder if space is short, redundant data first. Returns whether it did. */
+async function deleteOne(
+  node: ThisNode,
+  { running: { driver }, folders, signal }: {
+    readonly running: Running;
+    readonly folders: readonly Quarantined[];
+    readonly signal: AbortSignal;
+  },
+): Promise<boolean> {
+  const { identity, logger, options, runtime: { files }, storage: { log, snapshots } } = node;
+  const { segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
+  const isRedundant = ({ clusterId, hasDiverged }: Quarantined): boolean =>
+    !hasDiverged && (clusterId === null || clusterId === identity.clusterId);
+  const redundant = folders.find(isRedundant);
+  const { path, bytes, clusterId } = redundant ?? folders[0]!;
+  const freeBytes = await files.freeBytes(node.directory.path) ?? Infinity;
+  if (signal.aborted || driver.writer.isDirectoryGone) return false;
+  const snapshotBytes = snapshots.latest?.totalBytes ?? 0;
+  const isCatchUpFailing = driver.trouble.readings.notReceived;
+  const isBlocked = driver.writer.isFull || freeBytes < snapshotBytes + segmentBytes ||
+    (isCatchUpFailing && freeBytes < bytes);
+  // The next snapshot can be as large as all live data, and the log grows while it is written.
+  // Before the node has caught up, the size of its old data is the best estimate.
+  const dataBytes = Math.max(snapshotBytes + (log.usage?.bytes ?? 0), bytes);
+  const isShort = isCatchUpFailing || freeBytes < 2 * (dataBytes + segmentBytes);
+  if (!isBlocked && !(isShort && redundant !== undefined)) return false;
+  const fields = { event: "quarantine_deleted", path, bytes, freeBytes, clusterId };
+  if (redundant !== undefined) {
+    logger.warn(
+      "Deleting old data from before a rejoin to free space: the cluster has the data",
+      fields,
+    );
+  } else {
+    logger.error(
+      "Deleting old data from before a rejoin because the volume is full: it may be the only copy",
+      fields,
+    );
+  }
+  await deleteQuarantinedData(files, path);
+  return true;
+}

@@ -1,0 +1,261 @@
+/**
+ * The pages that a node shows of itself over HTTP: `/metrics`, `/health` and `/status`, and behind
+ * a guard `/events`. Whatever tells more than these belongs behind it, too.
+ *
+ * The status code of `/health` is for load balancers: 200 if this node serves clients, otherwise
+ * 503. A witness never serves clients. The body is the cluster's verdict as this node sees it.
+ *
+ * `/readyz` and `/livez` are for orchestrators, and do not require a leader: an ordered start would
+ * deadlock, and a restart does not restore a quorum. A node is ready if it accepts connections, is
+ * not stuck, and has its cluster's data (node/status/catch_up.ts). A node that waits for a first
+ * bootstrap is ready, because there is no data yet. A node is alive from before it reads its disk
+ * until it has stopped, also while it repairs its data directory.
+ *
+ * @module
+ */
+import { viewWitness, witnessFields } from "../../client/administration/witness_view.ts";
+import { heardLeader } from "../../client/connections/heard_leader.ts";
+import type { Presence } from "../../client/health/survey.ts";
+import { assessFromNode, unknownVerdict } from "../../client/health/verdict.ts";
+import { type VerdictFields, verdictFields } from "../../client/health/verdict_text.ts";
+import { type HttpAnswer, JSON_TYPE, TEXT_TYPE } from "../gateways/http/calls.ts";
+import { MetricsPage } from "../gateways/metrics_page.ts";
+import type { NodeReadings } from "../../core/observability/node_readings.ts";
+import type { ProcessUsage } from "../../base/runtime/process.ts";
+import type { Address, JsonObject, NodeId } from "../../base/types.ts";
+import type { ToldEvent } from "../../core/wire/messages/client_messages.ts";
+import {
+  isOfWitness,
+  isStuckAlarm,
+  knownMatchIndex,
+  lagOf,
+  type StatusMember,
+} from "../../core/wire/messages/node_status.ts";
+import { PageGuard } from "./page_guard.ts";
+import type { PageRequest } from "./page_server.ts";
+
+/** What the pages are made of. */
+export interface NodePagesOptions {
+  /** Keeps the pages that are not for everybody; nobody sees them unless given. */
+  readonly guard?: PageGuard;
+  /** What the node remembers; nothing unless given. */
+  readonly events?: () => Promise<readonly ToldEvent[]>;
+  /** Null while the node starts. */
+  readonly readings: () => NodeReadings | null;
+  /** What it waits for before that; nothing unless given. */
+  readonly waiting?: () => string | null;
+  /** True while it waits for a first bootstrap or a restore, and knows no existing cluster. */
+  readonly isNewcomer?: () => boolean;
+  /** Whether the node has stopped; never unless given. */
+  readonly hasStopped?: () => boolean;
+  /** Null where nobody can tell. */
+  readonly usage: () => ProcessUsage | null;
+}
+
+const NOBODY: PageRequest = { authorization: "" };
+
+/** What is said of a node before it is there. */
+export const STARTING = "the node is starting: it is loading its data from disk";
+
+const RESTORING = "the node is restoring a snapshot from the leader";
+const WITNESS = "this node is a witness and does not serve clients";
+
+export class NodePages {
+  readonly #options: NodePagesOptions;
+  readonly #guard: PageGuard;
+  readonly #metrics: MetricsPage;
+
+  /** Reads nothing before it is asked. */
+  constructor(options: NodePagesOptions) {
+    this.#options = options;
+    this.#guard = options.guard ?? new PageGuard(null);
+    this.#metrics = new MetricsPage(options);
+  }
+
+  /** The page at `path`. */
+  async answer(path: string, request: PageRequest = NOBODY): Promise<HttpAnswer> {
+    switch (path) {
+      case "/metrics":
+        return await this.#metricsPage();
+      case "/health":
+        return this.#healthPage();
+      case "/readyz":
+        return this.#probePage(this.#unready);
+      case "/livez":
+        return this.#probePage(null);
+      case "/status":
+        return this.#statusPage();
+      case "/events":
+        return await this.#guard.refusal(request) ?? await this.#eventsPage();
+      default:
+        return {
+          status: 404,
+          contentType: TEXT_TYPE,
+          body: "Not found. Available paths: / (live cluster page), /learn, /metrics " +
+            "(Prometheus), /health, /status and /live (JSON), /readyz and /livez (probes), " +
+            "/events (requires a token)\n",
+        };
+    }
+  }
+
+  get #starting(): string {
+    return this.#options.waiting?.() ?? STARTING;
+  }
+
+  get #unready(): string | null {
+    const readings = this.#options.readings();
+    if (readings === null) return this.#options.isNewcomer?.() ? null : this.#starting;
+    if (readings.lacksData) return "the node has not caught up with its cluster yet";
+    return readings.raft?.isStuck
+      ? "the node is stuck at a log entry that it cannot apply: see " +
+        "/health"
+      : null;
+  }
+
+  async #metricsPage(): Promise<HttpAnswer> {
+    const readings = this.#options.readings();
+    if (readings === null) {
+      return { status: 503, contentType: TEXT_TYPE, body: `${this.#starting}\n` };
+    }
+    return await this.#metrics.answer(readings);
+  }
+
+  #healthPage(): HttpAnswer {
+    const readings = this.#options.readings();
+    if (readings === null) return json(503, verdictFields(unknownVerdict(this.#starting, [])));
+    return json(isServing(readings) ? 200 : 503, healthDocument(readings));
+  }
+
+  #probePage(objection: string | null): HttpAnswer {
+    const reason = this.#options.hasStopped?.() === true ? "the node has stopped" : objection;
+    const body = `${reason ?? "ok"}\n`;
+    return { status: reason === null ? 200 : 503, contentType: TEXT_TYPE, body };
+  }
+
+  /** The last events, each with what belongs to it. */
+  async #eventsPage(): Promise<HttpAnswer> {
+    const events = await this.#options.events?.() ?? [];
+    return json(200, {
+      events: events.map(({ number, ageMs, name, message, details }) => {
+        return { ...JSON.parse(details), number, ageMs, event: name, message };
+      }),
+    });
+  }
+
+  #statusPage(): HttpAnswer {
+    const readings = this.#options.readings();
+    return readings === null
+      ? json(503, { error: this.#starting })
+      : json(200, statusDocument(readings.status));
+  }
+}
+
+function json(status: number, document: unknown): HttpAnswer {
+  return { status, contentType: JSON_TYPE, body: `${JSON.stringify(document)}\n` };
+}
+
+/** True if the node can serve clients. This decides the status code of `/health`. */
+function isServing({ status, raft }: NodeReadings): boolean {
+  return raft !== null && heardLeader(status) !== 0 && !isOfWitness(status) && !raft.deviates &&
+    !raft.isStuck && !raft.isRestoring;
+}
+
+/** The verdict, and why this node serves no clients if the verdict does not show that. */
+function healthDocument({ status, raft }: NodeReadings): VerdictFields {
+  const fields = verdictFields(assessFromNode(status));
+  const own = [...raft?.isRestoring ? [RESTORING] : [], ...isOfWitness(status) ? [WITNESS] : []];
+  const isDegraded = fields.status === "healthy" && raft?.isRestoring;
+  return {
+    ...fields,
+    status: isDegraded ? "degraded" : fields.status,
+    reasons: [...fields.reasons, ...own],
+  };
+}
+
+/** The status of one node in the form of `raft status -o json`, which asks all of them. */
+function statusDocument(status: NodeReadings["status"]): Readonly<Record<string, unknown>> {
+  const { nodeId, clusterName, clusterId, leaderId, leaderAddress, term, commitIndex } = status;
+  const { machine } = status;
+  const witness = witnessDocument(status);
+  return {
+    cluster: clusterName,
+    clusterId,
+    leader: leaderId === 0 ? null : { id: leaderId, address: leaderAddress },
+    term,
+    commitIndex,
+    members: [...status.members].sort((a, b) => a.id - b.id).map((member) =>
+      memberDocument(status, member)
+    ),
+    configurationIndex: status.configurationIndex,
+    joint: status.joint,
+    transferTarget: status.transferTarget === 0 ? null : status.transferTarget,
+    notes: [...status.notes, ...status.warnings ?? []].map((note) => `node ${nodeId}: ${note}`),
+    alarms: status.alarms.map((alarm) => ({
+      node: alarm.nodeId || null,
+      index: alarm.index,
+      message: alarm.message,
+      ...(isStuckAlarm(status, alarm) && { stuck: true }),
+    })),
+    ...(machine && { machine: { version: machine.version, waits: machine.waits } }),
+    ...(witness && { witness }),
+    format: status.format,
+    formatWaits: status.formatWaits,
+    drained: status.drained,
+    ...(status.backup && { backup: status.backup }),
+    ...(status.replacements && { replacements: status.replacements }),
+    health: assessFromNode(status),
+  };
+}
+
+/** A server that follows does not know whether the witness is called. */
+function witnessDocument(status: NodeReadings["status"]): JsonObject | null {
+  const view = viewWitness([status]);
+  const isKnown = view?.state !== "at_rest" || status.role === "leader" || isOfWitness(status);
+  return view && witnessFields(isKnown ? view : { ...view, state: "unknown" });
+}
+
+interface MemberDocument {
+  readonly id: NodeId;
+  readonly address: Address;
+  readonly role: NodeReadings["status"]["role"] | "unknown";
+  readonly voter: boolean;
+  readonly reachable: boolean;
+  readonly matchIndex: number | null;
+  readonly lag: number | null;
+  readonly version: string;
+  readonly promotion: boolean;
+  readonly snapshotIndex: number | null;
+  readonly applyLag: number | null;
+  readonly presence: Presence;
+  readonly witness?: true;
+  readonly spare?: true;
+}
+
+/** Of the others a node knows what its connection and, at a leader, their answers say. */
+function memberDocument(
+  status: NodeReadings["status"],
+  { id, address, voter, reachable, matchIndex, version }: StatusMember,
+): MemberDocument {
+  const { nodeId, role, leaderId, lastIndex, snapshotIndex, promotions, witness, spares } = status;
+  const isSelf = id === nodeId;
+  const isLed = role === "leader";
+  const match = isSelf ? lastIndex : isLed ? knownMatchIndex({ matchIndex, reachable }) : null;
+  return {
+    id,
+    address,
+    role: isSelf ? role : id === leaderId ? "leader" : "unknown",
+    voter,
+    reachable,
+    matchIndex: match,
+    lag: isLed && match !== null ? lagOf({ lastIndex, witness }, { id, matchIndex: match }) : null,
+    version,
+    promotion: promotions.includes(id),
+    snapshotIndex: isSelf && id !== witness?.id ? snapshotIndex : null,
+    applyLag: isSelf && isLed && id !== witness?.id
+      ? Math.max(0, status.commitIndex - status.appliedIndex)
+      : null,
+    presence: isSelf ? "responding" : reachable ? "connected" : "unreachable",
+    ...(id === witness?.id && { witness: true }),
+    ...(spares?.includes(id) && { spare: true }),
+  };
+}

@@ -1,0 +1,187 @@
+/**
+ * The part of the startup decision in which empty nodes that use discovery agree on the initial
+ * members of a new cluster.
+ *
+ * 1. Each node proposes the `expect` nodes with the lowest instance ids.
+ * 2. A node commits to the list, durably, after every listed node has proposed it for a while. The
+ *    delay gives DNS time to settle, and a running cluster time to dial the node.
+ * 3. The cluster is created after every listed node has committed. For a restore, the first listed
+ *    node restores and the others join it.
+ *
+ * A node commits to one list at a time, so two clusters need two disjoint sets of empty nodes that
+ * never see each other.
+ *
+ * @module
+ */
+import { isSameMembers } from "../../core/consensus/quorum.ts";
+import { type Address, ANY_ID, type InstanceId, type Member } from "../../base/types.ts";
+import type { Newcomer } from "../../core/wire/messages/newcomer.ts";
+import type { Origin } from "./choose_origin.ts";
+import { type StartupDecision, type StartupReason, wait } from "./startup_decision.ts";
+import type { EmptyNodeFacts, Probe } from "./startup_facts.ts";
+
+/** Another empty node. */
+interface Peer extends Newcomer {
+  readonly address: Address;
+  readonly isConfigured: boolean;
+}
+
+/** What the earlier steps of the decision have established. */
+interface Plan {
+  readonly origin: Origin;
+  readonly address: Address;
+  readonly expect: number;
+}
+
+/** The caller has checked that no cluster is running and that no wait is due. */
+export function agreeOnMembers(facts: EmptyNodeFacts, plan: Plan): StartupDecision {
+  const { directory: { own }, probes } = facts;
+  if (own.isWritten) {
+    // A commitment to restore is no use if the backup is gone, and one to start empty is no use
+    // after another cluster has been seen.
+    if (own.restores && plan.origin === "backup") return completeAgreement(facts);
+    return own.restores ? wait({ code: "no_backup" }) : { action: "withdraw" };
+  }
+  for (const probe of probes) {
+    const obstacle = probe.source === "recorded" ? null : obstacleAt(probe, own, plan);
+    if (obstacle !== null) return wait(obstacle);
+  }
+  return propose(facts, plan);
+}
+
+/** This node has committed to a list, and waits until the other listed nodes have. */
+export function completeAgreement(facts: EmptyNodeFacts): StartupDecision {
+  const { own } = facts.directory;
+  const peers = peersOf(facts);
+  const lacking = lackingOf(own, peers.filter(({ isWritten }) => isWritten));
+  if (own.restores) {
+    const isReplaced = ({ address, instanceId }: Member): boolean =>
+      peers.some((peer) => peer.address === address && peer.instanceId !== instanceId);
+    if (lacking.some(isReplaced)) return { action: "withdraw" };
+    const first = own.founders[0]!;
+    if (first.instanceId !== own.instanceId) {
+      return wait({ code: "others_create", addresses: [first.address] });
+    }
+  }
+  if (lacking.length > 0) {
+    return wait({ code: "members_not_agreed", addresses: addressesOf(lacking) });
+  }
+  return own.restores ? { action: "restore" } : { action: "bootstrap", members: "agreed" };
+}
+
+function obstacleAt({ address, result }: Probe, own: Newcomer, plan: Plan): StartupReason | null {
+  if (result.kind === "other_name") {
+    return { code: "other_name", address, clusterName: result.clusterName };
+  }
+  if (result.kind === "forming") return { code: "peer_not_ready", address };
+  if (result.kind !== "empty" && result.kind !== "joining") return null;
+  if (result.nodeId !== ANY_ID) return { code: "peer_not_ready", address };
+  if (result.kind === "joining") return null;
+  if (result.address === "") return { code: "peer_not_ready", address };
+  if (result.state.instanceId === own.instanceId) return { code: "copied_directory", address };
+  // One node that sees a backup is enough to rule out an empty cluster.
+  const seesBackup = result.state.restores && plan.origin === "empty";
+  return seesBackup ? { code: "backups_differ", address } : null;
+}
+
+function propose(facts: EmptyNodeFacts, plan: Plan): StartupDecision {
+  const { own } = facts.directory;
+  const restores = plan.origin === "backup";
+  const peers = peersOf(facts);
+  const members = committedList(peers) ?? chooseMembers(facts, { ...plan, peers });
+  if ("code" in members) return wait(members);
+  const addresses = addressesOf(members);
+  if (restores ? members.length > plan.expect : members.length !== plan.expect) {
+    return wait({ code: "expect_differs", addresses });
+  }
+  if (!includes(members, own.instanceId)) return wait({ code: "others_create", addresses });
+  if (new Set(addresses).size < members.length) {
+    return wait({ code: "duplicate_address", addresses });
+  }
+  // The rival can see this node, but discovery does not lead from this node to the rival yet.
+  const rival = peers.find(({ isConfigured, founders }) =>
+    !isConfigured && founders.length > 0 &&
+    !founders.some(({ instanceId }) => includes(members, instanceId))
+  );
+  if (rival !== undefined) {
+    return wait({ code: "others_create", addresses: addressesOf(rival.founders) });
+  }
+  const lacking = lackingOf({ ...own, founders: members, restores }, peers);
+  return { action: "propose", members, lacking, restores };
+}
+
+/** The list that other nodes have committed to, preferring one that can still be completed. */
+function committedList(peers: readonly Peer[]): readonly Member[] | null {
+  const committed = peers.filter(({ isWritten }) => isWritten);
+  const canComplete = ({ founders }: Peer): boolean =>
+    committed.every((other) =>
+      isSameMembers(other.founders, founders) || !includes(founders, other.instanceId)
+    );
+  return (committed.find(canComplete) ?? committed[0])?.founders ?? null;
+}
+
+function chooseMembers(
+  { directory: { own }, probes }: EmptyNodeFacts,
+  { origin, address, expect, peers }: Plan & { readonly peers: readonly Peer[] },
+): readonly Member[] | StartupReason {
+  const configured = probes.filter(({ source, result }) =>
+    source === "configured" && result.kind !== "self"
+  );
+  // A node that only dials this node may belong to another installation. It counts only if the
+  // configured addresses cannot supply enough nodes, as when all nodes name a single seed.
+  const needsInbound = configured.length + 1 < expect;
+  const candidates = [
+    { instanceId: own.instanceId, address },
+    ...peers.filter(({ isConfigured }) => isConfigured || needsInbound),
+  ];
+  // `--restore-after` has expired for the unreachable addresses, so a majority is enough.
+  const hasGivenUp = origin === "backup" &&
+    configured.some(({ result }) => result.kind === "unreachable");
+  const needed = hasGivenUp ? Math.floor(expect / 2) + 1 : expect;
+  if (candidates.length < needed) {
+    return { code: "too_few_nodes", found: addressesOf(candidates), needed };
+  }
+  return candidates.sort((a, b) => a.instanceId < b.instanceId ? -1 : 1).slice(0, expect)
+    .sort(byAddress)
+    .map(({ address, instanceId }, at) => ({ id: at + 1, address, instanceId }));
+}
+
+/** The other empty nodes, each once, even if it responds at several addresses. */
+function peersOf({ probes, directory: { own } }: EmptyNodeFacts): Peer[] {
+  const peers = new Map<InstanceId, Peer>();
+  for (const { source, result } of probes) {
+    if (result.kind !== "empty" || result.nodeId !== ANY_ID) continue;
+    const { instanceId } = result.state;
+    if (instanceId === own.instanceId) continue;
+    const isConfigured = source === "configured" || peers.get(instanceId)?.isConfigured === true;
+    peers.set(instanceId, { ...result.state, address: result.address, isConfigured });
+  }
+  return [...peers.values()];
+}
+
+/** The other listed nodes that do not propose the same list and origin. */
+function lackingOf(own: Newcomer, peers: readonly Peer[]): Member[] {
+  const agrees = ({ instanceId }: Member): boolean =>
+    instanceId === own.instanceId ||
+    peers.some((peer) =>
+      peer.instanceId === instanceId && peer.restores === own.restores &&
+      isSameMembers(peer.founders, own.founders)
+    );
+  return own.founders.filter((member) => !agrees(member));
+}
+
+function includes(members: readonly Member[], instanceId: InstanceId): boolean {
+  return members.some((member) => member.instanceId === instanceId);
+}
+
+/** Natural order: 10.0.0.9 comes before 10.0.0.10. */
+function byAddress(a: Pick<Member, "address">, b: Pick<Member, "address">): number {
+  const [one, other] = [a, b].map(({ address }) =>
+    address.replace(/\d+/g, (digits) => digits.padStart(5, "0"))
+  );
+  return one! < other! ? -1 : 1;
+}
+
+function addressesOf(nodes: readonly Pick<Member, "address">[]): Address[] {
+  return nodes.toSorted(byAddress).map(({ address }) => address);
+}

@@ -1,0 +1,71 @@
+/**
+ * The part of the startup decision that picks, among empty nodes with fixed ids, the one node that
+ * restores the backup or bootstraps alone. The other nodes join that node.
+ *
+ * The responding node with the lowest id creates the cluster. It first publishes a claim and then
+ * probes once more. Of two nodes that reach each other, at least one therefore sees the other's
+ * claim, even if a node with a lower id starts while a restore is running.
+ *
+ * @module
+ */
+import { type Address, ANY_ID, type InstanceId, type NodeId } from "../../base/types.ts";
+import type { Origin } from "./choose_origin.ts";
+import { type StartupDecision, wait } from "./startup_decision.ts";
+import type { EmptyNodeFacts } from "./startup_facts.ts";
+
+/** The caller has checked that no cluster is running and that no wait is due. */
+export function chooseCreator(
+  facts: EmptyNodeFacts,
+  { origin, address }: { readonly origin: Origin; readonly address: Address },
+): StartupDecision {
+  const { options: { nodeId, formation }, directory: { own }, probes } = facts;
+  const restores = origin === "backup";
+  const self = { id: nodeId, address, instanceId: own.instanceId };
+  for (const { address, source, result } of probes) {
+    if (source === "inbound") continue;
+    if (result.kind === "empty" && result.nodeId !== ANY_ID) {
+      const { state } = result;
+      // One node that sees a backup is enough to rule out an empty cluster.
+      if (state.restores && !restores) return wait({ code: "backups_differ", address });
+      const other = { id: result.nodeId, instanceId: state.instanceId };
+      const goesFirst = state.restores === restores && precedes(other, self);
+      if (state.isWritten || goesFirst) {
+        return wait({ code: "others_create", addresses: [address] });
+      }
+    } else if (source === "configured" && !restores && result.kind !== "self") {
+      // This peer has not confirmed that it sees no backup.
+      return wait({ code: "peer_not_ready", address });
+    }
+  }
+  const shortfall = formation.kind === "peers" ? findShortfall(facts, formation.peers) : null;
+  if (shortfall !== null) return shortfall;
+  if (!own.isWritten || own.restores !== restores) {
+    return { action: "propose", members: [self], lacking: [], restores };
+  }
+  return restores ? { action: "restore" } : { action: "bootstrap", members: "alone" };
+}
+
+/**
+ * A node takes over from an unreachable peer with a lower id only if it reaches a majority of the
+ * list. Otherwise every node of a partitioned list would restore.
+ */
+function findShortfall(
+  { options: { nodeId }, probes }: EmptyNodeFacts,
+  peers: readonly { readonly id: NodeId; readonly address: Address }[],
+): StartupDecision | null {
+  if (peers.every(({ id }) => id >= nodeId)) return null;
+  const isUp = (address: Address): boolean =>
+    probes.some((probe) => probe.address === address && probe.result.kind !== "unreachable");
+  const found = peers.filter(({ id, address }) => id === nodeId || isUp(address))
+    .map(({ address }) => address);
+  const needed = Math.floor(peers.length / 2) + 1;
+  return found.length >= needed ? null : wait({ code: "too_few_nodes", found, needed });
+}
+
+/** Instance ids break the tie between two nodes that were given the same id. */
+function precedes(
+  one: { readonly id: NodeId; readonly instanceId: InstanceId },
+  other: { readonly id: NodeId; readonly instanceId: InstanceId },
+): boolean {
+  return one.id === other.id ? one.instanceId < other.instanceId : one.id < other.id;
+}

@@ -1,0 +1,45 @@
+/**
+ * The classification of a node's handshake reply and status for the startup decision.
+ *
+ * @module
+ */
+import { ANY_ID, type InstanceId } from "../../base/types.ts";
+import type { StatusAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { HelloReply } from "../../core/wire/messages/hello.ts";
+import type { ProbeResult, StartupOptions } from "./startup_facts.ts";
+
+/** The node that sent the probe. An empty cluster name matches every cluster. */
+export interface Prober extends Pick<StartupOptions, "clusterName" | "address"> {
+  readonly instanceId: InstanceId;
+}
+
+/** `status` is null if the node did not return one. */
+export function classifyReply(
+  { reply, status }: { readonly reply: HelloReply; readonly status: StatusAnswer | null },
+  prober: Prober,
+): ProbeResult {
+  const { refusal, clusterId, clusterName, nodeId, instanceId, address, newcomer } = reply;
+  if (refusal === "wrongCertificate" && clusterId === "") {
+    return { kind: "untrusted", detail: reply.reason };
+  }
+  // A reply without any identity comes from a full port, or from a port that other clusters share.
+  if (instanceId === "" && nodeId === ANY_ID && clusterId === "") {
+    return { kind: "unreachable", detail: reply.reason };
+  }
+  if (prober.clusterName !== "" && clusterName !== prober.clusterName) {
+    return { kind: "other_name", clusterName };
+  }
+  if (instanceId === prober.instanceId && address === (prober.address ?? "")) {
+    return { kind: "self" };
+  }
+  if (clusterId === "") {
+    if (newcomer === undefined) return { kind: "joining", nodeId };
+    return { kind: "empty", nodeId, address, state: newcomer };
+  }
+  // Without a status the node must be assumed to have data.
+  if (status === null) return { kind: "member", clusterId };
+  if (status.configurationIndex === 0) {
+    return { kind: status.role === "learner" ? "stateless" : "forming", clusterId };
+  }
+  return { kind: status.witness?.id === nodeId ? "stateless" : "member", clusterId };
+}

@@ -1,0 +1,86 @@
+/**
+ * The output of the startup decision: an action, or a reason code for waiting or refusing.
+ *
+ * @module
+ */
+import type { Address, ClusterId, Member } from "../../base/types.ts";
+
+/** Why a node does not start. `startup_advice.ts` has the text for each code. */
+export type StartupReason =
+  /** The directory is empty, and no option says how to get a cluster. */
+  | { readonly code: "no_formation" }
+  | { readonly code: "no_address" }
+  | { readonly code: "discovery_failed"; readonly detail: string }
+  /** The node only joins, and no member has responded. */
+  | { readonly code: "no_member" }
+  | { readonly code: "two_clusters"; readonly clusters: readonly SeenCluster[] }
+  /** A cluster of this name responds, but this node was not pointed at it. */
+  | ({ readonly code: "foreign_cluster" } & SeenCluster)
+  /** `--new` was given, but the cluster recorded at the backup destination is running. */
+  | ({ readonly code: "cluster_alive" } & SeenCluster)
+  /** The node at `address` has seen a cluster that no longer responds. */
+  | ({ readonly code: "cluster_lost" } & SeenCluster)
+  | { readonly code: "destination_pending" }
+  | { readonly code: "destination_unreadable" }
+  | { readonly code: "no_backup" }
+  | { readonly code: "backups_unusable" }
+  | { readonly code: "backups_ambiguous" }
+  /** There are backups, and neither `--restore` nor `--new` was given. */
+  | { readonly code: "backups_exist" }
+  /** The list of peers gives the id of a cluster that has backups. */
+  | { readonly code: "cluster_id_reused" }
+  /** A configured address must respond before an empty cluster is created. */
+  | { readonly code: "unreachable"; readonly address: Address; readonly detail: string }
+  /** These addresses may have members with data. The wait ends after `--restore-after`. */
+  | { readonly code: "may_be_alive"; readonly addresses: readonly Address[] }
+  | { readonly code: "untrusted"; readonly address: Address; readonly detail: string }
+  | { readonly code: "other_name"; readonly address: Address; readonly clusterName: string }
+  /** The node at `address` uses another way to form a cluster, or is not ready to agree. */
+  | { readonly code: "peer_not_ready"; readonly address: Address }
+  | { readonly code: "copied_directory"; readonly address: Address }
+  /** The node at `address` sees a backup and this node does not, or the reverse. */
+  | { readonly code: "backups_differ"; readonly address: Address }
+  | { readonly code: "too_few_nodes"; readonly found: readonly Address[]; readonly needed: number }
+  | { readonly code: "expect_differs"; readonly addresses: readonly Address[] }
+  | { readonly code: "duplicate_address"; readonly addresses: readonly Address[] }
+  /** Other nodes create the cluster, and this node joins it afterwards. */
+  | { readonly code: "others_create"; readonly addresses: readonly Address[] }
+  /** This node has committed to the initial members, and these have not. */
+  | { readonly code: "members_not_agreed"; readonly addresses: readonly Address[] };
+
+/** A cluster, and an address at which it was seen. */
+export interface SeenCluster {
+  readonly clusterId: ClusterId;
+  readonly address: Address;
+}
+
+/** What the node does next. */
+export type StartupDecision =
+  | { readonly action: "resume" }
+  /** `clusterId` is null if no cluster has responded yet, and the node keeps asking. */
+  | { readonly action: "join"; readonly clusterId: ClusterId | null }
+  /**
+   * Create an empty cluster: `alone` with a random id, with the `listed` peers, or with the initial
+   * members that discovery has `agreed` on.
+   */
+  | { readonly action: "bootstrap"; readonly members: "alone" | "listed" | "agreed" }
+  | { readonly action: "restore" }
+  /**
+   * Show other starting nodes that this node intends to create the cluster with `members`, then
+   * probe again. `lacking` are the members that do not propose the same yet.
+   */
+  | {
+    readonly action: "propose";
+    readonly members: readonly Member[];
+    readonly lacking: readonly Member[];
+    readonly restores: boolean;
+  }
+  /** Drop a commitment to restore with a node whose data directory has been replaced. */
+  | { readonly action: "withdraw" }
+  | { readonly action: "wait"; readonly reason: StartupReason }
+  | { readonly action: "refuse"; readonly reason: StartupReason };
+
+/** Shorthand for the decision to wait. */
+export function wait(reason: StartupReason): StartupDecision {
+  return { action: "wait", reason };
+}

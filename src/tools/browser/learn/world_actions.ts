@@ -1,0 +1,154 @@
+/**
+ * The actions that a user can take on the world, and its replies to them.
+ *
+ * @module
+ */
+import { unreachable } from "../../../base/assert.ts";
+import type { MemberAction, NodeId } from "../../../base/types.ts";
+import { memberChange } from "../../simulator/cores/cluster.ts";
+import { listOf } from "../parts/sentences.ts";
+import type { Action, Happening } from "./world.ts";
+import type { WorldCluster } from "./world_cluster.ts";
+
+/** Does it, and tells what came of it. */
+export function perform(cluster: WorldCluster, action: Action): Omit<Happening, "atMs"> {
+  const told = carryOut(cluster, action);
+  cluster.armTimers();
+  return told;
+}
+
+function carryOut(cluster: WorldCluster, action: Action): Omit<Happening, "atMs"> {
+  const { type } = action;
+  switch (type) {
+    case "kill":
+      return kill(cluster, action.node);
+    case "restart":
+      return restart(cluster, action.node);
+    case "isolate": {
+      const others = [...cluster.nodes.keys()].filter((id) => id !== action.node);
+      cutBetween(cluster, [action.node], others);
+      return { node: action.node, text: `Node ${action.node} is isolated from all other nodes` };
+    }
+    case "split": {
+      heal(cluster);
+      const ids = [...cluster.nodes.keys()];
+      const some = ids.filter((id) => action.nodes.includes(id));
+      const others = ids.filter((id) => !action.nodes.includes(id));
+      if (some.length === 0 || others.length === 0) {
+        return { node: null, text: "No partition: all nodes are on the same side" };
+      }
+      cutBetween(cluster, some, others);
+      return {
+        node: null,
+        text: `The network is partitioned: ${listOf(some)} cannot reach ${listOf(others)}`,
+      };
+    }
+    case "heal":
+      heal(cluster);
+      return { node: null, text: "The network is healed" };
+    case "slow": {
+      const { node, factor } = action;
+      cluster.slowness.set(node, factor);
+      const speed = factor === 1 ? "the normal time" : `${factor} times as long`;
+      return { node, text: `Messages to and from node ${node} take ${speed}` };
+    }
+    case "expire":
+      return expire(cluster, action.node);
+    case "propose":
+      return propose(cluster, action.node, action.text);
+    case "add":
+    case "remove":
+      return changeMembers(cluster, type, action.node);
+    default:
+      return unreachable(action);
+  }
+}
+
+function kill(cluster: WorldCluster, node: NodeId): Omit<Happening, "atMs"> {
+  if (!cluster.node(node).isUp) return { node, text: `Node ${node} is already down` };
+  cluster.crash(node);
+  breakAll(cluster, node);
+  return { node, text: `Node ${node} is killed` };
+}
+
+function restart(cluster: WorldCluster, node: NodeId): Omit<Happening, "atMs"> {
+  if (cluster.node(node).isUp) return { node, text: `Node ${node} is already running` };
+  cluster.restart(node);
+  breakAll(cluster, node);
+  return { node, text: `Node ${node} restarts with the term, vote and log from its disk` };
+}
+
+/** A connection does not outlive either end. */
+function breakAll(cluster: WorldCluster, node: NodeId): void {
+  for (const other of cluster.nodes.keys()) if (other !== node) cluster.disconnect(node, other);
+}
+
+function cutBetween(cluster: WorldCluster, some: readonly NodeId[], others: readonly NodeId[]) {
+  for (const a of some) {
+    for (const b of others) {
+      if (cluster.cuts.has(`${a}>${b}`)) continue;
+      cluster.cut(a, b);
+      cluster.disconnect(a, b);
+    }
+  }
+}
+
+/** Both ends of a new connection know that what was sent before may be lost. */
+function heal(cluster: WorldCluster): void {
+  const pairs = [...cluster.cuts].map((cut) => cut.split(">").map(Number));
+  cluster.heal();
+  for (const [a, b] of pairs) if (a! < b!) cluster.disconnect(a!, b!);
+}
+
+function expire(cluster: WorldCluster, node: NodeId): Omit<Happening, "atMs"> {
+  const { isUp } = cluster.node(node);
+  if (!isUp || cluster.node(node).core.isLeader) {
+    return {
+      node,
+      text: `Node ${node} ${isUp ? "is the leader" : "is down"}, so it has no ` +
+        "election timer",
+    };
+  }
+  cluster.node(node).fire("election");
+  return { node, text: `The election timer of node ${node} expires` };
+}
+
+function propose(cluster: WorldCluster, node: NodeId, text: string): Omit<Happening, "atMs"> {
+  if (!cluster.node(node).isUp) {
+    return {
+      node,
+      text: `Node ${node} is down and cannot accept ` +
+        `"${text}"`,
+    };
+  }
+  const { core } = cluster.node(node);
+  const refusals = cluster.node(node).refusals.length;
+  const index = cluster.propose(node, text);
+  if (cluster.node(node).refusals.length === refusals) {
+    return { node, text: `Node ${node} appends "${text}" as entry ${index} of term ${core.term}` };
+  }
+  const { leaderId } = core;
+  const hint = leaderId === null ? "no leader is known" : `the leader is node ${leaderId}`;
+  return { node, text: `Node ${node} rejects "${text}" because it is not the leader: ${hint}` };
+}
+
+function changeMembers(
+  cluster: WorldCluster,
+  action: MemberAction & ("add" | "remove"),
+  node: NodeId,
+): Omit<Happening, "atMs"> {
+  const { leader } = cluster;
+  const what = action === "add" ? `add node ${node}` : `remove node ${node}`;
+  if (leader === null) return { node, text: `Cannot ${what}: there is no leader` };
+  if (action === "add" && cluster.dismissed.has(node)) cluster.restart(node);
+  const change = memberChange({ id: node, action });
+  const outcome = cluster.change(leader.id, [change]);
+  if (outcome?.type === "refused") {
+    return {
+      node,
+      text: `Node ${leader.id} rejects the request to ${what}: ` +
+        `${outcome.refusal.message}`,
+    };
+  }
+  return { node, text: `Node ${leader.id} receives a request to ${what}` };
+}

@@ -1,0 +1,110 @@
+/**
+ * The visible state of a node at a moment: what its core holds, and nothing that was thought up.
+ *
+ * @module
+ */
+import type { Role } from "../../../core/consensus/effects.ts";
+import { memberOf } from "../../../core/consensus/quorum.ts";
+import type { CoreEntry } from "../../simulator/cores/log.ts";
+import type { CoreNode } from "../../simulator/cores/node.ts";
+import type { Configuration, NodeId } from "../../../base/types.ts";
+import type { DrawnEntry, DrawnNode, DrawnRole } from "../parts/picture.ts";
+import type { Deadline, WorldCluster } from "./world_cluster.ts";
+import { worldSettings } from "./world_settings.ts";
+
+/** A node at a moment. */
+export interface NodeShot {
+  readonly drawn: Omit<DrawnNode, "timer">;
+  readonly deadline: Deadline | null;
+  /** What the core says of itself; null where it does not run. */
+  readonly role: Role | null;
+  readonly leaderId: NodeId | null;
+  /** The configuration that it has; of one that does not run, the last one that it had. */
+  readonly configuration: Configuration;
+  /** It has stood for election since it last heard a leader. */
+  readonly hasStood: boolean;
+}
+
+/** Takes the shot; `before` is the one before it. */
+export function takeShot(
+  cluster: WorldCluster,
+  node: CoreNode,
+  before: NodeShot | undefined,
+): NodeShot {
+  const { id, log, isUp, storage } = node;
+  const core = isUp ? node.core : null;
+  const role = isUp ? node.role : null;
+  const configuration = core?.configuration ?? before!.configuration;
+  const isMember = memberOf(configuration, id) !== null;
+  const isVoter = hasVote(configuration, id);
+  const leaderId = core?.leaderId ?? null;
+  const stands = role !== null && role !== "follower";
+  return {
+    drawn: {
+      id,
+      role: roleOf(role, { isMember, isVoter }),
+      note: noteOf(cluster, node, isMember),
+      // Both are on the disk before anybody hears of them.
+      term: storage.currentTerm,
+      votedFor: storage.votedFor || null,
+      isVoter,
+      firstIndex: node.baseIndex + 1,
+      lastIndex: log.length,
+      // One that is down is drawn as it was; what it knew of this is gone when it comes back.
+      commitIndex: core?.commitIndex ?? before!.drawn.commitIndex,
+      entries: entriesOf(log, before?.drawn),
+      reaches: isUp && isMember ? cluster.reachedFrom(id) : [],
+    },
+    deadline: isUp && isVoter ? cluster.electionDeadline(id) ?? null : null,
+    role,
+    leaderId,
+    configuration,
+    hasStood: isUp && leaderId === null && (stands || before?.hasStood === true),
+  };
+}
+
+function hasVote({ voters, votersOld }: Configuration, id: NodeId): boolean {
+  return [...voters, ...votersOld].some((member) => member.id === id);
+}
+
+function roleOf(
+  role: Role | null,
+  { isMember, isVoter }: { readonly isMember: boolean; readonly isVoter: boolean },
+): DrawnRole {
+  if (role === null || !isMember) return "silent";
+  if (role === "preCandidate") return "candidate";
+  return role === "follower" && !isVoter ? "learner" : role;
+}
+
+function noteOf(cluster: WorldCluster, node: CoreNode, isMember: boolean): string {
+  if (!node.isUp) return cluster.dismissed.has(node.id) ? "removed" : "killed";
+  if (!isMember) return node.log.length === 0 ? "not a member" : "removed";
+  const factor = cluster.slowness.get(node.id) ?? 1;
+  return factor === 1 ? "" : `${factor} times slower`;
+}
+
+function entriesOf(
+  log: readonly CoreEntry[],
+  before: NodeShot["drawn"] | undefined,
+): readonly DrawnEntry[] {
+  // An index and a term determine all before them (Log Matching, §5.3).
+  const isSame = before?.lastIndex === log.length &&
+    before.entries[before.entries.length - 1]?.term === log[log.length - 1]?.term;
+  if (isSame) return before.entries;
+  const first = Math.max(0, log.length - worldSettings.entriesShown);
+  return log.slice(first).map((entry, position) => ({
+    index: first + position + 1,
+    term: entry.term,
+    text: textOf(entry),
+  }));
+}
+
+/** What an entry holds, for people, and for little room. */
+export function textOf({ configuration, isNoop, payload }: CoreEntry): string {
+  if (configuration === undefined) return isNoop === true ? "new term" : payload;
+  if (configuration.votersOld.length > 0) return "joint";
+  const idsOf = (members: Configuration["voters"]) =>
+    members.map(({ id }) => id).sort((a, b) => a - b).join(" ");
+  const { voters, learners } = configuration;
+  return learners.length > 0 ? `${idsOf(learners)} learns` : idsOf(voters);
+}

@@ -1,0 +1,135 @@
+/**
+ * The picture for the drawings, made of what nodes tell a few times a second. Messages take far
+ * less than a millisecond; they are drawn slowed down, and a little later, so that they flow from
+ * one answer to the next. Where there are many, some are left out.
+ *
+ * @module
+ */
+import type { LiveMember, LiveView, LiveWitness } from "../../../core/wire/messages/live_view.ts";
+import type { ShownMessage } from "../../../core/wire/messages/node_activity.ts";
+import type { DrawnEntry, DrawnMessage, DrawnNode, Picture } from "../parts/picture.ts";
+import { leaderOf } from "./situation.ts";
+
+/** So long is a message seen on its way. */
+const FLIGHT_MS = 500;
+/** So much later are messages drawn: by then the next answer is here. */
+const LATER_MS = 600;
+/** Between two messages of one kind on one way. */
+const GAP_MS = 220;
+/** So many entries of each log are drawn at most. */
+const ENTRIES_MAX = 60;
+
+/** What is known of a node that may have fallen silent since. */
+type Known = Pick<LiveMember, "status" | "activity">;
+
+export class LivePicture {
+  readonly #known = new Map<number, Known>();
+  readonly #counted = new Map<number, number>();
+  readonly #drawnMs = new Map<string, number>();
+  #messages: readonly DrawnMessage[] = [];
+
+  /**
+   * The picture as it is at `nowMs`.
+   *
+   * @param entriesPerBox So many entries are drawn as one, where they are too many to follow.
+   */
+  take(view: LiveView, nowMs: number, entriesPerBox: number): Picture {
+    for (const { id, status, activity } of view.members) {
+      if (status !== null) this.#known.set(id, { status, activity });
+    }
+    this.#messages = [
+      ...this.#messages.filter(({ arrivesMs }) => arrivesMs > nowMs),
+      ...view.members.flatMap((member) => this.#newMessages(member, view, nowMs)),
+    ];
+    const nodes = view.members.map((member) => {
+      const known = this.#known.get(member.id) ?? { status: null, activity: null };
+      const node = drawNode(member, known, { entriesPerBox, leader: leaderOf(view) });
+      return member.id === view.witness?.id ? asWitness(node, view.witness, known) : node;
+    });
+    return { nowMs, nodes: nodes.sort((a, b) => a.id - b.id), messages: this.#messages };
+  }
+
+  #newMessages(member: LiveMember, view: LiveView, nowMs: number): DrawnMessage[] {
+    const { id, activity, ageMs } = member;
+    if (activity === null || member.status === null) return [];
+    const before = this.#counted.get(id) ?? 0;
+    // A node that was not asked for a while begins to count anew.
+    const counted = activity.messageCount < before ? 0 : before;
+    this.#counted.set(id, activity.messageCount);
+    return activity.messages.filter(({ number }) => number > counted).flatMap((message) => {
+      const { to } = message;
+      const kind = message.agrees === null ? message.kind : "answer";
+      // An answer leaves when the question has arrived, as it is drawn.
+      const laterMs = kind === "answer" ? LATER_MS + FLIGHT_MS : LATER_MS;
+      const sentMs = nowMs - (ageMs ?? 0) - message.ageMs + laterMs;
+      const way = `${id} ${to} ${kind} ${message.kind}`;
+      if (sentMs - (this.#drawnMs.get(way) ?? -Infinity) < GAP_MS) return [];
+      this.#drawnMs.set(way, sentMs);
+      const isLost = view.members.find((other) => other.id === to)?.status === null;
+      return [{
+        key: `${id} ${message.number} ${Math.round(sentMs)}`,
+        from: id,
+        to,
+        kind,
+        text: sayMessage(message),
+        sentMs,
+        arrivesMs: sentMs + FLIGHT_MS,
+        isLost,
+      }];
+    });
+  }
+}
+
+function sayMessage({ kind, entries, firstIndex, agrees }: ShownMessage): string {
+  if (kind === "vote" && agrees !== null) return agrees ? "vote granted" : "vote rejected";
+  if (kind !== "entries") return kind;
+  return entries === 1 ? `entry ${firstIndex}` : `${entries} entries, starting at ${firstIndex}`;
+}
+
+/** The log of a witness is what it stores: nothing up to its base. */
+function asWitness(node: DrawnNode, { isCalled }: LiveWitness, { status }: Known): DrawnNode {
+  const stores = status !== null && status.lastIndex >= status.firstIndex;
+  return {
+    ...node,
+    duty: !node.isVoter ? "no vote" : isCalled ? "active" : "idle",
+    entries: stores ? node.entries.filter(({ index }) => index >= node.firstIndex) : [],
+  };
+}
+
+function drawNode(
+  { id, isVoter, status, problem, lag }: LiveMember,
+  known: Known,
+  { entriesPerBox, leader }: {
+    readonly entriesPerBox: number;
+    readonly leader: LiveMember | null;
+  },
+): DrawnNode {
+  const { status: last, activity } = known;
+  // Nodes are asked one after the other. What the leader says of all of them is of one moment.
+  const led = lag === null || leader === null ? null : leader.status!;
+  const lastIndex = led === null ? last?.lastIndex ?? 0 : led.lastIndex - lag!;
+  const commitIndex = led === null ? last?.commitIndex ?? 0 : Math.min(lastIndex, led.commitIndex);
+  const box = (index: number) => Math.ceil(index / entriesPerBox);
+  const entries: DrawnEntry[] = [];
+  const runs = activity?.termRuns ?? [];
+  const from = Math.max(box(runs[0]?.firstIndex ?? 1), box(lastIndex) - ENTRIES_MAX + 1);
+  for (let index = from; runs.length > 0 && index <= box(lastIndex); index += 1) {
+    const newest = Math.min(lastIndex, index * entriesPerBox);
+    const run = runs.findLast(({ firstIndex }) => firstIndex <= newest) ?? runs[0]!;
+    entries.push({ index, term: run.term, text: "" });
+  }
+  return {
+    id,
+    isVoter,
+    role: status?.role ?? "silent",
+    note: problem === null ? "" : "no contact",
+    term: last?.term ?? 0,
+    votedFor: activity?.votedFor || null,
+    timer: status === null ? null : activity?.electionTimer ?? null,
+    firstIndex: box(last?.firstIndex ?? 1),
+    lastIndex: box(lastIndex),
+    commitIndex: box(commitIndex),
+    entries,
+    reaches: status?.reaches ?? [],
+  };
+}

@@ -1,0 +1,51 @@
+/**
+ * The reasons why the log of a member is not shown.
+ *
+ * @module
+ */
+import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
+import type { Picture } from "../parts/picture.ts";
+import { capital, nodesOf } from "../parts/sentences.ts";
+
+interface Reason {
+  readonly holds: (member: LiveMember) => boolean;
+  /** Of one node, and of several. */
+  readonly words: readonly [string, string];
+}
+
+const reasons: readonly Reason[] = [
+  {
+    holds: ({ status }) => status === null,
+    words: [
+      "has not responded since this page was opened",
+      "have not responded since this page was opened",
+    ],
+  },
+  {
+    holds: ({ activity }) => activity === null,
+    words: [
+      "runs an older version, which does not report log details",
+      "run an older version, which does not report log details",
+    ],
+  },
+  { holds: () => true, words: ["has no entries yet", "have no entries yet"] },
+];
+
+/** What the log of the witness is for, or why it has none; null without a witness. */
+export function sayWitness({ witness }: LiveView): string | null {
+  return witness === undefined ? null : `Node ${witness.id}, the witness: ${witness.doing}.`;
+}
+
+/** A sentence for each reason why some logs are not in the picture. */
+export function sayMissing(view: LiveView, { nodes }: Pick<Picture, "nodes">): string[] {
+  const empty = nodes.filter(({ entries }) => entries.length === 0).map(({ id }) => id);
+  // That of a witness is empty where all is well: see `sayWitness`.
+  const missing = view.members.filter(({ id }) => empty.includes(id) && id !== view.witness?.id);
+  return reasons.flatMap((reason) => {
+    const ids = missing.filter((member) => reasons.find(({ holds }) => holds(member)) === reason)
+      .map(({ id }) => id);
+    return ids.length === 0
+      ? []
+      : `${capital(nodesOf(ids))} ${reason.words[ids.length === 1 ? 0 : 1]}.`;
+  });
+}

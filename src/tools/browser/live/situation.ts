@@ -1,0 +1,255 @@
+/**
+ * Renders the health verdict of `/live` as a headline and a list of things to do. This module
+ * chooses words and commands; the server has already decided whether the cluster is healthy.
+ *
+ * @module
+ */
+import type {
+  FindingCode,
+  HealthAction,
+  HealthFinding,
+} from "../../../core/wire/messages/health_verdict.ts";
+import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
+import { capital, nodesOf } from "../parts/sentences.ts";
+
+/** `waiting`: writes pause for a moment. `alarm`: writes fail, or data is at risk. */
+export type Tone = "well" | "warning" | "waiting" | "alarm";
+
+/** Something to do, with its command line if there is one. */
+export interface Remedy {
+  readonly text: string;
+  readonly command: string | null;
+}
+
+/** Something that is wrong. */
+export interface Trouble {
+  /** Tells it from all others. */
+  readonly key: string;
+  readonly what: string;
+  readonly remedies: readonly Remedy[];
+}
+
+export interface Situation {
+  readonly tone: Tone;
+  /** The one thing to know. */
+  readonly headline: string;
+  /** What that means for whoever uses the cluster. */
+  readonly meaning: string;
+  readonly troubles: readonly Trouble[];
+}
+
+type Summary = Omit<Situation, "troubles">;
+
+/** A headline names at most this many nodes. It counts them if there are more. */
+const NAMED_MAX = 2;
+
+/** The headline already reports these findings, and they need no action. */
+const IN_HEADLINE: readonly FindingCode[] = ["no_response", "no_leader", "witness_leading"];
+
+/** The headline and the things to do for a view. */
+export function situationOf(view: LiveView): Situation {
+  if (isForming(view)) return forming(view);
+  const troubles = view.health.findings
+    .filter(({ code, severity }) => severity !== "info" && !IN_HEADLINE.includes(code))
+    .map((finding) => troubleOf(finding, view));
+  return { ...summaryOf(view), troubles };
+}
+
+/** The notes and findings that need no action. */
+export function notesBesideTroubles({ notes, health }: LiveView): string[] {
+  const messagesOf = (isInfo: boolean): string[] =>
+    health.findings.filter(({ severity }) => (severity === "info") === isInfo)
+      .map(({ message }) => message);
+  const troubles = health.status === "unknown" ? [] : messagesOf(false);
+  return [...new Set([...notes, ...messagesOf(true)])].filter((note) => !troubles.includes(note));
+}
+
+/** The situation where the server of the page has not answered since `view`, seen at `time`. */
+export function serverSilent(view: LiveView, time: string): Situation {
+  const server = view.members.find(({ id }) => id === view.servedBy);
+  const endpoints = view.endpoints.filter((endpoint) => endpoint !== server?.address);
+  const who = isDemo(view)
+    ? "the demo"
+    : server === undefined
+    ? "the server of this page"
+    : `node ${server.id}`;
+  const remedy = isDemo(view)
+    ? { text: "If the demo has ended, start a new one and open its link", command: "raft demo" }
+    : {
+      text: "Check the cluster from a terminal",
+      command: atCluster("raft status", { ...view, endpoints }),
+    };
+  return {
+    tone: "waiting",
+    headline: `No response from ${who}`,
+    meaning: `The data shown is from ${time}. The page reconnects automatically.`,
+    troubles: [{ key: "server", what: "This page is not receiving updates.", remedies: [remedy] }],
+  };
+}
+
+/** Whether `raft demo` serves the page. A node that starts names neither itself nor anybody. */
+function isDemo({ servedBy, endpoints }: LiveView): boolean {
+  return servedBy === null && endpoints.length > 0;
+}
+
+/** True if nodes respond, but none of them has seen a term yet. */
+function isForming({ members }: LiveView): boolean {
+  return members.some(({ status }) => status !== null) &&
+    members.every(({ status }) => status === null || status.term === 0);
+}
+
+function forming({ members }: LiveView): Situation {
+  const peers = members.filter(({ isVoter }) => isVoter)
+    .map(({ id, address }) => `${id}=${address}`).join(",");
+  const absent = members.filter(({ status }) => status === null);
+  const missing = absent.length === 0 ? "" : ` Waiting for ${nodesOf(absent.map(({ id }) => id))}.`;
+  return {
+    tone: "waiting",
+    headline: "No cluster yet",
+    meaning: `The cluster forms after all initial members have started.${missing}`,
+    troubles: absent.map(({ id, address }) => ({
+      key: `missing ${id}`,
+      what: `Node ${id} at ${address} has not responded yet.`,
+      remedies: [{
+        text: "Start the node on that machine, with the same --peers list",
+        command: `raft start --id ${id} --listen ${address} --peers ${peers}`,
+      }],
+    })),
+  };
+}
+
+/** The command lines that a sentence names: in quotes, or up to the end of its part. */
+export function commandsIn(sentence: string): string[] {
+  // In "an older raft release", the word is the product's name and starts no command.
+  const named = sentence.matchAll(/"(raft [^"]+)"|\b(raft (?!release|itself)[a-z][^;,"]*)/g);
+  return [...named].map(([, quoted, plain]) => (quoted ?? plain!).trim());
+}
+
+/** The leader of the newest term: one of an older term has not heard of it yet. */
+export function leaderOf({ members }: Pick<LiveView, "members">): LiveMember | null {
+  return members
+    .filter(({ status }) => status?.role === "leader")
+    .sort((a, b) => b.status!.term - a.status!.term)[0] ?? null;
+}
+
+function summaryOf(view: LiveView): Summary {
+  const { health, leaderId, members } = view;
+  const has = (code: FindingCode): boolean => health.findings.some((one) => one.code === code);
+  if (members.length === 0) {
+    const meaning = "The nodes have not formed a cluster yet.";
+    return { tone: "waiting", headline: "No cluster yet", meaning };
+  }
+  if (health.status === "unknown") {
+    const meaning = "The server of this page cannot reach any node.";
+    return { tone: "alarm", headline: "No node responds", meaning };
+  }
+  if (has("witness_leading")) {
+    const meaning = "The witness updates a server, then transfers leadership to it. Writes are " +
+      "delayed.";
+    return { tone: "waiting", headline: "The witness is temporary leader", meaning };
+  }
+  if (has("no_leader") && !has("no_quorum")) {
+    const meaning = "A majority of the voters is connected. Writes are delayed for a moment.";
+    return { tone: "waiting", headline: "Election in progress", meaning };
+  }
+  if (health.canWrite !== true) {
+    const cause = health.findings.find(({ code }) => code !== "no_leader")!;
+    const headline = has("no_quorum")
+      ? "No quorum: writes are unavailable"
+      : "Writes are unavailable";
+    return { tone: "alarm", headline, meaning: `${capital(cause.message)}.` };
+  }
+  const leads = `Node ${leaderId} is the leader`;
+  const meaning = toleranceText(health.failuresTolerated);
+  if (health.status === "healthy") {
+    return { tone: "well", headline: `Healthy: node ${leaderId} is the leader`, meaning };
+  }
+  const tone = health.findings[0]!.severity === "critical" ? "alarm" : "warning";
+  return { tone, headline: `${leads}, but ${problemText(view)}`, meaning };
+}
+
+function toleranceText(failures: number | null): string {
+  if (failures === null) return "Writes are available. The fault tolerance is unknown.";
+  if (failures === 0) return "Writes are available, but one more failure can stop them.";
+  const more = failures === 1 ? "one more failure" : `${failures} more failures`;
+  return `Writes are available, and the cluster survives ${more}.`;
+}
+
+/** The findings that a headline names, each with its predicate for one node and for several. */
+const PREDICATES: readonly (readonly [FindingCode, string, string])[] = [
+  ["member_down", "is down", "are down"],
+  ["member_unreachable", "is unreachable", "are unreachable"],
+  ["member_disconnected", "is cut off", "are cut off"],
+  ["unreachable_from_client", "is unreachable from here", "are unreachable from here"],
+];
+
+/** The most severe finding of a cluster that accepts writes, in a few words. */
+function problemText({ health: { findings }, witness }: LiveView): string {
+  const nodesWith = (code: FindingCode): number[] =>
+    findings.filter((one) => one.code === code).flatMap(({ nodes }) => nodes);
+  if (nodesWith("one_copy").length > 0) return "the data has only one copy";
+  if (findings[0]!.severity === "critical") return "there is an alarm";
+  for (const [code, one, several] of PREDICATES) {
+    const nodes = nodesWith(code);
+    if (nodes.length === 0) continue;
+    if (nodes.length > NAMED_MAX) return `${nodes.length} nodes ${several}`;
+    if (nodes.length > 1) return `${nodesOf(nodes)} ${several}`;
+    return `${nodes[0] === witness?.id ? "the witness" : nodesOf(nodes)} ${one}`;
+  }
+  return nodesWith("witness_active").length > 0
+    ? "the witness is active"
+    : "the cluster is degraded";
+}
+
+function troubleOf(finding: HealthFinding, view: LiveView): Trouble {
+  const { code, nodes, message, actions } = finding;
+  const named = commandsIn(message).map((command) => ({ text: "", command }));
+  const remedies = isDemo(view)
+    ? demoRemedies(finding)
+    : [...named, ...actions.map((action) => remedyOf(action, view))];
+  // Several notes of one node can have the same code.
+  return { key: `${code} ${nodes.join()} ${message}`, what: capital(message), remedies };
+}
+
+function remedyOf({ code, text, command }: HealthAction, view: LiveView): Remedy {
+  // These two commands work on a data directory, and take no endpoints.
+  const isLocal = code === "start_node" || code === "recover_cluster";
+  return {
+    text: capital(text),
+    command: command === null || isLocal ? command : atCluster(command, view),
+  };
+}
+
+/** The demo's nodes fail only because of commands at its prompt, which other commands undo. */
+function demoRemedies({ code, nodes }: HealthFinding): Remedy[] {
+  const atPrompt = (text: string, command: string): Remedy => ({
+    text: `${text} (type this at the demo prompt)`,
+    command,
+  });
+  switch (code) {
+    case "member_down":
+      return nodes.map((id) => atPrompt("Start it again", `restart ${id}`));
+    case "member_unreachable":
+    case "unreachable_from_client":
+      return nodes.map((id) => atPrompt("If it is paused, resume it", `resume ${id}`));
+    case "member_disconnected":
+    case "link_down":
+      return [atPrompt("Reconnect the nodes", "heal")];
+    default:
+      return [];
+  }
+}
+
+/** Where a client asks unless it is told otherwise. */
+const DEFAULT_ENDPOINT = "127.0.0.1:7238";
+
+/** A command line for this cluster: it names a member that answers, which knows the others. */
+export function atCluster(command: string, { endpoints, members, witness }: LiveView): string {
+  const answers = (address: string) =>
+    members.some((member) => member.address === address && member.status !== null);
+  const witnessAddress = members.find(({ id }) => id === witness?.id)?.address;
+  const answering = endpoints.filter(answers);
+  const endpoint = answering.find((address) => address !== witnessAddress) ?? answering[0] ??
+    endpoints[0] ?? DEFAULT_ENDPOINT;
+  return endpoint === DEFAULT_ENDPOINT ? command : `${command} -e ${endpoint}`;
+}

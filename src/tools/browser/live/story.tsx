@@ -1,0 +1,119 @@
+/**
+ * The events of the cluster and the keys that change, for viewers who may see them.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { LiveChange, LiveEvent } from "../../../core/wire/messages/live_view.ts";
+import { Command } from "../parts/command.tsx";
+import { Panel } from "../parts/panel.tsx";
+import "./story.css";
+
+const LINES_MAX = 10;
+const DAY_MS = 86_400_000;
+
+/** The last events, newest first. */
+export function Events(
+  { events, command }: { readonly events: readonly LiveEvent[]; readonly command: string },
+): JSX.Element {
+  return (
+    <Panel title="Events" command={command} class="events">
+      <ol>
+        {events.slice(-LINES_MAX).reverse().map(({ key, atMs, name, message }) => (
+          <li key={key} class={name}>
+            <time dateTime={new Date(atMs).toISOString()}>{timeOf(atMs)}</time>
+            <span>{message}</span>
+          </li>
+        ))}
+      </ol>
+    </Panel>
+  );
+}
+
+/** The last changes of keys, newest first. */
+export function Changes(
+  { changes, command }: { readonly changes: readonly LiveChange[]; readonly command: string },
+): JSX.Element {
+  return (
+    <Panel title="Changed keys" command={command} class="changes">
+      {changes.length === 0
+        ? <p class="none">No key has changed since this page was opened.</p>
+        : (
+          <ol>
+            {changes.slice(-LINES_MAX).reverse().map(({ revision, operation, key, value }) => (
+              <li key={revision}>
+                <small>{revision.toLocaleString("en")}</small>
+                <code title={key}>{key}</code>
+                {operation === "put"
+                  ? <code class="value" title={value ?? ""}>{value}</code>
+                  : <i>{gone[operation]}</i>}
+              </li>
+            ))}
+          </ol>
+        )}
+    </Panel>
+  );
+}
+
+const gone = { delete: "deleted", expire: "expired" } as const;
+
+interface TokenFormProps {
+  /** What is not shown, and what tells it on a shell. */
+  readonly title: string;
+  readonly commands: readonly string[];
+  /** Why there is something that this page does not show. */
+  readonly refusal: string;
+  readonly takesToken: boolean;
+  /** The token that was tried; empty for none. */
+  readonly token: string;
+  readonly onToken: (token: string) => void;
+}
+
+/** Asks for what opens the rest, where a token does. */
+export function TokenForm(props: TokenFormProps): JSX.Element {
+  const { title, commands, refusal, takesToken, token, onToken } = props;
+  const [typed, setTyped] = useState("");
+  return (
+    <Panel title={title} class="token">
+      <p>
+        {token !== "" && takesToken
+          ? "This token was rejected."
+          : "You need authorization to see this data."}
+      </p>
+      {takesToken
+        ? (
+          <form
+            onSubmit={(event) => {
+              event.preventDefault();
+              onToken(typed.trim());
+            }}
+          >
+            <label>
+              <span>Token (from the --http-token file)</span>
+              <input
+                type="password"
+                autocomplete="current-password"
+                required
+                value={typed}
+                onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+              />
+            </label>
+            <button type="submit" class="main">Unlock</button>
+          </form>
+        )
+        : <p>{refusal}.</p>}
+      <p>Or use a terminal:</p>
+      {commands.map((command) => <Command key={command} text={command} />)}
+    </Panel>
+  );
+}
+
+/** The time of day, with the date where it was another day. */
+export function timeOf(atMs: number): string {
+  const date = new Date(atMs);
+  const time = date.toLocaleTimeString("en-GB");
+  return Date.now() - atMs < DAY_MS
+    ? time
+    : `${date.toLocaleDateString("en-GB", { day: "numeric", month: "short" })} ${time}`;
+}

@@ -1,0 +1,105 @@
+/**
+ * Bytes as text and back: for arguments, results and the keys of messages.
+ *
+ * @module
+ */
+import { formatSize } from "../../core/config/units.ts";
+import { UsageError } from "../../core/config/usage_error.ts";
+import { TooLargeError } from "../../base/errors.ts";
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
+import { toText, unescapeBytes } from "../../base/runtime/escaped_text.ts";
+import { fromBase64 as decodeBase64, toBase64 } from "../../base/runtime/base64.ts";
+
+/** How much of a text is shown that is not what it should be. */
+const SHOWN_MAX = 60;
+
+/** The bytes that a user has typed: UTF-8, or whatever else it was. */
+export function toBytes(text: string): Uint8Array {
+  return unescapeBytes(text);
+}
+
+/** The bytes of base64; throws a {@linkcode UsageError} where it is none. */
+export function fromBase64(text: string): Uint8Array {
+  // Some programs break it into lines.
+  const bytes = decodeBase64(text.replace(/\s+/g, ""));
+  if (typeof bytes !== "number") return bytes;
+  throw new UsageError(`Cannot read "${text.slice(0, SHOWN_MAX)}" as base64`);
+}
+
+/** A value in a document: text, or base64 with `encoding`. */
+export function valueFields(
+  bytes: Uint8Array,
+): { readonly value: string; readonly encoding?: "base64" } {
+  const text = toText(bytes);
+  return text === null ? { value: toBase64(bytes), encoding: "base64" } : { value: text };
+}
+
+/** A key in a document: text, or base64 with `keyEncoding`. */
+export function keyFields(
+  bytes: Uint8Array,
+): { readonly key: string; readonly keyEncoding?: "base64" } {
+  const text = toText(bytes);
+  return text === null ? { key: toBase64(bytes), keyEncoding: "base64" } : { key: text };
+}
+
+/** The same under another name than `key`, such as `prefix`. */
+export function keyFieldsAs(name: string, bytes: Uint8Array): Readonly<Record<string, string>> {
+  const { key, ...encoding } = keyFields(bytes);
+  return { [name]: key, ...encoding };
+}
+
+/** A key in a line for people: control characters cannot play with the terminal. */
+export function printable(bytes: Uint8Array): string {
+  const text = toText(bytes);
+  if (text === null) return `base64:${toBase64(bytes)}`;
+  // deno-lint-ignore no-control-regex
+  return text.replace(/[\x00-\x1f\x7f-\x9f]/g, (character) => {
+    return `\\x${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
+  });
+}
+
+/** The bytes as a word of a command line that can be typed again as it stands. */
+export function shellWord(bytes: Uint8Array): string {
+  const text = toText(bytes);
+  if (text !== null && /^[\w%+=:,./@][\w%+=:,./@-]*$/.test(text)) return text;
+  if (text !== null && printable(bytes) === text) return `'${text.replaceAll("'", "'\\''")}'`;
+  const characters = Array.from(
+    bytes,
+    (byte) =>
+      byte >= 0x20 && byte < 0x7f && byte !== 0x27 && byte !== 0x5c
+        ? String.fromCharCode(byte)
+        : `\\x${byte.toString(16).padStart(2, "0")}`,
+  );
+  return `$'${characters.join("")}'`;
+}
+
+/** A path as one word of a command line. A leading dash is hidden, so it cannot be read as a flag. */
+export function shellPath(path: string): string {
+  return shellWord(toBytes(path.startsWith("-") ? `./${path}` : path));
+}
+
+/** The bytes of a key; refused here if no node would take it. */
+export function keyBytes(text: string): Uint8Array {
+  if (text === "") {
+    throw new UsageError("Cannot use an empty key", {
+      fix: ["a key must have at least one byte; in a script, check for an empty variable"],
+    });
+  }
+  const bytes = toBytes(text);
+  if (bytes.length > KEY_BYTES_MAX) {
+    throw new TooLargeError(
+      `Cannot use the key: it has ${bytes.length} bytes, but the maximum is ${KEY_BYTES_MAX} ` +
+        `(${formatSize(KEY_BYTES_MAX)})`,
+    );
+  }
+  return bytes;
+}
+
+/** Refuses a value that no node would take. */
+export function checkValue(value: Uint8Array): Uint8Array {
+  if (value.length <= VALUE_BYTES_MAX) return value;
+  throw new TooLargeError(
+    `Cannot use the value: it has ${value.length} bytes, but the maximum is ${VALUE_BYTES_MAX} ` +
+      `(${formatSize(VALUE_BYTES_MAX)})`,
+  );
+}

@@ -1,0 +1,129 @@
+/**
+ * The diagnosis of this side's certificate while it is not valid by the clock of this machine. A
+ * board without a clock of its own boots in the past, and one that was off for long wakes with a
+ * certificate that has expired. Time or a renewal mends both, and no supervisor starts a node again
+ * that has ended with 8: so a node waits, and a client that reaches nobody says what the clock
+ * shows.
+ *
+ * @module
+ */
+import { certificateDatesFix, clockFix, commandWords } from "../../base/advice.ts";
+import { CERTIFICATE_WAIT_LOOK_MS, CERTIFICATE_WAIT_REMIND_MS } from "../../base/limits.ts";
+import type { HttpPages } from "../../server/pages/http_pages.ts";
+import type { Logger } from "../../core/observability/logger.ts";
+import type { Runtime, TlsFacts } from "../../base/runtime/runtime.ts";
+import { dateObjection } from "../../core/transport/certificate_expiry.ts";
+import { Credentials, type TlsFiles } from "../../core/transport/credentials.ts";
+import { hostNamedBy, nameObjection } from "../../core/transport/node_identity.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { CommandContext } from "./command.ts";
+import { pause } from "../../base/runtime/pause.ts";
+import { onStopSignals } from "./terminal.ts";
+import { tlsFilesOf } from "./tls_flags.ts";
+
+/** Who waits. */
+export interface CertificateWaitOptions {
+  readonly nodeId: NodeId;
+  readonly logger: Logger;
+  /** Resolves when a parent lets go of the node. */
+  readonly released?: Promise<void> | undefined;
+  readonly http: Pick<HttpPages, "waits">;
+}
+
+/** Why a node cannot start yet, and the ways out. */
+interface Obstacle {
+  readonly reason: string;
+  readonly fix: readonly string[];
+}
+
+/**
+ * Waits while dates alone speak against the certificate of a node. Whatever else is wrong with it
+ * is left to the start, which refuses it.
+ *
+ * @returns Whether the node is to start; false where it was stopped meanwhile.
+ */
+export async function awaitValidCertificate(
+  context: CommandContext,
+  { nodeId, logger, released, http }: CertificateWaitOptions,
+): Promise<boolean> {
+  const files = tlsFilesOf(context.globals);
+  if (files === undefined) return true;
+  const runtime = await context.runtime();
+  const { clock } = runtime;
+  const look = (): Promise<Obstacle | null> => findObstacle(runtime, { files, nodeId });
+  let obstacle = await look().catch(() => null);
+  if (obstacle === null) return true;
+  const waits = (why: string | null): void => {
+    http.waits(why);
+    void context.host.notifyServiceManager(`STATUS=${why ?? "the node is starting"}`);
+  };
+  const stopping = new AbortController();
+  const stop = (): void => stopping.abort();
+  const release = onStopSignals(context, (signal) => {
+    logger.info("Stopping", { signal });
+    stop();
+  });
+  released?.then(stop);
+  let said = { reason: "", atMs: 0 };
+  while (obstacle !== null && !stopping.signal.aborted) {
+    const { reason, fix } = obstacle;
+    if (reason !== said.reason || clock.nowMs() - said.atMs >= CERTIFICATE_WAIT_REMIND_MS) {
+      said = { reason, atMs: clock.nowMs() };
+      logger.warn("Startup is delayed until the node's certificate is valid", {
+        reason,
+        fix: fix.join("; or "),
+      });
+      waits(`startup is delayed until the node's certificate is valid: ${reason}`);
+    }
+    await pause(CERTIFICATE_WAIT_LOOK_MS, { clock, signal: stopping.signal });
+    // Who renews may bring the certificate now, and its key a minute later.
+    obstacle = await look().catch(({ message }: Error) => ({
+      reason: message,
+      fix: ["install a certificate, key and CA file that match each other"],
+    }));
+  }
+  release();
+  if (stopping.signal.aborted) return false;
+  logger.info("Stopped waiting for the certificate, continuing startup");
+  waits(null);
+  return true;
+}
+
+/** What to tell a client that has reached nobody; null where its certificate is valid here. */
+export async function doubtClock(runtime: Runtime, files: TlsFiles): Promise<Obstacle | null> {
+  const facts = await readFacts(runtime, { files, holder: "client" }).catch(() => null);
+  const nowMs = runtime.clock.wallMs();
+  const objection = facts === null ? null : dateObjection(facts, nowMs);
+  if (objection === null) return null;
+  return {
+    reason: `the client certificate is not valid at the current time: ${objection.reason}`,
+    fix: [
+      clockFix(nowMs),
+      "check the node's log: a node does not start until its own certificate is valid",
+    ],
+  };
+}
+
+async function findObstacle(
+  runtime: Runtime,
+  { files, nodeId }: { readonly files: TlsFiles; readonly nodeId: NodeId },
+): Promise<Obstacle | null> {
+  const facts = await readFacts(runtime, { files, holder: "node" });
+  if (facts === null || nameObjection(facts.own, nodeId) !== null) return null;
+  const nowMs = runtime.clock.wallMs();
+  const objection = dateObjection(facts, nowMs);
+  if (objection === null) return null;
+  const holder = hostNamedBy(facts.own) ?? nodeId;
+  const fix = certificateDatesFix(holder, { ...objection, nowMs }).map(commandWords);
+  return { reason: objection.reason, fix };
+}
+
+/** Anew each time: which of two authorities counts depends on the time, too. */
+async function readFacts(
+  { clock, network, files: disk }: Runtime,
+  { files, holder }: { readonly files: TlsFiles; readonly holder: "node" | "client" },
+): Promise<TlsFacts | null> {
+  const credentials = new Credentials(files, { holder, clock, network, files: disk });
+  await credentials.read();
+  return credentials.facts;
+}

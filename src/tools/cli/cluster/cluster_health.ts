@@ -1,0 +1,90 @@
+/**
+ * Gathers the evidence for a health verdict: the status of every member, and a linearizable read.
+ *
+ * @module
+ */
+import type { MemberStatus } from "../../../client/administration/ask_every_member.ts";
+import { assessCluster, unknownVerdict } from "../../../client/health/verdict.ts";
+import type { StatusOfAllOptions } from "../../../client/raft_client.ts";
+import { DeniedError, InvalidRequestError, RaftError } from "../../../base/errors.ts";
+import type { HealthVerdict } from "../../../core/wire/messages/health_verdict.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
+import { type ClusterView, viewCluster } from "./cluster_view.ts";
+import { surveyTimes } from "./survey_times.ts";
+
+/** The exit codes of `raft health`. */
+export const HEALTH_EXITS: Readonly<Record<HealthVerdict["status"], ExitCode>> = {
+  "healthy": ExitCode.ok,
+  "degraded": ExitCode.condition,
+  "no_quorum": ExitCode.noQuorum,
+  "unknown": ExitCode.unreachable,
+};
+
+/** The verdict, and the evidence for it. */
+export interface HealthCheck {
+  readonly verdict: HealthVerdict;
+  /** Null if no node responded. */
+  readonly view: ClusterView | null;
+  /** If no node responded: the failure at each address. */
+  readonly failures: readonly string[];
+}
+
+/** Any response of any state machine proves that a majority still confirms the leader. */
+const PROBE = new Uint8Array();
+
+/** The share of the remaining time that a survey may use. The read needs the rest. */
+const SURVEY_SHARE = 0.75;
+
+/** Shortens a survey, so that a member that never responds leaves time for the read. */
+export function leavingTimeForRead(times: StatusOfAllOptions): StatusOfAllOptions {
+  const shareMs = Math.ceil(times.timeoutMs! * SURVEY_SHARE);
+  return { ...times, patienceMs: Math.min(times.patienceMs ?? Infinity, shareMs) };
+}
+
+/** Throws only if every endpoint refuses this client. If none responds, the status is unknown. */
+export async function checkHealth(
+  context: CommandContext,
+  times: StatusOfAllOptions = leavingTimeForRead(surveyTimes(context)),
+): Promise<HealthCheck> {
+  const cluster = await context.cluster();
+  let probes: readonly MemberStatus[];
+  let view: ClusterView;
+  try {
+    probes = await cluster.statusOfAll(times);
+    view = viewCluster(probes);
+  } catch (error) {
+    if (!(error instanceof CommandFailure) || error.exit === ExitCode.denied) throw error;
+    return { verdict: unknownVerdict(error.message, []), view: null, failures: error.why };
+  }
+  return { verdict: await confirmVerdict(context, { view, probes, times }), view, failures: [] };
+}
+
+/** A survey and its time limits. */
+interface Survey {
+  readonly view: ClusterView;
+  readonly probes: readonly MemberStatus[];
+  readonly times: StatusOfAllOptions;
+}
+
+/** The verdict for a survey. If the survey shows a leader, a linearizable read checks it. */
+export async function confirmVerdict(
+  context: CommandContext,
+  { view: { state }, probes, times }: Survey,
+): Promise<HealthVerdict> {
+  const verdict = assessCluster(state);
+  if (verdict.status === "no_quorum") return verdict;
+  const cluster = await context.cluster();
+  const slowestMs = Math.max(...probes.map(({ roundTripMs }) => roundTripMs ?? 0));
+  const wantedMs = Math.max(times.patienceMs ?? Infinity, 2 * slowestMs);
+  try {
+    const timeoutMs = Math.min(context.remainingMs(), wantedMs);
+    await cluster.query(PROBE, { timeoutMs, consistency: "linearizable" });
+  } catch (error) {
+    if (!(error instanceof RaftError)) throw error;
+    // A node rejects a query only after a majority has confirmed the leader.
+    const isRejected = error instanceof InvalidRequestError || error instanceof DeniedError;
+    if (!isRejected) return assessCluster(state, error.message);
+  }
+  return verdict;
+}

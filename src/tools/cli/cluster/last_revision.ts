@@ -1,0 +1,27 @@
+/**
+ * The last revision of a cluster, as any client may learn it.
+ *
+ * @module
+ */
+import { InvalidRequestError, ProtocolError } from "../../../base/errors.ts";
+import type { Index } from "../../../base/types.ts";
+import { decodeKvResult, encodeKvQuery } from "../../../core/wire/messages/kv_codec.ts";
+import type { CommandContext } from "../command.ts";
+import { readOptions } from "../key_value_requests.ts";
+
+/** The revision of the last command and the last index; both 0 with another state machine. */
+export async function lastRevision(
+  context: CommandContext,
+): Promise<{ readonly revision: Index; readonly index: Index }> {
+  // Everybody may ask for a lease that is not there, and is told that revision.
+  const query = encodeKvQuery({ type: "lease", leaseId: 0, after: new Uint8Array(0), limit: 0 });
+  const cluster = await context.cluster();
+  try {
+    const { result, index } = await cluster.query(query, readOptions(context));
+    const answer = decodeKvResult(result);
+    if (answer.type === "leaseNotFound") return { revision: answer.revision, index };
+  } catch (error) {
+    if (!(error instanceof ProtocolError || error instanceof InvalidRequestError)) throw error;
+  }
+  return { revision: 0, index: 0 };
+}

@@ -1,0 +1,27 @@
+/**
+ * The status that one member reports about itself, for facts that its leader does not know.
+ *
+ * @module
+ */
+import type { ClusterMember } from "../../../client/administration/membership.ts";
+import { RaftError } from "../../../base/errors.ts";
+import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
+import type { CommandContext } from "../command.ts";
+import { PATIENCE_MS } from "./survey_times.ts";
+
+/** Null if the member is down, or if this client cannot reach it. */
+export async function ownStatusOf(
+  context: CommandContext,
+  { id, address, reachable }: ClusterMember,
+): Promise<NodeStatus | null> {
+  if (!reachable) return null;
+  const cluster = await context.cluster();
+  const timeoutMs = Math.max(1, Math.min(PATIENCE_MS, context.remainingMs() / 4));
+  try {
+    const status = await cluster.status({ endpoint: address, timeoutMs });
+    return status.nodeId === id ? status : null;
+  } catch (error) {
+    if (error instanceof RaftError) return null;
+    throw error;
+  }
+}

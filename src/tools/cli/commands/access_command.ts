@@ -1,0 +1,154 @@
+/**
+ * Access rules for the keys: `raft access …`.
+ *
+ * @module
+ */
+import { isSameBytes } from "../../../base/bytes.ts";
+import { choice, data, optional, settings, text, toggle } from "../../../core/config/settings.ts";
+import { RefusedError } from "../../../base/errors.ts";
+import type { KvAccessResult, KvAccessRule } from "../../../core/wire/messages/kv_messages.ts";
+import { keyFieldsAs, printable, toBytes } from "../bytes_text.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../command.ts";
+import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
+import { readOptions } from "../key_value_requests.ts";
+
+const NAME = {
+  placeholder: "NAME",
+  summary: "The common name of a certificate; * for all clients",
+};
+
+/** Said with the first rule, and where there is none. */
+const CLOSED =
+  "access control is now on: clients other than operators can do only what a rule allows";
+const OPEN =
+  "there are no access rules: each client can do everything that its certificate's role allows";
+
+function resultOf({ rules, revision }: KvAccessResult): CommandResult {
+  const rows = rules.map(({ name, may, prefix }) => [name, may, printable(prefix) || '""']);
+  const widest = Math.max(0, ...rows.map(([name]) => name!.length));
+  const lines = rows.map(([name, may, prefix]) => `${name!.padEnd(widest)}  ${may}  ${prefix}\n`);
+  return {
+    document: {
+      rules: rules.map(({ name, may, prefix }) => ({
+        name,
+        may,
+        ...keyFieldsAs("prefix", prefix),
+      })),
+      revision,
+    },
+    text: lines.join("") || `${OPEN}\n`,
+    table: { columns: ["name", "may", "prefix"], rows },
+  };
+}
+
+/** Changes the rules as they are, also where somebody else does so at the same time. */
+async function change(
+  context: CommandContext,
+  edit: (rules: readonly KvAccessRule[]) => readonly KvAccessRule[],
+): Promise<{ readonly before: KvAccessResult; readonly after: KvAccessResult }> {
+  const { keyValue } = await context.cluster();
+  for (;;) {
+    const before = await keyValue.access({ timeoutMs: context.remainingMs() });
+    const { revision } = before;
+    try {
+      const rules = edit(before.rules);
+      const timeoutMs = context.remainingMs();
+      return { before, after: await keyValue.setAccess({ rules, revision }, { timeoutMs }) };
+    } catch (error) {
+      if (!(error instanceof RefusedError)) throw error;
+      const now = await keyValue.access({ timeoutMs: context.remainingMs() });
+      if (now.revision === revision) throw error;
+    }
+  }
+}
+
+/** `raft access ls` */
+export const accessList = declareCommand({
+  name: "access ls",
+  summary: "List the access rules for keys",
+  description: "Without rules, every client has full access, unless its certificate has the " +
+    "reader or writer role. With rules, clients can do only what a rule allows. Operators " +
+    "always have full access.",
+  examples: {
+    "raft access ls": "list all rules",
+    "raft access ls -o json": "list all rules as JSON",
+  },
+  async run(context) {
+    const { keyValue } = await context.cluster();
+    return resultOf(await keyValue.access(readOptions(context)));
+  },
+});
+
+/** `raft access allow NAME read|write PREFIX` */
+export const accessAllow = declareCommand({
+  name: "access allow",
+  confirms: true,
+  isWrite: true,
+  summary: "Allow a client to read or write keys with a prefix",
+  description: "Requires an operator certificate. Rules do not restrict operators. The first " +
+    "rule turns access control on: after that, other clients can do only what a rule allows. " +
+    "Write access includes read access. A single rule must cover all the keys of a request.",
+  examples: {
+    "raft access allow web write web/": "let client web write keys under web/",
+    "raft access allow report read ''": "let client report read every key",
+    "raft access allow '*' read public/": "let every client read keys under public/",
+  },
+  arguments: settings({
+    name: text(NAME),
+    may: choice(["read", "write"], { summary: "The permission to grant" }),
+    prefix: data({ placeholder: "PREFIX", summary: "The key prefix; '' for every key" }),
+  }),
+  async run(context, { arguments: { name, may, prefix: word } }) {
+    const prefix = toBytes(word);
+    const { before, after } = await change(context, (rules) => [
+      ...rules.filter((rule) => rule.name !== name || !isSameBytes(rule.prefix, prefix)),
+      { name, may, prefix },
+    ]);
+    return { ...resultOf(after), notes: before.rules.length === 0 ? [CLOSED] : [] };
+  },
+});
+
+/** `raft access forbid NAME [PREFIX]` */
+export const accessForbid = declareCommand({
+  name: "access forbid",
+  confirms: true,
+  isWrite: true,
+  summary: "Remove an access rule",
+  description: "Requires an operator certificate. Watches that are no longer allowed end " +
+    "immediately. Removing the last rule opens the cluster to every client with a certificate, " +
+    "so it requires --force.",
+  examples: {
+    "raft access forbid web": "remove all rules for client web",
+    "raft access forbid web web/": "remove only its rule for web/",
+  },
+  arguments: settings({
+    name: text(NAME),
+    prefix: optional(
+      data({ placeholder: "PREFIX", summary: "Remove only the rule for this prefix" }),
+    ),
+  }),
+  options: settings({ force: toggle({ summary: "Allow removing the last rule" }) }),
+  async run(context, { arguments: { name, prefix: word }, options: { force } }) {
+    const prefix = word === undefined ? null : toBytes(word);
+    const { after } = await change(context, (rules) => {
+      const left = rules.filter((rule) =>
+        rule.name !== name || (prefix !== null && !isSameBytes(rule.prefix, prefix))
+      );
+      if (left.length === rules.length) {
+        throw new CommandFailure(`there is no matching access rule for "${name}"`, {
+          exit: ExitCode.notFound,
+          fix: ["list the rules: raft access ls"],
+        });
+      }
+      if (left.length > 0 || force) return left;
+      throw new CommandFailure("the last access rule was not removed", {
+        exit: ExitCode.refused,
+        why: [
+          "without rules, every client with a certificate can do everything that its role allows",
+        ],
+        fix: ["add another rule first, or use --force to turn access control off"],
+      });
+    });
+    return resultOf(after);
+  },
+});

@@ -1,0 +1,347 @@
+/**
+ * Backups at a place, `raft backup …`: taken once or on a schedule, and listed.
+ *
+ * @module
+ */
+import { shellText } from "../../../../base/advice.ts";
+import { ambiguityAdvice } from "../../../../server/backup/backup_advice.ts";
+import { BackupKeeper, reasonOf } from "../../../../server/backup/backup_keeper.ts";
+import {
+  type Backup,
+  backupsOf,
+  clusterNameOf,
+  parseBackupName,
+  prefixOf,
+} from "../../../../server/backup/backup_names.ts";
+import type { BackupPlace } from "../../../../server/backup/backup_place.ts";
+import { readHistories } from "../../../../server/backup/destination_survey.ts";
+import { holdersOf, resolveHistories } from "../../../../server/backup/histories.ts";
+import { parseRecordName, retireCluster } from "../../../../server/backup/membership_record.ts";
+import {
+  type BackupSource,
+  listBackups,
+  pruneBackups,
+  takeBackup,
+  type TakenBackup,
+} from "../../../../server/backup/take_backup.ts";
+import type { KeepRule } from "../../../../core/config/keep_rule.ts";
+import { duration, keepRule, optional, settings, text } from "../../../../core/config/settings.ts";
+import { storeSettings } from "../../../../core/config/store_settings.ts";
+import { formatDuration, formatSize } from "../../../../core/config/units.ts";
+import { NotFoundError } from "../../../../base/errors.ts";
+import { BACKUP_EVERY_MS_MIN } from "../../../../base/limits.ts";
+import type { LogFields } from "../../../../core/observability/logger.ts";
+import { NetworkError } from "../../../../base/runtime/runtime.ts";
+import { type Cluster, connectCluster } from "../../cluster/cluster.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import type { JsonObject } from "../../output/json.ts";
+import { interruptible, onStopSignals } from "../../terminal.ts";
+import { explainSilence, placeArgument } from "./backup_arguments.ts";
+import { openPlace } from "./named_place.ts";
+
+/** Where backups go, and which stay. */
+interface Target {
+  readonly place: BackupPlace;
+  readonly keep: KeepRule | null;
+}
+
+function backupFields(backup: Backup): JsonObject {
+  const { file, clusterName: cluster, clusterId, number, timeMs, index, bytes } = backup;
+  const time = new Date(timeMs).toISOString();
+  return { file, cluster, clusterId, number, time, index, bytes, verified: backup.isVerified };
+}
+
+function takenResult({ name }: BackupPlace, backup: TakenBackup): CommandResult {
+  const { bytes, index, file, checksum } = backup;
+  return {
+    document: { place: name, ...backupFields(backup), checksum },
+    text: `saved and verified ${formatSize(bytes)} up to index ${index}: ${name}/${file}`,
+  };
+}
+
+/** The cluster as it answers now. */
+async function sourceOf({ globals }: CommandContext, cluster: Cluster): Promise<BackupSource> {
+  const { timeoutMs, consistency: { level: consistency } } = globals;
+  const { clusterId, clusterName } = await cluster.status({ timeoutMs });
+  return {
+    ...{ clusterId, clusterName },
+    openSnapshot: async (signal) => {
+      const download = await cluster.openSnapshot({ consistency, timeoutMs, signal });
+      const { address: origin, index, totalBytes } = download.source;
+      if (download.source.clusterId !== clusterId) {
+        download.close();
+        throw new CommandFailure(
+          `the snapshot source ${origin} belongs to a different cluster than the node ` +
+            "contacted first",
+          {
+            exit: ExitCode.denied,
+            fix: [
+              "list the nodes of only one cluster in --endpoints; if the cluster is still " +
+              "forming, wait and check with raft status",
+            ],
+          },
+        );
+      }
+      const chunks = (): AsyncIterable<Uint8Array> => download.chunks();
+      return { origin, index, totalBytes, chunks, close: () => download.close() };
+    },
+  };
+}
+
+async function runOnce(context: CommandContext, { place, keep }: Target): Promise<CommandResult> {
+  const runtime = await context.runtime();
+  const stopping = new AbortController();
+  const { signal } = stopping;
+  const visit = place.visit(signal);
+  const source = await sourceOf(context, await context.cluster());
+  const removed: string[] = [];
+  const prune = (): Promise<void> =>
+    pruneBackups(visit, {
+      ...source,
+      keep,
+      everyMs: null,
+      nowMs: runtime.clock.wallMs(),
+      refused: (reason) => context.warn(`warning: ${reason}`),
+      removed: (file) => removed.push(file),
+    }).catch((error) => {
+      if (!signal.aborted) context.warn(`warning: cannot delete old backups: ${reasonOf(error)}`);
+    });
+  const pruneSkipped = (error: unknown): void =>
+    context.warn(`warning: old backups were not deleted: ${reasonOf(error)}`);
+  const work = async (): Promise<CommandResult> => {
+    const earlier = await listBackups(visit, source.clusterName);
+    context.waitsFor("the backup", "it is being written, then read back for verification");
+    const backup = await takeBackup(visit, {
+      runtime,
+      source,
+      earlier,
+      signal,
+      prune,
+      pruneSkipped,
+    });
+    const { document, text } = takenResult(place, backup);
+    const lines = [text, ...removed.map((file) => `removed ${file}`)];
+    return { document: { ...document, removed }, text: lines.join("\n") };
+  };
+  return await interruptible(context, work, () => stopping.abort()).catch(explainSilence);
+}
+
+async function runOnSchedule(
+  context: CommandContext,
+  { place, keep, everyMs }: Target & { readonly everyMs: number },
+): Promise<void> {
+  const runtime = await context.runtime();
+  const stopping = new AbortController();
+  // What is named wrong is said at once; what is away may come back.
+  await place.visit(stopping.signal).list(prefixOf("")).catch((error) => {
+    if (!(error instanceof NetworkError)) throw error;
+  });
+  let cluster = await connectCluster({ runtime, ...context.reach });
+  const teller = (tell: (line: string) => void) => (message: string, fields: LogFields = {}) => {
+    const time = new Date(runtime.clock.wallMs()).toISOString();
+    if (fields["event"] !== "backup") tell(`${time} ${message}: ${fields["reason"]}`);
+  };
+  const warn = teller(context.warn);
+  const keeper = new BackupKeeper({
+    ...{ runtime, place, everyMs, keep },
+    logger: { debug: () => {}, info: teller(context.talk), warn, error: warn },
+    writes: () => true,
+    source: () =>
+      sourceOf(context, cluster).catch(async (error) => {
+        // A client keeps to the cluster that it has met, and a restored one has another id.
+        cluster.close();
+        cluster = await connectCluster({ runtime, ...context.reach });
+        throw error;
+      }),
+    taken: (backup) => void context.print(takenResult(place, backup)).catch(() => {}),
+  });
+  const release = onStopSignals(context, () => {
+    stopping.abort();
+    cluster.close();
+  });
+  context.talk(
+    `writing a backup to ${place.name} every ${formatDuration(everyMs)}; press Ctrl-C to stop`,
+  );
+  await keeper.run(stopping.signal).finally(release);
+  cluster.close();
+}
+
+/** `raft backup run DIR|URL` */
+export const backupRun = declareCommand({
+  name: "backup run",
+  confirms: true,
+  summary: "Back up to a directory or S3, once or on a schedule",
+  description: "Each backup is a snapshot file, in the format of raft snapshot save. The command " +
+    "reads it back, and writes a .verified file next to it if every byte is correct.\n\n" +
+    "With --every, a backup is taken whenever the destination has none for the current " +
+    "interval, so a restart neither skips nor repeats a backup. Failures are reported and " +
+    "retried. To let the nodes do this themselves, use raft start --backup.\n\n" +
+    "--keep sets the retention. For example, --keep 24h,7d,4w keeps all backups of the last 24 " +
+    "hours, one per day for 7 days, and one per week for 4 weeks. Periods without backups do " +
+    "not count. Retention deletes only files with this cluster's id, and never the last " +
+    "verified backup.\n\n" +
+    "--timeout limits only the time to find a node.",
+  examples: {
+    "raft backup run /mnt/backups": "take one backup now",
+    "raft backup run /mnt/backups --every 1h --keep 24h,7d,4w":
+      "back up hourly; keep all for 24 hours, one per day for 7 days, one per week for 4 weeks",
+    "raft backup run s3://backups/raft --s3-endpoint https://s3.example --s3-region us-east-1":
+      "back up to S3, with RAFT_S3_ACCESS_KEY_ID and RAFT_S3_SECRET_ACCESS_KEY set",
+  },
+  isForShell: false,
+  arguments: placeArgument,
+  options: settings({
+    everyMs: optional(duration({
+      flag: "every",
+      summary: "Keep running, and take a backup at this interval",
+      min: BACKUP_EVERY_MS_MIN,
+      defaultNote: "once",
+    })),
+    keep: optional(
+      keepRule({ summary: "Retention rule: which backups to keep", defaultNote: "keep all" }),
+    ),
+    ...storeSettings,
+  }),
+  async run(context, { arguments: { place: named }, options: values }) {
+    const { everyMs, keep = null } = values;
+    const place = await openPlace(context, { named, values });
+    if (everyMs === undefined) return await runOnce(context, { place, keep });
+    await runOnSchedule(context, { place, keep, everyMs });
+    return { document: { stopped: true }, isPrinted: true };
+  },
+});
+
+/** The latest backup of each cluster name, and why the backups of a cluster id are passed over. */
+async function judge(
+  context: CommandContext,
+  place: BackupPlace,
+  clusterNames: readonly string[],
+): Promise<{ latest: Set<string>; labels: Map<string, "retired" | "held" | "ambiguous"> }> {
+  const files = new Set<string>();
+  const labels = new Map<string, "retired" | "held" | "ambiguous">();
+  for (const clusterName of clusterNames) {
+    const histories = await readHistories(place.visit(context.signal), clusterName);
+    for (const one of histories) {
+      if (one.isRetired) labels.set(one.clusterId, "retired");
+      else if (holdersOf(one, histories).length > 0) labels.set(one.clusterId, "held");
+    }
+    const { latest } = resolveHistories(histories);
+    if (latest.kind === "backup") files.add(latest.backup.file);
+    if (latest.kind !== "ambiguous") continue;
+    for (const clusterId of latest.clusterIds) labels.set(clusterId, "ambiguous");
+    context.warn(`warning: ${ambiguityAdvice(place.name, latest.clusterIds)}`);
+  }
+  return { latest: files, labels };
+}
+
+/** `raft backup ls DIR|URL` */
+export const backupLs = declareCommand({
+  name: "backup ls",
+  summary: "List the backups in a directory or in S3",
+  description: "Lists the oldest backup first. No running cluster is needed. For each cluster " +
+    'name, the backup marked "latest" is the one that raft start --restore latest restores. An ' +
+    '"unverified" backup is still being written, or its writer was interrupted.',
+  examples: {
+    "raft backup ls /mnt/backups": "list the backups of all clusters",
+    "raft backup ls /mnt/backups --cluster shop -o json": "list the backups of one cluster as JSON",
+  },
+  arguments: placeArgument,
+  options: settings(storeSettings),
+  async run(context, { arguments: { place: named }, options: values }) {
+    const place = await openPlace(context, { named, values });
+    const { cluster } = context.globals;
+    const prefix = cluster === undefined ? "" : prefixOf(cluster);
+    const all = backupsOf(await place.visit(context.signal).list(prefix).catch(explainSilence));
+    const ofEach = [...new Set(all.map(({ clusterName }) => clusterName))]
+      .sort((a, b) => a < b ? -1 : 1)
+      .map((name) => all.filter(({ clusterName }) => clusterName === name));
+    const { latest, labels } = await judge(context, place, ofEach.map((one) => one[0]!.clusterName))
+      .catch(explainSilence);
+    const backups = ofEach.flat();
+    const stateOf = ({ file, clusterId, isVerified }: Backup): string =>
+      [isVerified ? "verified" : "unverified", latest.has(file) ? "latest" : labels.get(clusterId)]
+        .filter((word) => word !== undefined).join(", ");
+    const nowMs = (await context.runtime()).clock.wallMs();
+    const columns = ["cluster", "time", "age", "index", "size", "state", "file"];
+    const rows = backups.map((one) => [
+      one.clusterName,
+      new Date(one.timeMs).toISOString().replace(/\.\d+/, ""),
+      one.timeMs > nowMs ? "-" : formatDuration(nowMs - one.timeMs),
+      String(one.index),
+      formatSize(one.bytes),
+      stateOf(one),
+      one.file,
+    ]);
+    const lines = [columns.map((column) => column.toUpperCase()), ...rows];
+    const widths = columns.map((_, at) =>
+      lines.reduce((w, row) => Math.max(w, row[at]!.length), 0)
+    );
+    const lineOf = (row: readonly string[]): string =>
+      row.map((cell, at) => cell.padEnd(widths[at]!)).join("  ").trimEnd();
+    const whose = cluster === undefined ? "" : ` of cluster "${cluster}"`;
+    return {
+      document: {
+        place: place.name,
+        backups: backups.map((one) => ({
+          ...backupFields(one),
+          latest: latest.has(one.file),
+          ...(labels.has(one.clusterId) && { history: labels.get(one.clusterId)! }),
+        })),
+      },
+      text: rows.length === 0
+        ? `no backups${whose} at ${place.name}`
+        : lines.map(lineOf).join("\n"),
+      table: { columns, rows },
+    };
+  },
+});
+
+/** `raft backup retire DIR|URL CLUSTER_ID` */
+export const backupRetire = declareCommand({
+  name: "backup retire",
+  confirms: true,
+  summary: "Exclude the backups of one cluster id from --restore latest",
+  description: "Use this command if two clusters with the same name have written to one backup " +
+    "destination. --restore latest then ignores the backups of the retired cluster, and the " +
+    "alarms about them are cleared.\n\n" +
+    "The command deletes nothing and stops no node. To undo it, delete the .retired file.",
+  examples: {
+    "raft backup retire /mnt/backups 5f0c1d7e9a3b4c6d8e2f1a0b9c8d7e6f":
+      "make --restore latest skip this cluster id; raft backup ls shows the ids",
+  },
+  arguments: settings({
+    place: text({
+      placeholder: "DIR|URL",
+      summary: "An existing directory, or s3://BUCKET/PREFIX",
+    }),
+    clusterId: text({
+      placeholder: "CLUSTER_ID",
+      summary: "The id of the cluster whose backups " +
+        "are excluded",
+    }),
+  }),
+  options: settings(storeSettings),
+  async run(context, { arguments: { place: named, clusterId }, options: values }) {
+    const place = await openPlace(context, { named, values });
+    const visit = place.visit(context.signal);
+    const { cluster } = context.globals;
+    const files = await visit.list(cluster === undefined ? "" : prefixOf(cluster))
+      .catch(explainSilence);
+    const found = files.find(({ name }) =>
+      (parseBackupName(name) ?? parseRecordName(name))?.clusterId === clusterId
+    );
+    if (found === undefined) {
+      throw new NotFoundError(`${place.name} has no files of a cluster with id "${clusterId}"`, {
+        fix: [`the file names contain the ids: raft backup ls ${shellText(place.name)}`],
+      });
+    }
+    const clusterName = clusterNameOf(found.name);
+    await retireCluster(visit, { clusterName, clusterId }).catch(explainSilence);
+    return {
+      document: { place: place.name, cluster: clusterName, clusterId, retired: true },
+      text: `retired cluster ${clusterId} at ${place.name}: --restore latest now skips its ` +
+        "backups, which were not deleted",
+    };
+  },
+});

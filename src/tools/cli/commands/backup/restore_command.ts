@@ -1,0 +1,168 @@
+/**
+ * The commands that read stored backups: `raft backup restore` and `raft backup verify`.
+ *
+ * @module
+ */
+import { rivalsAdvice } from "../../../../server/backup/backup_advice.ts";
+import type { Backup } from "../../../../server/backup/backup_names.ts";
+import { chooseBackup, selectBackups } from "../../../../server/backup/choose_backup.ts";
+import { restoreManually } from "../../../../server/backup/manual_restore.ts";
+import {
+  type BackupProblem,
+  verifyStoredBackup,
+} from "../../../../server/backup/verify_stored_backup.ts";
+import { integer, optional, settings, text, toggle } from "../../../../core/config/settings.ts";
+import { storeSettings } from "../../../../core/config/store_settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { counted } from "../../../../base/counted.ts";
+import { NotFoundError } from "../../../../base/errors.ts";
+import { type CommandResult, declareCommand } from "../../command.ts";
+import { ExitCode } from "../../errors/exit_codes.ts";
+import { withProgress } from "../../output/progress_bar.ts";
+import { restoredResult } from "../snapshot/restored_result.ts";
+import { explainSilence, placeArgument } from "./backup_arguments.ts";
+import { openPlace } from "./named_place.ts";
+
+/** `raft backup restore DIR|URL` */
+export const backupRestore = declareCommand({
+  name: "backup restore",
+  confirms: true,
+  summary: "Create a new single-node cluster from a stored backup",
+  description: "Verifies the latest backup, or the one named by --file, and creates a data " +
+    "directory with its state. The new cluster keeps the name of the old one and gets a new " +
+    "cluster id. If the destination has backups of several names, choose one with --cluster. " +
+    "The command only reads the destination.\n\nStop all nodes of the old cluster first, and " +
+    "move their data directories away. Start the restored node before the others, which then " +
+    "join it with empty directories.\n\nThe data directory must be empty or not exist. If the " +
+    "command is interrupted, run it again.",
+  examples: {
+    "raft backup restore /mnt/backups --data new/1 --id 1": "restore the latest backup",
+    "raft backup restore /mnt/backups --file NAME --data new/1 --id 1":
+      "restore an older backup; raft backup ls shows the names",
+  },
+  isForShell: false,
+  arguments: placeArgument,
+  options: settings({
+    file: optional(text({
+      placeholder: "NAME",
+      summary: "The backup to restore",
+      defaultNote: "the latest",
+    })),
+    data: text({ placeholder: "DIR", summary: "The data directory to create" }),
+    id: integer({ placeholder: "N", summary: "The id of the node", min: 1 }),
+    above: optional(integer({
+      placeholder: "REVISION",
+      summary: "Start new revisions above this number, such as the last revision that clients saw",
+      min: 0,
+    })),
+    ...storeSettings,
+  }),
+  async run(context, { arguments: { place: named }, options: values }) {
+    const { file, data, id, above = 0 } = values;
+    const { signal, globals: { cluster } } = context;
+    const runtime = await context.runtime();
+    const place = await openPlace(context, { named, values });
+    const backup = await chooseBackup(place, { runtime, signal, clusterName: cluster, file })
+      .catch(explainSilence);
+    const restored = await withProgress(
+      context,
+      "restoring",
+      (progress) =>
+        restoreManually({ runtime, place, signal, dataPath: data }, {
+          backup,
+          nodeId: id,
+          above,
+          // Each byte is read twice: to verify it, then to copy it.
+          progressed: (step, { bytes, totalBytes }) =>
+            progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),
+        }),
+    ).catch(explainSilence);
+    const { oldAddresses, rivalIds } = restored;
+    if (rivalIds.length > 0) context.warn(`warning: ${rivalsAdvice(place.name, rivalIds)}`);
+    const { clusterName } = backup;
+    const result = await restoredResult(runtime.files, { ...restored, id, data, clusterName });
+    const time = new Date(backup.timeMs).toISOString();
+    const known = oldAddresses.length === 0 ? "" : ` (last known: ${oldAddresses.join(", ")})`;
+    return {
+      document: { ...result.document, place: place.name, file: backup.file, time },
+      text: [`restored the backup of ${time}: ${place.name}/${backup.file}`, ...result.text],
+      notes: [
+        `before you start this node, stop all nodes of the old cluster${known} and move their ` +
+        "data directories away; otherwise two clusters accept writes",
+        ...result.notes,
+      ],
+    };
+  },
+});
+
+/** A backup that was read; `problem` is null if it is intact. */
+interface Checked {
+  readonly backup: Backup;
+  readonly problem: BackupProblem | null;
+}
+
+function verifiedResult(place: string, checked: readonly Checked[]): CommandResult {
+  const problems = checked.flatMap(({ backup: { file }, problem }) =>
+    problem === null ? [] : [{ file, ...problem }]
+  );
+  const ok = problems.length === 0;
+  const backups = checked.map(({ backup, problem }) => ({ file: backup.file, ok: !problem }));
+  const lines = checked.map(({ backup: { file }, problem }) =>
+    problem === null ? `ok      ${file}` : `FAILED  ${file}: ${problem.message}`
+  );
+  const total = `checked ${counted(checked.length, "backup")} at ${place}: ` +
+    (ok ? "no problems" : `${problems.length} failed`);
+  return {
+    document: { ok, place, backups, problems },
+    text: [...lines, total].join("\n"),
+    exit: ok ? ExitCode.ok : ExitCode.badData,
+  };
+}
+
+/** `raft backup verify DIR|URL` */
+export const backupVerify = declareCommand({
+  name: "backup verify",
+  confirms: true,
+  summary: "Check every byte of the backups in a directory or S3",
+  description: "Reads each backup, and checks it against its own checksums, its name and its " +
+    ".verified file. The command changes nothing and needs no running cluster.\n\nIt exits with " +
+    "code 9 if a backup is damaged or unreadable, and with code 3 if there is no backup.",
+  examples: {
+    "raft backup verify /mnt/backups": "check all backups",
+    "raft backup verify /mnt/backups --cluster shop --latest":
+      "check the backup that a restore would use",
+  },
+  arguments: placeArgument,
+  options: settings({
+    file: optional(text({ placeholder: "NAME", summary: "Check only this backup" })),
+    latest: toggle({ summary: "Check only the latest backup" }),
+    ...storeSettings,
+  }),
+  async run(context, { arguments: { place: named }, options: values }) {
+    const { file, latest } = values;
+    if (latest && file !== undefined) throw new UsageError("Cannot use --latest with --file");
+    const { signal, globals: { cluster } } = context;
+    const runtime = await context.runtime();
+    const place = await openPlace(context, { named, values });
+    const selection = { runtime, signal, clusterName: cluster, file };
+    const checked: Checked[] = [];
+    await withProgress(context, "verifying", async (progress) => {
+      const backups = latest
+        ? [await chooseBackup(place, selection)]
+        : await selectBackups(place, selection);
+      const totalBytes = backups.reduce((sum, { bytes }) => sum + bytes, 0);
+      let doneBytes = 0;
+      for (const backup of backups) {
+        const verdict = await verifyStoredBackup(place.visit(signal), backup, runtime.clock);
+        progress(doneBytes += backup.bytes, totalBytes);
+        if (verdict === "removed") continue;
+        checked.push({ backup, problem: verdict === "intact" ? null : verdict });
+      }
+    }).catch(explainSilence);
+    if (checked.length > 0) return verifiedResult(place.name, checked);
+    throw new NotFoundError(
+      `The selected backups were deleted from ${place.name} during the check`,
+      { fix: ["retention may have replaced them with newer backups: run the command again"] },
+    );
+  },
+});

@@ -1,0 +1,279 @@
+/**
+ * `raft del`: deletes keys, and says the way back.
+ *
+ * @module
+ */
+import type { AppliedCommand } from "../../../../client/key_value/key_value_client.ts";
+import { data, integer, optional, settings, toggle } from "../../../../core/config/settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { counted } from "../../../../base/counted.ts";
+import { RaftError } from "../../../../base/errors.ts";
+import { DELETED_FILE_DAYS } from "../../../../base/limits.ts";
+import { FileError } from "../../../../base/runtime/runtime.ts";
+import {
+  type KvCondition,
+  type KvDeleteResult,
+  NO_CONDITION,
+} from "../../../../core/wire/messages/kv_messages.ts";
+import { keyBytes, toBytes } from "../../bytes_text.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import {
+  explainCondition,
+  prefixHint,
+  readOptions,
+  requestIdSetting,
+  writeOptions,
+} from "../../key_value_requests.ts";
+import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
+import type { JsonObject } from "../../output/json.ts";
+import { askPerson } from "../../terminal.ts";
+import { undoOfFile } from "./deleted_file.ts";
+import { roomInHistory, SavedDeletion } from "./saved_deletion.ts";
+
+type Deleted = KvDeleteResult & AppliedCommand;
+
+interface DeleteFlags {
+  readonly prefix: string | undefined;
+  readonly ifRevision: number | undefined;
+  readonly dryRun: boolean;
+  readonly force: boolean;
+  readonly requestId: string | undefined;
+}
+
+function resultOf(
+  { count: deleted, revision }: { readonly count: number; readonly revision: number },
+  dryRun: boolean,
+): CommandResult {
+  const count = counted(deleted, "key");
+  return {
+    document: { deleted, revision, ...(dryRun ? { dryRun } : {}) },
+    text: dryRun ? `would delete ${count}` : `deleted ${count}, revision ${revision}`,
+    askedText: dryRun ? `would delete ${count}` : "",
+  };
+}
+
+/** An empty prefix is every key, and often a variable that nobody has set: people are asked. */
+async function confirmAll(context: CommandContext): Promise<void> {
+  const { host, globals, isInShell } = context;
+  const isWatched = host.standardInput.isTerminal && host.standardError.isTerminal;
+  if (globals.yes || !isWatched) return;
+  const { keyValue } = await context.cluster();
+  const look = { timeoutMs: context.remainingMs(), dryRun: true };
+  const { count } = await keyValue.deletePrefix(toBytes(""), look);
+  if (count === 0) return;
+  const isMeant = !isInShell && await askPerson(
+    host,
+    `The prefix is empty: delete ${
+      count === 1 ? "the only key" : `all ${count} keys`
+    } of the cluster?`,
+  );
+  if (isMeant) return;
+  throw new CommandFailure("nothing was deleted", {
+    exit: ExitCode.refused,
+    why: [`the prefix is empty, so it matches every key (${count} in total)`],
+    fix: [
+      "check whether the prefix comes from an unset variable",
+      "to delete every key without confirmation, add --yes",
+    ],
+  });
+}
+
+/** Saves what the history cannot hold; null where it can, or the keys are to go all the same. */
+async function save(context: CommandContext, prefix: Uint8Array): Promise<SavedDeletion | null> {
+  try {
+    return await SavedDeletion.begin(context, prefix);
+  } catch (cause) {
+    if (!(cause instanceof FileError)) throw cause;
+    const why =
+      "the keys are too large to be restored from the cluster's history of changes, and saving " +
+      `them to a file failed: ${cause.message}`;
+    // Who names a prefix means it, perhaps because a disk is full.
+    if (prefix.length > 0 || context.globals.yes) {
+      context.warn(`warning: this deletion cannot be undone: ${why}`);
+      return null;
+    }
+    throw new CommandFailure("nothing was deleted", {
+      exit: ExitCode.refused,
+      why: ["the prefix is empty, so it matches every key", why],
+      fix: [
+        "check whether the prefix comes from an unset variable",
+        "to save the keys elsewhere, set XDG_STATE_HOME to a writable directory with free space",
+        "to delete the keys without saving them, add --force",
+      ],
+      cause,
+    });
+  }
+}
+
+/** Deletes what was saved; the file stays unless it is known that nothing went. */
+async function deleteSaved(
+  context: CommandContext,
+  { saved, send }: { readonly saved: SavedDeletion; readonly send: () => Promise<Deleted> },
+): Promise<Deleted> {
+  const finish = (revision: number | null): Promise<void> =>
+    saved.finish(revision).catch((error) => {
+      if (!(error instanceof FileError)) throw error;
+      context.warn(
+        `the file of deleted keys may miss writes made just before the deletion: ${error.message}`,
+      );
+    });
+  const deleted = await send().catch(async (error) => {
+    if (error instanceof RaftError && error.applied === "no") await saved.discard();
+    else {
+      await finish(null);
+      context.warn(
+        `if the keys were deleted, restore them with: ${undoOfFile(context, saved.path)}`,
+      );
+    }
+    throw error;
+  });
+  await (deleted.count === 0 || deleted.duplicate ? saved.discard() : finish(deleted.revision));
+  return deleted;
+}
+
+/** The way back from a deletion: the lines that say it, and the fields. */
+function wayBack(
+  context: CommandContext,
+  { prefix, deleted: { count, revision, duplicate }, saved }: {
+    readonly prefix: Uint8Array;
+    readonly deleted: Deleted;
+    readonly saved: SavedDeletion | null;
+  },
+): { readonly lines: readonly string[]; readonly fields: JsonObject } {
+  const them = count === 1 ? "it" : "them";
+  // An earlier attempt has deleted them, and may have saved a file.
+  if (duplicate) {
+    return {
+      lines: [`to restore ${them}, find the deletion with: ${listing(context, prefix)}`],
+      fields: {},
+    };
+  }
+  if (saved === null) {
+    const undo = typedAgain(context, [
+      "undelete",
+      flagWithValue("--prefix", prefix),
+      `--revision ${revision - 1}`,
+    ]);
+    return {
+      lines: [`to restore ${them} before the history is compacted: ${undo}`],
+      fields: { undo },
+    };
+  }
+  const { path: file, hasLifetimes } = saved;
+  const undo = undoOfFile(context, saved.path);
+  const lack = hasLifetimes ? "" : " (without expiry times, which older nodes do not report)";
+  const kept = `too large for the history: saved ${them} to ${file}, which is kept for ` +
+    `${DELETED_FILE_DAYS} days`;
+  return { lines: [kept + lack, `to restore ${them}: ${undo}`], fields: { undo, file } };
+}
+
+function listing(context: CommandContext, prefix: Uint8Array): string {
+  return typedAgain(context, ["undelete", flagWithValue("--prefix", prefix)]);
+}
+
+async function deletePrefix(
+  context: CommandContext,
+  { dryRun, force, requestId, ...flags }: DeleteFlags & { readonly prefix: string },
+): Promise<CommandResult> {
+  const { keyValue } = await context.cluster();
+  const { quiet, yes, timeoutMs } = context.globals;
+  const prefix = toBytes(flags.prefix);
+  const options = { ...await writeOptions(context, requestId), dryRun };
+  if (dryRun) return resultOf(await keyValue.deletePrefix(prefix, options), dryRun);
+  const isAll = prefix.length === 0;
+  if (isAll) await confirmAll(context);
+  const room = force ? null : await roomInHistory(context, prefix);
+  const saved = room === null || room === "enough" ? null : await save(context, prefix);
+  // How long a person thinks, or the keys are read, is not the time of the deletion.
+  const send = (): Promise<Deleted> => keyValue.deletePrefix(prefix, { ...options, timeoutMs });
+  const deleted = saved === null ? await send() : await deleteSaved(context, { saved, send });
+  const { count } = deleted;
+  const result = resultOf(deleted, dryRun);
+  if (count === 0) return result;
+  const hasWay = room === "enough" || saved !== null;
+  const { lines = [], fields = {} } = hasWay ? wayBack(context, { prefix, deleted, saved }) : {};
+  const all = count === 1 ? "the only key" : `all ${count} keys`;
+  const notes = [...(isAll ? [`the prefix is empty, so this deleted ${all}`] : []), ...lines];
+  // What looks like a slip, or has left a large file, is no mere confirmation.
+  if (quiet && ((isAll && !yes && !force) || room === "too little")) notes.forEach(context.warn);
+  return { ...result, document: { ...result.document, ...fields }, notes };
+}
+
+async function deleteKey(
+  context: CommandContext,
+  { key, ifRevision, dryRun, requestId }: DeleteFlags & { readonly key: string },
+): Promise<CommandResult> {
+  const bytes = keyBytes(key);
+  const { keyValue } = await context.cluster();
+  // Not the line that deletes them: "a" is also how "all the rest" begins.
+  const withHint = async (deleted: Parameters<typeof resultOf>[0]): Promise<CommandResult> => ({
+    ...resultOf(deleted, dryRun),
+    notes: deleted.count > 0 ? [] : await prefixHint(context, {
+      key: bytes,
+      words: ["del --dry-run", flagWithValue("--prefix", bytes)],
+    }),
+  });
+  if (dryRun) {
+    const { found, revision } = await keyValue.get(bytes, readOptions(context));
+    return await withHint({ count: found ? 1 : 0, revision });
+  }
+  const condition: KvCondition = ifRevision === undefined
+    ? NO_CONDITION
+    : { type: "revision", revision: ifRevision };
+  const options = { ...await writeOptions(context, requestId), condition };
+  const result = await keyValue.delete(bytes, options)
+    .catch((error) => explainCondition(error, { context, key: bytes, condition }));
+  return await withHint(result);
+}
+
+/** `raft del KEY` */
+export const del = declareCommand({
+  name: "del",
+  confirms: true,
+  isWrite: true,
+  summary: "Delete a key, or every key with a prefix",
+  description: "Deleting a key that does not exist is not an error, so the command is safe to " +
+    "repeat.\n\n" +
+    "An empty prefix matches every key. On a terminal, the command asks for confirmation " +
+    "unless you pass --yes. In a script, it does not ask.\n\n" +
+    "With --prefix, the command prints how to restore the keys: see raft undelete. If the keys " +
+    "would fill more than half of the history (the cluster's record of recent changes), they are " +
+    "first saved to a file in ~/.local/state/raft that only you can read. Each save removes " +
+    `such files older than ${DELETED_FILE_DAYS} days. --timeout applies to each request.`,
+  examples: {
+    "raft del greeting": "delete one key",
+    "raft del --prefix tmp/ --dry-run": "count the keys under tmp/ without deleting them",
+    "raft del --prefix tmp/": "delete all keys under tmp/ atomically",
+    "raft del tmp/ --prefix": "etcdctl's form of --prefix tmp/; KEY must not be empty",
+    "raft del greeting --if-revision 17": "delete only if the key is still at revision 17",
+  },
+  arguments: settings({ key: optional(data({ placeholder: "KEY", summary: "The key" })) }),
+  options: settings({
+    prefix: optional(data({ placeholder: "P", summary: "Delete every key with this prefix" })),
+    ifRevision: optional(integer({
+      placeholder: "N",
+      summary: "Delete only if the key has this revision",
+    })),
+    dryRun: toggle({ summary: "Only print how many keys would be deleted" }),
+    force: toggle({
+      summary: "Do not save the keys to a file, even if they then cannot be restored",
+    }),
+    requestId: requestIdSetting(),
+  }),
+  run(context, { arguments: { key }, options }) {
+    const { prefix } = options;
+    if (key !== undefined && prefix === undefined) return deleteKey(context, { ...options, key });
+    if (key !== undefined || prefix === undefined) {
+      throw new UsageError("raft del takes either a KEY or --prefix P", {
+        fix: ["raft del KEY", "raft del --prefix P", "to delete all keys: --prefix ''"],
+      });
+    }
+    if (options.ifRevision !== undefined) {
+      throw new UsageError(
+        "Cannot use --if-revision with --prefix: the condition applies to a single key",
+      );
+    }
+    return deletePrefix(context, { ...options, prefix });
+  },
+});

@@ -1,0 +1,310 @@
+/**
+ * A file of keys that were deleted, as lines of JSON:
+ *
+ * ```
+ * {"deletedKeys":1,"clusterId":"…","revision":7,"key":"PREFIX"}    whose keys, and as of when
+ * {"key":"a","value":"1","lease":5}                 the keys; or "deadlineMs", in log time
+ * {"isComplete":true,"hasLifetimes":true}
+ * {"key":"a","isGone":true}                         what became of keys while those were read,
+ * {"key":"b","value":"2"}                           until the deletion: the last line counts
+ * {"deletedAt":9}                                   missing where the outcome was not known
+ * ```
+ *
+ * Such files are the user's alone, and lie in the folder for the state of programs: where a script
+ * happens to stand, they could be published, or cleared away with the rest.
+ *
+ * @module
+ */
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { BadDataError } from "../../../../base/errors.ts";
+import { DELETED_FILE_DAYS } from "../../../../base/limits.ts";
+import { parentDirectory } from "../../../../base/runtime/file_path.ts";
+import type { HostProcess } from "../../../../base/runtime/process.ts";
+import type { File, FileSystem } from "../../../../base/runtime/runtime.ts";
+import { toByteString } from "../../../../core/state_machine/byte_string.ts";
+import type { Index } from "../../../../base/types.ts";
+import type { KvCopiedEntry } from "../../../../core/wire/messages/kv_messages.ts";
+import { keyFields, valueFields } from "../../bytes_text.ts";
+import type { CommandContext } from "../../command.ts";
+import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
+import { bytesOf, parseObject } from "../import/key_line.ts";
+import { numberLines } from "../import/number_lines.ts";
+import type { JsonObject } from "../../output/json.ts";
+
+const FORMAT = 1;
+const READ_BYTES = 256 * 1024;
+const DAY_MS = 24 * 60 * 60 * 1000;
+/** With the time at which it was made. */
+const NAME = /^deleted-(\d{4}-\d\d-\d\dT\d\d)(\d\d)(\d\d)Z-[0-9a-f]{8}\.jsonl(\.partial)?$/;
+/** Behind the name of one that does not have all keys yet. */
+const PARTIAL = ".partial";
+
+/** A key as it is, or without a value where it is gone. */
+export type KeyState = KvCopiedEntry | { readonly key: Uint8Array; readonly value: null };
+
+/** Whose keys a file has. */
+export interface DeletedOrigin {
+  readonly clusterId: string;
+  /** Whatever was written behind this one is newer than the file. */
+  readonly revision: Index;
+  /** What all its keys begin with: the user may have no right to others. */
+  readonly prefix: Uint8Array;
+}
+
+/** Where the files are kept; null for a user without a home. */
+function folderOf({ environment }: HostProcess): string | null {
+  const { XDG_STATE_HOME: state, HOME: home, LOCALAPPDATA: windows } = environment;
+  if (state?.startsWith("/")) return `${state}/raft`;
+  if (home?.startsWith("/")) return `${home.replace(/\/$/, "")}/.local/state/raft`;
+  return windows ? `${windows}/raft` : null;
+}
+
+/** A file of this user. */
+interface FoundFile {
+  readonly path: string;
+  readonly madeAtMs: number;
+  readonly isPartial: boolean;
+}
+
+/** Those that there are, the newest first. */
+export async function findDeletedFiles(
+  context: CommandContext,
+): Promise<FoundFile[]> {
+  const { files } = await context.runtime();
+  const folder = folderOf(context.host);
+  const names = folder === null ? [] : await files.readDirectory(folder).catch(() => []);
+  return names.filter((name) => NAME.test(name)).reverse().map((name) => ({
+    path: `${folder}/${name}`,
+    madeAtMs: Date.parse(name.replace(NAME, "$1:$2:$3Z")),
+    isPartial: name.endsWith(PARTIAL),
+  }));
+}
+
+function lineOf(state: KeyState): JsonObject {
+  if (state.value === null) return { ...keyFields(state.key), isGone: true };
+  const { key, value, leaseId, deadlineMs } = state;
+  return {
+    ...keyFields(key),
+    ...valueFields(value),
+    ...(leaseId === 0 ? {} : { lease: leaseId }),
+    ...(deadlineMs === 0 ? {} : { deadlineMs }),
+  };
+}
+
+/** A file that is being written. Its methods throw a FileError. */
+export class DeletedFileWriter {
+  readonly #files: FileSystem;
+  readonly #file: File;
+  #bytes = 0;
+  #isComplete = false;
+
+  private constructor(files: FileSystem, file: File) {
+    this.#files = files;
+    this.#file = file;
+  }
+
+  /** Begins one, among the temporary files if need be, and removes those that are too old. */
+  static async create(
+    context: CommandContext,
+    { prefix, ...origin }: DeletedOrigin,
+  ): Promise<DeletedFileWriter> {
+    const { files, random } = await context.runtime();
+    const now = new Date();
+    for (const { path, madeAtMs } of await findDeletedFiles(context)) {
+      const isOld = now.getTime() - madeAtMs > DELETED_FILE_DAYS * DAY_MS;
+      // Another process may be faster.
+      if (isOld) await files.remove(path).catch(() => {});
+    }
+    const time = now.toISOString().replace(/:|\.\d+/g, "");
+    const name = `deleted-${time}-${random.uint32().toString(16).padStart(8, "0")}.jsonl`;
+    const openIn = async (folder: string): Promise<File> => {
+      await files.makeDirectory(folder);
+      return await files.open(`${folder}/${name}${PARTIAL}`, "create", { staysOwn: true });
+    };
+    const folder = folderOf(context.host);
+    const file = (folder === null ? null : await openIn(folder).catch(() => null)) ??
+      await openIn(await context.host.files.makeTemporaryDirectory("raft-deleted-"));
+    const writer = new DeletedFileWriter(files, file);
+    try {
+      writer.#write([{ deletedKeys: FORMAT, ...origin, ...keyFields(prefix) }]);
+    } catch (error) {
+      await writer.discard();
+      throw error;
+    }
+    return writer;
+  }
+
+  /** Where it is. */
+  get path(): string {
+    return this.#isComplete ? this.#file.path.slice(0, -PARTIAL.length) : this.#file.path;
+  }
+
+  /** Appends keys; once it is complete, what has become of them. */
+  add(states: Iterable<KeyState>): void {
+    this.#write(Array.from(states, lineOf));
+  }
+
+  /** Says that all keys are there, and whether the nodes have told when they end. */
+  async complete({ hasLifetimes }: { readonly hasLifetimes: boolean }): Promise<void> {
+    this.#write([{ isComplete: true, hasLifetimes }]);
+    await this.#files.rename(this.path, this.path.slice(0, -PARTIAL.length));
+    this.#isComplete = true;
+  }
+
+  /** Says that it has all that went at a revision. */
+  deletedAt(revision: Index): void {
+    this.#write([{ deletedAt: revision }]);
+  }
+
+  /** Makes what was written durable. */
+  async sync(): Promise<void> {
+    const error = await new Promise<Error | null>((resolve) => this.#file.sync(resolve));
+    if (error !== null) throw error;
+    await this.#files.syncDirectory(parentDirectory(this.path));
+  }
+
+  /** Leaves it there. */
+  async close(): Promise<void> {
+    await this.#file.close();
+  }
+
+  /** Removes it. */
+  async discard(): Promise<void> {
+    await this.close();
+    await this.#files.remove(this.path);
+  }
+
+  #write(lines: readonly JsonObject[]): void {
+    const text = lines.map((line) => `${JSON.stringify(line)}\n`).join("");
+    const bytes = new TextEncoder().encode(text);
+    this.#file.write([bytes], this.#bytes);
+    this.#bytes += bytes.length;
+  }
+}
+
+/** A file that was read once, and found whole. */
+export interface DeletedFile extends DeletedOrigin {
+  /** About how many keys it has. */
+  readonly count: number;
+  /** Whether it has the writes of the last moment before the deletion, too. */
+  readonly isExact: boolean;
+  /** Whether the nodes have told when keys end. */
+  readonly hasLifetimes: boolean;
+  /** Reads the keys. */
+  entries(): AsyncGenerator<KvCopiedEntry, void>;
+}
+
+async function* chunksOf(context: CommandContext, path: string): AsyncGenerator<Uint8Array, void> {
+  const file = await (await context.runtime()).files.open(path, "read");
+  try {
+    for (let position = 0;; position += READ_BYTES) {
+      const chunk = new Uint8Array(READ_BYTES);
+      const count = await file.read(chunk, position);
+      yield chunk.subarray(0, count);
+      if (count < READ_BYTES) return;
+    }
+  } finally {
+    await file.close();
+  }
+}
+
+function numberOf(line: JsonObject, field: string): number {
+  const { [field]: number = 0 } = line;
+  if (typeof number === "number" && Number.isSafeInteger(number) && number >= 0) return number;
+  throw new UsageError(`"${field}" is not a non-negative integer`);
+}
+
+function stateOf(line: JsonObject): KeyState {
+  const key = bytesOf(line, { field: "key", encoding: "keyEncoding" }).slice();
+  if (line["isGone"] === true) return { key, value: null };
+  const value = bytesOf(line, { field: "value", encoding: "encoding" }).slice();
+  return { key, value, leaseId: numberOf(line, "lease"), deadlineMs: numberOf(line, "deadlineMs") };
+}
+
+/** What the first line says; null where it is none of such a file. */
+function originOf(text: string): DeletedOrigin | null {
+  try {
+    const line = parseObject(text);
+    const { deletedKeys, clusterId } = line;
+    if (deletedKeys !== FORMAT || typeof clusterId !== "string") return null;
+    const prefix = bytesOf(line, { field: "key", encoding: "keyEncoding" });
+    return { clusterId, revision: numberOf(line, "revision"), prefix };
+  } catch (error) {
+    if (error instanceof UsageError) return null;
+    throw error;
+  }
+}
+
+/** Whose keys a file has; null where it is no such file. */
+export async function readOrigin(
+  context: CommandContext,
+  path: string,
+): Promise<DeletedOrigin | null> {
+  for await (const { text } of numberLines(chunksOf(context, path))) return originOf(text);
+  return null;
+}
+
+/**
+ * Reads a file to its end, so that nothing is put back of one that is damaged.
+ *
+ * @throws {BadDataError} If it is no such file, or not whole.
+ * @throws {FileError} If it cannot be read.
+ */
+export async function openDeletedFile(context: CommandContext, path: string): Promise<DeletedFile> {
+  if (await context.host.files.isStream(path)) {
+    throw new UsageError(`Cannot read "${path}" twice: expected a regular file, not a pipe`);
+  }
+  const refuse = (why: string, fix: string): BadDataError =>
+    new BadDataError(`Cannot restore keys from "${path}": ${why}`, [fix]);
+  const origin = await readOrigin(context, path);
+  if (origin === null) {
+    throw refuse(
+      "the file was not saved by raft del",
+      "if the file is an export, use: raft import FILE",
+    );
+  }
+  const later = new Map<string, KeyState>();
+  let [count, deletedAt, isComplete, hasLifetimes] = [0, 0, false, true];
+  for await (const { number, text, fault } of numberLines(chunksOf(context, path))) {
+    try {
+      if (fault !== null) throw new UsageError(fault);
+      const line = parseObject(text);
+      if ("deletedKeys" in line) continue;
+      if ("isComplete" in line) [isComplete, hasLifetimes] = [true, line["hasLifetimes"] === true];
+      else if ("deletedAt" in line) deletedAt = numberOf(line, "deletedAt");
+      else {
+        const state = stateOf(line);
+        if (isComplete) later.set(toByteString(state.key), state);
+        else count += 1;
+      }
+    } catch (error) {
+      if (!(error instanceof UsageError)) throw error;
+      const why = `line ${number} is damaged or truncated: ${error.message}`;
+      throw refuse(why, "copy the file again, or fix or remove that line");
+    }
+  }
+  if (!isComplete) {
+    throw refuse(
+      "the file is incomplete",
+      "if this is a copy, copy it again; if it is the original, there is nothing to restore, " +
+        "because raft del stopped before it deleted the keys",
+    );
+  }
+  async function* entries(): AsyncGenerator<KvCopiedEntry, void> {
+    for await (const { text } of numberLines(chunksOf(context, path))) {
+      const line = parseObject(text);
+      if ("isComplete" in line) break;
+      const state = "deletedKeys" in line ? null : stateOf(line);
+      if (state?.value && !later.has(toByteString(state.key))) yield state;
+    }
+    for (const state of later.values()) if (state.value !== null) yield state;
+  }
+  const revision = Math.max(origin.revision, deletedAt);
+  const isExact = deletedAt > 0;
+  return { ...origin, revision, count: count + later.size, isExact, hasLifetimes, entries };
+}
+
+/** The command that puts back the keys of a file. */
+export function undoOfFile(context: CommandContext, path: string): string {
+  return typedAgain(context, ["undelete", flagWithValue("--file", path)]);
+}

@@ -1,0 +1,121 @@
+/**
+ * The output of `raft undelete` when no deletion is selected: recent deletions and saved files,
+ * each with the command that restores its keys.
+ *
+ * @module
+ */
+import { counted } from "../../../../base/counted.ts";
+import { RefusedError } from "../../../../base/errors.ts";
+import type { Index } from "../../../../base/types.ts";
+import { keyFields, printable } from "../../bytes_text.ts";
+import type { CommandContext } from "../../command.ts";
+import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
+import type { JsonObject } from "../../output/json.ts";
+import { findDeletedFiles, readOrigin, undoOfFile } from "./deleted_file.ts";
+import { type Deletion, findDeletions, type MeantKeys } from "./recent_changes.ts";
+
+/** Deletions that can be undone. */
+export interface DeletionList {
+  readonly document: JsonObject;
+  /** One line for each deletion and each file, the latest first. */
+  readonly lines: readonly string[];
+  /** Describes the deletions beyond the limit; empty if there are none. */
+  readonly omitted: readonly string[];
+  /** Describes how far back the history goes, if it is incomplete. */
+  readonly historyNotes: readonly string[];
+}
+
+/** The id of the cluster that the command is connected to. */
+export async function clusterIdOf(context: CommandContext): Promise<string> {
+  const { timeoutMs } = context.globals;
+  return (await (await context.cluster()).status({ timeoutMs })).clusterId;
+}
+
+/** A `raft undelete` command with these flags, limited to the selected keys. */
+export function undeleteCommand(
+  context: CommandContext,
+  { keys: { key, isPrefix }, flags = [] }: {
+    readonly keys: MeantKeys;
+    readonly flags?: readonly string[];
+  },
+): string {
+  const selection = key.length === 0 ? [] : [isPrefix ? flagWithValue("--prefix", key) : key];
+  return typedAgain(context, ["undelete", ...selection, ...flags]);
+}
+
+/** A file that `raft del` saved. */
+type SavedFile = { readonly file: string; readonly savedAt: string; readonly undo: string };
+
+function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
+  return prefix.every((byte, position) => bytes[position] === byte);
+}
+
+/** The complete files of this cluster that can contain the selected keys, the latest first. */
+async function savedFiles(context: CommandContext, keys: MeantKeys): Promise<SavedFile[]> {
+  const clusterId = await clusterIdOf(context);
+  const files: SavedFile[] = [];
+  for (const { path, madeAtMs, isPartial } of await findDeletedFiles(context)) {
+    if (isPartial) continue;
+    const origin = await readOrigin(context, path).catch(() => null);
+    if (origin?.clusterId !== clusterId) continue;
+    const isWholeFile = keys.isPrefix && startsWith(origin.prefix, keys.key);
+    if (!isWholeFile && !startsWith(keys.key, origin.prefix)) continue;
+    const undo = isWholeFile
+      ? undoOfFile(context, path)
+      : undeleteCommand(context, { keys, flags: [flagWithValue("--file", path)] });
+    files.push({ file: path, savedAt: new Date(madeAtMs).toISOString(), undo });
+  }
+  return files;
+}
+
+/** Lists the latest `limit` deletions of the selected keys, and all saved files. */
+export async function listDeletions(
+  context: CommandContext,
+  { keys, limit }: { readonly keys: MeantKeys; readonly limit: number },
+): Promise<DeletionList> {
+  let historyNotes: string[] = [];
+  const onForgotten = (keptFrom: Index): void => {
+    historyNotes = [`the history starts at revision ${keptFrom}: earlier deletions are not listed`];
+  };
+  const deletions = await findDeletions(context, { ...keys, onForgotten }).catch((error) => {
+    if (!(error instanceof RefusedError)) throw error;
+    historyNotes = ["this cluster keeps no history: only saved files are listed"];
+    return [];
+  });
+  const undoOf = ({ revision }: Deletion): string =>
+    undeleteCommand(context, { keys, flags: [`--deleted-at ${revision}`] });
+  const lineOf = (deletion: Deletion): string => {
+    const { firstKey, count, revision } = deletion;
+    const others = count === 1 ? "" : ` and ${count - 1} more`;
+    return `"${printable(firstKey)}"${others} deleted at revision ${revision}: ${undoOf(deletion)}`;
+  };
+  const shown = deletions.slice(0, limit);
+  const omitted: string[] = [];
+  if (shown.length < deletions.length) {
+    const all = undeleteCommand(context, { keys, flags: [`--limit ${deletions.length}`] });
+    const count = counted(deletions.length - shown.length, "older deletion");
+    omitted.push(`${count} not shown; to list all: ${all}`);
+    // The user often looks for the largest deletion, and routine deletions may have followed it.
+    const largest = deletions.reduce((most, other) => other.count > most.count ? other : most);
+    if (!shown.includes(largest)) omitted.push(`the largest of them: ${lineOf(largest)}`);
+  }
+  const files = await savedFiles(context, keys);
+  return {
+    document: {
+      deletions: shown.map((deletion) => ({
+        revision: deletion.revision,
+        deleted: deletion.count,
+        ...keyFields(deletion.firstKey),
+        undo: undoOf(deletion),
+      })),
+      more: omitted.length > 0,
+      files,
+    },
+    lines: [
+      ...shown.map(lineOf),
+      ...files.map(({ savedAt, undo }) => `file saved at ${savedAt}: ${undo}`),
+    ],
+    omitted,
+    historyNotes,
+  };
+}

@@ -1,0 +1,162 @@
+/**
+ * Deleted keys as the history tells them: which they are, what they held, and which of them
+ * somebody has written anew since.
+ *
+ * @module
+ */
+import { RevisionCompactedError } from "../../../../base/errors.ts";
+import { fromByteString, toByteString } from "../../../../core/state_machine/byte_string.ts";
+import { keyRange, prefixRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import type { Index } from "../../../../base/types.ts";
+import type {
+  KvChange,
+  KvCopiedEntry,
+  KvKeys,
+} from "../../../../core/wire/messages/kv_messages.ts";
+import type { CommandContext } from "../../command.ts";
+import { type CopiedPage, copyPage } from "./key_copies.ts";
+
+/** One key, or all that begin with it. */
+export interface MeantKeys {
+  readonly key: Uint8Array;
+  readonly isPrefix: boolean;
+}
+
+/** The same as a range. */
+export function rangeOf({ key, isPrefix }: MeantKeys): KvKeys {
+  return isPrefix ? prefixRange(key) : keyRange(key);
+}
+
+/** Which changes are wanted. */
+interface WantedChanges extends MeantKeys {
+  /** Those behind this revision, up to now. */
+  readonly after: Index;
+  /** Whether those are enough that the history still has. */
+  readonly mayBeFewer: boolean;
+  readonly withPrevious?: boolean;
+  /** Called with the oldest revision in the history if earlier changes are missing. */
+  readonly onForgotten?: (keptFrom: Index) => void;
+}
+
+/**
+ * Changes that have been, in their order.
+ *
+ * @throws {RevisionCompactedError} If some are forgotten, and all are wanted.
+ */
+async function* changesSince(
+  context: CommandContext,
+  { key, isPrefix, after, mayBeFewer, withPrevious = false, onForgotten }: WantedChanges,
+): AsyncGenerator<KvChange, void> {
+  const { keyValue } = await context.cluster();
+  const { timeoutMs } = context.globals;
+  const look = isPrefix ? { list: key, limit: 1, withValues: false } : { get: key };
+  const { revision: last } = await keyValue.transaction({ then: [look] }, { timeoutMs });
+  for (let from = after + 1; from <= last;) {
+    const options = { from, withPrevious, timeoutMs };
+    const watch = isPrefix ? keyValue.watchPrefix(key, options) : keyValue.watch(key, options);
+    try {
+      yield* watch.upTo(last);
+      return;
+    } catch (error) {
+      if (!mayBeFewer || !(error instanceof RevisionCompactedError)) throw error;
+      onForgotten?.(error.keptFrom);
+      from = Math.max(from + 1, error.keptFrom);
+    }
+  }
+}
+
+/** What has become of keys since a revision, by their bytes as texts. */
+export interface Fates {
+  /** The deleted keys, each with the revision of its first deletion. */
+  readonly deleted: ReadonlyMap<string, Index>;
+  /** The keys that were updated and then deleted or expired, each with its last revision before. */
+  readonly updated: ReadonlyMap<string, Index>;
+  /** Those that were created: whatever has become of them, it is newer than what they held. */
+  readonly created: ReadonlySet<string>;
+}
+
+/** Finds that out. */
+export async function fatesSince(context: CommandContext, wanted: WantedChanges): Promise<Fates> {
+  const deleted = new Map<string, Index>();
+  const updated = new Map<string, Index>();
+  const created = new Set<string>();
+  const overwritten = new Set<string>();
+  for await (const { op, key, version, revision } of changesSince(context, wanted)) {
+    const name = toByteString(key);
+    if (op === "put") (version === 1 ? created : overwritten).add(name);
+    else if (overwritten.has(name)) updated.set(name, revision - 1);
+    if (op === "delete" && !deleted.has(name)) deleted.set(name, revision);
+  }
+  // A key that was created again is never restored, so its last value is not needed.
+  for (const name of created) updated.delete(name);
+  return { deleted, updated, created };
+}
+
+/** What some keys of a range held at a revision, and what the last node said that was asked. */
+export async function readAsOf(
+  context: CommandContext,
+  { names, keys, revision }: {
+    readonly names: ReadonlySet<string>;
+    readonly keys: KvKeys;
+    readonly revision: Index;
+  },
+): Promise<CopiedPage> {
+  const entries: KvCopiedEntry[] = [];
+  // Also where none is wanted: the revision may be one that there is not.
+  let page = await copyPage(context, { keys, revision });
+  const keep = (): string | null => {
+    entries.push(...page.entries.filter(({ key }) => names.has(toByteString(key))));
+    return page.more ? toByteString(page.entries.at(-1)!.key) : null;
+  };
+  let readTo = keep();
+  for (const name of [...names].sort((a, b) => a < b ? -1 : 1)) {
+    if (readTo === null) break;
+    if (name <= readTo) continue;
+    page = await copyPage(context, { keys: { ...keys, key: fromByteString(name) }, revision });
+    readTo = keep();
+  }
+  return { ...page, entries };
+}
+
+/** Reads the last value, lease and deadline of each key in {@linkcode Fates.updated}. */
+export async function readLastEntries(
+  context: CommandContext,
+  { updated, keys }: { readonly updated: Fates["updated"]; readonly keys: KvKeys },
+): Promise<Map<string, KvCopiedEntry>> {
+  const namesByRevision = new Map<Index, Set<string>>();
+  for (const [name, revision] of updated) {
+    namesByRevision.set(revision, (namesByRevision.get(revision) ?? new Set<string>()).add(name));
+  }
+  const last = new Map<string, KvCopiedEntry>();
+  for (const [revision, names] of namesByRevision) {
+    const [first] = names;
+    const range = names.size === 1 ? keyRange(fromByteString(first!)) : keys;
+    const { entries } = await readAsOf(context, { names, keys: range, revision });
+    for (const entry of entries) last.set(toByteString(entry.key), entry);
+  }
+  return last;
+}
+
+/** A revision at which keys were deleted. */
+export interface Deletion {
+  readonly revision: Index;
+  readonly count: number;
+  readonly firstKey: Uint8Array;
+}
+
+/** Those that the history has, the latest first; not what went with leases alone, as locks do. */
+export async function findDeletions(
+  context: CommandContext,
+  keys: MeantKeys & Pick<WantedChanges, "onForgotten">,
+): Promise<Deletion[]> {
+  const found = new Map<Index, Deletion>();
+  const meant = new Set<Index>();
+  const wanted = { ...keys, after: 0, mayBeFewer: true, withPrevious: true };
+  for await (const { op, key, revision, previous } of changesSince(context, wanted)) {
+    if (op !== "delete") continue;
+    const { count = 0, firstKey = key.slice() } = found.get(revision) ?? {};
+    found.set(revision, { revision, count: count + 1, firstKey });
+    if (previous?.leaseId === 0) meant.add(revision);
+  }
+  return [...found.values()].filter(({ revision }) => meant.has(revision)).reverse();
+}

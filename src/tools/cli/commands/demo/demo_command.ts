@@ -1,0 +1,249 @@
+/**
+ * `raft demo`: a cluster on this machine that loses its leader and nothing else. What happens in it
+ * is told in cli/commands/demo.
+ *
+ * @module
+ */
+import {
+  integer,
+  optional,
+  settings,
+  type SettingValues,
+  text,
+  toggle,
+} from "../../../../core/config/settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { counted } from "../../../../base/counted.ts";
+import type { HostProcess, SignalName } from "../../../../base/runtime/process.ts";
+import type { Address } from "../../../../base/types.ts";
+import { connectCluster } from "../../cluster/cluster.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
+import { makeDemoCertificates } from "./demo_certificates.ts";
+import { DemoGuard } from "./demo_guard.ts";
+import { openDemoPage, pageLines } from "./demo_page.ts";
+import { tellStory } from "./demo_story.ts";
+import { hasPrompt, invitation, openPrompt, runScript } from "./demo_visit.ts";
+import { findFreeAddresses, LocalCluster } from "./local_cluster.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { onStopSignals, readAllLines, readLines, standardInputOf } from "../../terminal.ts";
+import { tlsFilesOf } from "../../tls_flags.ts";
+
+const NODES_MIN = 3;
+const NODES_MAX = 9;
+/** With ten nodes in steps of 10 behind it. */
+const PORT_MAX = 65_535 - 10 * NODES_MAX;
+
+const demoSettings = settings({
+  nodes: integer({
+    placeholder: "N",
+    summary: "Number of nodes",
+    min: NODES_MIN,
+    max: NODES_MAX,
+    defaultText: "3",
+  }),
+  witness: toggle({
+    summary: "Make the last node a witness, which votes but has no copy of the " +
+      "data",
+  }),
+  port: optional(integer({
+    placeholder: "P",
+    summary: "Port of the first node; each further node adds 10 (default 7238, or a free port)",
+    min: 1,
+    max: PORT_MAX,
+  })),
+  keep: optional(text({ placeholder: "DIR", summary: "Keep data and logs in this directory" })),
+  script: optional(text({
+    placeholder: "FILE",
+    summary: "After the tour, run the commands in this file, one per line, and stop at the first " +
+      "failure; - reads them from standard input",
+  })),
+  tls: toggle({
+    summary: "Use TLS with generated certificates; also enabled if RAFT_TLS_DIR is set",
+  }),
+  headless: toggle({ summary: "Exit after the tour; the exit code is non-zero if a step failed" }),
+});
+
+type DemoOptions = SettingValues<typeof demoSettings.shape>;
+
+/** The lines of a script. A file is read before anything begins: it may not be there. */
+type Lines = readonly string[] | AsyncIterable<string>;
+
+async function linesOf(host: HostProcess, script: string): Promise<Lines> {
+  if (script !== "-") return await readAllLines(host.files.chunks(script));
+  return readLines(standardInputOf(host, ["name a file: raft demo --script FILE"]));
+}
+
+/** Refuses a witness that would have no vote, and so nothing to show. */
+function checkWitness({ witness, nodes }: DemoOptions): void {
+  if (!witness || nodes % 2 === 1) return;
+  throw new UsageError(
+    `Cannot use --witness with ${nodes} nodes, because a witness has no vote with an odd number ` +
+      `of servers (${nodes - 1}): use --nodes ${nodes - 1} or ${nodes + 1}`,
+  );
+}
+
+/** The failure of the demo, with what the nodes said last. */
+async function explain(error: unknown, cluster: LocalCluster): Promise<unknown> {
+  if (error instanceof CommandFailure) return error;
+  const logs = await Promise.all(cluster.nodes.map(({ id }) => cluster.lastLogLines(id)));
+  return new CommandFailure(`the demo failed: ${error instanceof Error ? error.message : error}`, {
+    exit: ExitCode.failed,
+    why: logs.flat(),
+    fix: ["run it again and keep the data and logs for inspection: raft demo --keep DIR"],
+    cause: error,
+  });
+}
+
+/** The nodes of a demo, of which none runs yet, and all that belongs to them. */
+interface Stage {
+  readonly cluster: LocalCluster;
+  readonly spareAddress: Address;
+  /** What commands prove themselves with; nothing is encrypted where there is none. */
+  readonly tlsDir: string | undefined;
+}
+
+/** What is undone at the end, the latest first. */
+type Undo = (() => Promise<void> | void)[];
+
+/** Makes the folder and the certificates; `undo` gets each thing before there is another one. */
+async function prepare(context: CommandContext, options: DemoOptions, undo: Undo): Promise<Stage> {
+  const { host, globals } = context;
+  const { files } = host;
+  const { nodes, port, keep, tls, witness: hasWitness } = options;
+  const runtime = await context.runtime();
+  const addresses = await findFreeAddresses(runtime, nodes + 1, port);
+  const spareAddress = addresses.pop()!;
+  if (keep !== undefined) await files.makeDirectory(keep);
+  const directory = keep ?? await files.makeTemporaryDirectory("raft-demo-");
+  const remove = (): void => keep === undefined ? files.removeDirectory(directory) : undefined;
+  undo.push(remove);
+  const guard = new DemoGuard(host, keep === undefined ? directory : null);
+  undo.push(() => guard.end());
+  const isSecured = tls || tlsFilesOf(globals) !== undefined;
+  const certificates = isSecured ? `${directory}/tls` : undefined;
+  const onStart = (pids: readonly number[]): void => guard.watch(pids);
+  const place = { host, runtime, directory, addresses, hasWitness, certificates, onStart };
+  const cluster = new LocalCluster(place);
+  // Where this process ends at once, it kills the nodes first, and then removes what they wrote.
+  undo.push(host.onExit(remove), () => cluster.stop());
+  const tlsDir = certificates === undefined ? undefined : await makeDemoCertificates(files, {
+    path: certificates,
+    nodeCount: nodes + 1,
+    nowMs: runtime.clock.wallMs(),
+  });
+  return { cluster, spareAddress, tlsDir };
+}
+
+/** Tells the story, and stays for people to try the cluster, until `signaled`. */
+async function play(
+  context: CommandContext,
+  { cluster, spareAddress, tlsDir, headless, lines, signaled }: Stage & {
+    readonly headless: boolean;
+    /** The commands of a script. */
+    readonly lines: Lines | null;
+    readonly signaled: Promise<SignalName>;
+  },
+  undo: Undo,
+): Promise<CommandResult> {
+  const { host } = context;
+  const runtime = await context.runtime();
+  const { endpoints, nodes } = cluster;
+  const tls = tlsDir === undefined ? undefined : { directory: tlsDir };
+  const client = await connectCluster({ runtime, endpoints, tls });
+  undo.push(() => client.close());
+  const page = headless ? null : await openDemoPage(runtime, { client, firstNode: endpoints[0]! });
+  if (page !== null) {
+    undo.push(() => page.close());
+    pageLines(page, host).forEach(context.show);
+    context.show("");
+  }
+  const stopped = signaled.then((signal) => {
+    throw new CommandFailure(`the demo was stopped by ${signal}`, { exit: ExitCode.failed });
+  });
+  const died = cluster.endedByItself.then((id) => {
+    throw new Error(`node ${id} exited unexpectedly`);
+  });
+  for (const promise of [stopped, died]) promise.catch(() => {});
+  const cast = cluster.witness === null
+    ? counted(nodes.length, "node")
+    : `${counted(nodes.length - 1, "server")} and a witness`;
+  context.show(`Starting ${cast} as separate processes on this machine:\n`);
+  const stage = { nodes: cluster, cluster: client, spareAddress };
+  const over = new AbortController();
+  undo.push(() => over.abort());
+  const story = tellStory(context, { runtime, ...stage, signal: over.signal });
+  const steps = await Promise.race([stopped, story, died]);
+  const document = {
+    ok: true,
+    nodes: nodes.map(({ id, address }) => ({ id, address, pid: cluster.pidOf(id) })),
+    ...(cluster.witness === null ? {} : { witness: cluster.witness.id }),
+    steps: steps.map((step) => ({ ...step })),
+    ...(page === null ? {} : { page: page.link }),
+  };
+  const visit = { context, ...stage, tlsDir, page };
+  if (lines !== null) {
+    const exit = await Promise.race([stopped, runScript(visit, lines), died]);
+    if (headless || exit !== 0) return { document: { exit }, exit, isPrinted: true };
+  } else if (headless) return { document, text: "" };
+  if (context.isJson) await context.emit(document);
+  if (hasPrompt(context)) await openPrompt(visit, signaled);
+  else {
+    invitation(visit).forEach(context.show);
+    await signaled;
+  }
+  return { document, isPrinted: true };
+}
+
+/** `raft demo` */
+export const demo = declareCommand({
+  name: "demo",
+  summary: "Run a local three-node cluster and watch it survive a crash",
+  description: "Starts a cluster of real raft processes on the loopback interface and runs a " +
+    "short tour. The tour writes keys, reads through every node, kills the leader and verifies " +
+    "that no data was lost. It then restarts that node, transfers leadership, adds a node and " +
+    "removes it again. The demo prints a link to a web page that shows the cluster " +
+    "live.\n\nAfter the tour, the cluster keeps running until you press Ctrl-C. The prompt and " +
+    "--script accept all raft shell commands. They also accept kill, restart, pause, resume and " +
+    `isolate, each followed by node ids or the word "leader". Use heal to end a partition, ` +
+    "story to repeat the tour, and link to print the link again. All data is deleted on exit " +
+    "unless you use --keep.\n\nWith --witness, the last node votes but has no copy of the data. " +
+    "It stores new writes only while a server is unavailable. Commands accept the word " +
+    `"witness" for this node.`,
+  examples: {
+    "raft demo": `run the tour, then try "kill leader" at the prompt`,
+    "raft demo --headless": "run the tour and exit, with code 0 if no step failed",
+    "raft demo --headless --script checks.txt": "run a file of commands on a temporary cluster",
+    "raft demo --script -": "read the commands from standard input",
+    "raft demo --port 17238": "start at port 17238, for example if the default ports are in use",
+    "raft demo --tls": "encrypt all connections",
+    "raft demo --witness": "two servers and a witness; add --nodes 5 for four servers",
+    "raft demo --nodes 5 --keep ./demo": "run five nodes, and keep their data and logs in ./demo",
+  },
+  isForShell: false,
+  hasNoFields: true,
+  options: demoSettings,
+  async run(context, { options }) {
+    const { host } = context;
+    const { script, headless } = options;
+    checkWitness(options);
+    const lines = script === undefined ? null : await linesOf(host, script);
+    let stop: (signal: SignalName) => void = () => {};
+    const signaled = new Promise<SignalName>((resolve) => stop = resolve);
+    // The second one ends this process at once, and with it the nodes.
+    const release = onStopSignals(context, (signal) => stop(signal));
+    // The terminal has gone away: nobody will press Ctrl-C any more.
+    const undo: Undo = [release, host.onSignal("SIGHUP", () => stop("SIGHUP"))];
+    try {
+      const stage = await prepare(context, options, undo);
+      try {
+        return await play(context, { ...stage, headless, lines, signaled }, undo);
+      } catch (error) {
+        throw await explain(error, stage.cluster);
+      }
+    } finally {
+      for (const step of undo.reverse()) await step();
+      // Standard input may be open still, and is nothing to wait for.
+      host.endOnceWritten();
+    }
+  },
+});

@@ -1,0 +1,326 @@
+/**
+ * The commands that act on the nodes of a demo: the same words at its prompt and in its script,
+ * beside all that a shell has.
+ *
+ * @module
+ */
+import { settings, texts } from "../../../../core/config/settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { wordFor } from "../../../../base/counted.ts";
+import type { ClusterPages } from "../../../../server/pages/cluster_pages.ts";
+import type { Runtime } from "../../../../base/runtime/runtime.ts";
+import type { Address, NodeId } from "../../../../base/types.ts";
+import type { Cluster } from "../../cluster/cluster.ts";
+import {
+  type Catalogue,
+  type Command,
+  type CommandContext,
+  type CommandResult,
+  declareCommand,
+  type Examples,
+} from "../../command.ts";
+import { listIds } from "../../errors/error_report.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { pageLines } from "./demo_page.ts";
+import { STEP_TIMEOUT_MS, tellStory } from "./demo_story.ts";
+import type { LocalCluster, NodeState } from "./local_cluster.ts";
+
+/** Where the commands are listed. */
+const HEADING = "THIS DEMO";
+
+/** How long each step of the story is left to be looked at, in milliseconds. */
+const STORY_PAUSE_MS = 2_000;
+
+/** The word for whoever leads. */
+const LEADER = "leader";
+
+/** The word for the witness, where there is one. */
+const WITNESS = "witness";
+
+/** What the commands work with. */
+export interface DemoStage {
+  readonly nodes: LocalCluster;
+  readonly cluster: Cluster;
+  readonly runtime: Runtime;
+  /** Where another node may listen. */
+  readonly spareAddress: Address;
+  /** Null in a demo that is headless. */
+  readonly page: ClusterPages | null;
+}
+
+/** `node 2 is`, `nodes 2 and 3 are` */
+function subject(ids: readonly NodeId[], [one, many]: readonly [string, string]): string {
+  return ids.length === 1
+    ? `node ${listIds(ids, "and")} ${one}`
+    : `nodes ${listIds(ids, "and")} ${many}`;
+}
+
+/** The words that name a node, beside its id. */
+function namesOf({ witness }: LocalCluster): string[] {
+  return witness === null ? [LEADER] : [LEADER, WITNESS];
+}
+
+/** The nodes that words name, each once. */
+async function named(words: readonly string[], { nodes, cluster }: DemoStage): Promise<NodeId[]> {
+  const ids = new Set<NodeId>();
+  const known = [...nodes.nodes.map(({ id }) => String(id)), ...namesOf(nodes)];
+  for (const word of words) {
+    if (!known.includes(word)) {
+      throw new UsageError(`Unknown node "${word}": expected one of ${known.join(", ")}`);
+    }
+    if (word === LEADER) ids.add((await cluster.leader({ timeoutMs: 5_000 })).id);
+    else ids.add(word === WITNESS ? nodes.witness!.id : Number(word));
+  }
+  return [...ids].sort((a, b) => a - b);
+}
+
+/** What people should know of the cluster as it is now. */
+export function consequences(
+  nodes: Pick<LocalCluster, "nodes" | "witness" | "largestSide">,
+): string[] {
+  const servers = nodes.nodes.map(({ id }) => id).filter((id) => id !== nodes.witness?.id);
+  // Beside an odd number of servers it has no vote.
+  const witness = servers.length % 2 === 0 ? nodes.witness?.id : undefined;
+  const voters = witness === undefined ? servers : [...servers, witness];
+  const side = nodes.largestSide();
+  const away = voters.filter((id) => !side.includes(id));
+  const [together, all] = [voters.length - away.length, voters.length];
+  if (2 * together <= all) {
+    return [
+      `no quorum (${together} of ${all} voters connected): writes wait until a majority is back`,
+    ];
+  }
+  if (witness === undefined || away.length === 0) return [];
+  const isNeeded = !away.includes(witness) && 2 * (together - 1) <= all;
+  if (!isNeeded) return ["the servers are a majority without the witness: writes continue"];
+  const whom = `${wordFor(away.length, "node")} ${listIds(away, "and")}`;
+  return [`the witness is active: writes continue, and it stores them for ${whom}`];
+}
+
+/** Refuses what needs a process where there is none. */
+function requireLiving(ids: readonly NodeId[], { nodes }: DemoStage, verb: string): void {
+  const dead = ids.filter((id) => nodes.stateOf(id) === "dead");
+  if (dead.length === 0) return;
+  throw new CommandFailure(
+    `cannot ${verb} ${listIds(ids, "and")}: ${subject(dead, ["is", "are"])} down`,
+    {
+      exit: ExitCode.condition,
+      fix: [`run this first: restart ${dead.join(" ")}`],
+    },
+  );
+}
+
+/** Waits until nodes that were just started answer, or fails with what one said before it ended. */
+async function answering(ids: readonly NodeId[], { nodes, cluster }: DemoStage): Promise<void> {
+  const silent = new Set(ids);
+  const answers = nodes.nodes.filter(({ id }) => silent.has(id)).map(async ({ id, address }) => {
+    await cluster.status({ endpoint: address, timeoutMs: STEP_TIMEOUT_MS });
+    silent.delete(id);
+  });
+  const endings = ids.map(async (id) => {
+    await nodes.ended(id);
+    return id;
+  });
+  const all = Promise.all(answers).then(() => null, () => [...silent][0]!);
+  const failed = await Promise.race([all, ...endings]);
+  if (failed === null) return;
+  throw new CommandFailure(`node ${failed} was started but does not respond`, {
+    exit: ExitCode.failed,
+    why: await nodes.lastLogLines(failed),
+  });
+}
+
+/** A command of this kind, as it is written below. */
+interface FaultDeclaration {
+  readonly name: string;
+  readonly summary: string;
+  readonly description: string;
+  readonly examples: Examples;
+  /** What is the case afterwards, behind the nodes. */
+  readonly outcome: (ids: readonly NodeId[]) => string;
+  readonly state: NodeState | "isolated";
+  readonly act: (ids: readonly NodeId[], stage: DemoStage) => Promise<void> | void;
+}
+
+const declarations: readonly FaultDeclaration[] = [
+  {
+    name: "kill",
+    summary: "Kill a node immediately, to simulate a crash",
+    description: "Sends SIGKILL, so the node cannot notify its peers or write anything more. " +
+      "Every acknowledged write is already on the disks of a majority.",
+    examples: {
+      "kill leader": "kill the leader; the other nodes elect a new one",
+      "kill 2 3": "kill nodes 2 and 3; a three-node cluster loses its quorum",
+    },
+    outcome: (ids) =>
+      `${subject(ids, ["is", "are"])} down; "restart ${ids.join(" ")}" brings ` +
+      `${ids.length === 1 ? "it" : "them"} back`,
+    state: "dead",
+    act: async (ids, { nodes }) => {
+      const living = ids.filter((id) => nodes.stateOf(id) !== "dead");
+      await Promise.all(living.map((id) => nodes.kill(id)));
+    },
+  },
+  {
+    name: "restart",
+    summary: "Restart a node with its data; a running node is stopped first",
+    description: "The node loads its data from disk, finds the leader and catches up.",
+    examples: {
+      "restart 2": "start a killed node, or cleanly restart a running one",
+      "restart 1 2 3": "restart all nodes; no keys are lost",
+    },
+    outcome: (ids) => `${subject(ids, ["is running", "are running"])} again`,
+    state: "running",
+    act: async (ids, stage) => {
+      const { nodes } = stage;
+      const living = ids.filter((id) => nodes.stateOf(id) !== "dead");
+      await Promise.all(living.map((id) => nodes.end(id)));
+      ids.forEach((id) => nodes.start(id));
+      await answering(ids, stage);
+    },
+  },
+  {
+    name: "pause",
+    summary: "Pause a node, to simulate a machine that hangs",
+    description: "Sends SIGSTOP. The node's connections stay open, but it does not respond. A " +
+      "paused leader learns that it was replaced after you resume it.",
+    examples: { "pause leader": "pause the leader; the other nodes elect a new one" },
+    outcome: (ids) =>
+      `${subject(ids, ["is", "are"])} paused; undo this with "resume ${ids.join(" ")}"`,
+    state: "paused",
+    act: (ids, stage) => {
+      requireLiving(ids, stage, "pause");
+      ids.forEach((id) => stage.nodes.pause(id));
+    },
+  },
+  {
+    name: "resume",
+    summary: "Resume a paused node",
+    description: "Sends SIGCONT. The node continues and receives the entries that it missed.",
+    examples: { "resume 2": "node 2 continues and catches up" },
+    outcome: (ids) => `${subject(ids, ["has", "have"])} resumed`,
+    state: "running",
+    act: (ids, stage) => {
+      requireLiving(ids, stage, "resume");
+      ids.forEach((id) => stage.nodes.resume(id));
+    },
+  },
+  {
+    name: "isolate",
+    summary: "Partition the network between the given nodes and the rest",
+    description: "Closes the connections between the two sides and blocks new ones. Nodes on the " +
+      "same side can still reach each other. Clients can reach every node, so you can try a " +
+      "write on the minority side.",
+    examples: {
+      "isolate leader": "cut off the leader; the other nodes elect a new one",
+      "isolate 4 5": "cut off nodes 4 and 5; in a five-node cluster, the rest still accept writes",
+    },
+    outcome: (ids) =>
+      `${subject(ids, ["is", "are"])} cut off from the others; undo this with ` +
+      `"heal"`,
+    state: "isolated",
+    act: (ids, { nodes }) => nodes.isolate(ids),
+  },
+];
+
+/** What was done to nodes and is still so, each with the word that ends it. */
+export function standingFaults(nodes: LocalCluster): string[] {
+  const all = nodes.nodes.map(({ id }) => id);
+  return declarations.filter(({ state }) => state !== "running").flatMap(({ state, outcome }) => {
+    const ids = state === "isolated"
+      ? nodes.isolated()
+      : all.filter((id) => nodes.stateOf(id) === state);
+    return ids.length === 0 ? [] : [outcome(ids)];
+  });
+}
+
+/** The command that does it to the nodes that are named. */
+function faultCommand(declaration: FaultDeclaration, stage: DemoStage): Command {
+  const { name, summary, description, examples, outcome, state, act } = declaration;
+  const names = namesOf(stage.nodes);
+  const choices = [...stage.nodes.nodes.map(({ id }) => String(id)), ...names];
+  return declareCommand({
+    name,
+    summary,
+    description,
+    examples,
+    arguments: settings({
+      nodes: texts({ placeholder: "NODE", summary: `Its id, or ${names.join(" or ")}`, choices }),
+    }),
+    async run(_context: CommandContext, { arguments: { nodes } }): Promise<CommandResult> {
+      const ids = await named(nodes, stage);
+      await act(ids, stage);
+      const notes = consequences(stage.nodes);
+      return { document: { nodes: ids, state }, text: outcome(ids), notes };
+    },
+  });
+}
+
+function healCommand(stage: DemoStage): Command {
+  return declareCommand({
+    name: "heal",
+    summary: "End the network partition",
+    description: "Undoes isolate. It does not restart killed nodes or resume paused ones.",
+    examples: { heal: "reconnect both sides, so that all nodes follow one leader" },
+    run(): Promise<CommandResult> {
+      const healed = stage.nodes.heal();
+      const text = healed.length === 0
+        ? "no node was cut off"
+        : `${subject(healed, ["can", "can"])} reach the others again`;
+      return Promise.resolve({
+        document: { nodes: healed },
+        text,
+        notes: consequences(stage.nodes),
+      });
+    },
+  });
+}
+
+function storyCommand(stage: DemoStage): Command {
+  return declareCommand({
+    name: "story",
+    summary: "Repeat the tour slowly, so that you can watch it on the live page",
+    description: "First restarts, resumes and reconnects all nodes as needed. Press Ctrl-C to " +
+      "stop the tour.",
+    examples: { story: "write, read, crash, fail over, restart, grow, shrink" },
+    async run(context): Promise<CommandResult> {
+      const { signal } = context;
+      const steps = await tellStory(context, { ...stage, pauseMs: STORY_PAUSE_MS, signal });
+      return { document: { steps: steps.map((step) => ({ ...step })) }, text: "" };
+    },
+  });
+}
+
+function linkCommand({ page }: DemoStage): Command {
+  return declareCommand({
+    name: "link",
+    summary: "Print the link to the live page",
+    description: "The page shows the cluster in a browser while this demo is running.",
+    examples: { link: "print the link to open in a browser" },
+    run({ host }): Promise<CommandResult> {
+      if (page === null) {
+        throw new CommandFailure("this demo has no live page because it runs with --headless", {
+          exit: ExitCode.notFound,
+          fix: ["start the demo without --headless"],
+        });
+      }
+      const text = pageLines(page, host).join("\n");
+      return Promise.resolve({ document: { page: page.link }, text });
+    },
+  });
+}
+
+/** The commands, for the nodes that there are when one of them is run. */
+export function demoCatalogue(stage: DemoStage): Catalogue {
+  const commands = [
+    ...declarations.map((declaration) => () => faultCommand(declaration, stage)),
+    () => healCommand(stage),
+    () => storyCommand(stage),
+    () => linkCommand(stage),
+  ];
+  return commands.map((make) => ({
+    name: make().name,
+    heading: HEADING,
+    load: () => Promise.resolve(make()),
+  }));
+}

@@ -1,0 +1,49 @@
+/**
+ * The live page of a demo. The demo serves it itself, so that it stays whichever node is killed.
+ *
+ * @module
+ */
+import { splitAddress } from "../../../../base/address.ts";
+import type { ClusterPages } from "../../../../server/pages/cluster_pages.ts";
+import { toBase64 } from "../../../../base/runtime/base64.ts";
+import type { HostProcess } from "../../../../base/runtime/process.ts";
+import { NetworkError, type Runtime } from "../../../../base/runtime/runtime.ts";
+import type { Address } from "../../../../base/types.ts";
+import type { ConnectedCluster } from "../../cluster/cluster.ts";
+
+const TOKEN_BYTES = 18;
+
+/** Serves the page beside the first node, on the next port, or on any where that one is taken. */
+export async function openDemoPage(
+  runtime: Runtime,
+  { client, firstNode }: {
+    readonly client: ConnectedCluster;
+    readonly firstNode: Address;
+  },
+): Promise<ClusterPages> {
+  const { openClusterPages } = await import("../../../../server/pages/cluster_pages.ts");
+  const { host: name, port } = splitAddress(firstNode)!;
+  const token = toBase64(runtime.random.fill(new Uint8Array(TOKEN_BYTES)))
+    .replaceAll("+", "-").replaceAll("/", "_");
+  const open = (at: number): Promise<ClusterPages> =>
+    openClusterPages(runtime, { client, listen: `${name}:${at}`, token });
+  return await open(port + 1).catch((error) => {
+    if (error instanceof NetworkError) return open(0);
+    throw error;
+  });
+}
+
+/** What to say of it, the link last; over SSH also how to reach it, as it is on loopback alone. */
+export function pageLines(
+  { address, link }: ClusterPages,
+  { environment, machineName }: HostProcess,
+): string[] {
+  const port = splitAddress(address)!.port;
+  const isRemote = (environment["SSH_CONNECTION"] ?? "") !== "";
+  return [
+    ...(isRemote
+      ? [`First run this on your own machine: ssh -L ${port}:${address} ${machineName}`]
+      : []),
+    `Watch it live: ${link}`,
+  ];
+}

@@ -1,0 +1,369 @@
+/**
+ * The story of a demo, step by step: start, elect, write, read through every node, kill the leader,
+ * nothing lost, come back, hand leadership over, take a node in and let it go. Every line says what
+ * was seen, not what should have been. A witness adds three steps: it has its vote, it stands in
+ * for the dead leader, and it rests again.
+ *
+ * @module
+ */
+import { splitAddress } from "../../../../base/address.ts";
+import type { Leader } from "../../../../client/operations/leader_operation.ts";
+import { formatSize } from "../../../../core/config/units.ts";
+import { RaftError } from "../../../../base/errors.ts";
+import type { Runtime } from "../../../../base/runtime/runtime.ts";
+import type { Address, NodeId } from "../../../../base/types.ts";
+import type { WitnessStatus } from "../../../../core/wire/messages/node_status.ts";
+import type { Cluster } from "../../cluster/cluster.ts";
+import type { CommandContext } from "../../command.ts";
+import { pause } from "../../../../base/runtime/pause.ts";
+import { type Style, wrapText } from "../../output/style.ts";
+import type { LocalCluster, LocalNode } from "./local_cluster.ts";
+
+/** A step that is over. */
+export interface DemoStep {
+  readonly name: string;
+  /** What was seen. */
+  readonly detail: string;
+  readonly millis: number;
+}
+
+/** What the story is told with. */
+export interface StoryOptions {
+  readonly runtime: Runtime;
+  readonly nodes: LocalCluster;
+  readonly cluster: Cluster;
+  /** Where another node may listen. */
+  readonly spareAddress: Address;
+  /** Called after each step. */
+  readonly onStep: (step: DemoStep) => void;
+  /** How long each step is left to be looked at, in milliseconds; 0 unless given. */
+  readonly pauseMs?: number;
+  /** Aborted where nobody wants to hear the rest. */
+  readonly signal?: AbortSignal;
+}
+
+/** How long a step may take, in milliseconds. */
+export const STEP_TIMEOUT_MS = 60_000;
+
+/** How long a read through one node may take; pinned reads do not look elsewhere. */
+const READ_TIMEOUT_MS = 5_000;
+
+const PAUSE_MS = 20;
+const KEY_COUNT = 100;
+const GREETING = "hello";
+
+/** A step did not show what it should. */
+export class DemoError extends Error {
+  override readonly name = "DemoError";
+}
+
+/** The story and what it remembers from step to step. */
+export class DemoStory {
+  readonly #options: StoryOptions;
+  readonly #steps: DemoStep[] = [];
+  #leader: Leader = { id: 0, address: "", term: 0 };
+  #killedMs = 0;
+
+  /** Begins nothing yet. */
+  constructor(options: StoryOptions) {
+    this.#options = options;
+  }
+
+  /** Tells the story; rejects at the first step that does not show what it should. */
+  async tell(): Promise<readonly DemoStep[]> {
+    const { nodes } = this.#options;
+    const { witness } = nodes;
+    await this.#step("start", () => this.#start());
+    await this.#step("elect", () => this.#elect());
+    if (witness !== null) await this.#step("witness", () => this.#meet(witness));
+    await this.#step("write", () => this.#write());
+    await this.#step("read", () => this.#readThroughAll());
+    await this.#step("crash", () => this.#crash());
+    const dead = this.#leader;
+    await this.#step("fail over", () => this.#failOver(dead));
+    if (witness !== null) await this.#step("stand in", () => this.#standIn(witness, dead.id));
+    await this.#step("nothing lost", () => this.#countKeys());
+    await this.#step("restart", () => this.#restart(dead.id));
+    if (witness !== null) await this.#step("rest", () => this.#rest(witness));
+    await this.#step("hand over", () => this.#handOver(dead.id));
+    await this.#step("grow", () => this.#grow());
+    await this.#step("read", () => this.#readThroughAll());
+    await this.#step("shrink", () => this.#shrink());
+    if (nodes.running().length !== nodes.nodes.length) {
+      throw new DemoError("A node is no longer running");
+    }
+    return this.#steps;
+  }
+
+  async #step(name: string, run: () => Promise<string>): Promise<void> {
+    const { runtime: { clock }, onStep, pauseMs = 0, signal } = this.#options;
+    const startMs = clock.nowMs();
+    const detail = await run();
+    const step = { name, detail, millis: Math.round(clock.nowMs() - startMs) };
+    this.#steps.push(step);
+    onStep(step);
+    // Whoever watches a crash wants to see at once what follows.
+    if (name !== "crash") await this.#pause(pauseMs);
+    signal?.throwIfAborted();
+  }
+
+  async #pause(pauseMs: number): Promise<void> {
+    const { runtime: { clock }, signal = new AbortController().signal } = this.#options;
+    if (pauseMs === 0) return;
+    await pause(pauseMs, { clock, signal });
+  }
+
+  /** Whatever was done to the nodes before, all of them run and reach each other then. */
+  #start(): Promise<string> {
+    const { nodes } = this.#options;
+    nodes.heal();
+    for (const { id } of nodes.nodes) {
+      const state = nodes.stateOf(id);
+      if (state === "dead") nodes.start(id);
+      if (state === "paused") nodes.resume(id);
+    }
+    const ids = nodes.nodes.map(({ id }) => id);
+    const ports = nodes.endpoints.map((endpoint) => splitAddress(endpoint)!.port);
+    return Promise.resolve(`nodes ${ids.join(", ")} on ports ${ports.join(", ")}`);
+  }
+
+  async #elect(): Promise<string> {
+    const { cluster } = this.#options;
+    this.#leader = await cluster.leader({ timeoutMs: STEP_TIMEOUT_MS });
+    const { id, term } = this.#leader;
+    return `node ${id} is the leader in term ${term}`;
+  }
+
+  /** Until it has its vote, one of two servers must not die. */
+  async #meet(witness: LocalNode): Promise<string> {
+    await this.#voters(witness, { hasVote: true });
+    await this.#atRest(witness);
+    return `node ${witness.id} votes but has no copy of the data; it is idle`;
+  }
+
+  /** Of four servers three are a majority still: it is called for the election alone. */
+  async #standIn(witness: LocalNode, dead: NodeId): Promise<string> {
+    const { nodes } = this.#options;
+    const left = nodes.nodes.length - 2;
+    if (2 * left > nodes.nodes.length) {
+      await this.#atRest(witness);
+      return `the witness is idle: the ${left} remaining servers are a majority without it`;
+    }
+    const { storedBytes } = await this.#eventually(() => this.#ask(witness));
+    if (storedBytes === 0) {
+      throw new DemoError(
+        "The witness stores nothing, but should have the " +
+          "last write",
+      );
+    }
+    return `the witness is active and stores ${formatSize(storedBytes)} for node ${dead}`;
+  }
+
+  async #rest(witness: LocalNode): Promise<string> {
+    await this.#atRest(witness);
+    return "all servers have caught up: the witness is idle and stores nothing";
+  }
+
+  /** Waits until the witness has let go of what it stored. */
+  #atRest(witness: LocalNode): Promise<void> {
+    return this.#eventually(async () => {
+      const { isCalled, storedBytes } = await this.#ask(witness);
+      if (isCalled) throw new DemoError(`The witness stores ${storedBytes} bytes, expected none`);
+    });
+  }
+
+  /** What the witness says of itself. */
+  async #ask({ id, address: endpoint }: LocalNode): Promise<WitnessStatus> {
+    const { cluster } = this.#options;
+    const { witness } = await cluster.status({ endpoint, timeoutMs: READ_TIMEOUT_MS });
+    if (witness?.id !== id) throw new DemoError(`Node ${id} is not a witness yet`);
+    return witness;
+  }
+
+  /** Waits until a member has a vote, or has none; returns how many have one. */
+  #voters({ id }: LocalNode, { hasVote }: { readonly hasVote: boolean }): Promise<number> {
+    const { cluster } = this.#options;
+    return this.#eventually(async () => {
+      const { members, isJoint } = await cluster.members({ timeoutMs: READ_TIMEOUT_MS });
+      if (isJoint || members.find((member) => member.id === id)?.voter !== hasVote) {
+        throw new DemoError(`Node ${id} is ${hasVote ? "not a voter yet" : "still a voter"}`);
+      }
+      return members.filter(({ voter }) => voter).length;
+    });
+  }
+
+  async #write(): Promise<string> {
+    const { keyValue } = this.#options.cluster;
+    const { revision } = await keyValue.put("greeting", GREETING, { timeoutMs: STEP_TIMEOUT_MS });
+    const writes = Array.from(
+      { length: KEY_COUNT },
+      (_, n) => keyValue.put(`demo/${n}`, String(n), { timeoutMs: STEP_TIMEOUT_MS }),
+    );
+    await Promise.all(writes);
+    return `greeting = ${GREETING} at revision ${revision}, and ${KEY_COUNT} more keys`;
+  }
+
+  async #readThroughAll(): Promise<string> {
+    const { nodes, cluster } = this.#options;
+    const servers: NodeId[] = [];
+    for (const { id, address } of nodes.nodes) {
+      if (nodes.pidOf(id) === null || id === nodes.witness?.id) continue;
+      const read = await this.#eventually(() =>
+        cluster.keyValue.get("greeting", { endpoint: address, timeoutMs: READ_TIMEOUT_MS })
+      );
+      const value = new TextDecoder().decode(read.value);
+      if (read.servedBy !== id) {
+        throw new DemoError(`Node ${read.servedBy} served a read that was sent to node ${id}`);
+      }
+      if (!read.found || value !== GREETING) {
+        throw new DemoError(`Node ${id} returned "${value}", expected "${GREETING}"`);
+      }
+      servers.push(id);
+    }
+    return `linearizable reads return ${GREETING} on nodes ${servers.join(", ")}`;
+  }
+
+  async #crash(): Promise<string> {
+    const { nodes, cluster, runtime } = this.#options;
+    this.#leader = await cluster.leader({ timeoutMs: STEP_TIMEOUT_MS });
+    const { id } = this.#leader;
+    const pid = nodes.pidOf(id);
+    this.#killedMs = runtime.clock.nowMs();
+    await nodes.kill(id);
+    return `SIGKILL to node ${id}, the leader (process ${pid})`;
+  }
+
+  async #failOver(dead: Leader): Promise<string> {
+    const { cluster, runtime } = this.#options;
+    await cluster.keyValue.put("survived", "yes", { timeoutMs: STEP_TIMEOUT_MS });
+    const millis = Math.round(runtime.clock.nowMs() - this.#killedMs);
+    this.#leader = await cluster.leader({ timeoutMs: STEP_TIMEOUT_MS });
+    const { id, term } = this.#leader;
+    if (id === dead.id) {
+      throw new DemoError(
+        `Node ${id} was killed but is still reported as the ` +
+          "leader",
+      );
+    }
+    return `node ${id} is the leader in term ${term}; a write succeeded ${millis}ms after the ` +
+      "crash";
+  }
+
+  async #countKeys(): Promise<string> {
+    const { keyValue } = this.#options.cluster;
+    const { items } = await keyValue.list("demo/", { timeoutMs: STEP_TIMEOUT_MS });
+    const { found } = await keyValue.get("greeting", { timeoutMs: STEP_TIMEOUT_MS });
+    const good = items.filter(({ key, value }) =>
+      new TextDecoder().decode(key) === `demo/${new TextDecoder().decode(value)}`
+    );
+    if (!found || good.length !== KEY_COUNT) {
+      throw new DemoError(`Found ${good.length} of ${KEY_COUNT} keys`);
+    }
+    return `all ${KEY_COUNT + 1} keys are present on the remaining nodes`;
+  }
+
+  async #restart(id: NodeId): Promise<string> {
+    const { nodes, cluster } = this.#options;
+    nodes.start(id);
+    const commitIndex = await this.#eventually(async () => {
+      const statuses = await cluster.statusOfAll({ timeoutMs: READ_TIMEOUT_MS });
+      const answers = statuses.flatMap(({ status }) => status === null ? [] : [status]);
+      const own = answers.find(({ nodeId }) => nodeId === id);
+      const leader = answers.find(({ role }) => role === "leader");
+      if (own === undefined || leader === undefined) {
+        throw new DemoError(`Node ${id} is unreachable, or there is no leader`);
+      }
+      if (own.appliedIndex < leader.commitIndex) {
+        throw new DemoError(
+          `Node ${id} has applied only up to index ${own.appliedIndex} of ` +
+            `${leader.commitIndex}`,
+        );
+      }
+      return own.appliedIndex;
+    });
+    return `node ${id} is back and has caught up to index ${commitIndex}`;
+  }
+
+  async #handOver(target: NodeId): Promise<string> {
+    const { cluster } = this.#options;
+    const { leaderId, term } = await this.#eventually(() =>
+      cluster.transferLeadership({ target, timeoutMs: STEP_TIMEOUT_MS })
+    );
+    if (leaderId !== target) {
+      throw new DemoError(
+        `Node ${leaderId} is the leader, expected node ` +
+          `${target}`,
+      );
+    }
+    await cluster.keyValue.put("handed", "over", { timeoutMs: STEP_TIMEOUT_MS });
+    return `node ${leaderId} is the leader in term ${term} and has committed a write`;
+  }
+
+  /** One more node, while the others run. */
+  async #grow(): Promise<string> {
+    const { nodes, spareAddress } = this.#options;
+    const node = nodes.add(spareAddress);
+    nodes.start(node.id);
+    const voters = await this.#voters(node, { hasVote: true });
+    const joined = `node ${node.id} has joined and caught up: ${voters} voters`;
+    if (nodes.witness === null) return joined;
+    await this.#voters(nodes.witness, { hasVote: false });
+    return `${joined}, all servers; with an odd number of servers, the witness does not vote`;
+  }
+
+  /** The newest node goes again. */
+  async #shrink(): Promise<string> {
+    const { nodes, cluster } = this.#options;
+    const { id } = nodes.nodes.at(-1)!;
+    const ended = nodes.ended(id);
+    const changes = [{ action: "remove", id, address: "", instanceId: "" } as const];
+    await this.#eventually(() => cluster.changeMembership(changes, { timeoutMs: STEP_TIMEOUT_MS }));
+    const { members } = await cluster.members({ timeoutMs: STEP_TIMEOUT_MS });
+    await ended;
+    const removed = `node ${id} was removed and has stopped`;
+    if (nodes.witness === null) return `${removed}: ${members.length} voters`;
+    const voters = await this.#voters(nodes.witness, { hasVote: true });
+    return `${removed}: ${voters} voters, because the witness votes again`;
+  }
+
+  /** Tries until it works: a node that has just started needs a moment to know its leader. */
+  async #eventually<T>(attempt: () => Promise<T>): Promise<T> {
+    const { clock } = this.#options.runtime;
+    const deadlineMs = clock.nowMs() + STEP_TIMEOUT_MS;
+    for (;;) {
+      try {
+        return await attempt();
+      } catch (error) {
+        const mayPass = error instanceof RaftError || error instanceof DemoError;
+        if (!mayPass || clock.nowMs() >= deadlineMs) throw error;
+      }
+      await this.#pause(PAUSE_MS);
+      this.#options.signal?.throwIfAborted();
+    }
+  }
+}
+
+const NAME_COLUMN = 15;
+const DETAIL_COLUMN = "  ok  ".length + NAME_COLUMN + 2;
+
+function stepLine({ name, detail, millis }: DemoStep, position: number, style: Style): string {
+  const label = `${position}. ${name}`.padEnd(NAME_COLUMN);
+  const time = `${millis}ms`;
+  const text = wrapText(`${detail}  ${time}`, {
+    width: style.width,
+    used: DETAIL_COLUMN,
+    indent: DETAIL_COLUMN,
+  });
+  const seen = text.slice(0, -time.length);
+  return `  ${style.green("ok")}  ${style.bold(label)}  ${seen}${style.dim(time)}`;
+}
+
+/** Tells the story to people, a line a step; see {@linkcode DemoStory.tell}. */
+export function tellStory(
+  { show, style }: Pick<CommandContext, "show" | "style">,
+  options: Omit<StoryOptions, "onStep">,
+): Promise<readonly DemoStep[]> {
+  let position = 0;
+  const onStep = (step: DemoStep): void => show(stepLine(step, ++position, style));
+  return new DemoStory({ ...options, onStep }).tell();
+}

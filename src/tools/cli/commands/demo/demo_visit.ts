@@ -1,0 +1,138 @@
+/**
+ * The use of a demo's cluster once its story is told: by lines of a script or a prompt on a
+ * terminal, both with the commands of a shell and those that act on nodes; or by commands in
+ * another terminal.
+ *
+ * @module
+ */
+import type { ClusterPages } from "../../../../server/pages/cluster_pages.ts";
+import type { CommandContext } from "../../command.ts";
+import { runBatch } from "../shell/run_batch.ts";
+import type { Address } from "../../../../base/types.ts";
+import type { ConnectedCluster } from "../../cluster/cluster.ts";
+import { ExitCode } from "../../errors/exit_codes.ts";
+import { demoCatalogue, standingFaults } from "./demo_commands.ts";
+import { pageLines } from "./demo_page.ts";
+import { DEMO_CLUSTER, type LocalCluster } from "./local_cluster.ts";
+
+/** The cluster that is visited. */
+export interface DemoVisitOptions {
+  readonly context: CommandContext;
+  readonly nodes: LocalCluster;
+  readonly cluster: ConnectedCluster;
+  /** Where another node may listen. */
+  readonly spareAddress: Address;
+  /** What commands prove themselves with; nothing is encrypted where there is none. */
+  readonly tlsDir: string | undefined;
+  /** Null in a demo that is headless. */
+  readonly page: ClusterPages | null;
+}
+
+/** The commands that ask how the cluster is, and how others end where it is not well. */
+const INQUIRIES: readonly string[] = ["status", "health", "doctor"];
+const UNWELL: readonly number[] = [
+  ExitCode.unreachable,
+  ExitCode.noQuorum,
+  ExitCode.unknownOutcome,
+];
+
+/** The context of a command that runs lines on the cluster of the demo, faults included. */
+async function insideDemo(
+  { context, nodes, cluster, spareAddress, tlsDir, page }: DemoVisitOptions,
+): Promise<CommandContext> {
+  const stage = { nodes, cluster, spareAddress, page, runtime: await context.runtime() };
+  const catalogue = [...context.catalogue, ...demoCatalogue(stage)];
+  return {
+    ...context,
+    catalogue,
+    cluster: () => Promise.resolve(cluster),
+    async runLine(words, options) {
+      const outcome = await context.runLine(words, {
+        ...options,
+        catalogue,
+        flags: {
+          endpoints: nodes.endpoints.join(","),
+          cluster: DEMO_CLUSTER,
+          ...(tlsDir === undefined ? {} : { tlsDir }),
+        },
+      });
+      // Their advice is for real machines and networks.
+      if (options.print && (INQUIRIES.includes(words[0]!) || UNWELL.includes(outcome.exit))) {
+        for (const fault of standingFaults(nodes)) context.talk(`in this demo: ${fault}`);
+      }
+      return outcome;
+    },
+  };
+}
+
+/** Runs the lines of a script; returns the exit code of the one that failed, or 0. */
+export async function runScript(
+  options: DemoVisitOptions,
+  lines: Iterable<string> | AsyncIterable<string>,
+): Promise<number> {
+  return await runBatch(await insideDemo(options), { lines });
+}
+
+/** The link of the page, set off: what is said last is still in sight when all is said. */
+function lastWords({ context, page }: DemoVisitOptions): string[] {
+  return page === null ? [] : ["", ...pageLines(page, context.host)];
+}
+
+/** Whether somebody is there to type. */
+export function hasPrompt({ host, isJson }: CommandContext): boolean {
+  return host.isAtTerminal && host.standardOutput.isTerminal && !isJson;
+}
+
+/** Has people type commands until they leave, or until `ended`. */
+export async function openPrompt(
+  options: DemoVisitOptions,
+  ended: Promise<unknown>,
+): Promise<void> {
+  const { context: { style }, nodes } = options;
+  const { runInteractive } = await import("../shell/run_interactive.ts");
+  const examples = [
+    ["story", "repeat the tour slowly, to watch it on the live page"],
+    ["kill leader", "the other nodes elect a new leader"],
+    ...nodes.witness === null ? [] : [
+      ["status", "show what the witness stores, and for which server"],
+      ["kill witness", "writes continue while the servers are all up"],
+    ] as const,
+    ["isolate 2", `cut node 2 off from the others; "heal" undoes it`],
+    ["put color green", "write a key; other raft commands work too"],
+    ["link", "print the link to the live page"],
+    ["help", "list all commands; TAB completes them"],
+  ] as const;
+  const greeting = [
+    "",
+    "The cluster is ready. Try these commands:",
+    ...examples.map(([line, does]) => `  ${style.cyan(line.padEnd(17))} ${style.dim(does)}`),
+    "",
+    "Ctrl-C or Ctrl-D stops the demo and deletes its data (unless --keep is set).",
+    ...lastWords(options),
+  ];
+  await runInteractive(await insideDemo(options), { greeting, endsWithInterrupt: true, ended });
+}
+
+/** What to try in another terminal. */
+export function invitation(options: DemoVisitOptions): string[] {
+  const { context: { style }, nodes, tlsDir } = options;
+  const endpoints = nodes.endpoints.join(",");
+  const isDefault = nodes.endpoints[0] === "127.0.0.1:7238";
+  const commands = [
+    ...(isDefault ? [] : [`export RAFT_ENDPOINTS=${endpoints}`]),
+    ...(tlsDir === undefined ? [] : [`export RAFT_TLS_DIR=${tlsDir}`]),
+    "raft get greeting",
+    "raft put color green",
+    "raft status",
+    "raft bench put --for 5s",
+    "raft shell",
+  ];
+  return [
+    "",
+    `The cluster runs at ${style.bold(endpoints)}. Try in another terminal:`,
+    ...commands.map((command) => `  ${style.cyan(command)}`),
+    "",
+    `Ctrl-C stops it.`,
+    ...lastWords(options),
+  ];
+}

@@ -1,0 +1,63 @@
+/**
+ * The report of checks, as a command returns it: a line each, and the exit code of the gravest
+ * problem.
+ *
+ * @module
+ */
+import type { CommandResult } from "../../command.ts";
+import { counted } from "../../../../base/counted.ts";
+import { ExitCode } from "../../errors/exit_codes.ts";
+import type { JsonObject } from "../../output/json.ts";
+import { type Style, wrapMessage } from "../../output/style.ts";
+import type { Check } from "./check.ts";
+
+const STATUS_WIDTH = 9;
+const NAME_WIDTH = 15;
+
+/** The graver a problem is, the earlier its exit code stands here. */
+const GRAVITY: readonly ExitCode[] = [
+  ExitCode.badData,
+  ExitCode.denied,
+  ExitCode.noQuorum,
+  ExitCode.unreachable,
+  ExitCode.notFound,
+  ExitCode.condition,
+];
+
+function checkLines({ name, status, message, fix }: Check, style: Style): string[] {
+  const paint = status === "ok" ? style.green : status === "warning" ? style.yellow : style.red;
+  const indent = STATUS_WIDTH + NAME_WIDTH;
+  const wrapped = (line: string): string =>
+    wrapMessage(line, { width: style.width, used: indent, indent });
+  return [
+    `${paint(status.padEnd(STATUS_WIDTH))}${name.padEnd(NAME_WIDTH)}${wrapped(message)}`,
+    ...fix.map((step) => `${" ".repeat(indent)}${wrapped(`fix: ${step}`)}`),
+  ];
+}
+
+function checkFields({ name, status, message, fix }: Check): JsonObject {
+  return { name, status, message, fix };
+}
+
+/** What a command returns that has made these checks. */
+export function reportChecks(checks: readonly Check[], style: Style): CommandResult {
+  const problems = checks.filter(({ status }) => status === "problem");
+  const warnings = checks.filter(({ status }) => status === "warning").length;
+  const exits = new Set(problems.map(({ exit }) => exit));
+  const health = checks.find((check) => check.health !== undefined)?.health;
+  const lines = [
+    ...checks.flatMap((check) => checkLines(check, style)),
+    `${counted(problems.length, "problem")}, ${counted(warnings, "warning")}`,
+  ];
+  return {
+    document: {
+      ok: problems.length === 0,
+      problems: problems.length,
+      warnings,
+      checks: checks.map(checkFields),
+      ...(health && { health }),
+    },
+    text: lines.join("\n"),
+    exit: GRAVITY.find((code) => exits.has(code)) ?? ExitCode.ok,
+  };
+}

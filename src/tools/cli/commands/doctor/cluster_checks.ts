@@ -1,0 +1,357 @@
+/**
+ * The checks of the nodes at the endpoints, and of those that they name: reached or not, of one
+ * cluster and version, with clocks that agree, and a quorum among them.
+ *
+ * @module
+ */
+import { stuckAdvice } from "../../../../base/advice.ts";
+import { isOtherCodeFix } from "../../../../core/wire/messages/legacy_text.ts";
+import type { MemberStatus } from "../../../../client/administration/ask_every_member.ts";
+import { unknownVerdict } from "../../../../client/health/verdict.ts";
+import { actionText, capacityText, fixLines } from "../../../../client/health/verdict_text.ts";
+import { votersText } from "../../../../client/health/write_findings.ts";
+import { formatDuration } from "../../../../core/config/units.ts";
+import { isOrAre, namedNodes } from "../../../../base/counted.ts";
+import { DeniedError } from "../../../../base/errors.ts";
+import { describeVersions } from "../../../../core/state_machine/versioned_state_machine.ts";
+import type { FindingCode, HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
+import { isOfWitness, type NodeStatus } from "../../../../core/wire/messages/node_status.ts";
+import type { NoteCode } from "../../../../core/wire/messages/note_codes.ts";
+import { noteDetail, notesOf } from "../../../../core/wire/messages/status_notes.ts";
+import { confirmVerdict, leavingTimeForRead } from "../../cluster/cluster_health.ts";
+import { type ClusterView, viewCluster } from "../../cluster/cluster_view.ts";
+import { needNotes, waitNotes } from "../../cluster/machine_view.ts";
+import { surveyTimes } from "../../cluster/survey_times.ts";
+import type { CommandContext } from "../../command.ts";
+import { denialAdvice } from "../../errors/denial_advice.ts";
+import { ExitCode } from "../../errors/exit_codes.ts";
+import { unanswered } from "../../errors/unanswered.ts";
+import { type Check, fine, problem, warning } from "./check.ts";
+import { checkNames } from "./name_checks.ts";
+import { checkWitness } from "./witness_checks.ts";
+
+/** A heartbeat is due every 100 ms unless told otherwise: it should not travel for longer. */
+const ROUND_TRIP_MS_HIGH = 100;
+/** Logs that end alike end at one time; the nodes are not asked at one moment. */
+const LOG_TIME_MS_HIGH = 2_000;
+/** Clocks that are set by ntp are within some milliseconds of each other. */
+const CLOCK_MS_HIGH = 1_000;
+
+/** How long a node may take to answer where others are told that it is, in milliseconds. */
+const TOLD_ADDRESS_MS = 2_000;
+
+/** What a node answered, and how long that took. */
+interface Answer {
+  readonly status: NodeStatus;
+  readonly address: string;
+  readonly roundTripMs: number;
+  readonly clockAheadMs: number | null;
+}
+
+/** What a data directory says of its cluster. */
+export interface StoredCluster {
+  /** Null where it is not known. */
+  readonly clusterId: string | null;
+  /** Where its members were. */
+  readonly addresses: readonly string[];
+}
+
+/** Asks every node. */
+export async function checkCluster(
+  context: CommandContext,
+  { clusterId, addresses }: StoredCluster,
+): Promise<Check[]> {
+  const cluster = await context.cluster();
+  // Twice: the first answer has the time for dialing in it.
+  await cluster.statusOfAll(leavingTimeForRead(surveyTimes(context)));
+  const times = leavingTimeForRead(surveyTimes(context));
+  const statuses = await cluster.statusOfAll(times);
+  const answers = statuses.flatMap(({ status, address, roundTripMs, clockAheadMs }) =>
+    status === null ? [] : [{ status, address, roundTripMs: roundTripMs ?? 0, clockAheadMs }]
+  );
+  const silent = statuses.filter(({ status }) => status === null);
+  const names = await checkNames(await context.runtime(), [
+    ...statuses.map(({ address }) => address),
+    ...answers.flatMap(({ status }) => status.members.map(({ address }) => address)),
+    ...answers.length === 0 ? addresses : [],
+  ]);
+  if (answers.length === 0) {
+    const check = nobody(context, silent);
+    return [{ ...check, health: unknownVerdict(check.message, check.fix) }, ...names];
+  }
+  const view = viewCluster(statuses);
+  const verdict = await confirmVerdict(context, { view, probes: statuses, times });
+  return [
+    ...answers.map(checkAnswer),
+    ...await checkAddresses(context, { answers, view }),
+    ...silent.map((one) => checkUnanswered(one, verdict)),
+    ...names,
+    checkIdentity(answers, clusterId),
+    ...answers.flatMap(checkNamedNodes),
+    checkVersions(answers),
+    ...checkMachine(view),
+    ...checkCode(view),
+    ...checkStuck(view, verdict),
+    checkLogTime(answers),
+    ...checkClocks(answers),
+    ...checkDrained(verdict),
+    ...checkWitness(view, verdict),
+    checkQuorum(view, verdict),
+  ];
+}
+
+/** Nobody answered: bad where nodes were named, and no wonder where none were. */
+function nobody(context: CommandContext, silent: readonly MemberStatus[]): Check {
+  const reasons = silent.map(({ address, error }) => error?.message ?? `${address}: no response`);
+  const message = `no endpoint responded: ${reasons.join("; ")}`;
+  const named = context.resolved.find(({ field }) => field.flag === "endpoints");
+  if (named?.source === "default") {
+    return warning("endpoints", message, ["specify the nodes to check: -e HOST:PORT,…"]);
+  }
+  const isDenied = silent.some(({ error }) => error instanceof DeniedError);
+  return problem("endpoints", {
+    message,
+    fix: isDenied
+      ? denialAdvice(silent.map(({ failure }) => failure?.reasonCode))
+      : unanswered(silent.map(({ failure }) => failure?.code)).fix,
+    exit: isDenied ? ExitCode.denied : ExitCode.unreachable,
+  });
+}
+
+function checkAnswer({ status, address, roundTripMs }: Answer): Check {
+  const name = `node ${status.nodeId}`;
+  const time = formatDuration(roundTripMs);
+  const server = status.spares?.includes(status.nodeId) ? "spare" : status.role;
+  const role = isOfWitness(status) ? "witness" : server;
+  const text = `${address} responded as ${role} in ${time}, version ${status.version}`;
+  // A witness may be far away: that has a check of its own.
+  if (isOfWitness(status) || roundTripMs <= ROUND_TRIP_MS_HIGH) return fine(name, text);
+  return warning(name, text, [
+    "if latency between the nodes is this high, increase --heartbeat and --election-timeout on " +
+    "all nodes",
+  ]);
+}
+
+/** Whether each node that answered elsewhere is also there where the others are told that it is. */
+async function checkAddresses(
+  context: CommandContext,
+  { answers, view }: { readonly answers: readonly Answer[]; readonly view: ClusterView },
+): Promise<Check[]> {
+  const cluster = await context.cluster();
+  const checks = answers.map(async ({ status: { nodeId }, address }): Promise<Check[]> => {
+    const told = view.members.find(({ id }) => id === nodeId)?.address ?? address;
+    if (told === address) return [];
+    const timeoutMs = Math.min(TOLD_ADDRESS_MS, context.remainingMs());
+    const found = await cluster.status({ endpoint: told, timeoutMs }).catch(() => null);
+    if (found?.nodeId === nodeId) return [];
+    return [
+      warning(`node ${nodeId}`, `the node does not respond at its advertised address ${told}`, [
+        "if its --listen port differs from its port in --peers, restart it on the port in --peers",
+        `if its address has changed: raft member set ${nodeId} --address ${address}`,
+        "if only other nodes can reach the advertised address, no action is needed",
+      ]),
+    ];
+  });
+  return (await Promise.all(checks)).flat();
+}
+
+/** The findings about a member that did not respond. */
+const UNANSWERED: readonly FindingCode[] = [
+  "member_down",
+  "member_unreachable",
+  "unreachable_from_client",
+];
+
+function checkUnanswered(
+  { id, address, error, failure }: MemberStatus,
+  { findings }: HealthVerdict,
+): Check {
+  const name = id === null ? "endpoint" : `node ${id}`;
+  if (failure?.code === "uninitialized") {
+    return warning(name, `the node at ${address} has no id yet: ${failure.detail}`, []);
+  }
+  const reason = failure?.detail ?? error?.message ?? "unknown reason";
+  const found = findings.find(({ code, nodes }) =>
+    UNANSWERED.includes(code) && nodes.includes(id!)
+  );
+  if (found === undefined) {
+    return warning(name, `${address} does not respond: ${reason}`, ["check the address"]);
+  }
+  const message = found.code === "unreachable_from_client"
+    ? `this client cannot reach ${address}, but the cluster is connected to it: ${reason}`
+    : found.message;
+  return warning(name, message, found.actions.map(actionText));
+}
+
+/** Whether all nodes, and the data directory, are of one cluster. */
+function checkIdentity(answers: readonly Answer[], own: string | null): Check {
+  const ids = new Map(answers.map(({ status }) => [status.clusterId, status.nodeId]));
+  const name = answers[0]!.status.clusterName;
+  const [first] = ids.keys();
+  if (ids.size > 1) {
+    const list = [...ids].map(([id, node]) => `node ${node}: ${id}`).join(", ");
+    return problem("cluster", {
+      message: `the endpoints belong to ${ids.size} different clusters: ${list}`,
+      fix: ["list the nodes of only one cluster in --endpoints"],
+      exit: ExitCode.denied,
+    });
+  }
+  if (own !== null && own !== first) {
+    return problem("cluster", {
+      message: `the data directory belongs to cluster ${own}, but the endpoints belong to ` +
+        `cluster ${first}`,
+      fix: ["check --data and --endpoints"],
+      exit: ExitCode.denied,
+    });
+  }
+  return fine("cluster", `all nodes belong to "${name}" (${first})`);
+}
+
+/** Whether a node was started with nodes of another cluster than its own. */
+function checkNamedNodes({ status }: Answer): Check[] {
+  const details = (code: NoteCode): string[] =>
+    notesOf(status).filter((note) => note.code === code).map(noteDetail);
+  const message = details("other_cluster").join("; ");
+  const name = "two clusters";
+  if (message === "") {
+    return details("other_cluster_suspected").map((note) => warning(name, note, []));
+  }
+  return [problem(name, { message, fix: details("other_cluster_fix"), exit: ExitCode.denied })];
+}
+
+function checkVersions(answers: readonly Answer[]): Check {
+  const all = answers.map(({ status }) => status);
+  // That of a server names its state machine too.
+  const told = all.filter((one) =>
+    !isOfWitness(one) || !all.some(({ version }) => version.startsWith(`${one.version}+`))
+  );
+  const versions = [...new Set(told.map(({ version }) => version))];
+  if (versions.length === 1) return fine("versions", `all nodes run ${versions[0]}`);
+  return warning("versions", `nodes run different versions: ${versions.join(" and ")}`, [
+    "this is normal during a rolling upgrade; upgrade the remaining nodes one at a time",
+  ]);
+}
+
+/** The versions of the state machine, where it says any. */
+function checkMachine({ machine }: ClusterView): Check[] {
+  if (machine === null) return [];
+  const { version, members, waits, unknown } = machine;
+  const has = [...members].map(([id, own]) => `node ${id} supports ${describeVersions(own)}`);
+  const text = `version ${version} is active; ${has.join(", ")}`;
+  const needs = needNotes(machine).join("; ");
+  const name = "state machine";
+  return [
+    waits.length === 0 ? fine(name, text) : warning(name, text, waitNotes(machine)),
+    ...needs === "" ? [] : [
+      unknown.length === 0 ? fine("older rules", needs) : warning("older rules", needs, [
+        "keep the code for older state machine versions until every member responds",
+      ]),
+    ],
+  ];
+}
+
+function checkCode({ warnings }: ClusterView): Check[] {
+  const found = warnings.filter((one) => !isOtherCodeFix(one));
+  return found.map((message, at) =>
+    warning("code", message, at === found.length - 1 ? warnings.slice(found.length) : [])
+  );
+}
+
+function checkStuck(view: ClusterView, { status }: HealthVerdict): Check[] {
+  const exit = status === "no_quorum" ? ExitCode.noQuorum : ExitCode.condition;
+  return view.stuck.map(({ nodes, reason, ...past }) => {
+    const message = `${namedNodes(nodes)} ${isOrAre(nodes.length)} stuck. ${reason}`;
+    return problem("stuck", { message, fix: [stuckAdvice(past)], exit });
+  });
+}
+
+/**
+ * The clock of the log runs at a leader, and stands at the last entry everywhere else: nodes whose
+ * logs end alike have the same time, and a leader none that is before theirs.
+ */
+function checkLogTime(answers: readonly Answer[]): Check {
+  // The base of a witness has the time at which it was sent.
+  const statuses = answers.map(({ status }) => status).filter((status) => !isOfWitness(status));
+  const lastIndex = Math.max(...statuses.map((status) => status.lastIndex));
+  const alike = statuses.filter((status) => status.lastIndex === lastIndex);
+  const standing = alike.filter(({ role }) => role !== "leader").map((each) => each.logTimeMs);
+  const running = alike.filter(({ role }) => role === "leader").map((each) => each.logTimeMs);
+  const newestMs = Math.max(...standing);
+  const differenceMs = newestMs - Math.min(...standing, ...running);
+  if (standing.length === 0 || differenceMs <= LOG_TIME_MS_HIGH) {
+    return fine(
+      "log time",
+      "nodes with the same last index agree on the cluster's clock (log " +
+        "time)",
+    );
+  }
+  const text = `nodes with the same last index disagree on the cluster's clock (log time) by ${
+    formatDuration(differenceMs)
+  }`;
+  return warning("log time", text, ["compare their logs: raft log ls DIR --from INDEX"]);
+}
+
+/** Nothing in the cluster goes by the time of the day, but people and certificates do. */
+function checkClocks(answers: readonly Answer[]): Check[] {
+  const name = "node clocks";
+  const clocks = answers.flatMap(({ status, roundTripMs, clockAheadMs }) =>
+    clockAheadMs === null
+      ? []
+      : [{ id: status.nodeId, aheadMs: clockAheadMs, errorMs: roundTripMs / 2 }]
+  );
+  if (clocks.length === 0) return [];
+  const wrong = clocks.filter(({ aheadMs, errorMs }) =>
+    Math.abs(aheadMs) > CLOCK_MS_HIGH + errorMs
+  );
+  if (wrong.length === 0) return [fine(name, "the node clocks agree with this machine's clock")];
+  const differences = wrong.map(({ id, aheadMs }) =>
+    `node ${id} is ${formatDuration(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead" : "behind"}`
+  );
+  return [
+    warning(name, `some node clocks differ from this machine's clock: ${differences.join(", ")}`, [
+      "synchronize the wrong clock with NTP: log timestamps and certificate checks depend on it, " +
+      "but locks and leases do not",
+    ]),
+  ];
+}
+
+/** An operator may have forgotten to give these nodes their votes back. */
+function checkDrained({ findings }: HealthVerdict): Check[] {
+  return findings.filter(({ code }) => code === "drained").map(({ nodes, actions }) =>
+    warning(`node ${nodes[0]}`, "the node is drained, so it does not vote", actions.map(actionText))
+  );
+}
+
+/** Other checks show these findings, with their actions. */
+const SHOWN_ELSEWHERE: readonly FindingCode[] = [
+  "stuck",
+  "all_stuck",
+  "one_copy",
+  "witness_filling",
+  "witness_disk",
+  "drained",
+  "other_cluster",
+  "other_cluster_suspected",
+  "uninitialized_node",
+];
+
+/** The verdict, with the findings that no other check shows. */
+function checkQuorum({ state, leader }: ClusterView, health: HealthVerdict): Check {
+  const voters = votersText(state);
+  const summary = `${voters}; ${capacityText(health)}`;
+  if (health.status === "healthy") {
+    return { ...fine("quorum", `${summary}; leader ${leader?.id}`), health };
+  }
+  const findings = health.findings.filter(({ code }) => !SHOWN_ELSEWHERE.includes(code));
+  const reasons = findings.map(({ message }) => message).filter((reason) => reason !== voters);
+  const message = [summary, ...reasons].join("; ");
+  const steps = fixLines({
+    ...health,
+    findings: findings.filter(({ code }) => !UNANSWERED.includes(code)),
+  });
+  const fix = steps.length > 0 ? steps : ["see: raft status"];
+  if (health.status === "no_quorum" && findings.some(({ severity }) => severity === "critical")) {
+    return { ...problem("quorum", { message, fix, exit: ExitCode.noQuorum }), health };
+  }
+  return { ...warning("quorum", message, fix), health };
+}

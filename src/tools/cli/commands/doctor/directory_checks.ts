@@ -1,0 +1,157 @@
+/**
+ * The checks of a data directory, which do not change it: whose it is, whether a node could use it,
+ * whether it is sound.
+ *
+ * @module
+ */
+import { endNeedFix } from "../../../../base/advice.ts";
+import type { HostProcess } from "../../../../base/runtime/process.ts";
+import { describeVersions } from "../../../../core/state_machine/versioned_state_machine.ts";
+import { findUnusable } from "../../../../core/storage/directory/foreign_files.ts";
+import { newestSnapshot } from "../../../../core/storage/inspection/directory_contents.ts";
+import type { DirectoryReport } from "../../../../core/storage/inspection/verify_directory.ts";
+import { versionsNeededBy } from "../../../../core/storage/needed_versions.ts";
+import { MACHINE_VERSION_MIN } from "../../../../base/types.ts";
+import { shellPath } from "../../bytes_text.ts";
+import type { CommandContext } from "../../command.ts";
+import { reportError } from "../../errors/error_report.ts";
+import { ExitCode } from "../../errors/exit_codes.ts";
+import { problemText, readReport } from "../log/data_directory.ts";
+import { obstacleOf } from "../log/directory_advice.ts";
+import { logText, tailText } from "../log/report_fields.ts";
+import { type Check, fine, problem, warning } from "./check.ts";
+import type { StoredCluster } from "./cluster_checks.ts";
+
+/** The bits of a mode that let others in. */
+const OTHERS = 0o077;
+
+/** What was found, and the cluster that the directory belongs to, where it says so. */
+export interface DirectoryChecks extends StoredCluster {
+  readonly checks: readonly Check[];
+  /** Whether there is a directory at all. */
+  readonly isThere: boolean;
+  /** Whether it is known to be that of a witness. */
+  readonly isWitness?: boolean;
+}
+
+/** Looks at the data directory at `path`. */
+export async function checkDirectory(
+  context: CommandContext,
+  path: string,
+): Promise<DirectoryChecks> {
+  const unusable = await findUnusable((await context.runtime()).files, path);
+  const owners = unusable === null ? null : [problem("owner", reportError(unusable))];
+  let report: DirectoryReport;
+  try {
+    report = await readReport(context, path, { isThorough: true });
+  } catch (error) {
+    const { exit, message, fix } = reportError(error);
+    if (exit === ExitCode.failed) throw error;
+    const check = problem("data directory", { message, fix, exit });
+    const isThere = exit !== ExitCode.notFound;
+    return { checks: owners ?? [check], clusterId: null, addresses: [], isThere };
+  }
+  // What could not be read would be told once more, as damage.
+  const checks = owners !== null && report.problems.some(({ kind }) => kind === "unreadable")
+    ? owners
+    : [
+      checkUse(report, path),
+      ...owners ?? await checkOwner(context.host, path),
+      checkContents(report, path),
+      ...checkNeededVersions(report),
+    ];
+  const addresses = report.identity?.members.map(({ address }) => address) ?? [];
+  const { clusterId, isWitness = false } = report.identity ?? {};
+  return { checks, clusterId: clusterId || null, addresses, isThere: true, isWitness };
+}
+
+/** Who the directory belongs to, and who uses it. */
+function checkUse({ identity, holder }: DirectoryReport, path: string): Check {
+  const pid = holder?.pid ?? null;
+  const by = pid === null ? "another process" : `process ${pid}`;
+  const use = holder === null ? "not in use" : `in use by ${by}`;
+  if (identity === null) {
+    return problem("data directory", {
+      message: `"${path}" has no readable identity file, which stores the node id and cluster ` +
+        `id; the directory is ${use}`,
+      fix: [`list the damage: raft log verify ${shellPath(path)}`],
+      exit: ExitCode.badData,
+    });
+  }
+  const { nodeId, clusterName, removed, born, formatVersion } = identity;
+  const text = `${
+    identity.isWitness ? "witness" : "node"
+  } ${nodeId} of cluster "${clusterName}", format ${formatVersion}, ${use}`;
+  if (removed) {
+    return problem("data directory", {
+      message: `${text}: the node was removed from its cluster`,
+      fix: [
+        "rejoin with an empty data directory: raft start " +
+        `${identity.isWitness ? "--witness " : ""}--join`,
+      ],
+      exit: ExitCode.denied,
+    });
+  }
+  if (born) return fine("data directory", text);
+  return warning("data directory", `${text}: it has not formed or joined a cluster yet`, [
+    "start the other nodes listed in its --peers or --join",
+  ]);
+}
+
+async function checkOwner(host: HostProcess, path: string): Promise<Check[]> {
+  const owner = await host.machine.ownership(path);
+  if (owner === null) return [];
+  if (!owner.isOwn) {
+    return [warning("owner", `"${path}" belongs to another user`, [
+      "run the node and this command as the owner of the directory",
+    ])];
+  }
+  if ((owner.mode & OTHERS) === 0) {
+    return [fine("owner", "the directory belongs to this user, and other users cannot read it")];
+  }
+  return [warning("owner", `other users can access "${path}" (mode ${owner.mode.toString(8)})`, [
+    `restrict access: chmod 700 ${path}`,
+  ])];
+}
+
+/** Whether all that is stored is sound: every record, and every byte of the snapshots. */
+function checkContents(report: DirectoryReport, path: string): Check {
+  const { problems, tornTail } = report;
+  const [first] = problems;
+  if (first !== undefined) {
+    const more = problems.length === 1 ? "" : `, and ${problems.length - 1} more`;
+    const obstacle = obstacleOf(report);
+    if (obstacle !== null) {
+      const { verdict, fix } = obstacle;
+      const exit = obstacle.exit === ExitCode.failed ? ExitCode.condition : obstacle.exit;
+      const message = `${verdict}: ${problemText(obstacle.problem)}${more}`;
+      return problem("stored data", { message, fix, exit });
+    }
+    return problem("stored data", {
+      message: `damaged: ${problemText(first)}${more}`,
+      fix: [`list all damage and the repair steps: raft log verify ${shellPath(path)}`],
+      exit: ExitCode.badData,
+    });
+  }
+  if (!tornTail) return fine("stored data", `intact: ${logText(report)}`);
+  return warning("stored data", tailText(report), [
+    "no action is needed: the node truncates the incomplete record when it starts",
+  ]);
+}
+
+/** Which program can run on it, once the version of the state machine was raised. */
+function checkNeededVersions({ log, snapshots, identity }: DirectoryReport): Check[] {
+  if (identity?.isWitness === true) return [];
+  const needed = versionsNeededBy(log, newestSnapshot(snapshots)?.meta ?? null);
+  if (needed === null || needed.newest === MACHINE_VERSION_MIN) return [];
+  const end = needed.oldest === needed.newest || identity === null
+    ? ""
+    : "; before you delete the code of older versions, take a snapshot while the node runs: " +
+      `${endNeedFix([identity.nodeId])}`;
+  return [
+    fine(
+      "stored rules",
+      `the stored data requires ${describeVersions(needed)} of the state machine${end}`,
+    ),
+  ];
+}

@@ -1,0 +1,86 @@
+/**
+ * `raft doctor`: runs the checks of this folder, and ends with the code of the gravest problem.
+ *
+ * @module
+ */
+import { splitAddress } from "../../../../base/address.ts";
+import { optional, settings, text } from "../../../../core/config/settings.ts";
+import type { TlsFiles } from "../../../../core/transport/credentials.ts";
+import { surveyTimes } from "../../cluster/survey_times.ts";
+import { type CommandContext, declareCommand } from "../../command.ts";
+import { type Check, fine } from "./check.ts";
+import { reportChecks } from "./check_report.ts";
+import { checkCluster, type StoredCluster } from "./cluster_checks.ts";
+import { checkDirectory } from "./directory_checks.ts";
+import { checkOpenFiles, checkSpace, checkSync, ClockCheck } from "./machine_checks.ts";
+import { ExitCode } from "../../errors/exit_codes.ts";
+import { tlsFilesOf } from "../../tls_flags.ts";
+
+/** The certificates that flags name, the cluster, and what its nodes show of themselves. */
+async function checkSecured(
+  context: CommandContext,
+  files: TlsFiles,
+  stored: StoredCluster,
+): Promise<readonly Check[]> {
+  const { CredentialChecks } = await import("../tls/credential_checks.ts");
+  const checks = new CredentialChecks(context, (await context.runtime()).clock.wallMs());
+  await checks.checkNamed(files);
+  // Nobody can be asked with what cannot be read.
+  const isUsable = checks.found.every(({ exit }) =>
+    exit !== ExitCode.badData && exit !== ExitCode.notFound
+  );
+  if (!isUsable) return checks.found;
+  checks.found.push(...await checkCluster(context, stored));
+  const statuses = await (await context.cluster()).statusOfAll(surveyTimes(context));
+  const answers = statuses.filter(({ status }) => status !== null);
+  for (const { id, address } of answers) {
+    await checks.checkServer(splitAddress(address)!, { name: `TLS of node ${id}`, files });
+  }
+  return checks.found;
+}
+
+/** `raft doctor` */
+export const doctor = declareCommand({
+  name: "doctor",
+  summary: "Diagnose this machine, a data directory and the cluster",
+  description: "Each check reports ok, warning or problem, and suggests a fix. With --data, it " +
+    "also checks a node's data directory and disk; the node may be running. It writes, syncs " +
+    "and removes one small file there, and changes nothing else. With --tls-dir, it also checks " +
+    "the certificates in that directory and those of the nodes.\n\nThe exit code is 0 if there " +
+    "are only warnings. Otherwise it is the code of the most serious problem: 9 damaged data, 8 " +
+    "wrong cluster, 6 no quorum, 5 no endpoint responds, 4 anything else.",
+  examples: {
+    "raft doctor -e 10.0.0.1:7238": "check this machine and the cluster",
+    "raft doctor --data /var/lib/raft": "also check a data directory",
+  },
+  options: settings({
+    data: optional(text({ placeholder: "DIR", summary: "The data directory of a node" })),
+  }),
+  async run(context, { options: { data } }) {
+    const { host, program, style } = context;
+    const runtime = await context.runtime();
+    const clock = new ClockCheck(runtime);
+    const checks: Check[] = [
+      fine("program", `raft ${program.version} on ${runtime.name} ${runtime.version}`),
+      await checkOpenFiles(host),
+    ];
+    let stored: StoredCluster = { clusterId: null, addresses: [] };
+    if (data !== undefined) {
+      const directory = await checkDirectory(context, data);
+      stored = directory;
+      checks.push(...directory.checks);
+      if (directory.isThere) {
+        checks.push(
+          await checkSpace(host, data),
+          await checkSync(runtime, data, directory.isWitness),
+        );
+      }
+    }
+    const files = tlsFilesOf(context.globals);
+    const answers = files === undefined
+      ? await checkCluster(context, stored)
+      : await checkSecured(context, files, stored);
+    checks.push(...answers, clock.end());
+    return reportChecks(checks, style);
+  },
+});

@@ -1,0 +1,161 @@
+/**
+ * The checks of this machine for a node: room, open files, a disk that syncs, a clock that runs
+ * evenly.
+ *
+ * @module
+ */
+import { formatDuration, formatSize } from "../../../../core/config/units.ts";
+import type { HostProcess } from "../../../../base/runtime/process.ts";
+import { FileError, type Runtime } from "../../../../base/runtime/runtime.ts";
+import { isDiskFull } from "../../../../core/storage/storage_errors.ts";
+import { syncFile } from "../../../../core/storage/sync_file.ts";
+import { fileFailureOf } from "../../errors/file_failure.ts";
+import { type Check, fine, problem, warning } from "./check.ts";
+
+const FREE_BYTES_LOW = 1024 ** 3;
+const FREE_SHARE_LOW = 0.05;
+/** A node keeps the next segment ready beside the open one, and needs room for a snapshot. */
+const FREE_BYTES_LEAST = 64 * 1024 ** 2;
+
+/** Segments, snapshots, and the files that replace others. */
+const FREE_INODES_LEAST = 16;
+const FREE_INODES_LOW = 1_000;
+
+const OPEN_FILES_LOW = 4096;
+const OPEN_FILES_LEAST = 256;
+
+const SYNCS = 9;
+const SYNC_BYTES = 4096;
+/** A group commit takes about one sync; a leader abdicates after two election timeouts. */
+const SYNC_MS_HIGH = 25;
+const SYNC_MS_MOST = 500;
+/** Flash takes longer to write a page: what is faster has answered from its cache. */
+const SYNC_MS_LOW = 0.2;
+
+/** How far the clock of the day may move away from the monotonic one while this runs. */
+const CLOCK_DRIFT_MS = 100;
+
+/** Room in the file system of the data directory. */
+export async function checkSpace(host: HostProcess, path: string): Promise<Check> {
+  const space = await host.machine.diskSpace(path);
+  if (space === null) return fine("disk space", "cannot be measured on this system");
+  const { freeBytes, totalBytes, inodes } = space;
+  const text = `${formatSize(freeBytes)} of ${formatSize(totalBytes)} are free`;
+  const fix = ["free disk space: a node with a full disk accepts no writes"];
+  if (freeBytes < FREE_BYTES_LEAST) return problem("disk space", { message: text, fix });
+  if (inodes !== undefined && inodes.free < FREE_INODES_LOW) {
+    const message = `${inodes.free} of ${inodes.total} inodes are free, and each file needs one; ` +
+      text;
+    const fix = [
+      "delete files from that disk, even small ones: a node without free inodes accepts no writes",
+    ];
+    if (inodes.free < FREE_INODES_LEAST) return problem("disk space", { message, fix });
+    return warning("disk space", message, fix);
+  }
+  const isLow = freeBytes < FREE_BYTES_LOW || freeBytes < totalBytes * FREE_SHARE_LOW;
+  return isLow ? warning("disk space", text, fix) : fine("disk space", text);
+}
+
+/** How many files a node may hold open: its segments, and a connection for each client. */
+export async function checkOpenFiles(host: HostProcess): Promise<Check> {
+  const count = await host.machine.openFilesMax();
+  if (count === null) return fine("open files", "the limit cannot be read on this system");
+  const text = `the limit is ${count} per process`;
+  const fix = [`raise the limit of the service (LimitNOFILE, ulimit -n) to ${OPEN_FILES_LOW}`];
+  if (count < OPEN_FILES_LEAST) return problem("open files", { message: text, fix });
+  return count < OPEN_FILES_LOW ? warning("open files", text, fix) : fine("open files", text);
+}
+
+/** How long the disk of the data directory takes for a sync: by a small file, removed again. */
+export async function checkSync(
+  runtime: Runtime,
+  directory: string,
+  isWitness = false,
+): Promise<Check> {
+  const { files, clock } = runtime;
+  const path = `${directory}/doctor-${runtime.random.uint32()}.tmp`;
+  const times: number[] = [];
+  try {
+    const file = await files.open(path, "create");
+    try {
+      for (let count = 0; count < SYNCS; count += 1) {
+        const startMs = clock.nowMs();
+        file.write([new Uint8Array(SYNC_BYTES).fill(1 + count)], count * SYNC_BYTES);
+        await syncFile(file);
+        times.push(clock.nowMs() - startMs);
+      }
+    } finally {
+      await file.close();
+      await files.remove(path);
+    }
+  } catch (error) {
+    if (!(error instanceof FileError)) throw error;
+    return problem("disk sync", {
+      message: `cannot write and sync a test file: ${error.message}`,
+      fix: isDiskFull(error)
+        ? fileFailureOf(error)?.fix ?? []
+        : ["make sure that the node's user owns the directory, and check the disk for errors"],
+    });
+  }
+  return judgeSync(times.sort((one, other) => one - other), isWitness);
+}
+
+function judgeSync(times: readonly number[], isWitness: boolean): Check {
+  const medianMs = times[Math.floor(times.length / 2)]!;
+  const maxMs = times.at(-1)!;
+  const text = `median ${medianMs.toFixed(1)}ms over ${times.length} syncs, maximum ${
+    maxMs.toFixed(1)
+  }ms`;
+  const fix = [
+    "use a faster or less busy disk: every write waits for a disk sync on a majority " +
+    "of the voters",
+  ];
+  if (medianMs > SYNC_MS_MOST) return problem("disk sync", { message: text, fix });
+  if (isWitness && medianMs < SYNC_MS_LOW) {
+    return warning(
+      "disk sync",
+      `${text}: too fast for an SD card or ordinary disk, so it may only be writing to a cache`,
+      [
+        "use another disk, unless this one has power-loss protection: writes can be lost if a " +
+        "witness loses data that it has acknowledged",
+      ],
+    );
+  }
+  return medianMs > SYNC_MS_HIGH ? warning("disk sync", text, fix) : fine("disk sync", text);
+}
+
+/** A clock of the day that is being set moves against the monotonic one. */
+export class ClockCheck {
+  readonly #runtime: Runtime;
+  readonly #startMs: number;
+  readonly #startOffsetMs: number;
+
+  /** Starts to watch. */
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime;
+    this.#startMs = runtime.clock.nowMs();
+    this.#startOffsetMs = this.#offsetMs();
+  }
+
+  /** What was seen since. */
+  end(): Check {
+    const driftMs = Math.abs(this.#offsetMs() - this.#startOffsetMs);
+    const watched = formatDuration(this.#runtime.clock.nowMs() - this.#startMs);
+    if (driftMs <= CLOCK_DRIFT_MS) {
+      return fine("clock", `the system clock did not jump during ${watched}`);
+    }
+    return warning(
+      "clock",
+      `the system clock jumped by ${formatDuration(driftMs)} within ${watched}`,
+      [
+        "check NTP: log timestamps and certificate checks depend on the system clock, but locks " +
+        "and leases do not",
+      ],
+    );
+  }
+
+  #offsetMs(): number {
+    const { clock } = this.#runtime;
+    return clock.wallMs() - clock.nowMs();
+  }
+}

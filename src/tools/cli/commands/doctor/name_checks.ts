@@ -1,0 +1,132 @@
+/**
+ * The checks for host names that resolve otherwise on this machine than on others: its own name
+ * where that is loopback alone, and `localhost`, which is two addresses.
+ *
+ * @module
+ */
+import {
+  type HostAndPort,
+  isLocalhost,
+  isLoopbackHost,
+  isNameOfLoopback,
+  joinAddress,
+  LOOPBACKS,
+  splitAddress,
+} from "../../../../base/address.ts";
+import { ownNameFix } from "../../../../base/advice.ts";
+import { sourcesFor } from "../../../../server/node/port/named_listener.ts";
+import type { Network, Routes, Runtime } from "../../../../base/runtime/runtime.ts";
+import type { Address } from "../../../../base/types.ts";
+import { type Check, fine, problem, warning } from "./check.ts";
+
+/** How long an address of this machine may take to accept, or a name to be found; milliseconds. */
+const PATIENCE_MS = 1_000;
+
+/** Looks at the addresses of nodes; says nothing of those that mean the same everywhere. */
+export async function checkNames(
+  { network, clock }: Pick<Runtime, "network" | "clock">,
+  addresses: readonly Address[],
+): Promise<Check[]> {
+  const { routes: system } = network;
+  if (system === undefined) return [];
+  const inTime = (looking: Promise<readonly string[]>): Promise<readonly string[]> =>
+    new Promise((resolve) => {
+      const timer = clock.setTimer(() => resolve([]), PATIENCE_MS);
+      void looking.catch(() => []).then(resolve).finally(() => clock.clearTimer(timer));
+    });
+  const routes = {
+    lookUp: (host: string) => inTime(system.lookUp(host)),
+    sourceFor: (address: string) => system.sourceFor(address),
+  };
+  const nodes = [...new Set(addresses)].flatMap((address) => splitAddress(address) ?? []);
+  const checks = nodes.map((node) =>
+    isNameOfLoopback(node.host)
+      ? checkLoopbacks(network, node)
+      : checkOwnName(node, { network, routes, nodes })
+  );
+  return (await Promise.all(checks)).flat();
+}
+
+/** Those of the hosts at which something accepts on the port. */
+async function accepting(
+  network: Network,
+  { hosts, port }: { readonly hosts: readonly string[]; readonly port: number },
+): Promise<string[]> {
+  const dials = hosts.map((host) =>
+    network.connect({ host, port, timeoutMs: PATIENCE_MS }).then((stream) => {
+      stream.start({ data: () => {}, closed: () => {} });
+      stream.close();
+      return [host];
+    }, () => [])
+  );
+  return (await Promise.all(dials)).flat();
+}
+
+/** Whether a node is on one loopback, and is looked for on the other. */
+async function checkLoopbacks(network: Network, { host, port }: HostAndPort): Promise<Check[]> {
+  if (!isLocalhost(host) && !LOOPBACKS.includes(host)) return [];
+  const open = await accepting(network, { hosts: LOOPBACKS, port });
+  if (open.length === 0 || open.includes(host)) return [];
+  const [asked, found] = [joinAddress({ host, port }), joinAddress({ host: open[0]!, port })];
+  const both =
+    `to listen on both IPv4 and IPv6 loopback, start the node with --listen localhost:${port}`;
+  if (!isLocalhost(host)) {
+    const text = `nothing listens on ${asked}, but a process listens on ${found}`;
+    return [warning("localhost", text, [`connect with -e localhost:${port}`, both])];
+  }
+  const text = `${asked} is open on ${open.join(" and ")}`;
+  if (open[0] === LOOPBACKS[0]) return [fine("localhost", text)];
+  return [
+    warning("localhost", `${text} only, but clients connect to 127.0.0.1 by default`, [both]),
+  ];
+}
+
+/** Whether the others reach a node whose name leads to loopback alone. */
+async function checkOwnName(
+  { host, port }: HostAndPort,
+  { network, routes, nodes }: {
+    readonly network: Network;
+    readonly routes: Omit<Routes, "lookUpOwn">;
+    readonly nodes: readonly HostAndPort[];
+  },
+): Promise<Check[]> {
+  const name = "own name";
+  const own = await routes.lookUp(host);
+  if (own.length === 0 || !own.every(isLoopbackHost)) return [];
+  const text = `${host} resolves only to loopback on this machine (${own.join(", ")})`;
+  const others = nodes.filter((node) => joinAddress(node) !== joinAddress({ host, port }));
+  const ways = await Promise.all(others.map((node) => sourcesFor(routes, node.host)));
+  const sources = [...new Set(ways.flatMap((way) => way ?? []))];
+  if (sources.length === 0) {
+    const unknown = others.filter((_, at) => ways[at] === null).map((node) => node.host);
+    if (unknown.length > 0) {
+      return [warning(name, `${text}, and no route to ${unknown.join(", ")} was found`, [
+        "check DNS and the network for those hosts: the node listens on the right interface " +
+        "once it finds a route to them",
+      ])];
+    }
+    if (others.length > 0) return [fine(name, `${text}, as do the host names of the other nodes`)];
+    return [warning(name, `${text}: no other machine can join this node`, [ownNameFix(host)])];
+  }
+  const open = await accepting(network, { hosts: [...own, ...sources], port });
+  const closed = sources.filter((source) => !open.includes(source));
+  const where = (hosts: string[]): string =>
+    hosts.map((one) => joinAddress({ host: one, port })).join(", ");
+  if (closed.length === 0) {
+    return [fine(name, `${text}; other nodes can connect to ${where(sources)}`)];
+  }
+  if (open.length === 0) {
+    return [fine(
+      name,
+      `${text}; this is harmless, because the node will ` +
+        `listen on ${where(sources)}`,
+    )];
+  }
+  return [problem(name, {
+    message: `${text}, and nothing listens on ${where(closed)}, where other nodes connect`,
+    fix: [
+      `start the node with this version of raft and --listen ${joinAddress({ host, port })}`,
+      `or ${ownNameFix(host)}`,
+    ],
+  })];
+}

@@ -1,0 +1,75 @@
+/**
+ * The checks of a cluster's witness: whether it can help when a server fails.
+ *
+ * @module
+ */
+import { hostOf, isLoopbackHost } from "../../../../base/address.ts";
+import { actionText } from "../../../../client/health/verdict_text.ts";
+import { formatDuration } from "../../../../core/config/units.ts";
+import { counted, namedNodes } from "../../../../base/counted.ts";
+import type { Address } from "../../../../base/types.ts";
+import type { HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
+import type { NodeStatus } from "../../../../core/wire/messages/node_status.ts";
+import type { ClusterView } from "../../cluster/cluster_view.ts";
+import { type Check, fine, problem, warning } from "./check.ts";
+
+const NAME = "witness";
+
+/** Nothing for a cluster without one. */
+export function checkWitness(view: ClusterView, { findings }: HealthVerdict): Check[] {
+  if (view.witness === null) return [];
+  const { id, text, alarms, state } = view.witness;
+  const found = [
+    ...findings.flatMap(({ code, message, actions }) => {
+      const fix = actions.map(actionText);
+      if (code === "one_copy") return problem("one copy", { message, fix });
+      if (code === "witness_disk") return problem(NAME, { message, fix });
+      return code === "witness_filling" ? warning(NAME, message, fix) : [];
+    }),
+    ...checkPlace(view),
+    ...checkRoundTrip(view.state.leader),
+    ...alarms.length === 0 ? checkVote(view) : [],
+  ];
+  // The checks of the members and of the quorum report an unreachable witness.
+  return found.length > 0 || state === "unknown" ? found : [fine(NAME, `node ${id}, ${text}`)];
+}
+
+function machineOf(address: Address): string {
+  return isLoopbackHost(hostOf(address)) ? "" : hostOf(address);
+}
+
+function checkPlace({ members, witness }: ClusterView): Check[] {
+  const { id, address } = members.find((member) => member.id === witness!.id)!;
+  const beside = members.filter((member) =>
+    member.id !== id && machineOf(member.address) === machineOf(address)
+  );
+  if (beside.length === 0) return [];
+  const message = `node ${id} is on the same machine as ${namedNodes(beside.map(({ id }) => id))}`;
+  return [
+    warning(NAME, `${message}: if that machine fails, they fail together`, [
+      "move the witness to a separate machine",
+    ]),
+  ];
+}
+
+function checkRoundTrip(leader: NodeStatus | null): Check[] {
+  const { roundTripMs = 0, electionTimeoutMs = 0 } = leader?.witness ?? {};
+  if (4 * roundTripMs <= electionTimeoutMs) return [];
+  const message = `a round trip from the leader takes ${formatDuration(roundTripMs)}, more than ` +
+    `a quarter of the election timeout of ${formatDuration(electionTimeoutMs)}`;
+  const wantedMs = Math.ceil(4 * roundTripMs / 500) * 500;
+  return [warning(NAME, message, [`set --election-timeout ${wantedMs}ms or higher on all nodes`])];
+}
+
+function checkVote({ voterCount: count, witness, drained }: ClusterView): Check[] {
+  const { id, state } = witness!;
+  if (state !== "no_vote" || count % 2 === 0 || drained.length > 0) return [];
+  const message =
+    `node ${id} has no vote, because the number of voting servers is odd: ${
+      counted(count, "voter")
+    }` +
+    (count === 1 ? ", so there is only one copy of the data" : "");
+  return [
+    warning(NAME, message, [`add a server, or remove the witness: raft member remove ${id}`]),
+  ];
+}

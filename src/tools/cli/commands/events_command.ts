@@ -1,0 +1,146 @@
+/**
+ * `raft events`: what has happened in the cluster, as its members remember it.
+ *
+ * @module
+ */
+import type { MemberStatus } from "../../../client/administration/ask_every_member.ts";
+import { EVENT_HOLD_MS, EventFollower } from "../../../client/administration/event_follower.ts";
+import { isAlarm } from "../../../client/administration/event_merger.ts";
+import type { RaftClient } from "../../../client/raft_client.ts";
+import { settings, toggle } from "../../../core/config/settings.ts";
+import { DeniedError, RaftError } from "../../../base/errors.ts";
+import { nextTurn } from "../../../base/runtime/next_turn.ts";
+import type { Clock } from "../../../base/runtime/runtime.ts";
+import type { Address } from "../../../base/types.ts";
+import { viewCluster } from "../cluster/cluster_view.ts";
+import { lookTimes, surveyTimes } from "../cluster/survey_times.ts";
+import { type CommandContext, declareCommand } from "../command.ts";
+import { pause } from "../../../base/runtime/pause.ts";
+import { timeLeftMs } from "../output/repeated_view.ts";
+
+/** How often it is looked for members that were not asked before, in milliseconds. */
+const LOOK_MS = 2_000;
+
+/** Asks the members, and prints what they tell. */
+class Reporter {
+  readonly #context: CommandContext;
+  readonly #cluster: Pick<RaftClient, "events" | "statusOfAll">;
+  readonly #clock: Clock;
+  readonly #follower: EventFollower;
+  /** What the members said where nobody takes this client any more; null while somebody may. */
+  #refusals: readonly MemberStatus[] | null = null;
+
+  constructor(
+    context: CommandContext,
+    { cluster, clock }: { cluster: Pick<RaftClient, "events" | "statusOfAll">; clock: Clock },
+  ) {
+    this.#context = context;
+    this.#cluster = cluster;
+    this.#clock = clock;
+    this.#follower = new EventFollower({ client: cluster, clock });
+  }
+
+  /** Hears what has happened so far. */
+  async hearPast(nodes: readonly Address[]): Promise<void> {
+    const { signal } = this.#context;
+    const times = { waitMs: 0, timeoutMs: this.#context.remainingMs(), signal };
+    await Promise.all(
+      nodes.map((endpoint) =>
+        this.#follower.ask(endpoint, times).catch((error) => this.#explain(endpoint, error))
+      ),
+    );
+  }
+
+  /** Prints what was heard. */
+  async printPast(): Promise<void> {
+    await this.#print(Infinity);
+  }
+
+  /** Asks the nodes for what happens from now on; resolves when the questions are on their way. */
+  async listen(nodes: readonly Address[]): Promise<void> {
+    for (const endpoint of nodes) void this.#follower.follow(endpoint, this.#context.signal);
+    await nextTurn(this.#clock);
+  }
+
+  /** Prints what happens from now on, until the person has enough or the reader is gone. */
+  async follow(): Promise<void> {
+    const { signal } = this.#context;
+    let lookedMs = this.#clock.nowMs();
+    let isRead = true;
+    const release = this.#context.host.onReaderGone(() => isRead = false);
+    while (isRead && this.#refusals === null && !signal.aborted && timeLeftMs(this.#context) > 0) {
+      await pause(EVENT_HOLD_MS, { clock: this.#clock, signal });
+      isRead &&= await this.#print(this.#clock.wallMs() - EVENT_HOLD_MS);
+      if (this.#clock.nowMs() < lookedMs + LOOK_MS) continue;
+      lookedMs = this.#clock.nowMs();
+      void this.#look();
+    }
+    release();
+    // This says why.
+    if (this.#refusals !== null) viewCluster(this.#refusals);
+  }
+
+  /** Finds members that came, or came back. */
+  async #look(): Promise<void> {
+    const times = { ...lookTimes(this.#context), timeoutMs: LOOK_MS };
+    const statuses = await this.#cluster.statusOfAll(times);
+    const isDenied = statuses.some(({ error }) => error instanceof DeniedError);
+    if (isDenied && statuses.every(({ status }) => status === null)) this.#refusals = statuses;
+    for (const { address, status } of statuses) {
+      if (status !== null) void this.#follower.follow(address, this.#context.signal);
+    }
+  }
+
+  #explain(endpoint: Address, error: unknown): void {
+    if (!(error instanceof RaftError)) throw error;
+    this.#context.talk(`note: cannot get events from ${endpoint}: ${error.message}`);
+  }
+
+  /** Prints what happened up to this time; false where nobody reads any more. */
+  async #print(untilMs: number): Promise<boolean> {
+    const { style } = this.#context;
+    const printer = this.#context.items();
+    for (const { timeMs, event, message, fields } of this.#follower.take(untilMs)) {
+      const time = new Date(timeMs).toISOString();
+      printer.add({
+        document: () => ({ time, event, ...fields, message }),
+        line: () => `${style.dim(time)}  ${isAlarm({ event }) ? style.red(message) : message}`,
+      });
+    }
+    await printer.flush();
+    return !printer.isAbandoned;
+  }
+}
+
+/** `raft events` */
+export const events = declareCommand({
+  name: "events",
+  summary: "Show recent events: leaders, members, snapshots, alarms",
+  description:
+    "Each node keeps the last 1,000 events since it started. This command collects them from " +
+    "all members, and prints an event once even if several members report it. Times use this " +
+    "machine's clock.\n\nWith --follow, it keeps printing new events until Ctrl-C.",
+  examples: {
+    "raft events": "print past events",
+    "raft events --follow": "print past events, then new ones until Ctrl-C",
+    "raft events --follow -o json": "one JSON object per line, with time, event and message",
+  },
+  options: settings({
+    follow: toggle({ short: "f", summary: "Keep printing new events" }),
+  }),
+  async run(context, { options: { follow } }) {
+    const cluster = await context.cluster();
+    const { clock } = await context.runtime();
+    const statuses = await cluster.statusOfAll(surveyTimes(context));
+    // Where nobody answers this says so.
+    viewCluster(statuses);
+    const nodes = statuses.flatMap(({ address, status }) => status === null ? [] : [address]);
+    const reporter = new Reporter(context, { cluster, clock });
+    await reporter.hearPast(nodes);
+    // First: whoever reads the past may stop a node at once, which then tells nobody of it later.
+    if (follow) await reporter.listen(nodes);
+    await reporter.printPast();
+    if (follow) await reporter.follow();
+    return { document: {}, isPrinted: true };
+  },
+});

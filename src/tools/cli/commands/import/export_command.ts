@@ -1,0 +1,137 @@
+/**
+ * `raft export`: every key as a line of JSON, as of one index.
+ *
+ * @module
+ */
+import type { SnapshotSource } from "../../../../client/administration/snapshot_download.ts";
+import { data, optional, settings, text } from "../../../../core/config/settings.ts";
+import { counted } from "../../../../base/counted.ts";
+import {
+  type ExportedItem,
+  exportKeyValues,
+} from "../../../../core/state_machine/key_value/export_key_values.ts";
+import { readBackup, verifyBackup } from "../../../../core/storage/snapshots/snapshot_file.ts";
+import { keyDocument } from "./key_line.ts";
+import { verifySnapshot } from "../../../../server/backup/verified_state.ts";
+import { toBytes } from "../../bytes_text.ts";
+import { type CommandContext, declareCommand } from "../../command.ts";
+import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
+import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
+import type { JsonObject } from "../../output/json.ts";
+import { type Progress, withProgress } from "../../output/progress_bar.ts";
+import { interruptible } from "../../terminal.ts";
+import { refuseBase } from "../../../../core/storage/directory/witness_files.ts";
+
+/** What was exported. */
+interface Exported {
+  /** How many keys were printed; null where nobody read to the end. */
+  readonly keys: number | null;
+  readonly index: number;
+  /** Where from, for people. */
+  readonly origin: string;
+}
+
+function hasPrefix(key: Uint8Array, prefix: Uint8Array): boolean {
+  return key.length >= prefix.length && prefix.every((byte, at) => key[at] === byte);
+}
+
+/** Prints the keys with the prefix, and counts them; null once nobody reads any more. */
+async function print(
+  context: CommandContext,
+  batches: AsyncIterable<readonly ExportedItem[]>,
+  prefix: Uint8Array,
+): Promise<number | null> {
+  const sink = context.items();
+  let keys = 0;
+  for await (const items of batches) {
+    for (const item of items) {
+      if (!hasPrefix(item.key, prefix)) continue;
+      const document = (): JsonObject => keyDocument(item);
+      sink.add({ document, line: () => JSON.stringify(document()) });
+      keys += 1;
+      if (sink.isFull) await sink.flush();
+    }
+    if (sink.isAbandoned) return null;
+  }
+  await sink.flush();
+  return sink.isAbandoned ? null : keys;
+}
+
+/** The state of a node that sends its snapshot. */
+async function* stateOf(
+  bytes: AsyncIterable<Uint8Array>,
+  { address, totalBytes }: SnapshotSource,
+  progress: Progress,
+): AsyncGenerator<Uint8Array, void> {
+  let done = 0;
+  for await (const piece of verifySnapshot(bytes, address)) {
+    done += piece.bytes.length;
+    progress(done, totalBytes);
+    yield* piece.state;
+  }
+}
+
+async function exportCluster(context: CommandContext, prefix: Uint8Array): Promise<Exported> {
+  const cluster = await context.cluster();
+  const { level: consistency } = context.globals.consistency;
+  const download = await cluster.openSnapshot({ consistency, timeoutMs: context.remainingMs() });
+  const { source } = download;
+  const keys = await withProgress(context, `exporting from ${source.address}`, (progress) => {
+    const batches = exportKeyValues(stateOf(download.chunks(), source, progress));
+    return interruptible(context, () => print(context, batches, prefix), () => download.close());
+  }).finally(() => download.close());
+  return { keys, index: source.index, origin: `node ${source.nodeId}` };
+}
+
+async function exportFile(
+  context: CommandContext,
+  file: string,
+  prefix: Uint8Array,
+): Promise<Exported> {
+  const runtime = await context.runtime();
+  return await readSnapshotFile(context, file, async (path) => {
+    // What is printed cannot be taken back: the whole file is verified first.
+    const { meta } = await verifyBackup(runtime, path);
+    refuseBase(file, meta);
+    const batches = exportKeyValues(readBackup(runtime, path));
+    const keys = await print(context, batches, prefix);
+    return { keys, index: meta.lastIncludedIndex, origin: file };
+  });
+}
+
+/** `raft export` */
+export const exportKeys = declareCommand({
+  name: "export",
+  summary: "Print every key as a line of JSON",
+  description: "Prints one line per key, sorted by key, with the fields key, value, revision, " +
+    "createRevision and version. Keys that expire also have ttlMs (the remaining time) and, if " +
+    "they have one, lease. If an etcd client chose the lease id, lease is an object with id, " +
+    "etcdId and the full ttlMs. Data that is not UTF-8 is printed as base64, with keyEncoding " +
+    'or encoding set to "base64".\n\n' +
+    "The export is consistent even during writes. It is read from a snapshot that the leader " +
+    "takes, and contains every write acknowledged before the command started. With " +
+    "--consistency stale, any node can supply the snapshot. --snapshot reads a file written by " +
+    "raft snapshot save instead of a cluster.\n\n" +
+    "--timeout limits only the time to find a node.",
+  examples: {
+    "raft export > all.jsonl": "export all keys",
+    "raft export --prefix users/ --field key": "print only the keys",
+    "raft export --snapshot backup.snapshot": "export a saved snapshot, offline",
+  },
+  isForShell: false,
+  options: settings({
+    prefix: optional(data({ placeholder: "P", summary: "Export only keys with this prefix" })),
+    snapshot: optional(text({ placeholder: "FILE", summary: "Read this snapshot file" })),
+  }),
+  async run(context, { options: { prefix = "", snapshot: file } }) {
+    const bytes = toBytes(prefix);
+    const exported = file === undefined
+      ? await exportCluster(context, bytes)
+      : await exportFile(context, file, bytes);
+    const { keys, index, origin } = exported;
+    const document = { keys, index };
+    if (keys === null) return { document, exit: BROKEN_PIPE_EXIT, isPrinted: true };
+    context.talk(`exported ${counted(keys, "key")} as of index ${index}, from ${origin}`);
+    return { document, isPrinted: true };
+  },
+});

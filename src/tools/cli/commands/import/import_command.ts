@@ -1,0 +1,335 @@
+/**
+ * `raft import`: puts the keys of an export, or of a running etcd, many at a time.
+ *
+ * @module
+ */
+import { splitAddress } from "../../../../base/address.ts";
+import {
+  address,
+  data,
+  integer,
+  optional,
+  settings,
+  type SettingValues,
+  text,
+} from "../../../../core/config/settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { REVISION_ABOVE_MAX } from "../../../../base/limits.ts";
+import { prefixRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { EtcdImport } from "./etcd_import.ts";
+import { EtcdSource } from "./etcd_source.ts";
+import { type ImportFile, openImport } from "./import_file.ts";
+import { LeaseCopies } from "./lease_copies.ts";
+import { PutWindow } from "./put_window.ts";
+import { refuseEtcdDirectory } from "../../../../core/storage/directory/etcd_directory.ts";
+import { raiseRevision } from "./revision_raise.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
+import { counted } from "../../../../base/counted.ts";
+import { reportError } from "../../errors/error_report.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { withProgress } from "../../output/progress_bar.ts";
+import { standardInputOf } from "../../terminal.ts";
+
+/** What was read of the file. */
+interface Import {
+  readonly window: PutWindow;
+  readonly unit: ImportFile["unit"];
+  /** The leases that clients of etcd's API know. */
+  readonly copies: LeaseCopies;
+  /** Keys that belonged to another lease. */
+  leases: number;
+  /** Keys that had flags, which are not kept. */
+  flags: number;
+  /** What became of the revisions; null before the first key. */
+  revisionNotes: string[] | null;
+  /** What is wrong with a record; nothing was sent of it and of those behind it. */
+  badRecord: { readonly number: number; readonly fault: UsageError } | null;
+}
+
+/** Sends what the records say, until one is bad or one is not applied. */
+async function sendRecords(
+  context: CommandContext,
+  { file, above }: { readonly file: string; readonly above: number | undefined },
+): Promise<Import> {
+  const { host, globals: { timeoutMs, yes: areEmptyMeant } } = context;
+  const cluster = await context.cluster();
+  const { keyValue } = cluster;
+  const { files } = await context.runtime();
+  const isInput = file === "-";
+  if (!isInput) await refuseEtcdDirectory(files, file);
+  const pieces = isInput
+    ? standardInputOf(host, ["pass a file name, or redirect standard input: raft import < FILE"])
+    : host.files.chunks(file);
+  const totalBytes = isInput ? 0 : await files.size(file) ?? 0;
+  const { unit, records, revision: source } = await openImport(pieces, { areEmptyMeant });
+  const copies = new LeaseCopies(cluster, { timeoutMs });
+  const window = new PutWindow();
+  const counts = { leases: 0, flags: 0 };
+  const result: Import = { window, unit, copies, ...counts, revisionNotes: null, badRecord: null };
+  await withProgress(context, "importing", async (progress) => {
+    let number = 1;
+    try {
+      for await (const record of records) {
+        number = record.number;
+        const { key, value, ttlMs, etcdLease, hadLease, hadFlags } = record.read();
+        // Not for a file that is wrong from its first key on.
+        result.revisionNotes ??= await raiseRevision(context, { source, above });
+        const leaseId = etcdLease && await copies.grantIfPossible(etcdLease.etcdId, {
+          ttlMs: etcdLease.ttlMs,
+          remainingMs: ttlMs!,
+        }).catch((error) => {
+          window.failure ??= { number, error };
+          return null;
+        });
+        if (hadLease || (etcdLease !== null && leaseId === null)) result.leases += 1;
+        if (hadFlags) result.flags += 1;
+        const lifetime = ttlMs === null ? {} : { lifetime: { type: "ttl" as const, ttlMs } };
+        const send = () => keyValue.put(key, value, { timeoutMs, ...lifetime });
+        const bytes = key.length + value.length;
+        const isSent = leaseId === null
+          ? await window.add({ number, key, bytes, send })
+          : await copies.put(window, { number, key, value, leaseId });
+        if (!isSent) break;
+        if (totalBytes > 0) progress(record.endBytes, totalBytes);
+        // If the input cannot be decoded from here on, the error belongs to the next record.
+        number += 1;
+      }
+      result.revisionNotes ??= await raiseRevision(context, { source, above });
+    } catch (error) {
+      if (!(error instanceof UsageError)) throw error;
+      result.badRecord = { number, fault: error };
+    } finally {
+      await window.settled();
+    }
+  });
+  return result;
+}
+
+/** What could not be kept. */
+function notesOf({ unit, copies: { expired }, leases, flags, revisionNotes }: Import): string[] {
+  const time = unit === "line"
+    ? "and now have a TTL equal to the remaining lease time"
+    : "whose TTL is not in the file: these keys no longer expire";
+  return [
+    ...(leases === 0 ? [] : [`${leases} of the keys belonged to leases, ${time}`]),
+    ...expiredNote(expired),
+    ...(flags === 0 ? [] : [`${flags} of the keys had Consul flags, which were not imported`]),
+    ...revisionNotes ?? [],
+  ];
+}
+
+const importSettings = settings({
+  above: optional(integer({
+    placeholder: "REVISION",
+    summary: "Raise the cluster's revision above this number, even if the store has keys. This " +
+      "discards the key history",
+    min: 0,
+    max: REVISION_ABOVE_MAX,
+  })),
+  fromEtcd: optional(address({
+    placeholder: "HOST:PORT",
+    summary: "Copy from the running etcd at this client address",
+  })),
+  prefix: optional(data({
+    placeholder: "P",
+    summary: "With --from-etcd: copy only keys with this prefix",
+  })),
+  etcdCa: optional(text({
+    placeholder: "FILE",
+    summary: "CA certificates to trust, if etcd uses TLS",
+  })),
+  etcdCert: optional(
+    text({ placeholder: "FILE", summary: "Client certificate to present to etcd" }),
+  ),
+  etcdKey: optional(
+    text({ placeholder: "FILE", summary: "Private key of the client certificate" }),
+  ),
+  etcdUser: optional(text({
+    placeholder: "NAME",
+    summary: "An etcd user that can read the keys, if authentication is enabled",
+  })),
+  etcdPassword: optional(text({
+    placeholder: "FILE",
+    summary: "File that contains the password of --etcd-user",
+  })),
+});
+
+type EtcdFlags = SettingValues<(typeof importSettings)["shape"]>;
+
+/** Says how to ask an etcd; checks that it is one. */
+async function openEtcd({ host }: CommandContext, flags: EtcdFlags): Promise<EtcdSource> {
+  const read = async (path: string | undefined): Promise<string | undefined> =>
+    path === undefined ? undefined : new TextDecoder().decode(await host.files.read(path));
+  const { etcdUser: name, etcdPassword } = flags;
+  if ((name === undefined) !== (etcdPassword === undefined)) {
+    throw new UsageError("--etcd-user and --etcd-password must be used together");
+  }
+  const [ca, certificate, key, password = ""] = await Promise.all(
+    [flags.etcdCa, flags.etcdCert, flags.etcdKey, etcdPassword].map(read),
+  );
+  const isPlain = (ca ?? certificate ?? key) === undefined;
+  const source = new EtcdSource({
+    ...splitAddress(flags.fromEtcd!)!,
+    tls: isPlain ? undefined : { ca, certificate, key },
+    request: (options) => host.requestHttp(options),
+    // Editors end a file with a line break, which no password has.
+    user: name === undefined ? undefined : { name, password: password.replace(/\r?\n$/, "") },
+  });
+  await source.check();
+  return source;
+}
+
+async function importFromEtcd(context: CommandContext, flags: EtcdFlags): Promise<CommandResult> {
+  const { timeoutMs } = context.globals;
+  const source = await openEtcd(context, flags);
+  const copy = new EtcdImport(source, await context.cluster(), { timeoutMs });
+  const prefix = new TextEncoder().encode(flags.prefix ?? "");
+  const show = (count: number): string => counted(count, "key");
+  const count = await source.count(prefixRange(prefix));
+  const revisionNotes = await raiseRevision(context, {
+    source: source.revision,
+    above: flags.above,
+  });
+  try {
+    await withProgress(
+      context,
+      "importing",
+      (progress) => copy.run(prefix, (done) => progress(done, count)),
+      show,
+    );
+  } catch (error) {
+    if (copy.window.applied === 0) throw error;
+    throw endedEarly(error, { what: "the import is incomplete", keys: copy.window.applied });
+  }
+  const { applied: keys, failure } = copy.window;
+  if (failure !== null) {
+    throw endedEarly(failure.error, { what: `key ${failure.number} was not imported`, keys });
+  }
+  const { leaseCount: leases, expired } = copy;
+  const copied = `${counted(keys, "key")} and ${counted(leases, "lease")}`;
+  return {
+    document: { keys, leases, expired, etcdRevision: source.revision },
+    text: `imported ${copied}, as of revision ${source.revision}`,
+    notes: [...expiredNote(expired), ...revisionNotes],
+  };
+}
+
+/** Says what came of a copy that was not completed, and why. */
+function endedEarly(
+  error: unknown,
+  { what, keys }: { readonly what: string; readonly keys: number },
+): CommandFailure {
+  const report = reportError(error, { isWrite: true });
+  return new CommandFailure(`${what}: ${report.message}`, {
+    exit: report.exit,
+    applied: keys > 0 ? "unknown" : report.applied,
+    why: [...report.why, `imported before the failure: ${counted(keys, "key")}`],
+    fix: [
+      ...report.fix,
+      "then run the import again; this is safe, because it writes the same values",
+    ],
+    isRetryable: report.retryable,
+    ...(error instanceof Error ? { cause: error } : {}),
+  });
+}
+
+function expiredNote(expired: number): string[] {
+  return expired === 0
+    ? []
+    : [`skipped ${counted(expired, "key")} whose lease expired during the import`];
+}
+
+/** Ends the command where not every record was applied. */
+function checkComplete({ window, unit, badRecord }: Import): void {
+  const { applied, failure } = window;
+  const count = `${counted(applied, "key")} ${applied === 1 ? "was" : "were"} imported`;
+  const again = "import the whole file again; this is safe, because it writes the same values";
+  if (failure !== null) {
+    const report = reportError(failure.error, { isWrite: true });
+    throw new CommandFailure(`${unit} ${failure.number} was not imported: ${report.message}`, {
+      exit: report.exit,
+      applied: applied > 0 ? "unknown" : report.applied,
+      why: [
+        ...report.why,
+        `${count}; some later ${unit}s may also have been written`,
+      ],
+      fix: [...(failure.error instanceof CommandFailure ? failure.error.fix : []), again],
+      isRetryable: report.retryable,
+      ...(failure.error instanceof Error ? { cause: failure.error } : {}),
+    });
+  }
+  if (badRecord === null) return;
+  throw new CommandFailure(`${unit} ${badRecord.number} cannot be imported`, {
+    exit: ExitCode.usage,
+    applied: applied > 0 ? "unknown" : "no",
+    why: [
+      badRecord.fault.message,
+      applied === 0 ? "nothing was imported" : `${count} before that ${unit}`,
+    ],
+    fix: [`fix that ${unit}, then ${again}`],
+    cause: badRecord.fault,
+  });
+}
+
+/** `raft import` */
+export const importKeys = declareCommand({
+  name: "import",
+  confirms: true,
+  isWrite: true,
+  summary: "Import a raft, Consul or etcd export, or a running etcd",
+  description: "Reads FILE or standard input, and writes each key. Other keys are unchanged, and " +
+    "this cluster assigns new revisions. The input can be the output of raft export, consul kv " +
+    "export or etcdctl get --prefix '' -w json, or one JSON object that maps keys to " +
+    "strings.\n\n" +
+    "In a raft export, a key's ttlMs counts from the time of the import. A lease whose id was " +
+    "chosen by an etcd client is recreated, so that the client can keep it alive. Keys of " +
+    "other leases get the remaining lease time as their TTL. Consul and etcd exports contain " +
+    "no expiry times, so their keys never expire. Consul flags are not imported. An etcd " +
+    "export in which no key has a value is rejected, because it probably comes from " +
+    "--keys-only; add --yes to import the empty values.\n\n" +
+    "An invalid line or key stops the import with exit code 2. Earlier keys are imported, and " +
+    "later keys are not. An import is safe to repeat.\n\n" +
+    "--from-etcd copies the keys of a running etcd, version 3.4 or later, at a single " +
+    "revision. Leases keep their ids and remaining time, so clients can keep them alive after " +
+    "switching to this cluster: see raft start --etcd.\n\n" +
+    "If etcd keys are imported into an empty store, from a server or a file, this cluster " +
+    "continues at etcd's revision plus 10^9. Running etcd clients then see their old revisions " +
+    "as compacted, and read their data again. If this cluster's revision is already far above " +
+    "etcd's, it stays unchanged.\n\nIf the store already has keys, the revision is raised only " +
+    "with --above, which discards the key history. A raise of 5*10^11 or more needs both " +
+    "--above and --yes, because restoring an earlier backup would then make revisions go " +
+    "backwards.\n\n" +
+    "--timeout applies to each put.",
+  examples: {
+    "raft import all.jsonl": "import a file",
+    "consul kv export | raft import": "import all keys from Consul",
+    "raft -e old:7238 export | raft -e new:7238 import": "copy keys between clusters",
+    "raft import --from-etcd 10.0.0.9:2379": "import all keys and leases from etcd",
+  },
+  isForShell: false,
+  arguments: settings({
+    file: optional(
+      text({ placeholder: "FILE", summary: "The file to import; - is standard input" }),
+    ),
+  }),
+  options: importSettings,
+  async run(context, { arguments: { file: named }, options }) {
+    if (options.fromEtcd !== undefined) {
+      if (named === undefined) return await importFromEtcd(context, options);
+      throw new UsageError("Cannot use both FILE and --from-etcd");
+    }
+    const { above, ...ofEtcd } = options;
+    if (Object.values(ofEtcd).some((value) => value !== undefined)) {
+      throw new UsageError("--prefix and the --etcd-… flags require --from-etcd");
+    }
+    const file = named ?? "-";
+    const result = await sendRecords(context, { file, above });
+    checkComplete(result);
+    const { window: { applied: keys }, leases, flags } = result;
+    return {
+      document: { keys, leases, flags },
+      text: `imported ${counted(keys, "key")}`,
+      notes: notesOf(result),
+    };
+  },
+});

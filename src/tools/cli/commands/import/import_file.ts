@@ -1,0 +1,213 @@
+/**
+ * The input of `raft import`: the lines of `raft export`, the document that consul or etcd prints,
+ * or a map of keys, told apart by how they begin; in UTF-8, or in the UTF-16 that Windows writes.
+ *
+ * @module
+ */
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { IMPORT_HELD_BYTES_MAX } from "../../../../base/limits.ts";
+import { toText } from "../../../../base/runtime/escaped_text.ts";
+import { INTEGER_MAX } from "../../../../base/types.ts";
+import { parseConsulKey, parseEtcdKey, splitList } from "./foreign_export.ts";
+import { type ImportedItem, parseKeyLine } from "./key_line.ts";
+import { type KeyMap, readKeyMap } from "./key_map.ts";
+import { MAGIC_BYTES, refuseBinary, refuseText } from "./no_export.ts";
+import { numberLines } from "./number_lines.ts";
+
+/** A line, or a key of a list. */
+export interface ImportRecord {
+  /** From 1 on. */
+  readonly number: number;
+  /** The bytes up to its end. */
+  readonly endBytes: number;
+  /** Reads it; throws a {@linkcode UsageError} that says what is wrong with it. */
+  readonly read: () => ImportedItem;
+}
+
+/** What a file holds. */
+export interface ImportFile {
+  /** What its records are called. */
+  readonly unit: "line" | "key";
+  readonly records: AsyncIterable<ImportRecord>;
+  /** That of the etcd whose keys they are. */
+  readonly revision?: number | undefined;
+}
+
+/** How a text begins that Windows has saved: with a mark, or with the zeros of its first sign. */
+const ENCODINGS: readonly (readonly [beginning: RegExp, encoding: string])[] = [
+  [/^(?:\xff\xfe\0\0|\0\0\xfe\xff|[[{\s]\0\0\0|\0\0\0[[{\s])/, "utf-32"],
+  [/^\xef\xbb\xbf/, "utf-8"],
+  [/^(?:\xff\xfe|[^\0]\0[^\0]\0)/, "utf-16le"],
+  [/^(?:\xfe\xff|\0[^\0]\0[^\0])/, "utf-16be"],
+];
+/** How much is looked at. */
+const HEAD_BYTES = 1024;
+
+/** How the documents of others begin, and what more has to be seen of. */
+const CONSUL = /^\s*\[/;
+const ETCD = /^\s*\{\s*"(header|kvs|count|more)"(?!\s*:\s*")/;
+const ETCD_REVISION = /"header"\s*:\s*\{[^}]*"revision"\s*:\s*"?(\d+)["\s,}]/;
+const UNDECIDED = /^\s*(\{\s*("[^"]*("\s*(:\s*)?)?)?)?$/;
+
+/** How {@linkcode openImport} reads. */
+export interface ImportOptions {
+  /** Take a list of etcd's in which no key has a value: all of them are empty. */
+  readonly areEmptyMeant: boolean;
+}
+
+/**
+ * Finds out what the bytes are.
+ *
+ * @param pieces The bytes, cut at any place.
+ * @throws {UsageError} If they are no export.
+ */
+export async function openImport(
+  pieces: AsyncIterable<Uint8Array>,
+  { areEmptyMeant }: ImportOptions,
+): Promise<ImportFile> {
+  const { head: start, all } = await peek(pieces, (head) => head.length >= MAGIC_BYTES);
+  refuseBinary(start);
+  const [, encoding] = ENCODINGS.find(([beginning]) => beginning.test(start)) ?? [];
+  if (encoding === "utf-32") {
+    throw new UsageError("Cannot import UTF-32 text", {
+      fix: ["iconv -f UTF-32 -t UTF-8 FILE | raft import"],
+    });
+  }
+  const text = encoding === undefined ? all : toUtf8(all, encoding);
+  const { head, all: records } = await peek(text, (head) => !UNDECIDED.test(head));
+  if (CONSUL.test(head)) return { unit: "key", records: keysOf(records, parseConsulKey) };
+  if (ETCD.test(head)) {
+    const { head: opening, all: list } = await peek(records, (head) => head.includes('"kvs"'));
+    const digits = ETCD_REVISION.exec(opening)?.[1];
+    const revision = digits === undefined ? undefined : Math.min(Number(digits), INTEGER_MAX);
+    const keys = keysOf(list, parseEtcdKey);
+    return { unit: "key", records: areEmptyMeant ? keys : await withValues(keys), revision };
+  }
+  refuseText(head);
+  const { pieces: again, map } = await readKeyMap(records);
+  if (map === null) return { unit: "line", records: linesOf(again) };
+  return { unit: "key", records: recordsOf(map) };
+}
+
+/**
+ * Refuses a list of keys without values. Etcd leaves out a value that is empty, and all of them
+ * where only keys are asked for, which would empty the keys that are here.
+ */
+async function withValues(
+  records: AsyncGenerator<ImportRecord, void>,
+): Promise<AsyncIterable<ImportRecord>> {
+  const held: ImportRecord[] = [];
+  let heldBytes = 0;
+  while (heldBytes <= IMPORT_HELD_BYTES_MAX) {
+    const { value: record, done } = await records.next();
+    if (done && held.length === 0) return records;
+    if (done) break;
+    const isGood = isReadable(record);
+    // What stands before one that is bad may be such a list as well.
+    if (!isGood) held.length = 0;
+    held.push(record);
+    heldBytes = record.endBytes;
+    if (isGood && record.read().value.length === 0) continue;
+    return (async function* () {
+      yield* held;
+      yield* records;
+    })();
+  }
+  const keys = held.length === 1
+    ? "the only key has no value"
+    : `none of the first ${held.length} keys has a value`;
+  throw new UsageError("Cannot import a list of keys without their values", {
+    why: [`${keys}, as in the output of etcdctl get --keys-only`],
+    fix: [
+      'export the values too: etcdctl get --prefix "" -w json',
+      "if the values really are empty: raft import --yes",
+    ],
+  });
+}
+
+function isReadable({ read }: ImportRecord): boolean {
+  try {
+    read();
+    return true;
+  } catch (error) {
+    if (error instanceof UsageError) return false;
+    throw error;
+  }
+}
+
+/** Draws pieces until they tell enough; `all` has them again. */
+async function peek(
+  pieces: AsyncIterable<Uint8Array>,
+  isEnough: (head: string) => boolean,
+): Promise<{ readonly head: string; readonly all: AsyncIterable<Uint8Array> }> {
+  const rest = pieces[Symbol.asyncIterator]();
+  const drawn: Uint8Array[] = [];
+  let head = "";
+  while (!isEnough(head) && head.length < HEAD_BYTES) {
+    const { value, done } = await rest.next();
+    if (done) break;
+    drawn.push(value);
+    head += String.fromCharCode(...value.subarray(0, HEAD_BYTES));
+  }
+  const all = async function* (): AsyncGenerator<Uint8Array, void> {
+    yield* drawn;
+    yield* { [Symbol.asyncIterator]: () => rest };
+  };
+  return { head, all: all() };
+}
+
+async function* toUtf8(
+  pieces: AsyncIterable<Uint8Array>,
+  encoding: string,
+): AsyncGenerator<Uint8Array, void> {
+  const [decoder, encoder] = [new TextDecoder(encoding, { fatal: true }), new TextEncoder()];
+  try {
+    for await (const piece of pieces) yield encoder.encode(decoder.decode(piece, { stream: true }));
+    yield encoder.encode(decoder.decode());
+  } catch (error) {
+    if (!(error instanceof TypeError)) throw error;
+    throw new UsageError(
+      `the rest of the input is not valid ${encoding}; the file may be truncated`,
+      {
+        cause: error,
+      },
+    );
+  }
+}
+
+async function* linesOf(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<ImportRecord, void> {
+  for await (const { number, text, fault, endBytes } of numberLines(pieces)) {
+    const read = (): ImportedItem => {
+      if (fault !== null) throw new UsageError(fault);
+      return parseKeyLine(text);
+    };
+    yield { number, endBytes, read };
+  }
+}
+
+async function* recordsOf({ items, bytes }: KeyMap): AsyncGenerator<ImportRecord, void> {
+  for (const [at, item] of items.entries()) {
+    yield { number: at + 1, endBytes: bytes * (at + 1) / items.length, read: () => item };
+  }
+}
+
+async function* keysOf(
+  pieces: AsyncIterable<Uint8Array>,
+  parse: (text: string) => ImportedItem,
+): AsyncGenerator<ImportRecord, void> {
+  let number = 0;
+  for await (const { bytes, endBytes } of splitList(pieces)) {
+    number += 1;
+    const read = (): ImportedItem => {
+      if (bytes === null) {
+        throw new UsageError(
+          "the list of keys is incomplete or malformed at this point; the file may be truncated",
+        );
+      }
+      const text = toText(bytes);
+      if (text === null) throw new UsageError("it is not UTF-8");
+      return parse(text);
+    };
+    yield { number, endBytes, read };
+  }
+}

@@ -1,0 +1,186 @@
+/**
+ * One JSON object whose names are keys and whose texts are their values, as most programs write it.
+ * It is read whole, so that nothing is imported of one that is not meant as such.
+ *
+ * @module
+ */
+import { joinBytes } from "../../../../base/bytes.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { IMPORT_LINE_BYTES_MAX } from "../../../../base/limits.ts";
+import { toText } from "../../../../base/runtime/escaped_text.ts";
+import { printable, toBytes } from "../../bytes_text.ts";
+import { describeJsonFault } from "../../errors/json_fault.ts";
+import { findRoundedNumber } from "../../json_source.ts";
+import { isJsonObject, type JsonObject } from "../../output/json.ts";
+import { LINE_END } from "../../terminal.ts";
+import { bytesOf, checkSizes, type ImportedItem } from "./key_line.ts";
+
+/** The keys of such a document. */
+export interface KeyMap {
+  readonly items: readonly ImportedItem[];
+  /** How long it is. */
+  readonly bytes: number;
+}
+
+const SPACE = 0x20;
+
+/** A field by which a line of `raft export` is known, also one that is at fault. */
+const LINE_FIELD = /"(?:key|value)"\s*:/;
+
+/** Makes lines of `raft export` of any document, with the path of each value as its key. */
+const FLATTEN = `jq -c 'paths(type != "object" and type != "array") as $p | ` +
+  `{key: ($p | join("/")), value: (getpath($p) | tostring)}' FILE | raft import`;
+
+/** The longest number that a message repeats. */
+const SHOWN_NUMBER_LENGTH_MAX = 60;
+
+/** The given jq commands, unless jq would round a number of the document. */
+function jqAdvice(source: string, commands: readonly string[]): readonly string[] {
+  const rounded = findRoundedNumber(source);
+  if (rounded === undefined) return commands;
+  const { text, line } = rounded;
+  const example = text.length > SHOWN_NUMBER_LENGTH_MAX ? "" : `: "${text}"`;
+  return [
+    `put the long number on line ${line} in quotes, so that no digit is lost${example}`,
+    "do the same for all numbers with more than 15 digits, then import the file again",
+  ];
+}
+
+/** What a document is that does not begin with a line of `raft export`. */
+function parseMap(text: string): JsonObject {
+  try {
+    return JSON.parse(text);
+  } catch (cause) {
+    if (/^\s*\{[^{}]*"key"\s*:/.test(text)) throw spreadLines(text);
+    throw new UsageError(`Cannot import the document: ${describeJsonFault(text, cause)}`, {
+      why: ["nothing was imported"],
+      fix: [
+        'use one object, {"KEY": "VALUE", …}, or one {"key": "KEY", "value": "VALUE"} per line',
+      ],
+      cause,
+    });
+  }
+}
+
+function spreadLines(source: string): UsageError {
+  return new UsageError("Cannot import raft export records that span several lines", {
+    fix: jqAdvice(source, ["put each record on one line: jq -c . FILE | raft import"]),
+  });
+}
+
+function itemOf(
+  name: string,
+  { document, source }: { readonly document: JsonObject; readonly source: string },
+): ImportedItem {
+  const value = document[name];
+  const shown = `"${printable(toBytes(name.toWellFormed()))}"`;
+  if (typeof value !== "string") {
+    const what = isJsonObject(value!)
+      ? "an object"
+      : Array.isArray(value)
+      ? "a list"
+      : "a number, boolean or null";
+    throw new UsageError(`Cannot import ${shown}: its value is ${what}, expected a string`, {
+      why: ["nothing was imported"],
+      fix: jqAdvice(source, [
+        "to keep each value as JSON: jq 'map_values(tostring)' FILE | raft import",
+        `to create one key per path, such as app/url: ${FLATTEN}`,
+      ]),
+    });
+  }
+  try {
+    const texts = { key: name, value };
+    const [key, bytes] = ["key", "value"].map((field) => bytesOf(texts, { field, encoding: "" }));
+    const item = { key: key!, value: bytes! };
+    checkSizes(item);
+    return { ...item, ttlMs: null, etcdLease: null, hadLease: false, hadFlags: false };
+  } catch (cause) {
+    if (!(cause instanceof UsageError)) throw cause;
+    throw new UsageError(`Cannot import ${shown.slice(0, 80)}: ${cause.message}`, {
+      why: ["nothing was imported"],
+      fix: ["fix or remove that key, then run the import again"],
+      cause,
+    });
+  }
+}
+
+function mapOf(bytes: Uint8Array): KeyMap {
+  const text = toText(bytes);
+  if (text === null) {
+    throw new UsageError("Cannot import text that is not UTF-8", {
+      fix: [
+        "convert it from its encoding, for example: iconv -f WINDOWS-1252 -t UTF-8 FILE | " +
+        "raft import",
+      ],
+    });
+  }
+  const document = parseMap(text);
+  if ("key" in document && "value" in document) throw spreadLines(text);
+  if (Array.isArray(document["items"]) && "more" in document) {
+    throw new UsageError("Cannot import the output of raft ls", {
+      fix: ["raft export | raft import"],
+    });
+  }
+  return {
+    items: Object.keys(document).map((name) => itemOf(name, { document, source: text })),
+    bytes: bytes.length,
+  };
+}
+
+/** Whether a first line is one of `raft export`, or is meant to be. */
+function isKeyLine(line: Uint8Array): boolean {
+  const text = new TextDecoder().decode(line);
+  if (text.trim() === "") return true;
+  try {
+    const document: JsonObject = JSON.parse(text);
+    return "key" in document || "value" in document;
+  } catch {
+    return LINE_FIELD.test(text);
+  }
+}
+
+/**
+ * Reads the first line, and all the rest unless it is one of `raft export`.
+ *
+ * @returns The map, or null and all pieces once more.
+ * @throws {UsageError} If it is neither.
+ */
+export async function readKeyMap(
+  pieces: AsyncIterable<Uint8Array>,
+): Promise<{ readonly map: KeyMap | null; readonly pieces: AsyncIterable<Uint8Array> }> {
+  const rest = pieces[Symbol.asyncIterator]();
+  const drawn: Uint8Array[] = [];
+  const again = (async function* (): AsyncGenerator<Uint8Array, void> {
+    yield* drawn;
+    yield* { [Symbol.asyncIterator]: () => rest };
+  })();
+  let [count, isMap, hasBegun] = [0, false, false];
+  for (;;) {
+    const { value: piece, done } = await rest.next();
+    const start = done || hasBegun ? 0 : piece.findIndex((byte: number) => byte > SPACE);
+    hasBegun ||= start >= 0;
+    const lineEnd = done ? 0 : start < 0 ? -1 : piece.indexOf(LINE_END, start);
+    if (!isMap && lineEnd >= 0) {
+      const line = joinBytes(done ? drawn : [...drawn, piece.subarray(0, lineEnd)]);
+      isMap = !isKeyLine(line);
+      if (!isMap) {
+        if (!done) drawn.push(piece);
+        return { map: null, pieces: again };
+      }
+    }
+    if (done) return { map: mapOf(joinBytes(drawn)), pieces: again };
+    drawn.push(piece);
+    count += piece.length;
+    if (count <= IMPORT_LINE_BYTES_MAX) continue;
+    if (!isMap) return { map: null, pieces: again };
+    throw new UsageError(
+      `Cannot import a single JSON document larger than ${IMPORT_LINE_BYTES_MAX} bytes`,
+      {
+        fix: [
+          "put numbers with more than 15 digits in quotes first, because jq rounds them",
+          "convert it to one key per line: jq -c 'to_entries[]' FILE | raft import",
+        ],
+      },
+    );
+  }
+}

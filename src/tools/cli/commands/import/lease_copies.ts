@@ -1,0 +1,122 @@
+/**
+ * Leases of another cluster, granted anew under the ids by which clients of etcd's API know them:
+ * who keeps one alive goes on here.
+ *
+ * @module
+ */
+import { LeaseNotFoundError } from "../../../../client/key_value/key_value_answer.ts";
+import { InternalError, InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
+import { TTL_MS_MAX } from "../../../../base/limits.ts";
+import type { Index } from "../../../../base/types.ts";
+import { formatEtcdId } from "../../../../core/wire/messages/etcd_id.ts";
+import { decodeKvResult, encodeKvCommand } from "../../../../core/wire/messages/kv_codec.ts";
+import type { Cluster } from "../../cluster/cluster.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import type { PutWindow } from "./put_window.ts";
+
+/** How long a lease lives. */
+export interface LeaseTime {
+  /** From each sign of life on. */
+  readonly ttlMs: number;
+  /** From now on. */
+  readonly remainingMs: number;
+}
+
+/** A key of a lease. */
+export interface LeasedKey {
+  /** Where the import has it. */
+  readonly number: number;
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly leaseId: Index;
+}
+
+export class LeaseCopies {
+  /** How many keys went with their leases before they were copied. */
+  expired = 0;
+  readonly #cluster: Cluster;
+  readonly #timeoutMs: number;
+  readonly #granted = new Map<bigint, Index | null>();
+  /** Those of earlier imports. */
+  #known: Promise<ReadonlyMap<string, Index>> | null = null;
+
+  /** Copies to this cluster. */
+  constructor(cluster: Cluster, { timeoutMs }: { readonly timeoutMs: number }) {
+    this.#cluster = cluster;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** Does so once for each lease; null where the cluster is too old for such leases, or full. */
+  async grantIfPossible(etcdId: bigint, time: LeaseTime): Promise<Index | null> {
+    const granted = this.#granted.get(etcdId);
+    if (granted !== undefined) return granted;
+    const id = await this.grant(etcdId, time).catch((error) => {
+      if (error instanceof InvalidRequestError || error instanceof RefusedError) return null;
+      throw error;
+    });
+    this.#granted.set(etcdId, id);
+    return id;
+  }
+
+  /** Grants a lease, unless an earlier import has; returns its own id here. */
+  async grant(etcdId: bigint, { ttlMs, remainingMs }: LeaseTime): Promise<Index> {
+    const command = encodeKvCommand({
+      type: "leaseGrantAs",
+      etcdId,
+      ttlMs: Math.min(ttlMs, TTL_MS_MAX),
+      remainingSeconds: Math.ceil(Math.min(remainingMs, TTL_MS_MAX) / 1000),
+    });
+    for (;;) {
+      const outcome = await this.#cluster.propose(command, { timeoutMs: this.#timeoutMs });
+      const result = decodeKvResult(outcome.result);
+      if (result.type === "lease") return result.lease.id;
+      if (result.type === "invalid") throw new InvalidRequestError(result.message);
+      if (result.type !== "leaseIdTaken") {
+        throw new InternalError(
+          `Unexpected response of type "${result.type}" to a lease grant`,
+          "yes",
+        );
+      }
+      // Else the index of the command was taken: the next one will be another.
+      if (result.etcdId === etcdId) return await this.#knownId(etcdId);
+    }
+  }
+
+  /** Puts a key, or leaves it out where its lease has ended; false where nothing more is sent. */
+  async put(window: PutWindow, { number, key, value, leaseId }: LeasedKey): Promise<boolean> {
+    const lifetime = { type: "lease", leaseId } as const;
+    const send = async (): Promise<void> => {
+      try {
+        await this.#cluster.keyValue.put(key, value, { timeoutMs: this.#timeoutMs, lifetime });
+      } catch (error) {
+        if (!(error instanceof LeaseNotFoundError)) throw error;
+        this.expired += 1;
+        window.applied -= 1;
+      }
+    };
+    return await window.add({ number, key, bytes: key.length + value.length, send });
+  }
+
+  async #listKnown(): Promise<ReadonlyMap<string, Index>> {
+    const known = new Map<string, Index>();
+    for await (const { id, etcdId } of this.#cluster.keyValue.leases()) {
+      if (etcdId !== undefined) known.set(etcdId, id);
+    }
+    return known;
+  }
+
+  async #knownId(etcdId: bigint): Promise<Index> {
+    const id = (await (this.#known ??= this.#listKnown())).get(formatEtcdId(etcdId));
+    if (id !== undefined) return id;
+    throw new CommandFailure(
+      `cannot import etcd lease ${etcdId}: another lease in this cluster has the same id`,
+      {
+        exit: ExitCode.refused,
+        fix: [
+          `wait until the existing lease expires; to list its keys: raft lease show ${etcdId}`,
+          "or revoke it, but only if its keys are no longer needed: raft help lease revoke",
+        ],
+      },
+    );
+  }
+}

@@ -1,0 +1,91 @@
+/**
+ * The raise of a cluster's revisions above those of the store that is imported. Clients of that one
+ * which go on running remember its revisions, and would wait here until they come.
+ *
+ * @module
+ */
+import { resultOf } from "../../../../client/key_value/key_value_answer.ts";
+import { explainNewerCommand } from "../../../../client/key_value/key_value_client.ts";
+import { DeniedError, InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
+import { REVISION_ABOVE_MAX, REVISION_LEAP } from "../../../../base/limits.ts";
+import { isFarAbove, isLeap } from "../../../../core/state_machine/key_value/undone_revisions.ts";
+import type { Index } from "../../../../base/types.ts";
+import { encodeKvCommand } from "../../../../core/wire/messages/kv_codec.ts";
+import { lastRevision } from "../../cluster/last_revision.ts";
+import type { CommandContext } from "../../command.ts";
+import { typedAgain } from "../../line/typed_again.ts";
+
+/** What speaks against a raise that is as far as a restore leaps, or nearly. */
+const EARLIER_BACKUPS = "after such a large jump in revisions, restoring an earlier backup can " +
+  "make revisions and fencing tokens go backwards, unless you pass the last revision to raft " +
+  "snapshot restore --above";
+
+/** The revisions to go on above. */
+export interface OtherRevisions {
+  /** That of the etcd, where the keys are of one. */
+  readonly source: Index | undefined;
+  /** That of `--above`. */
+  readonly above: Index | undefined;
+}
+
+/**
+ * Raises them in an empty store, or in any where the user says so. A raise that a restore would not
+ * leap over takes `--above` and `--yes`: no etcd comes so far by its own writes.
+ *
+ * @returns What the user is to be told. A cluster that cannot or may not do it fails the import
+ * only where the user has asked for it.
+ */
+export async function raiseRevision(
+  context: CommandContext,
+  other: OtherRevisions,
+): Promise<string[]> {
+  if (other.source === undefined && other.above === undefined) return [];
+  const above = Math.max(other.source ?? 0, other.above ?? 0);
+  const despiteKeys = other.above !== undefined;
+  const { revision: last, index } = await lastRevision(context);
+  const isAbove = isFarAbove(Math.max(last, index), above);
+  if (isAbove && !despiteKeys) return [];
+  const isFar = !isAbove && above <= REVISION_ABOVE_MAX && isLeap(index, above + REVISION_LEAP);
+  const kept = (why: string): string[] => keptNotes(context, { above, why, isFar });
+  if (isFar && !despiteKeys) return kept(EARLIER_BACKUPS);
+  if (isFar && !context.globals.yes) {
+    throw new RefusedError(
+      `Cannot raise the revision above ${above} without --yes`,
+      [EARLIER_BACKUPS],
+      {
+        fix: ["check the number, add --yes, and take a new backup afterwards"],
+      },
+    );
+  }
+  const command = encodeKvCommand({ type: "raiseRevision", above, despiteKeys });
+  const cluster = await context.cluster();
+  try {
+    const proposed = cluster.propose(command, { timeoutMs: context.globals.timeoutMs });
+    const { revision } = resultOf(await proposed.catch(explainNewerCommand), "history");
+    if (!isFarAbove(revision, above)) return kept("the store already had keys");
+    if (revision !== above + REVISION_LEAP) return [];
+    const raised =
+      `raised the revision to ${revision}, far above ${above}; earlier revisions are compacted`;
+    return isFar ? [raised, `take a new backup: ${EARLIER_BACKUPS}`] : [raised];
+  } catch (error) {
+    const isRefused = error instanceof RefusedError || error instanceof DeniedError ||
+      error instanceof InvalidRequestError;
+    if (despiteKeys || !isRefused) throw error;
+    return kept(error.message);
+  }
+}
+
+function keptNotes(
+  context: CommandContext,
+  { above, why, isFar }: { readonly above: Index; readonly why: string; readonly isFar: boolean },
+): string[] {
+  const orRaise =
+    ", or raise the revision before they connect (this discards the cluster's history): " +
+    typedAgain(context, [`import --above ${above}${isFar ? " --yes" : ""} /dev/null`]);
+  return [
+    `the revision was not raised above etcd's revision ${above}: ${why}`,
+    "etcd clients that are still running, such as Kubernetes controllers, may miss changes " +
+    "in this cluster without an error",
+    `restart the etcd clients${above <= REVISION_ABOVE_MAX ? orRaise : ""}`,
+  ];
+}

@@ -1,0 +1,126 @@
+/**
+ * The black boxes of a cluster: of the nodes that answer, and of data directories.
+ *
+ * @module
+ */
+import { isDirectory } from "../../../../server/backup/saved_file.ts";
+import { joinBytes } from "../../../../base/bytes.ts";
+import type { MemberStatus } from "../../../../client/administration/ask_every_member.ts";
+import { Link } from "../../../../client/administration/snapshot_download.ts";
+import { securedRuntime } from "../../../../client/connections/secured_runtime.ts";
+import { BadDataError, ProtocolError, RaftError } from "../../../../base/errors.ts";
+import type { GivenBox } from "../../../incident/make_incident.ts";
+import { BLACK_BOX_BYTES_MAX } from "../../../../base/limits.ts";
+import { BLACK_BOX_FILE } from "../../../../core/storage/directory/data_directory.ts";
+import { isMissing } from "../../../../core/storage/storage_errors.ts";
+import type { NodeId } from "../../../../base/types.ts";
+import { BLACK_BOX_PROTOCOL } from "../../../../core/wire/messages/hello.ts";
+import type { CommandContext } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { describeFailure } from "../../errors/unanswered.ts";
+
+/** A black box that was looked for; `source` is an address or a path. */
+export interface SoughtBox extends GivenBox {
+  /** Whose it should be; null where that is not known. */
+  readonly nodeId: NodeId | null;
+  /** What is said of it where it holds nothing. */
+  readonly reason: string;
+  /** Whether the node has said nothing, so that its data directory may hold more. */
+  readonly isSilent: boolean;
+}
+
+const NOTHING = new Uint8Array(0);
+
+/** Reads that of a data directory, or a copy of its file; takes no lock, and changes nothing. */
+export async function readBox(context: CommandContext, source: string): Promise<SoughtBox> {
+  const isFolder = await isDirectory(await context.runtime(), source);
+  const path = isFolder ? `${source}/${BLACK_BOX_FILE}` : source;
+  const chunks: Uint8Array[] = [];
+  let bytesCount = 0;
+  try {
+    for await (const chunk of context.host.files.chunks(path)) {
+      chunks.push(new Uint8Array(chunk));
+      bytesCount += chunk.length;
+      if (bytesCount <= BLACK_BOX_BYTES_MAX) continue;
+      throw new BadDataError(`Cannot use "${path}" as a flight recorder file: it is too large`, [
+        `pass a data directory, or a copy of its ${BLACK_BOX_FILE} file`,
+        `a flight recorder file has at most ${BLACK_BOX_BYTES_MAX} bytes`,
+      ]);
+    }
+  } catch (error) {
+    if (!isMissing(error)) throw error;
+    const what = isFolder ? `a file ${BLACK_BOX_FILE} in "${source}"` : `"${source}"`;
+    throw new CommandFailure(`Cannot find ${what}: nothing was saved`, {
+      exit: ExitCode.notFound,
+      fix: [
+        `pass a node's data directory, or a copy of its ${BLACK_BOX_FILE} file`,
+        ...(isFolder
+          ? [
+            "the file does not exist if the node runs raft 0.2.0 or older, or uses " +
+            "--black-box-bytes 0",
+          ]
+          : []),
+      ],
+      cause: error,
+    });
+  }
+  const reason = "it is not a flight recorder file, or it is completely damaged";
+  return { source, pages: joinBytes(chunks), nodeId: null, reason, isSilent: false };
+}
+
+/** Asks a member for its own, unless it has not even told its status. */
+export async function askForBox(
+  context: CommandContext,
+  { address, id: nodeId, status, failure }: MemberStatus,
+): Promise<SoughtBox> {
+  const none = { source: address, pages: NOTHING, nodeId, isSilent: false };
+  if (status === null) {
+    const reason = describeFailure(failure);
+    return { ...none, reason, isSilent: true };
+  }
+  const { clusterId, clusterName, version } = status;
+  const runtime = securedRuntime(await context.runtime(), context.reach.tls);
+  const link = new Link(runtime, { address, clusterId, clusterName });
+  const { timeoutMs } = context.globals;
+  try {
+    // A node that does not know the question ends the connection.
+    await link.ask({ type: "status", requestId: 0 }, { timeoutMs });
+    if (link.protocol < BLACK_BOX_PROTOCOL) {
+      return {
+        ...none,
+        reason: `it runs ${version || "an older raft"}, which has no flight ` +
+          "recorder",
+      };
+    }
+    const reason = "it has recorded nothing: it is not a member yet, or runs with " +
+      "--black-box-bytes 0";
+    return { ...none, pages: await download(link, timeoutMs), reason };
+  } catch (failure) {
+    if (!(failure instanceof RaftError)) throw failure;
+    return { ...none, reason: failure.message, isSilent: true };
+  } finally {
+    link.close();
+  }
+}
+
+async function download(link: Link, timeoutMs: number): Promise<Uint8Array> {
+  const parts: Uint8Array[] = [];
+  let fromStretch = 0;
+  let bytesCount = 0;
+  // A busy node may record faster than a slow line carries it.
+  while (bytesCount < 2 * BLACK_BOX_BYTES_MAX) {
+    const request = { type: "readBlackBox", requestId: 0, fromStretch } as const;
+    const answer = await link.ask(request, { timeoutMs });
+    if (answer.type !== "blackBoxData") {
+      throw new ProtocolError(
+        "Unexpected response " +
+          `"${answer.type}"`,
+      );
+    }
+    parts.push(new Uint8Array(answer.bytes));
+    bytesCount += answer.bytes.length;
+    if (answer.nextStretch <= fromStretch || answer.bytes.length === 0) break;
+    fromStretch = answer.nextStretch;
+  }
+  return joinBytes(parts);
+}

@@ -1,0 +1,160 @@
+/**
+ * Incidents, `raft incident …`: what the nodes have recorded, as one file.
+ *
+ * @module
+ */
+import { findStretches } from "../../../../core/black_box/pages.ts";
+import { repeated, settings, text, toggle } from "../../../../core/config/settings.ts";
+import { formatDuration, formatSize } from "../../../../core/config/units.ts";
+import { namedNodes } from "../../../../base/counted.ts";
+import { InvalidRequestError } from "../../../../base/errors.ts";
+import { type MadeIncident, makeIncident } from "../../../incident/make_incident.ts";
+import { shellWord, toBytes } from "../../bytes_text.ts";
+import { viewCluster } from "../../cluster/cluster_view.ts";
+import { surveyTimes } from "../../cluster/survey_times.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { openTarget } from "../../output/save_target.ts";
+import { interruptible } from "../../terminal.ts";
+import { askForBox, readBox, type SoughtBox } from "./black_boxes.ts";
+
+/** An incident, and the boxes that its `nodeIds` are of. */
+interface Collected extends MadeIncident {
+  readonly boxes: readonly SoughtBox[];
+}
+
+async function collect(
+  context: CommandContext,
+  { paths, hasNames }: { readonly paths: readonly string[]; readonly hasNames: boolean },
+): Promise<Collected> {
+  const stored = await Promise.all(paths.map((path) => readBox(context, path)));
+  const members = await (await context.cluster()).statusOfAll(surveyTimes(context));
+  // It says why nobody has answered.
+  if (stored.length === 0) viewCluster(members);
+  const asked = await Promise.all(members.map((member) => askForBox(context, member)));
+  const make = async (boxes: readonly SoughtBox[]): Promise<Collected> => {
+    if (boxes.some(holdsAnything)) {
+      return { ...await makeIncident(boxes, { hasNames }), boxes };
+    }
+    throw new CommandFailure("no flight recorder has any data: nothing was saved", {
+      exit: ExitCode.notFound,
+      why: boxes.map(missingText),
+    });
+  };
+  return await make([...stored, ...asked]).catch((error) => {
+    // Somebody else's files are read on a machine that has a cluster of its own.
+    const endpoints = context.resolved.find(({ field }) => field.flag === "endpoints");
+    const isUnmeant = stored.length > 0 && endpoints?.source === "default";
+    if (!(error instanceof InvalidRequestError) || !isUnmeant) throw error;
+    return make(stored);
+  });
+}
+
+function holdsAnything({ pages }: SoughtBox): boolean {
+  const { stretches, hasNewerPages } = findStretches(pages);
+  return stretches.length > 0 || hasNewerPages;
+}
+
+function missingText({ nodeId, source, reason }: SoughtBox): string {
+  return `${nodeId === null ? "" : `node ${nodeId} at `}${source}: ${reason}`;
+}
+
+/** Roughly, in seconds, minutes or hours. */
+function spanText(ms: number): string {
+  const unitMs = [3_600_000, 60_000].find((unit) => ms >= 3 * unit) ?? 1_000;
+  return formatDuration(Math.max(1, Math.round(ms / unitMs)) * unitMs);
+}
+
+function resultOf({ header, bytes, nodeIds, boxes }: Collected, file: string): CommandResult {
+  const { startsAtMs, durationMs, turnsCount: turns } = header;
+  const sources = boxes.flatMap(({ source }, place) => {
+    const nodeId = nodeIds[place] ?? null;
+    return nodeId === null ? [] : [{ nodeId, source }];
+  }).sort((a, b) => a.nodeId - b.nodeId);
+  const nodes = [...new Set(header.tracks)].sort((a, b) => a - b);
+  const missing = boxes.filter(({ nodeId }, place) =>
+    nodeIds[place] === null && !sources.some((one) => one.nodeId === nodeId)
+  );
+  const hasNames = header.names !== undefined;
+  const [from, to] = [0, durationMs].map((ms) => new Date(startsAtMs + ms).toISOString());
+  const word = file === "-" ? "FILE" : shellWord(toBytes(file));
+  return {
+    document: {
+      ...{ file, bytes: bytes.length, from, to, durationMs, turns, hasNames, nodes, sources },
+      missing: missing.map(({ nodeId, source, reason }) => ({ nodeId, source, reason })),
+    },
+    text: [
+      `saved ${spanText(durationMs)} up to ${to!.replace(/\.\d+/, "")} from ` +
+      `${namedNodes(nodes)}: ` +
+      `${formatSize(Math.ceil(bytes.length / 1024) * 1024)}${file === "-" ? "" : ` in ${file}`}`,
+      ...sources.map(({ nodeId, source }) => `  node ${nodeId} from ${source}`),
+      ...missing.map((box) => `  nothing from ${missingText(box)}`),
+      ...(missing.some(({ isSilent }) => isSilent)
+        ? [
+          "to include a node that is down, save again with --data and that node's data " +
+          "directory, or a copy of its black_box file",
+        ]
+        : []),
+      hasNames
+        ? "the file contains node addresses, but no keys, values, paths or other names"
+        : "the file contains no keys, values, addresses, paths or names",
+      `next: raft incident show ${word}`,
+    ],
+  };
+}
+
+/** `raft incident save FILE|-` */
+export const incidentSave = declareCommand({
+  name: "incident save",
+  confirms: true,
+  summary: "Save the nodes' flight recorder data, without keys or values",
+  description: "Each node has a flight recorder (the black_box file in its data directory). It " +
+    "keeps the last few minutes of activity, and keeps periods with faults for longer. This " +
+    "command collects the recordings of all members into one file. It works without a leader. " +
+    "For a node that is down, --data reads the recording from disk; this needs no running node " +
+    "and changes nothing.\n\nThe file contains node ids, terms, log indexes, times, and the " +
+    "number and size of writes. It contains no keys, values, paths or names. It contains " +
+    "addresses only with --names. The format is gzip-compressed JSON lines.\n\nThe exit code is " +
+    "0 even if some nodes are missing. An existing file is replaced only with --overwrite. If " +
+    "FILE is -, the data goes to standard output. If FILE is a directory, the command creates a " +
+    "file with a timestamped name in it.",
+  examples: {
+    "raft incident save night.incident": "save the recordings of all reachable nodes",
+    "raft incident save night.incident --data raft-data/2":
+      "also read the recording of a crashed node from its data directory",
+    "raft simulate --incident night.incident": "replay the saved file in the simulator",
+  },
+  isForShell: false,
+  arguments: settings({
+    file: text({ placeholder: "FILE", summary: "The file to write; - is standard output" }),
+  }),
+  options: settings({
+    data: repeated({
+      placeholder: "DIR",
+      summary: "Also read this data directory, or a copy of its black_box file; can be repeated",
+    }),
+    names: toggle({ summary: "Include the address of each node in the file" }),
+    overwrite: toggle({ summary: "Replace the file if it exists" }),
+  }),
+  async run(context, { arguments: { file: named }, options: { data = [], names, overwrite } }) {
+    const { file, target } = await openTarget(context, { what: "incident", named, overwrite });
+    let interrupt!: (error: Error) => void;
+    const interrupted = new Promise<never>((_, reject) => interrupt = reject);
+    const save = async (): Promise<Collected> => {
+      try {
+        const collecting = collect(context, { paths: data, hasNames: names });
+        const collected = await Promise.race([collecting, interrupted]);
+        await Promise.race([target.write(collected.bytes), interrupted]);
+        await target.finish();
+        return collected;
+      } finally {
+        await target.discard();
+      }
+    };
+    const collected = await interruptible(context, save, () => interrupt(new Error("Interrupted")));
+    const result = resultOf(collected, file);
+    if (file !== "-") return result;
+    for (const line of result.text as readonly string[]) context.talk(line);
+    return { document: result.document, isPrinted: true };
+  },
+});

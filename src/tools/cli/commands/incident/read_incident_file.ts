@@ -1,0 +1,39 @@
+/**
+ * The reading of the file of an incident that a command is given.
+ *
+ * @module
+ */
+import { findStretches, PAGE_BYTES } from "../../../../core/black_box/pages.ts";
+import { isDirectory } from "../../../../server/backup/saved_file.ts";
+import { BadDataError } from "../../../../base/errors.ts";
+import { FileError } from "../../../../base/runtime/runtime.ts";
+import { shellWord, toBytes } from "../../bytes_text.ts";
+import type { CommandContext } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { readStandardInput } from "../../terminal.ts";
+
+/** The bytes at `path`, or with `-` of standard input; `openIncident` says if they are sound. */
+export async function readIncidentFile(context: CommandContext, path: string): Promise<Uint8Array> {
+  const { host } = context;
+  if (path === "-") return await readStandardInput(host, ["pass the path of the incident file"]);
+  const saveFirst = [
+    "create an incident file from it first: raft incident save FILE --data " +
+    `${shellWord(toBytes(path))}`,
+  ];
+  if (await isDirectory(await context.runtime(), path)) {
+    throw new BadDataError(`Cannot read the incident "${path}": it is a directory`, saveFirst);
+  }
+  const bytes = await host.files.read(path).catch((error) => {
+    if (!(error instanceof FileError) || error.code !== "ENOENT") throw error;
+    throw new CommandFailure(`Cannot find the incident file "${path}"`, {
+      exit: ExitCode.notFound,
+      fix: ["check the path, or create the file: raft incident save FILE"],
+      cause: error,
+    });
+  });
+  if (findStretches(bytes.subarray(0, PAGE_BYTES)).lastNumber === 0) return bytes;
+  throw new BadDataError(
+    `Cannot read the incident "${path}": it is a raw flight recorder file`,
+    saveFirst,
+  );
+}

@@ -1,0 +1,122 @@
+/**
+ * Elections: `raft elect …`.
+ *
+ * @module
+ */
+import { observeElection } from "../../../../client/recipes/election.ts";
+import {
+  data,
+  duration,
+  optional,
+  program,
+  settings,
+  text,
+} from "../../../../core/config/settings.ts";
+import { AbortedError } from "../../../../base/errors.ts";
+import { TTL_MS_MAX } from "../../../../base/limits.ts";
+import { printable } from "../../bytes_text.ts";
+import { declareCommand } from "../../command.ts";
+import { describeHost, holdLock, placeFields, waitSetting } from "./held_lock.ts";
+import { readOptions } from "../../key_value_requests.ts";
+import { onTimeOver } from "../../output/repeated_view.ts";
+import { onStopSignals } from "../../terminal.ts";
+
+/** The argument of what is done to one election. */
+const theElection = settings({
+  name: text({ placeholder: "NAME", summary: "The name of the election" }),
+});
+
+/** `raft elect NAME [-- CMD…]` */
+export const elect = declareCommand({
+  name: "elect",
+  isWrite: true,
+  returnsProgramCode: true,
+  isForShell: false,
+  summary: "Run a command on one elected machine, and publish which one",
+  description:
+    "An election is a lock whose holder, the election leader, publishes a value that other " +
+    "clients can read. The command waits until this candidate is elected, then runs CMD. See " +
+    "raft help lock for how CMD is stopped. CMD gets a fencing token in RAFT_ELECT_TOKEN, " +
+    "which is greater than the token of every earlier election leader.\n\n" +
+    "The command fails if the cluster's Raft leader does not respond within --timeout, or " +
+    "within --wait if that is set.\n\n" +
+    "Without CMD, it prints the token and stays elected until Ctrl-C.",
+  examples: {
+    "raft elect primary --value 10.0.0.1:80 -- ./serve":
+      "run ./serve only while this machine is elected, and publish its address",
+    "raft elect observe primary": "print the address of the elected machine",
+  },
+  arguments: settings({
+    ...theElection.shape,
+    command: program({ summary: "The command to run while this candidate is elected" }),
+  }),
+  options: settings({
+    value: optional(data({
+      placeholder: "VALUE",
+      summary: "The value to publish while elected",
+      defaultNote: "host, process id and time",
+    })),
+    ttl: duration({
+      summary: "How soon another candidate takes over if this one fails",
+      min: 1_000,
+      max: TTL_MS_MAX,
+      defaultText: "10s",
+    }),
+    wait: waitSetting(),
+  }),
+  run(context, { arguments: { name, command }, options: { value, ttl, wait } }) {
+    return holdLock(context, {
+      name,
+      what: `election "${name}"`,
+      ttlMs: ttl,
+      value: value ?? describeHost(context.host),
+      waitMs: wait ?? Infinity,
+      command,
+      variables: "RAFT_ELECT",
+    });
+  },
+});
+
+/** `raft elect observe NAME` */
+export const electObserve = declareCommand({
+  name: "elect observe",
+  summary: "Print the leader of an election, and follow changes",
+  description: "Prints the published value of each new election leader on one line, until " +
+    "Ctrl-C. With -o json, it also prints a line when the election has no leader.",
+  examples: { "raft elect observe primary": "print the address of each new leader" },
+  arguments: theElection,
+  async run(context, { arguments: { name } }) {
+    const { keyValue } = await context.cluster();
+    const stop = new AbortController();
+    const releases = [
+      onStopSignals(context, () => stop.abort()),
+      context.host.onReaderGone(() => stop.abort()),
+    ];
+    const printer = context.items();
+    const { clock } = await context.runtime();
+    const options = { ...readOptions(context), signal: stop.signal };
+    let forget: (() => void) | null = null;
+    try {
+      for await (const leader of observeElection(keyValue, name, options)) {
+        // Who answers has to be found first: that nobody does is an error.
+        forget ??= onTimeOver(context, clock, () => stop.abort());
+        if (leader === null && !context.isJson) {
+          context.talk(`election "${name}" has no leader`);
+          continue;
+        }
+        printer.add({
+          document: () => ({ name, leader: leader && placeFields(leader) }),
+          line: () => printable(leader!.value),
+        });
+        await printer.flush();
+        if (printer.isAbandoned) break;
+      }
+    } catch (error) {
+      if (!(error instanceof AbortedError)) throw error;
+    } finally {
+      forget?.();
+      releases.forEach((release) => release());
+    }
+    return { document: { name }, isPrinted: true };
+  },
+});

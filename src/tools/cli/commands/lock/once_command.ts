@@ -1,0 +1,254 @@
+/**
+ * `raft once`: a command that many machines are told to run, and one does.
+ *
+ * @module
+ */
+import {
+  type OnceOutcome,
+  type OnceRun,
+  RESTARTS_MAX,
+  runOnce,
+  WITHIN_MS_MAX,
+} from "../../../../client/recipes/once.ts";
+import {
+  duration,
+  integer,
+  optional,
+  program,
+  settings,
+  text,
+} from "../../../../core/config/settings.ts";
+import { formatDuration } from "../../../../core/config/units.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { AbortedError } from "../../../../base/errors.ts";
+import { TTL_MS_MAX } from "../../../../base/limits.ts";
+import type { SignalName } from "../../../../base/runtime/process.ts";
+import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
+import { shellWord, toBytes } from "../../bytes_text.ts";
+import { ENDING_SIGNALS } from "../../child/child.ts";
+import { runWithLease } from "../../child/run_with_lease.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { typedAgain } from "../../line/typed_again.ts";
+import {
+  describeHost,
+  explainNoLeader,
+  holderText,
+  lockVariables,
+  waitSetting,
+} from "./held_lock.ts";
+import { signalExitCode } from "../../terminal.ts";
+
+/** The codes of a program that SIGHUP, SIGINT, SIGKILL or SIGTERM has ended, as in a shutdown. */
+const KILLED = [129, 130, 137, 143];
+
+/** How long it may take to leave the queue, or tell the end of a run, after a signal. */
+const STOP_MS = 3_000;
+
+/** A program has ended with another code than 0. */
+class JobFailure extends Error {
+  override readonly name = "JobFailure";
+  readonly exit: number;
+
+  constructor(exit: number) {
+    super(`The command exited with code ${exit}`);
+    this.exit = exit;
+  }
+}
+
+/** What was typed. */
+interface WantedRun {
+  readonly name: string;
+  readonly command: readonly string[];
+  readonly withinMs: number;
+  readonly ttlMs: number;
+  readonly retries: number;
+  readonly waitMs: number | undefined;
+}
+
+function endWith(exit: number): CommandResult {
+  return { document: { state: "ran", exit }, exit, isPrinted: true };
+}
+
+function resultOf(
+  context: CommandContext,
+  name: string,
+  outcome: OnceOutcome<void>,
+): CommandResult {
+  if (outcome.state === "ran") {
+    const unknown =
+      `warning: the cluster did not confirm that job "${name}" is done, so the job may run again`;
+    if (!outcome.isKnown) context.warn(unknown);
+    return endWith(ExitCode.ok);
+  }
+  const { state } = outcome;
+  const by = holderText(toBytes(outcome.by));
+  const reset = typedAgain(context, ["once reset", toBytes(name)]);
+  if (state === "abandoned") {
+    throw new CommandFailure(
+      `job "${name}" was interrupted ${RESTARTS_MAX + 1} times and will not be retried`,
+      {
+        exit: ExitCode.lost,
+        applied: "unknown",
+        why: [`last run by ${by}`, "the job may have run partly or completely"],
+        fix: [`find out what interrupts the job; to allow another run: ${reset}`],
+      },
+    );
+  }
+  const { isOverdue = false } = outcome;
+  // The exit code is 0, so --quiet must not hide that the work may be missing.
+  const report = state === "failed" || isOverdue ? context.warn : context.talk;
+  report(
+    `skipped: job "${name}" ${state === "done" ? "was already done" : "already failed"} in ${by}`,
+  );
+  if (isOverdue) {
+    report(
+      "warning: this run was skipped, although the hosts' clocks show that the last one started " +
+        "more than --within ago. Either the cluster's clock, which measures --within, stopped " +
+        "during an outage, or the clock of a host is wrong.",
+    );
+  }
+  report(`to run it again, first use: ${reset}`);
+  return { document: { name, state, by, isOverdue }, isPrinted: !context.isJson };
+}
+
+async function runIt(context: CommandContext, wanted: WantedRun): Promise<CommandResult> {
+  const { host } = context;
+  const { name, command, withinMs, ttlMs, retries, waitMs } = wanted;
+  const runtime = await context.runtime();
+  const { keyValue } = await context.cluster();
+  const stop = new AbortController();
+  const timer = waitMs === undefined ? null : runtime.clock.setTimer(() => stop.abort(), waitMs);
+  const timers: TimerHandle[] = timer === null ? [] : [timer];
+  let stoppedBy: SignalName | null = null;
+  let isAtWork = false;
+  // A cluster that is away may be waited for much longer.
+  const endIfStopped = (withinMs: number): void => {
+    if (stoppedBy === null) return;
+    const exit = signalExitCode(stoppedBy);
+    timers.push(runtime.clock.setTimer(() => host.exitNow(exit), withinMs));
+  };
+  const releases = ENDING_SIGNALS.map((signal) =>
+    host.onSignal(signal, () => {
+      const waitMs = stoppedBy === null ? STOP_MS : 0;
+      stoppedBy ??= signal;
+      if (!isAtWork) endIfStopped(waitMs);
+      stop.abort();
+    })
+  );
+  const job = async ({ lock, attempt }: OnceRun): Promise<void> => {
+    if (timer !== null) runtime.clock.clearTimer(timer);
+    if (stoppedBy !== null) throw new JobFailure(signalExitCode(stoppedBy));
+    if (attempt > 1) {
+      context.talk(
+        `starting attempt ${attempt} of job "${name}": earlier attempts failed or were interrupted`,
+      );
+    }
+    const environment = { ...lockVariables(lock, "RAFT_LOCK"), RAFT_ONCE_ATTEMPT: String(attempt) };
+    const held = { what: `lock "${name}"`, lease: lock.lease };
+    isAtWork = true;
+    const { exit = 0 } = await runWithLease(context, held, { command, environment })
+      .catch((error) => {
+        stop.abort();
+        throw error;
+      }).finally(() => {
+        isAtWork = false;
+        endIfStopped(STOP_MS);
+      });
+    // That is no failure of the job: the next machine begins anew.
+    if (KILLED.includes(exit)) stop.abort();
+    // Who is asked to end, and does so with 0, need not have done its work.
+    if (stoppedBy !== null) throw new JobFailure(exit || signalExitCode(stoppedBy));
+    if (exit !== 0) throw new JobFailure(exit);
+  };
+  try {
+    const timeoutMs = waitMs ?? context.remainingMs();
+    const own = { value: describeHost(host), runtime, signal: stop.signal, timeoutMs };
+    const options = { withinMs, ttlMs, retries, ...own };
+    return resultOf(context, name, await runOnce(keyValue, name, options, job));
+  } catch (error) {
+    if (error instanceof JobFailure) return endWith(error.exit);
+    if (!(error instanceof AbortedError)) {
+      if (waitMs === undefined) explainNoLeader(error);
+      throw error;
+    }
+    if (stoppedBy !== null) return endWith(signalExitCode(stoppedBy));
+    throw new CommandFailure(`job "${name}" did not finish within ${formatDuration(waitMs!)}`, {
+      exit: ExitCode.notAcquired,
+      fix: [`see where it runs: ${typedAgain(context, ["lock show", toBytes(name)])}`],
+      isRetryable: true,
+    });
+  } finally {
+    timers.forEach((one) => runtime.clock.clearTimer(one));
+    releases.forEach((release) => release());
+  }
+}
+
+/** `raft once NAME --within DUR -- CMD…` */
+export const once = declareCommand({
+  name: "once",
+  isWrite: true,
+  returnsProgramCode: true,
+  isForShell: false,
+  summary: "Run a scheduled job on only one of several machines",
+  description: "The first machine runs CMD and exits with its exit code. That start opens a " +
+    "period of length --within. A machine that calls raft once during the period does not run " +
+    "CMD: it waits for the run to finish, and exits with code 0. A call after the period starts " +
+    "a new run, once the previous run has finished. Set --within longer than the spread of start " +
+    "times between machines, and well below the interval between scheduled runs. It is measured " +
+    "on the cluster's clock, which stops while there is no leader.\n\n" +
+    "A run is interrupted if its machine fails, this command is stopped, or CMD is ended by " +
+    "SIGHUP, SIGINT, SIGTERM or SIGKILL. The next waiting machine then restarts the job. After " +
+    "two restarts, the remaining machines exit with code 123. An interrupted run may already " +
+    "have done its work; RAFT_ONCE_ATTEMPT is greater than 1 in a repeated run. A job that " +
+    "fails is repeated only with --retries. To run a job again before --within has passed, use " +
+    "raft once reset NAME. If a run is skipped because the last one failed, or because the " +
+    "cluster's clock stopped, a message is printed even with --quiet.\n\n" +
+    "CMD holds the lock NAME. See raft help lock for its environment variables, how it is " +
+    "stopped, and how long the command waits for a leader. raft once ls and raft once show " +
+    "print the last runs. A job may itself be named ls, show or reset, because a command line " +
+    "that contains -- always runs a job. Access rules must allow all keys that begin with NAME.",
+  examples: {
+    "raft once backup --within 1h -q -- ./backup.sh":
+      "run on one machine; calls in the next hour skip the job, without a message (-q)",
+    "raft once report --within 1m --retries 1 -- ./report.sh":
+      "run on one machine, and retry once if it fails; calls in the next minute skip it",
+  },
+  arguments: settings({
+    name: text({ placeholder: "NAME", summary: "The name of the job" }),
+    command: program({ summary: "The command to run" }),
+  }),
+  options: settings({
+    within: optional(duration({
+      summary: "Do not run the job again for this long after a run starts (required)",
+      min: 1,
+      max: WITHIN_MS_MAX,
+    })),
+    retries: optional(integer({
+      placeholder: "N",
+      summary: "Retry a failed job at most this many times",
+      min: 0,
+    })),
+    ttl: duration({
+      summary: "How soon another machine restarts the job if this one fails",
+      min: 1_000,
+      max: TTL_MS_MAX,
+      defaultText: "10s",
+    }),
+    wait: waitSetting(),
+  }),
+  run(context, { arguments: { name, command }, options: { within, ttl, retries = 0, wait } }) {
+    const example = `raft once ${shellWord(toBytes(name))} --within 1h -- ./job.sh`;
+    if (command === undefined || within === undefined) {
+      const missing = command === undefined ? "a command after --" : "--within DUR";
+      throw new UsageError(`raft once needs ${missing}`, {
+        why: ["after a run starts, other machines skip the command for the --within period"],
+        fix: [`for a nightly job: ${example}`],
+      });
+    }
+    if (wait === 0) {
+      throw new UsageError('--wait: Cannot use "0" as a duration: expected at least 1ms');
+    }
+    return runIt(context, { name, command, withinMs: within, ttlMs: ttl, retries, waitMs: wait });
+  },
+});

@@ -1,0 +1,327 @@
+/**
+ * The decoding of a log entry, for people and for scripts: the command of the key-value state
+ * machine, its id, a configuration. Values may be any bytes; long ones are cut.
+ *
+ * @module
+ */
+import { formatDuration, formatSize } from "../../../../core/config/units.ts";
+import { counted } from "../../../../base/counted.ts";
+import { ProtocolError } from "../../../../base/errors.ts";
+import { toText } from "../../../../base/runtime/escaped_text.ts";
+import {
+  COMMAND_ID_BYTES,
+  decodeOpenSession,
+  decodeSessionControl,
+  formatRequestId,
+  isSessionCommand,
+  readSessionCommandId,
+  SessionControl,
+} from "../../../../core/state_machine/exactly_once/command_id.ts";
+import type { StoredEntry } from "../../../../core/storage/inspection/log_walk.ts";
+import {
+  type Configuration,
+  EntryKind,
+  MACHINE_VERSION_MIN,
+  machineVersionOf,
+  type Member,
+} from "../../../../base/types.ts";
+import { formatEtcdId } from "../../../../core/wire/messages/etcd_id.ts";
+import { decodeKvCommand } from "../../../../core/wire/messages/kv_request_decoder.ts";
+import type {
+  KvCompact,
+  KvCompare,
+  KvCondition,
+  KvKeepHistory,
+  KvKeys,
+  KvLeaseChange,
+  KvLeaseGrant,
+  KvLifetime,
+  KvOperation,
+  KvPut,
+  KvSetQuota,
+  KvTransaction,
+} from "../../../../core/wire/messages/kv_messages.ts";
+import { decodeConfiguration } from "../../../../core/wire/messages/storage_codec.ts";
+import { keyFields, keyFieldsAs, printable, valueFields } from "../../bytes_text.ts";
+import type { JsonObject } from "../../output/json.ts";
+import { transactionFields } from "../txn/transaction_json.ts";
+
+/** The most bytes of a value, or of a key, that are shown of an entry. */
+const SHOWN_BYTES = 60;
+
+/** What an entry says, twice. */
+export interface Decoded {
+  readonly document: JsonObject;
+  readonly text: string;
+}
+
+/** How much of values is shown. */
+export interface DecodeOptions {
+  /** Whether values are shown as a whole in documents. */
+  readonly isWhole: boolean;
+}
+
+/** What an entry says; null for one that says nothing, or that is no command known here. */
+export function decodeEntry(entry: StoredEntry, options: DecodeOptions): Decoded | null {
+  const { kind, payload } = entry;
+  try {
+    if (kind === EntryKind.configuration) {
+      const configuration = decodeConfiguration(payload.slice());
+      return {
+        document: { configuration: configurationFields(configuration) },
+        text: configurationText(configuration) + machineVersionText(configuration),
+      };
+    }
+    if (kind !== EntryKind.command || payload.length < COMMAND_ID_BYTES) return null;
+    const bytes = payload.subarray(COMMAND_ID_BYTES);
+    return isSessionCommand(payload)
+      ? sessionCommand(payload, bytes, options)
+      : requestCommand(payload, bytes, options);
+  } catch (error) {
+    // Of another state machine, or of a newer program.
+    if (error instanceof ProtocolError) return null;
+    throw error;
+  }
+}
+
+/** A configuration in a document. */
+export function configurationFields(configuration: Configuration): JsonObject {
+  const { voters, votersOld, learners, promotions, witness } = configuration;
+  const machineVersion = machineVersionOf(configuration);
+  const list = (members: readonly Member[]): JsonObject[] =>
+    members.map(({ id, address, instanceId }) => ({ id, address, instanceId }));
+  return {
+    voters: list(voters),
+    ...(votersOld.length === 0 ? {} : { votersOld: list(votersOld) }),
+    ...(learners.length === 0 ? {} : { learners: list(learners) }),
+    ...(promotions.length === 0 ? {} : { promotions }),
+    ...(witness === undefined ? {} : { witness }),
+    ...(machineVersion === MACHINE_VERSION_MIN ? {} : { machineVersion }),
+  };
+}
+
+/** The version of the state machine behind a text; nothing before the first raise. */
+export function machineVersionText(configuration: Configuration): string {
+  const version = machineVersionOf(configuration);
+  return version === MACHINE_VERSION_MIN ? "" : `; state machine version ${version}`;
+}
+
+/** The same as a row with a label. */
+export function machineVersionRows(configuration: Configuration): (readonly [string, string])[] {
+  const version = machineVersionOf(configuration);
+  return version === MACHINE_VERSION_MIN ? [] : [["machine", `version ${version}`]];
+}
+
+/** The members of a configuration in a line. */
+export function configurationText(configuration: Configuration): string {
+  const { voters, votersOld, learners } = configuration;
+  const list = (members: readonly Member[]): string =>
+    members.map(({ id, address }) => `${id} ${address || "?"}`).join(", ") || "none";
+  return [
+    `voters ${list(voters)}`,
+    ...(votersOld.length === 0 ? [] : [`previous voters ${list(votersOld)}`]),
+    ...(learners.length === 0 ? [] : [`learners ${list(learners)}`]),
+    ...(configuration.witness === undefined ? [] : [`witness ${configuration.witness}`]),
+  ].join("; ");
+}
+
+function requestCommand(payload: Uint8Array, bytes: Uint8Array, options: DecodeOptions): Decoded {
+  const requestId = formatRequestId(payload.slice(0, COMMAND_ID_BYTES));
+  const { document, text } = keyValueCommand(bytes, options);
+  return { document: { requestId, command: document }, text };
+}
+
+function sessionCommand(
+  payload: Uint8Array,
+  bytes: Uint8Array,
+  options: DecodeOptions,
+): Decoded | null {
+  const id = readSessionCommandId(payload);
+  if (id === null) return null;
+  const { session, sequence } = id;
+  if (session === 0) {
+    const timeoutMs = decodeOpenSession(bytes);
+    if (timeoutMs === null) return null;
+    const text = `open a session, timeout ${formatDuration(timeoutMs)}`;
+    return { document: { command: { type: "openSession", timeoutMs } }, text };
+  }
+  if (sequence === 0) {
+    const control = decodeSessionControl(bytes);
+    if (control === null) return null;
+    const isClose = control === SessionControl.close;
+    const type = isClose ? "closeSession" : "keepSessionAlive";
+    const text = `${isClose ? "close" : "keep alive"} session ${session}`;
+    return { document: { session, command: { type } }, text };
+  }
+  const { document, text } = keyValueCommand(bytes, options);
+  return { document: { session, sequence, command: document }, text };
+}
+
+/** A command of the key-value store: its fields, and the line that people type for it. */
+function keyValueCommand(bytes: Uint8Array, { isWhole }: DecodeOptions): Decoded {
+  const command = decodeKvCommand(bytes);
+  const { type } = command;
+  switch (command.type) {
+    case "put": {
+      const { key, value, condition, lifetime } = command;
+      const life = lifetimeText(lifetime);
+      const text = `put ${shown(key)} = ${shown(value)}${life}${conditionText(condition)}`;
+      return { document: putFields(command, isWhole), text };
+    }
+    case "delete": {
+      const { key, condition } = command;
+      const document = { type, ...keyFields(key), ...conditionFields(condition, isWhole) };
+      return { document, text: `del ${shown(key)}${conditionText(condition)}` };
+    }
+    case "deletePrefix": {
+      const { prefix, dryRun } = command;
+      const text = `del --prefix ${shown(prefix)}${dryRun ? " (dry run)" : ""}`;
+      return { document: { type, ...keyFieldsAs("prefix", prefix), dryRun }, text };
+    }
+    case "increment": {
+      const { key, amount } = command;
+      return {
+        document: { type, ...keyFields(key), amount },
+        text: `incr ${shown(key)} by ${amount}`,
+      };
+    }
+    case "transaction": {
+      const showValue = (value: Uint8Array): JsonObject => cutValue(value, isWhole);
+      const document = { type, ...transactionFields(command, showValue) };
+      return { document, text: transactionText(command) };
+    }
+    case "setAccess": {
+      const rules = command.rules.map(({ name, may, prefix }) => ({
+        name,
+        may,
+        ...keyFieldsAs("prefix", prefix),
+      }));
+      const document = { type, rules, revision: command.revision };
+      return { document, text: `set ${counted(rules.length, "access rule")}` };
+    }
+    case "leaseGrantAs": {
+      const etcdId = formatEtcdId(command.etcdId);
+      const text = `grant etcd lease ${etcdId} for ${formatDuration(command.ttlMs)}`;
+      return { document: { ...command, etcdId }, text };
+    }
+    case "raiseRevision": {
+      const when = command.despiteKeys ? "" : " if the store is empty";
+      return { document: { ...command }, text: `raise the revision above ${command.above}${when}` };
+    }
+    default:
+      return { document: { ...command }, text: numbersText(command) };
+  }
+}
+
+/** A command that is made of numbers: the document has them as they are. */
+function numbersText(
+  command: KvLeaseGrant | KvLeaseChange | KvCompact | KvKeepHistory | KvSetQuota,
+): string {
+  switch (command.type) {
+    case "leaseGrant":
+      return `grant a lease for ${formatDuration(command.ttlMs)}`;
+    case "leaseKeepAlive":
+      return `keep lease ${command.leaseId} alive`;
+    case "leaseRevoke":
+      return `revoke lease ${command.leaseId}`;
+    case "compact":
+      return `compact the history before revision ${command.revision}`;
+    case "keepHistory":
+      return `limit the history to ${counted(command.changesMax, "change")} and ` +
+        `${formatSize(command.bytesMax)}`;
+    case "setQuota":
+      return `set the quota to ${
+        command.quotaBytes === 0 ? "none" : formatSize(command.quotaBytes)
+      }`;
+  }
+}
+
+function putFields(command: KvPut, isWhole: boolean): JsonObject {
+  const { type, key, value, condition, lifetime } = command;
+  return {
+    type,
+    ...keyFields(key),
+    ...cutValue(value, isWhole),
+    ...conditionFields(condition, isWhole),
+    ...(lifetime === undefined
+      ? {}
+      : lifetime.type === "ttl"
+      ? { ttlMs: lifetime.ttlMs }
+      : { leaseId: lifetime.leaseId }),
+  };
+}
+
+/** A value in a document; a long one is cut, and says how long it is. */
+function cutValue(value: Uint8Array, isWhole: boolean): JsonObject {
+  if (isWhole || value.length <= SHOWN_BYTES) return valueFields(value);
+  return { ...valueFields(startOf(value)), valueBytes: value.length, valueIsCut: true };
+}
+
+function conditionFields(condition: KvCondition, isWhole: boolean): JsonObject {
+  if (condition.type === "none") return {};
+  if (condition.type === "value") {
+    return { condition: { type: "value", ...cutValue(condition.value, isWhole) } };
+  }
+  return { condition: { ...condition } };
+}
+
+/** `if a = 1, b absent: put a = 2; get b; else get a`, with the steps as they are taken. */
+function transactionText({ compares, then, else: otherwise }: KvTransaction): string {
+  const steps = (list: readonly KvOperation[]) => list.map(stepText).join("; ") || "nothing";
+  const when = compares.length === 0 ? "" : `if ${compares.map(compareText).join(", ")}: `;
+  return `${when}${steps(then)}${otherwise.length === 0 ? "" : `; else ${steps(otherwise)}`}`;
+}
+
+function compareText(compare: KvCompare): string {
+  const { keys, relation, target } = compare;
+  if (target === "value") return `${keysText(keys)} ${relation} ${shown(compare.operand)}`;
+  return `${keysText(keys)} ${target} ${relation} ${compare.operand}`;
+}
+
+function stepText(step: KvOperation): string {
+  switch (step.type) {
+    case "put":
+      return `put ${shown(step.key)}` + (step.keepValue ? "" : ` = ${shown(step.value)}`) +
+        lifetimeText(step.lifetime);
+    case "delete":
+      return `del ${keysText(step.keys)}`;
+    case "range":
+      return `get ${keysText(step.keys)}`;
+    case "transaction":
+      return `(${transactionText(step)})`;
+  }
+}
+
+function keysText({ key, end }: KvKeys): string {
+  return end.length === 0 ? shown(key) : `${shown(key)} to ${shown(end)}`;
+}
+
+function lifetimeText(lifetime: KvLifetime | undefined): string {
+  if (lifetime === undefined) return "";
+  return lifetime.type === "ttl"
+    ? ` for ${formatDuration(lifetime.ttlMs)}`
+    : ` with lease ${lifetime.leaseId}`;
+}
+
+function conditionText(condition: KvCondition): string {
+  if (condition.type === "none") return "";
+  if (condition.type === "revision") return ` if revision ${condition.revision}`;
+  if (condition.type === "value") return ` if ${shown(condition.value)}`;
+  return ` if ${condition.type}`;
+}
+
+/** Bytes in a line: control characters are spelt out, and long ones are cut. */
+function shown(bytes: Uint8Array): string {
+  if (bytes.length === 0) return '""';
+  if (bytes.length <= SHOWN_BYTES) return printable(bytes);
+  return `${printable(startOf(bytes))}… (${formatSize(bytes.length)})`;
+}
+
+/** The first bytes, cut between two characters where they are text. */
+function startOf(bytes: Uint8Array): Uint8Array {
+  for (let end = SHOWN_BYTES; end > SHOWN_BYTES - 4; end -= 1) {
+    const start = bytes.subarray(0, end);
+    if (toText(start) !== null) return start;
+  }
+  return bytes.subarray(0, SHOWN_BYTES);
+}

@@ -1,0 +1,119 @@
+/**
+ * The data directory that the offline commands are given.
+ *
+ * @module
+ */
+import { settings, text } from "../../../../core/config/settings.ts";
+import type { Runtime } from "../../../../base/runtime/runtime.ts";
+import { checkUsable } from "../../../../core/storage/directory/foreign_files.ts";
+import { NEWCOMER_FILE } from "../../../../core/storage/directory/newcomer_file.ts";
+import { readOwner } from "../../../../core/storage/inspection/directory_contents.ts";
+import { LogView } from "../../../../core/storage/inspection/log_view.ts";
+import type { Problem } from "../../../../core/storage/inspection/problem.ts";
+import {
+  type DirectoryReport,
+  verifyDirectory,
+  type VerifyOptions,
+} from "../../../../core/storage/inspection/verify_directory.ts";
+import { isMissing } from "../../../../core/storage/storage_errors.ts";
+import { shellPath } from "../../bytes_text.ts";
+import type { CommandContext } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import type { JsonObject } from "../../output/json.ts";
+import { withProgress } from "../../output/progress_bar.ts";
+
+/** The argument DIR. */
+export const directoryText = text({
+  placeholder: "DIR",
+  summary: "The data directory of a running or stopped node",
+});
+
+/** The argument DIR, alone. */
+export const directoryArgument = settings({ directory: directoryText });
+
+/** Refuses a path at which there is no directory, or none of a node. */
+export async function requireDirectory(runtime: Runtime, path: string): Promise<void> {
+  let names: readonly string[];
+  try {
+    names = await runtime.files.readDirectory(path);
+  } catch (error) {
+    if (!isMissing(error)) throw error;
+    throw new CommandFailure(`Cannot find the data directory "${path}"`, {
+      exit: ExitCode.notFound,
+      why: [error.message],
+      fix: ["use the directory that was passed to raft start --data"],
+      cause: error,
+    });
+  }
+  // One that has lost its identity alone is damaged, and can still be looked at.
+  const hasData = names.includes("log") || names.includes("hard_state");
+  const isNewcomer = names.includes(NEWCOMER_FILE) && !names.includes("identity");
+  if (!hasData || isNewcomer) await readOwner(runtime, path);
+}
+
+/** The same for a command that changes it, which needs all that its node does. */
+export async function requireUsableDirectory(runtime: Runtime, path: string): Promise<void> {
+  await checkUsable(runtime.files, path);
+  await requireDirectory(runtime, path);
+}
+
+/** Reads the log of a data directory, which is open while `read` goes on. */
+export async function withLog<Result>(
+  context: CommandContext,
+  path: string,
+  read: (view: LogView) => Promise<Result>,
+): Promise<Result> {
+  const view = await openLogOf(await context.runtime(), path);
+  return await read(view).finally(() => view.close());
+}
+
+async function openLogOf(runtime: Runtime, path: string): Promise<LogView> {
+  await requireDirectory(runtime, path);
+  try {
+    return await LogView.open(runtime, path);
+  } catch (error) {
+    if (!isMissing(error)) throw error;
+    throw new CommandFailure(`Cannot find the log: the directory "${path}/log" does not exist`, {
+      exit: ExitCode.badData,
+      fix: [`check the data directory: raft log verify ${shellPath(path)}`],
+      cause: error,
+    });
+  }
+}
+
+/** A problem in a document. */
+export function problemFields(problem: Problem): JsonObject {
+  const { segment, offset, index, lastIndex, kind, isHarmless, message } = problem;
+  return { segment, offset, index, lastIndex, kind, isHarmless, message };
+}
+
+/** A problem in a line. */
+export function problemText({ segment, offset, index, lastIndex, message }: Problem): string {
+  const range = index === undefined
+    ? ""
+    : lastIndex === undefined || lastIndex === index
+    ? `, index ${index}`
+    : `, indexes ${index} to ${lastIndex}`;
+  return `${segment}, offset ${offset}${range}: ${message}`;
+}
+
+/** What may be sound is not called damage. */
+export function problemWord({ kind }: Problem): string {
+  if (kind === "newer_format") return "newer";
+  return kind === "unreadable" ? "unreadable" : "damage";
+}
+
+/** Reads a data directory, with a bar where that takes long. */
+export async function readReport(
+  context: CommandContext,
+  directory: string,
+  options: Pick<VerifyOptions, "isThorough">,
+): Promise<DirectoryReport> {
+  const runtime = await context.runtime();
+  await requireDirectory(runtime, directory);
+  return await withProgress(
+    context,
+    "reading",
+    (onProgress) => verifyDirectory(runtime, directory, { ...options, onProgress }),
+  );
+}

@@ -1,0 +1,160 @@
+/**
+ * Advice for a data directory in which something is wrong.
+ *
+ * @module
+ */
+import { commandWords, DAMAGED_IDENTITY_FIX } from "../../../../base/advice.ts";
+import { RefusedError } from "../../../../base/errors.ts";
+import type { Problem } from "../../../../core/storage/inspection/problem.ts";
+import type { DirectoryReport } from "../../../../core/storage/inspection/verify_directory.ts";
+import { type Menders, mendersOf } from "../../../../core/storage/repair/survivors.ts";
+import { shellPath } from "../../bytes_text.ts";
+import { ExitCode } from "../../errors/exit_codes.ts";
+import { fileFailureFor } from "../../errors/file_failure.ts";
+
+/** What must be put right first: until then nobody can say what else is wrong. */
+export interface Obstacle {
+  /** The problem that it is. */
+  readonly problem: Problem;
+  /** What it makes of the directory, to stand behind its name. */
+  readonly verdict: string;
+  readonly exit: ExitCode;
+  readonly fix: readonly string[];
+}
+
+/** What stands in the way of judging a directory, or of mending it; null where nothing does. */
+export function obstacleOf(
+  { problems }: Pick<DirectoryReport, "problems">,
+): Obstacle | null {
+  const newer = problems.find(({ kind }) => kind === "newer_format");
+  if (newer !== undefined) {
+    return {
+      problem: newer,
+      verdict: "uses a newer format",
+      exit: ExitCode.badData,
+      fix: ["use the newer raft version that wrote this directory: this version cannot read it"],
+    };
+  }
+  const unreadable = problems.find(({ kind }) => kind === "unreadable");
+  if (unreadable !== undefined) return unreadableObstacle(unreadable);
+  const identity = problems.find(({ segment }) => segment === "identity");
+  if (identity === undefined) return null;
+  return {
+    problem: identity,
+    verdict: "is damaged",
+    exit: ExitCode.badData,
+    fix: DAMAGED_IDENTITY_FIX.map(commandWords),
+  };
+}
+
+/** What was not read may be sound: nothing is known to be damaged. */
+function unreadableObstacle(problem: Problem): Obstacle {
+  const failure = fileFailureFor(problem.code ?? "");
+  const exit = failure?.exit ?? ExitCode.failed;
+  return {
+    problem,
+    verdict: "cannot be read completely",
+    // The directory is there: something in it is not what it should be.
+    exit: exit === ExitCode.notFound ? ExitCode.badData : exit,
+    fix: [
+      ...(failure?.fix ?? []),
+      "then try again; if the disk has failed permanently and the other nodes have a quorum, " +
+      "replace this node: raft member replace OLD NEW HOST:PORT",
+    ],
+  };
+}
+
+/** The ways out of damage that the others cannot mend. */
+function withoutOthers(path: string, { isAlone }: Menders): string[] {
+  return [
+    ...(isAlone ? [] : [
+      "if the quorum is lost, recover from another member's data directory: raft recover " +
+      "plan DIR…, then raft recover apply",
+    ]),
+    "if only the end of the log is damaged, see what truncating it would lose: raft log " +
+    `repair ${shellPath(path)} --truncate-tail`,
+    "otherwise restore a backup, which loses all later writes: raft snapshot restore FILE " +
+    "--data NEW_DIR --id N",
+    "if members were added that this directory does not list, and the cluster has a quorum, " +
+    "replace this node: raft member replace OLD NEW HOST:PORT",
+  ];
+}
+
+/**
+ * Why the others cannot mend the node of this directory, or null. Being forced helps where the
+ * directory may not know of all members, and never where it knows its node for the only voter.
+ */
+export function rejoinObjection(
+  report: DirectoryReport,
+  { path, isForced }: { readonly path: string; readonly isForced: boolean },
+): RefusedError | null {
+  const menders = mendersOf(report);
+  if (menders === null || menders.areMajority) return null;
+  const { isAlone, numbers } = menders;
+  if (isForced && !isAlone) return null;
+  const reason = isAlone
+    ? "the node is the only voter, and may hold the only copy of the data"
+    : "according to the member list in this directory, the other nodes have no quorum without it";
+  return new RefusedError(`The node in "${path}" cannot rejoin: ${reason}`, [numbers], {
+    fix: [
+      ...withoutOthers(path, menders),
+      ...(isAlone
+        ? []
+        : ["if you are sure that the other nodes have a quorum without it, add --force"]),
+    ],
+  });
+}
+
+/** What to do about bytes that changed where no entry, vote or snapshot is. */
+function harmlessAdvice(problems: readonly Problem[]): string[] {
+  return [
+    "no log entry, vote or snapshot is affected: the node can start with this directory",
+    ...(problems.some(({ segment }) => segment === "hard_state")
+      ? ["the node repairs the hard state (term and vote) when it starts"]
+      : []),
+    ...(problems.some(({ segment }) => segment !== "hard_state")
+      ? [
+        "the node deletes the affected log file after later snapshots; to take one now: raft " +
+        "snapshot trigger",
+      ]
+      : []),
+    "raft did not write the changed bytes: check the disk and memory for hardware faults (see " +
+    "dmesg)",
+  ];
+}
+
+/** What to do about everything that is wrong with the directory at `path`, a step an element. */
+export function directoryAdvice(report: DirectoryReport, path: string): readonly string[] {
+  const { problems, log, holder } = report;
+  if (problems.length === 0) return [];
+  const obstacle = obstacleOf(report);
+  if (obstacle !== null) return obstacle.fix;
+  if (problems.every(({ isHarmless }) => isHarmless === true)) return harmlessAdvice(problems);
+  const keep = [
+    ...(holder === null ? [] : report.identity?.isWitness ? ["stop the node"] : [
+      "the node still serves the data that it has loaded: save a backup (raft snapshot save " +
+      "FILE), then stop the node",
+    ]),
+    "do not empty the directory or replace it with an older copy: the node would lose votes " +
+    "and writes that it has acknowledged",
+  ];
+  const menders = mendersOf(report);
+  if (menders !== null && !menders.areMajority) {
+    return [
+      ...keep,
+      "according to the member list in this directory, the other nodes have no quorum, so they " +
+      `cannot repair this node: ${menders.numbers}`,
+      ...withoutOthers(path, menders),
+    ];
+  }
+  return [
+    ...keep,
+    "if the cluster has a quorum, repair this node from the other nodes: raft recover rejoin " +
+    `--data ${shellPath(path)}`,
+    "or replace it with a new node: raft member replace OLD NEW HOST:PORT",
+    "if the quorum is lost, compare the data directories first: raft recover plan DIR…",
+    ...(log.tail.state === "damaged" && problems.every(({ index = 0 }) => index > log.lastIndex)
+      ? [`as a last resort: raft log repair ${shellPath(path)} --truncate-tail`]
+      : []),
+  ];
+}

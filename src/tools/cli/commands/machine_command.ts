@@ -1,0 +1,120 @@
+/**
+ * The commands for any state machine: `propose` has a command applied, `query` has a question
+ * answered. Both are bytes, and so are the answers.
+ *
+ * @module
+ */
+import { data, settings, toggle } from "../../../core/config/settings.ts";
+import { UsageError } from "../../../core/config/usage_error.ts";
+import { ENTRY_BYTES_MAX } from "../../../base/limits.ts";
+import { toText } from "../../../base/runtime/escaped_text.ts";
+import { decodeKvResult } from "../../../core/wire/messages/kv_codec.ts";
+import { toBase64 } from "../../../base/runtime/base64.ts";
+import { declareCommand } from "../command.ts";
+import { readOptions, requestIdSetting, writeOptions } from "../key_value_requests.ts";
+import { readValue } from "../value_argument.ts";
+
+/** What a machine answered, in a document: text, or base64 with `encoding`. */
+function resultFields(bytes: Uint8Array) {
+  const text = toText(bytes);
+  return text === null ? { result: toBase64(bytes), encoding: "base64" } : { result: text };
+}
+
+/** Whether the key-value store says that it does not understand. */
+function isKeyValueRefusal(answer: Uint8Array): boolean {
+  try {
+    return decodeKvResult(answer).type === "invalid";
+  } catch {
+    return false;
+  }
+}
+
+/** Its answer is bytes that only its own commands can read. */
+function checkMachine(answer: Uint8Array): void {
+  if (!isKeyValueRefusal(answer)) return;
+  throw new UsageError(
+    "This cluster runs the key-value store: propose and query require a custom state machine",
+    {
+      fix: [
+        "use the key-value commands, such as raft put and raft get; see raft help",
+        "to run a custom state machine: raft start --state-machine FILE",
+      ],
+    },
+  );
+}
+
+/** The argument of both. */
+function bytesArgument(summary: string) {
+  return settings({ bytes: data({ placeholder: "BYTES", summary }) });
+}
+
+const literal = toggle({
+  summary: "Use BYTES literally, even if it is - or begins with @",
+});
+
+/** `raft propose BYTES` */
+export const propose = declareCommand({
+  name: "propose",
+  isWrite: true,
+  summary: "Send a command to a custom state machine",
+  description: "For clusters started with raft start --state-machine. Prints the result of the " +
+    "command. If the output is piped, it is exactly the result's bytes.\n\nIf the response is " +
+    "lost (exit code 7), repeat the command with the --request-id from the error message. It is " +
+    "never applied twice.",
+  examples: {
+    "raft propose 5": "send the text 5",
+    "raft propose @order.json": "from a file",
+    "encode order | raft propose - | decode":
+      "read the command from standard input, and pipe the result",
+  },
+  arguments: bytesArgument("The command; - reads standard input, @FILE reads a file"),
+  options: settings({ literal, requestId: requestIdSetting() }),
+  async run(context, { arguments: { bytes }, options }) {
+    const command = await readValue(context, bytes, {
+      command: "propose",
+      isLiteral: options.literal,
+      bytesMax: ENTRY_BYTES_MAX,
+    });
+    const cluster = await context.cluster();
+    const { result, index, term, duplicate } = await cluster.propose(
+      command,
+      await writeOptions(context, options.requestId),
+    );
+    checkMachine(result);
+    return { document: { ...resultFields(result), index, term, duplicate }, text: result };
+  },
+});
+
+/** `raft query BYTES` */
+export const query = declareCommand({
+  name: "query",
+  summary: "Send a read-only query to a custom state machine",
+  description: "For clusters started with raft start --state-machine. Prints the result of the " +
+    "query. If the output is piped, it is exactly the result's bytes. Queries are linearizable " +
+    "by default; use --consistency to change that.",
+  examples: {
+    "raft query total": "send the text total",
+    "raft query '' --consistency stale": "an empty query, served by any node",
+  },
+  arguments: bytesArgument("The query; - reads standard input, @FILE reads a file"),
+  options: settings({ literal }),
+  async run(context, { arguments: { bytes }, options }) {
+    const question = await readValue(context, bytes, {
+      command: "query",
+      isLiteral: options.literal,
+      bytesMax: ENTRY_BYTES_MAX,
+    });
+    const cluster = await context.cluster();
+    const answer = await cluster.query(question, readOptions(context));
+    const { result, servedBy, index, ageMs } = answer;
+    checkMachine(result);
+    const isStale = context.globals.consistency.level === "stale";
+    const document = {
+      ...resultFields(result),
+      servedBy,
+      index,
+      ...(isStale ? { ageMs } : {}),
+    };
+    return { document, text: result };
+  },
+});

@@ -1,0 +1,65 @@
+/**
+ * The size limit of the store: `raft quota`.
+ *
+ * @module
+ */
+import { settings, sizeOrNone } from "../../../core/config/settings.ts";
+import { formatSize } from "../../../core/config/units.ts";
+import type { KvQuotaResult } from "../../../core/wire/messages/kv_messages.ts";
+import { type CommandResult, declareCommand } from "../command.ts";
+import { readOptions, requestIdSetting, writeOptions } from "../key_value_requests.ts";
+
+function resultOf({ usedBytes, quotaBytes, isFull, revision }: KvQuotaResult): CommandResult {
+  const quota = quotaBytes === 0 ? null : quotaBytes;
+  const share = quota === null ? "" : `, ${Math.round(100 * usedBytes / quota)} %`;
+  const most = quota === null ? "there is no quota" : `the quota is ${formatSize(quota)}`;
+  return {
+    document: { used: usedBytes, quota, full: isFull, revision },
+    text: `${formatSize(usedBytes)} used${share}; ${most}\n` +
+      (isFull ? "the store is full: writes are refused until keys are deleted\n" : ""),
+  };
+}
+
+/** `raft quota` */
+export const quota = declareCommand({
+  name: "quota",
+  summary: "Show the size of the store and its quota",
+  description: "The size includes the current keys and values and their overhead. The key " +
+    "history has separate limits: see raft history keep.",
+  examples: {
+    "raft quota": "show usage and quota",
+    "raft quota --field used": "only the number of bytes used",
+  },
+  async run(context) {
+    const { keyValue } = await context.cluster();
+    return resultOf(await keyValue.quota(readOptions(context)));
+  },
+});
+
+/** `raft quota set SIZE|none` */
+export const quotaSet = declareCommand({
+  name: "quota set",
+  confirms: true,
+  isWrite: true,
+  summary: "Set the maximum size of the store",
+  description:
+    "After the store reaches its quota, it rejects writes (exit code 10, nothing applied) until " +
+    "5% of the quota is free. Reads, deletes, lease expiry and membership changes still work. " +
+    "raft status and raft health warn at 90% of the quota, and report when the store is full. " +
+    "Every node keeps the store in memory, and needs about three times its size while taking " +
+    "a snapshot.",
+  examples: {
+    "raft quota set 2GiB": "limit the store to 2 GiB, which suits nodes with 8 GiB of memory",
+    "raft quota set none": "no limit (the default)",
+  },
+  arguments: settings({
+    size: sizeOrNone({ summary: "The maximum size of the store" }),
+  }),
+  options: settings({ requestId: requestIdSetting() }),
+  async run(context, { arguments: { size }, options: { requestId } }) {
+    const { keyValue } = await context.cluster();
+    // A state machine of somebody's own answers that it has none, and gets no such command.
+    await keyValue.quota({ timeoutMs: context.remainingMs() });
+    return resultOf(await keyValue.setQuota(size, await writeOptions(context, requestId)));
+  },
+});

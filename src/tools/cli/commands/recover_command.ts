@@ -1,0 +1,455 @@
+/**
+ * The recovery of a cluster or a node from what is left of it: `raft recover …`, offline.
+ *
+ * @module
+ */
+import { integer, optional, settings, text, texts, toggle } from "../../../core/config/settings.ts";
+import { UsageError } from "../../../core/config/usage_error.ts";
+import { isOrAre, wordFor } from "../../../base/counted.ts";
+import {
+  recoverDirectory,
+  type RecoverOutcome,
+} from "../../../core/storage/repair/recover_directory.ts";
+import { rejoinDirectory, type SoundParts } from "../../../core/storage/repair/rejoin_directory.ts";
+import {
+  planRecovery,
+  readSurvivor,
+  type RecoveryPlan,
+  type Survivor,
+  votersOf,
+} from "../../../core/storage/repair/survivors.ts";
+import { shellPath } from "../bytes_text.ts";
+import { type CommandContext, declareCommand } from "../command.ts";
+import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
+import {
+  problemText,
+  readReport,
+  requireDirectory,
+  requireUsableDirectory,
+} from "./log/data_directory.ts";
+import { obstacleOf, rejoinObjection } from "./log/directory_advice.ts";
+import { givenRevisions } from "../../../server/backup/given_revisions.ts";
+import type { JsonObject } from "../output/json.ts";
+import { type Progress, withProgress } from "../output/progress_bar.ts";
+import { alignColumns } from "../output/style.ts";
+
+/** Reads one directory after the other. */
+async function readAll(context: CommandContext, paths: readonly string[]): Promise<Survivor[]> {
+  const runtime = await context.runtime();
+  const survivors: Survivor[] = [];
+  for (const path of paths) {
+    await requireDirectory(runtime, path);
+    const read = (progress: Progress) => readSurvivor(runtime, path, progress);
+    survivors.push(await withProgress(context, `reading ${path}`, read));
+  }
+  return survivors;
+}
+
+/** Refuses what cannot be compared. */
+function checkTogether(survivors: readonly Survivor[]): void {
+  const [first] = survivors;
+  if (first === undefined) {
+    throw new UsageError("No data directory to compare: expected at least one");
+  }
+  for (const survivor of survivors) {
+    const { path, identity } = survivor;
+    const twin = survivors.find((other) =>
+      other !== survivor && other.identity.nodeId === identity.nodeId
+    );
+    if (identity.clusterId !== first.identity.clusterId) throw mixedClusters(first, survivor);
+    if (twin === undefined) continue;
+    throw new UsageError(
+      `Cannot compare "${path}" with "${twin.path}": both belong to node ${identity.nodeId}`,
+      { fix: ["pass one directory per node: the one that the node used last"] },
+    );
+  }
+}
+
+function mixedClusters(first: Survivor, { path, identity }: Survivor): UsageError {
+  const { clusterId } = first.identity;
+  const isSuccessor = identity.formerClusterIds.includes(clusterId) ||
+    first.identity.formerClusterIds.includes(identity.clusterId);
+  return new UsageError(
+    `Cannot compare "${first.path}" with "${path}": they belong to different clusters`,
+    {
+      why: [
+        `the cluster ids are ${clusterId} and ${identity.clusterId}`,
+        ...(isSuccessor
+          ? ["one of these clusters was created by an earlier recovery of the other"]
+          : []),
+      ],
+      fix: [
+        isSuccessor
+          ? "start the recovered node, then let the other nodes join it with empty data " +
+            "directories"
+          : "pass only directories that belong to the same cluster",
+      ],
+    },
+  );
+}
+
+/** What speaks against a directory, in words; empty where nothing does. */
+function faultsOf({ problems, excluded, isInUse, identity }: Survivor): string[] {
+  return [
+    ...problems,
+    ...(excluded === null ? [] : [excluded]),
+    ...(identity.isWitness
+      ? ["a witness has no copy of the data, so the cluster cannot be recovered from its directory"]
+      : []),
+    ...(isInUse
+      ? [
+        "the directory is in use, so its contents may change; stop the node only if its cluster " +
+        "is lost",
+      ]
+      : []),
+  ];
+}
+
+function stateOf(survivor: Survivor, { keep }: RecoveryPlan): string {
+  if (survivor.problems.length > 0) return "damaged";
+  if (survivor.excluded !== null) return "no candidate";
+  if (survivor.identity.isWitness) return "witness";
+  return survivor === keep ? "keep" : "whole";
+}
+
+function rowOf(survivor: Survivor, plan: RecoveryPlan): string[] {
+  const { identity, path, term, votedFor, lastIndex, lastTerm, configuration } = survivor;
+  const voters = configuration === null
+    ? "none"
+    : `${votersOf(configuration.configuration).join(",")} at ${configuration.index}`;
+  return [
+    String(identity.nodeId),
+    path,
+    String(term),
+    votedFor === 0 ? "-" : String(votedFor),
+    `${lastIndex} of term ${lastTerm}`,
+    String(survivor.snapshotIndex),
+    voters,
+    stateOf(survivor, plan),
+  ];
+}
+
+const SAME_COMMAND = "use the same start command as before";
+
+const COLUMNS = ["ID", "DIR", "TERM", "VOTE", "LAST ENTRY", "SNAPSHOT", "VOTERS", "STATE"];
+
+/** The command that carries the plan out, or those that need no recovery. */
+function nextCommands(survivors: readonly Survivor[], plan: RecoveryPlan): string[] {
+  const { keep } = plan;
+  if (keep === null) return [];
+  const { nodeId, clusterId } = keep.identity;
+  if (!plan.hasQuorum) {
+    return [
+      `raft recover apply --data ${shellPath(keep.path)} --id ${nodeId} --confirm ${clusterId}`,
+    ];
+  }
+  const voters = votersOf(plan.configuration!.configuration);
+  return survivors
+    .filter(({ identity, problems, excluded }) =>
+      voters.includes(identity.nodeId) && problems.length === 0 && excluded === null
+    )
+    .map(({ identity, path }) => `raft start --id ${identity.nodeId} --data ${shellPath(path)}`);
+}
+
+function advice(plan: RecoveryPlan, commands: readonly string[]): string[] {
+  const { keep, missing } = plan;
+  if (keep === null) {
+    return [
+      "none of these directories can be used for recovery: fix the problems above, or " +
+      "restore a backup",
+    ];
+  }
+  const { identity: { nodeId }, lastIndex, lastTerm } = keep;
+  if (plan.hasQuorum) {
+    return [
+      plan.witnessAhead === null
+        ? "do not recover: these nodes are a quorum. Start them, then replace the missing nodes:"
+        : `do not recover: the witness has entries that node ${nodeId} lacks. Start ` +
+          `${commands.length === 2 ? "both" : "them"} to form a majority, then replace the ` +
+          "missing nodes:",
+      ...commands.map((command) => `  ${command}`),
+    ];
+  }
+  const gone = `${missing.length === 1 ? "voter" : "voters"} ${missing.join(", ")}`;
+  return [
+    `keep node ${nodeId}: its log is the most up to date (last index ${lastIndex}, term ` +
+    `${lastTerm})`,
+    plan.mayLose
+      ? `may be lost: writes after index ${lastIndex} that were acknowledged by ${gone} but are ` +
+        "in none of these directories"
+      : `no acknowledged write is lost: the missing voters (${missing.join(", ")}) could not ` +
+        "have committed one alone",
+    ...(missing.includes(plan.configuration!.configuration.witness ?? 0)
+      ? [
+        "the witness may have the latest writes: if its directory still exists, run raft recover " +
+        "plan again with that directory too",
+      ]
+      : []),
+    `if ${gone} can be restarted with the data intact, do that instead; otherwise, run the ` +
+    "following command, which permanently excludes the missing voters:",
+    ...commands.map((command) => `  ${command}`),
+  ];
+}
+
+function documentOf(survivor: Survivor, plan: RecoveryPlan): JsonObject {
+  const { identity, path, term, votedFor, lastIndex, lastTerm } = survivor;
+  const { snapshotIndex, configuration, problems, excluded, isInUse } = survivor;
+  return {
+    id: identity.nodeId,
+    data: path,
+    term,
+    votedFor,
+    lastIndex,
+    lastTerm,
+    snapshotIndex,
+    voters: configuration === null ? [] : votersOf(configuration.configuration),
+    configurationIndex: configuration?.index ?? 0,
+    state: stateOf(survivor, plan),
+    problems,
+    excluded,
+    inUse: isInUse,
+  };
+}
+
+/** `raft recover plan DIR…` */
+export const recoverPlan = declareCommand({
+  name: "recover plan",
+  summary: "Compare surviving data directories after quorum loss",
+  description: "Reads the data directories of the surviving nodes without changing them. It " +
+    "shows which directory is the most up to date, whether recovering from it may lose " +
+    "acknowledged writes, and the command that creates a new cluster from it. Stop the nodes " +
+    "first.\n\nIf the surviving nodes are a quorum, no recovery is needed, and the command " +
+    "reports that.\n\nSTATE is keep (the best directory), whole (intact), damaged, witness, or " +
+    "no candidate (not usable for recovery).",
+  examples: {
+    "raft recover plan raft-data/1": "check the only surviving directory",
+    "raft recover plan a/data b/data -o json": "compare copies from two machines",
+  },
+  isForShell: false,
+  arguments: settings({
+    directories: texts({
+      placeholder: "DIR",
+      summary: "The data directory of each surviving node",
+    }),
+  }),
+  async run(context, { arguments: { directories } }) {
+    const survivors = await readAll(context, directories);
+    checkTogether(survivors);
+    const plan = planRecovery(survivors);
+    const { clusterId, clusterName: cluster } = survivors[0]!.identity;
+    const rows = survivors.map((survivor) => rowOf(survivor, plan));
+    const commands = nextCommands(survivors, plan);
+    const addresses = plan.keep?.identity.members.map(({ address }) => address).filter(Boolean);
+    // One directory of a healthy cluster looks like the only one that is left.
+    if (!plan.hasQuorum && addresses !== undefined && !context.isJson) {
+      context.talk(
+        `first check whether the cluster is still running: raft status -e ${addresses.join(",")}`,
+      );
+    }
+    const faults = survivors.flatMap((survivor) =>
+      faultsOf(survivor).map((fault) => `node ${survivor.identity.nodeId}: ${fault}`)
+    );
+    return {
+      document: {
+        cluster,
+        clusterId,
+        survivors: survivors.map((survivor) => documentOf(survivor, plan)),
+        keep: plan.keep?.identity.nodeId ?? null,
+        hasQuorum: plan.hasQuorum,
+        mayLose: plan.mayLose,
+        missing: plan.missing,
+        commands,
+      },
+      text: [
+        `cluster ${cluster} ${clusterId}`,
+        "",
+        alignColumns([COLUMNS, ...rows]),
+        "",
+        ...faults,
+        ...advice(plan, commands),
+      ],
+      table: { columns: COLUMNS, rows },
+      exit: plan.keep === null ? ExitCode.badData : ExitCode.ok,
+    };
+  },
+});
+
+/** What became of the directory, for people. */
+function describe(outcome: RecoverOutcome, { id, data }: { id: number; data: string }): string[] {
+  const { clusterId, clusterName, formerClusterId, lastIndex, lastTerm } = outcome;
+  const { lockedOut, revision, wasDone } = outcome;
+  const { length } = lockedOut;
+  const others = length === 0
+    ? ""
+    : `; ${wordFor(length, "node")} ${lockedOut.join(", ")} ${isOrAre(length)} locked out of ` +
+      "the new cluster";
+  const first = wasDone
+    ? `cluster ${formerClusterId} was already recovered as ${clusterId}: nothing was changed`
+    : `cluster ${formerClusterId} is replaced by the new cluster ${clusterId}: node ${id} is ` +
+      `its only member, has all entries up to index ${lastIndex}, term ${lastTerm}, and ` +
+      `continues from revision ${revision}${others}`;
+  return [
+    first,
+    `next: raft start --id ${id} --data ${shellPath(data)}`,
+    "then, on other machines, with empty data directories: " +
+    `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT`,
+    `if the nodes run with --find instead: ${SAME_COMMAND} on every machine; the other machines ` +
+    "need empty data directories",
+  ];
+}
+
+/** `raft recover apply` */
+export const recoverApply = declareCommand({
+  name: "recover apply",
+  confirms: true,
+  summary: "Create a new cluster from one surviving node",
+  description: "Use this only if the cluster has permanently lost its quorum. The data of this " +
+    "node becomes a new cluster with a new cluster id, and this node is its only member. The " +
+    "other members are locked out, and exit with code 8 if they come back.\n\nWarning: " +
+    "acknowledged writes that this node never received are lost.\n\nWhen the new cluster first " +
+    "starts, its revisions jump by 10^12 (index 1524 becomes revision 1000000001524), so that " +
+    "it never reuses a revision of the old cluster. If you recover the same old cluster a second " +
+    "time, from another member, pass a recent revision of the first recovered cluster to " +
+    "--above.\n\nFirst compare all surviving directories with raft recover plan. --confirm " +
+    "takes the id or the name of the old cluster. Without it, the command only shows what " +
+    "would be lost (exit 10). If the command is interrupted, no node can start in the " +
+    "directory until you run the same command again.",
+  examples: {
+    "raft recover plan data/1 data/3": "first compare the directories",
+    "raft recover apply --data data/1 --id 1 --confirm 54e1aad9614fe6f99083e4275128ec3b":
+      "then create the new cluster from node 1; --confirm names the old cluster",
+  },
+  isForShell: false,
+  options: settings({
+    data: text({ placeholder: "DIR", summary: "The data directory" }),
+    id: integer({
+      placeholder: "N",
+      summary: "The id of the node that owns the directory",
+      min: 1,
+    }),
+    confirm: optional(text({
+      placeholder: "CLUSTER",
+      summary: "The old cluster's id (from raft recover plan) or its name",
+    })),
+    above: optional(integer({
+      placeholder: "REVISION",
+      summary: "Start new revisions above this number, such as the last revision that clients saw",
+      min: 0,
+    })),
+  }),
+  async run(context, { options: { data, id, confirm, above } }) {
+    const runtime = await context.runtime();
+    await requireUsableDirectory(runtime, data);
+    const outcome = await recoverDirectory(runtime, {
+      path: data,
+      nodeId: id,
+      confirm: confirm ?? "",
+      ...(above === undefined ? {} : { above }),
+      aboveOf: (kept) => givenRevisions(runtime, kept),
+    });
+    const { clusterName: cluster, lockedOut, revision, wasDone, ...clusters } = outcome;
+    return {
+      document: { id, data, cluster, ...clusters, revision, lockedOut, wasDone },
+      text: describe(outcome, { id, data }),
+    };
+  },
+});
+
+/** What was kept, for people. */
+function describeKept({ snapshotIndex, lastIndex, damage, reason }: SoundParts): string {
+  const parts = [
+    ...(snapshotIndex > 0 ? [`snapshot at index ${snapshotIndex}`] : []),
+    ...(lastIndex > snapshotIndex ? [`log to index ${lastIndex}`] : []),
+  ];
+  const what = parts.length === 0 ? "nothing" : parts.join(", ");
+  const why = reason === "" ? "" : `; ${reason}`;
+  const place = damage === null
+    ? ""
+    : `\ndamaged: ${damage.file}, starting at offset ${damage.offset}`;
+  return `reused from the old files: ${what}${why}${place}`;
+}
+
+function fieldsOf({ snapshotIndex, lastIndex, damage, reason }: SoundParts): JsonObject {
+  const { file: damagedSegment = null, offset: damagedOffset = null } = damage ?? {};
+  return { snapshotIndex, lastIndex, damagedSegment, damagedOffset, reason };
+}
+
+/** `raft recover rejoin` */
+export const recoverRejoin = declareCommand({
+  name: "recover rejoin",
+  confirms: true,
+  summary: "Repair a damaged data directory from the other nodes",
+  description:
+    "Reinitializes the data directory. The node keeps its id, but the cluster treats it like a " +
+    "node with a new disk. Nothing is deleted: the old log, votes and snapshots move to a " +
+    "subdirectory that raft recover plan and raft log verify can read. Verified data is copied " +
+    "back, unless you pass --keep-nothing: the newest intact snapshot, and the log after it up " +
+    "to the first damaged record.\n\nWhen the node starts, it asks the leader to let it " +
+    "rejoin. The cluster removes the node's vote, sends the missing data, and restores the " +
+    "vote once the node has caught up. Until then, the other voters must be a majority " +
+    "without this node.\n\nThe command has two requirements. First, the directory must be " +
+    "damaged, or the node's state must have diverged from the other nodes. Second, the " +
+    "other voters recorded in the directory must be a majority. Use --force if nothing is " +
+    "damaged, or if more voters were added later. The command is always refused for a " +
+    "newer data format, an unreadable file, or the only voter of a cluster.\n\nRunning it " +
+    "again completes an interrupted run, and otherwise changes nothing.",
+  examples: {
+    "raft recover rejoin --data /var/lib/raft":
+      "prepare the directory of a stopped node; then start the node",
+  },
+  options: settings({
+    data: text({ placeholder: "DIR", summary: "The data directory of the stopped node" }),
+    force: toggle({
+      summary: "Proceed even if nothing is damaged, or if the directory does not " +
+        "list the newest voters",
+    }),
+    keepNothing: toggle({
+      summary: "Reuse no old data: copy everything from the other nodes",
+    }),
+  }),
+  async run(context, { options: { data: path, force, keepNothing } }) {
+    const runtime = await context.runtime();
+    await requireUsableDirectory(runtime, path);
+    const report = await readReport(context, path, { isThorough: !force });
+    const obstacle = obstacleOf(report);
+    if (obstacle !== null) {
+      const { problem, verdict, exit, fix } = obstacle;
+      throw new CommandFailure(`Cannot prepare "${path}" to rejoin: it ${verdict}`, {
+        exit,
+        why: [problemText(problem), "nothing was changed"],
+        fix,
+      });
+    }
+    const rejoined = await withProgress(
+      context,
+      "copying intact data",
+      (onProgress) =>
+        rejoinDirectory(runtime, {
+          path,
+          isNeeded: force || report.problems.some(({ isHarmless }) => isHarmless !== true),
+          objection: rejoinObjection(report, { path, isForced: force }),
+          keepsNothing: keepNothing,
+          onProgress,
+        }),
+    );
+    const { identity, asidePath, kept } = rejoined;
+    const { nodeId, instanceId } = identity;
+    return {
+      document: {
+        nodeId,
+        instanceId,
+        aside: asidePath,
+        done: kept !== null,
+        kept: kept === null ? null : fieldsOf(kept),
+      },
+      text: kept === null
+        ? `node ${nodeId} is already prepared to rejoin: nothing was changed`
+        : `node ${nodeId} is ready to rejoin, and will get the missing data from the leader; the ` +
+          `old files are in ${asidePath}\n${describeKept(kept)}`,
+      notes: [
+        `next: raft start --id ${nodeId} --data ${shellPath(path)}`,
+        `or, if the node runs with --find: ${SAME_COMMAND}`,
+      ],
+    };
+  },
+});

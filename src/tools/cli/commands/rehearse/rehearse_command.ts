@@ -1,0 +1,123 @@
+/**
+ * `raft rehearse NEW.ts`: a new release of a state machine, tried with what a cluster has done.
+ *
+ * @module
+ */
+import { duration, optional, repeated, settings, text } from "../../../../core/config/settings.ts";
+import { formatDuration } from "../../../../core/config/units.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { HEARTBEAT_MS_DEFAULT } from "../../../../base/limits.ts";
+import { type RehearsalOptions, rehearse } from "../../../rehearsal/rehearse.ts";
+import { toBytes } from "../../bytes_text.ts";
+import { declareCommand } from "../../command.ts";
+import { ExitCode } from "../../errors/exit_codes.ts";
+import type { JsonObject } from "../../output/json.ts";
+import { withProgress } from "../../output/progress_bar.ts";
+import { requireDirectory } from "../log/data_directory.ts";
+import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
+import { machineMaker } from "../start/user_machine.ts";
+import { oldFile } from "./old_file.ts";
+import { reportText } from "./report_text.ts";
+
+const KEEP_MORE = "To retain more commands for rehearsals, start the nodes with raft start " +
+  "--rehearsal-bytes SIZE";
+
+/** What machines print would come many times, and between the lines of the result. */
+async function withoutConsole<Result>(work: () => Promise<Result>): Promise<Result> {
+  const { log, info, debug, warn, error } = console;
+  const mute = (): void => {};
+  Object.assign(console, { log: mute, info: mute, debug: mute, warn: mute, error: mute });
+  return await work().finally(() => Object.assign(console, { log, info, debug, warn, error }));
+}
+
+/** `raft rehearse NEW.ts` */
+export const rehearseCommand = declareCommand({
+  name: "rehearse",
+  summary: "Test new state machine code against a cluster's real commands",
+  description: "Reads the snapshot and commands of a running cluster or a data directory, and " +
+    "replays them locally through both the old and the new code. At the cluster's active " +
+    "version, the new code must return the same results and reach the same state. If the new " +
+    "code has a later version, it is also tested after an upgrade to that version; in that test, " +
+    "changed results are counted but are not failures.\n\nThe new code must not throw, depend " +
+    "on the clock or on random numbers, lose state in a snapshot, or take a heartbeat interval " +
+    "or longer for one entry. The old and new code must be able to read each other's " +
+    "snapshots.\n\nExits with code 4 if a check fails. The command changes nothing, unless " +
+    "your state machine has side effects. Console output of the state machine is " +
+    "suppressed.\n\nA node retains its latest snapshot and the entries after it; raft start " +
+    "--rehearsal-bytes retains more. A backup contains no commands. Reading from a cluster " +
+    "requires the same permission as saving a backup.",
+  examples: {
+    "raft rehearse next.ts --old released.ts":
+      "compare next.ts with released.ts on the running cluster's commands",
+    "raft rehearse next.ts --data data/1":
+      "use the commands in data/1, and compare with the code that its node ran",
+    "raft rehearse next.ts --old released.ts --backup b.snapshot --query total":
+      "use a backup: check only snapshots and the result of the query total",
+  },
+  isForShell: false,
+  arguments: settings({
+    file: text({
+      placeholder: "NEW",
+      summary: "The new code, in the same form as for raft start " +
+        "--state-machine",
+    }),
+  }),
+  options: settings({
+    old: optional(text({
+      placeholder: "FILE",
+      summary: "The old code, which the nodes currently run",
+      defaultNote: "with --data, the file that the node was started with",
+    })),
+    data: optional(text({
+      placeholder: "DIR",
+      summary: "Read the data directory of a node, which may be running",
+    })),
+    backup: optional(text({
+      placeholder: "FILE",
+      summary: "Read a backup written by raft " +
+        "snapshot save",
+    })),
+    query: repeated({ placeholder: "BYTES", summary: "Also compare the results of this query" }),
+    heartbeatMs: duration({
+      flag: "heartbeat",
+      summary: "The cluster's heartbeat interval; each command must take less time",
+      min: 1,
+      defaultText: formatDuration(HEARTBEAT_MS_DEFAULT),
+    }),
+  }),
+  async run(context, { arguments: { file }, options: { old, data, backup, query, heartbeatMs } }) {
+    if (data !== undefined && backup !== undefined) {
+      throw new UsageError("Cannot use --data and --backup together", {
+        fix: ["remove one of the two flags"],
+      });
+    }
+    const runtime = await context.runtime();
+    if (data !== undefined) await requireDirectory(runtime, data);
+    const { path: oldPath, notes } = await withoutConsole(() =>
+      oldFile(context, { file, old, data })
+    );
+    const run = (source: Partial<RehearsalOptions>) =>
+      withProgress(context, "entries replayed", (onProgress) =>
+        rehearse({
+          createMachine: machineMaker(context, file),
+          createOldMachine: oldPath === null ? undefined : machineMaker(context, oldPath),
+          queries: (query ?? []).map(toBytes),
+          ...{ heartbeatMs, onProgress, runtime, isAlone: true, ...source },
+        }), String);
+    const cluster = { ...context.reach, timeoutMs: context.remainingMs() };
+    const found = await withoutConsole(() =>
+      backup === undefined
+        ? run(data === undefined ? { cluster } : { dataPath: data })
+        : readSnapshotFile(context, backup, (backupPath) => run({ backupPath }))
+    );
+    const more = found.commands === 0 && backup === undefined ? [KEEP_MORE] : [];
+    // What comes through a pipe was read from a copy.
+    const origin = backup === undefined ? found.origin : `the backup ${backup}`;
+    const report = { ...found, origin, notes: [...found.notes, ...notes, ...more] };
+    return {
+      document: { ...report as unknown as JsonObject, file, oldFile: oldPath },
+      text: reportText(report, { file, oldPath, style: context.style }),
+      exit: report.ok ? ExitCode.ok : ExitCode.condition,
+    };
+  },
+});

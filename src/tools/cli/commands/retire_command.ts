@@ -1,0 +1,111 @@
+/**
+ * The end of a fork: `raft recover retire`.
+ *
+ * @module
+ */
+import {
+  findSide,
+  type RetiredMember,
+  retireSide,
+  type SideMember,
+} from "../../../client/administration/retire_cluster.ts";
+import { securedRuntime } from "../../../client/connections/secured_runtime.ts";
+import { optional, settings, text } from "../../../core/config/settings.ts";
+import { UsageError } from "../../../core/config/usage_error.ts";
+import { DeniedError, RaftError, RefusedError } from "../../../base/errors.ts";
+import { describeLast } from "../../../client/administration/fork_advice.ts";
+import { declareCommand } from "../command.ts";
+import { ExitCode } from "../errors/exit_codes.ts";
+import { typedAgain } from "../line/typed_again.ts";
+
+function describeMember({ id, address, status }: SideMember): string {
+  if (status instanceof RaftError) return `node ${id} at ${address}: ${status.message}`;
+  return `node ${id} at ${address} would stop; ${describeLast("write", status.lastWrite)}`;
+}
+
+function describeResult({ id, address, error, backupFailure }: RetiredMember): string {
+  if (error !== null) return `node ${id} at ${address} is NOT retired: ${error.message}`;
+  const backups = backupFailure && ", but could not exclude its cluster's backups from --restore " +
+      `latest: ${backupFailure}`;
+  return `node ${id} at ${address} is retired${backups}`;
+}
+
+/** `raft recover retire CLUSTER_ID` */
+export const recoverRetire = declareCommand({
+  name: "recover retire",
+  summary: "Permanently stop one of two clusters with the same name",
+  description: "Use this if two clusters with the same name are running (a fork). It retires " +
+    "(permanently stops) every node of the cluster with this id, found through --endpoints. Each " +
+    "node records that it is retired, excludes its cluster's backups from --restore latest, and " +
+    "exits with code 8. No file is deleted.\n\nWarning: writes that only the retired cluster has " +
+    "are not copied to the remaining cluster.\n\n" +
+    "The command needs the operator role, but no quorum. Without --confirm it only lists the " +
+    "nodes (exit 10). If a member could not be retired, it is listed and the exit code is 5.\n\n" +
+    "A retired node that is started again with --find moves its old files to a replaced-… " +
+    "subdirectory and joins the remaining cluster.",
+  examples: {
+    "raft recover retire 54e1aad9614fe6f99083e4275128ec3b -e 10.0.0.4:7238":
+      "list the nodes that would be stopped, and change nothing",
+    "raft recover retire 54e1aad9614fe6f99083e4275128ec3b -e 10.0.0.4:7238 --confirm shop":
+      "stop those nodes permanently; shop is the cluster's name",
+  },
+  isForShell: false,
+  arguments: settings({
+    clusterId: text({ placeholder: "CLUSTER_ID", summary: "The id of the cluster to retire" }),
+  }),
+  options: settings({
+    confirm: optional(text({
+      placeholder: "CLUSTER",
+      summary: "The id or name of the cluster to retire",
+    })),
+  }),
+  async run(context, { arguments: { clusterId }, options: { confirm } }) {
+    if (!/^[0-9a-f]{32}$/.test(clusterId)) {
+      throw new UsageError(`Cannot retire "${clusterId}": expected an id of 32 hex digits`, {
+        fix: [
+          "a name cannot identify one of two clusters that share it; see their ids with: " +
+          "raft status",
+        ],
+      });
+    }
+    const { endpoints, clusterName = "", tls } = context.reach;
+    const runtime = securedRuntime(await context.runtime(), tls);
+    const target = { clusterId, clusterName, timeoutMs: context.globals.timeoutMs };
+    const members = await findSide(runtime, { ...target, endpoints });
+    const isConfirmed = confirm === clusterId ||
+      members.some(({ status }) =>
+        !(status instanceof RaftError) && confirm !== "" && confirm === status.clusterName
+      );
+    const confirmed = [`recover retire ${clusterId} --confirm ${clusterId}`];
+    if (!isConfirmed) {
+      throw new RefusedError(
+        `Cannot retire cluster ${clusterId} without confirmation: pass its id or its name to ` +
+          "--confirm",
+        [...members.map(describeMember), "writes that only this cluster has would be lost"],
+        { fix: [typedAgain(context, confirmed, { endpoints })] },
+      );
+    }
+    const results = await retireSide(runtime, { ...target, members });
+    const left = results.filter(({ error }) => error !== null);
+    const denied = left.find(({ error }) => error instanceof DeniedError);
+    if (denied !== undefined && left.length === results.length) throw denied.error;
+    const again = typedAgain(context, confirmed, { endpoints: left.map(({ address }) => address) });
+    return {
+      document: {
+        clusterId,
+        members: results.map(({ id, address, error, backupFailure }) => ({
+          id,
+          address,
+          retired: error === null,
+          error: error?.message ?? null,
+          backupError: backupFailure || null,
+        })),
+      },
+      text: results.map(describeResult),
+      notes: left.length === 0
+        ? []
+        : [`stop the remaining nodes manually, or retry when they are reachable: ${again}`],
+      exit: left.length === 0 ? ExitCode.ok : ExitCode.unreachable,
+    };
+  },
+});

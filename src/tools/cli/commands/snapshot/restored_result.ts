@@ -1,0 +1,58 @@
+/**
+ * The result that `raft snapshot restore` and `raft backup restore` print.
+ *
+ * @module
+ */
+import { rootsDirectoryNote } from "../../../../base/advice.ts";
+import { CLUSTER_DEFAULT } from "../../../../core/config/start_settings.ts";
+import { formatSize } from "../../../../core/config/units.ts";
+import type { FileSystem } from "../../../../base/runtime/runtime.ts";
+import { isRoots } from "../../../../core/storage/directory/foreign_files.ts";
+import type { RestoredDirectory } from "../../../../core/storage/repair/restore_directory.ts";
+import { machineVersionOf, type NodeId } from "../../../../base/types.ts";
+import { shellPath } from "../../bytes_text.ts";
+import type { JsonObject } from "../../output/json.ts";
+import { machineVersionText } from "../log/command_decoding.ts";
+
+/** The node that a restore has created. */
+interface RestoredNode extends RestoredDirectory {
+  readonly id: NodeId;
+  readonly data: string;
+  readonly clusterName: string;
+  readonly hasCustomMachine: boolean;
+}
+
+/** Describes the restored directory, and the commands that start the new cluster. */
+export async function restoredResult(
+  files: FileSystem,
+  node: RestoredNode,
+): Promise<{ document: JsonObject; text: string[]; notes: string[] }> {
+  const { id, data, clusterName, from, revision, totalBytes, clusterId } = node;
+  const { lastIncludedIndex: index, lastIncludedTerm: term } = from;
+  const needs = machineVersionText(from.configuration);
+  const flag = needs !== "" || node.hasCustomMachine ? " --state-machine FILE" : "";
+  const name = clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${clusterName}`;
+  return {
+    document: {
+      id,
+      data,
+      cluster: clusterName,
+      clusterId,
+      index,
+      term,
+      revision,
+      bytes: totalBytes,
+      formerClusterId: from.clusterId,
+      machineVersion: machineVersionOf(from.configuration),
+    },
+    text: [
+      `restored node ${id} of the new cluster ${clusterName} ${clusterId} in ${data}: ` +
+      `${formatSize(totalBytes)} up to index ${index}, term ${term}; its newest revision is ` +
+      `${revision}${needs}`,
+      `next: raft start --id ${id} --data ${shellPath(data)}${name} --listen HOST:PORT${flag}`,
+      "then, on other machines, with empty directories: " +
+      `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT${flag}`,
+    ],
+    notes: await isRoots(files, data) ? [rootsDirectoryNote(data)] : [],
+  };
+}

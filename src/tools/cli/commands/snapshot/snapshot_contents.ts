@@ -1,0 +1,115 @@
+/**
+ * A snapshot file that somebody named, wherever it comes from, and what it covers.
+ *
+ * @module
+ */
+import type { SignalName } from "../../../../base/runtime/process.ts";
+import type { Runtime } from "../../../../base/runtime/runtime.ts";
+import { toByteString } from "../../../../core/state_machine/byte_string.ts";
+import { refuseEtcdDirectory } from "../../../../core/storage/directory/etcd_directory.ts";
+import type { StoredSnapshot } from "../../../../core/storage/snapshots/snapshot_store.ts";
+import type { CommandContext } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { MAGIC_BYTES, refuseForeignBackup } from "../import/no_export.ts";
+import type { JsonObject } from "../../output/json.ts";
+import { onStopSignals, signalExitCode, standardInputOf } from "../../terminal.ts";
+import { machineVersionOf } from "../../../../base/types.ts";
+import { configurationFields } from "../log/command_decoding.ts";
+
+/**
+ * Reads the snapshot at `path`. One that comes through a pipe, or with `-` from standard input, is
+ * kept in a temporary file as long as that takes: it is read more than once.
+ *
+ * @param context The command.
+ * @param path What the user named.
+ * @param readFile Gets a path at which the file can be read at any place.
+ */
+export async function readSnapshotFile<Result>(
+  context: CommandContext,
+  path: string,
+  readFile: (path: string) => Promise<Result>,
+): Promise<Result> {
+  const { host } = context;
+  const read = async (copy: string): Promise<Result> => {
+    refuseForeignBackup(await headOf(await context.runtime(), copy));
+    return await readFile(copy);
+  };
+  const isInput = path === "-";
+  if (!isInput && !await host.files.isStream(path)) {
+    await requireFile(await context.runtime(), path);
+    return await read(path);
+  }
+  const chunks = isInput
+    ? standardInputOf(host, ["pass a file name, or redirect standard input: < FILE"])
+    : host.files.chunks(path);
+  const directory = await host.files.makeTemporaryDirectory("raft-snapshot-");
+  const end = (signal: SignalName): void => {
+    host.files.removeDirectory(directory);
+    host.exitNow(signalExitCode(signal));
+  };
+  const release = onStopSignals(context, end);
+  try {
+    const copy = await copyTo(await context.runtime(), `${directory}/snapshot`, chunks);
+    return await read(copy);
+  } finally {
+    host.files.removeDirectory(directory);
+    release();
+  }
+}
+
+/** How a file begins, one character for each byte. */
+async function headOf(runtime: Runtime, path: string): Promise<string> {
+  const file = await runtime.files.open(path, "read");
+  try {
+    const head = new Uint8Array(MAGIC_BYTES);
+    return toByteString(head.subarray(0, await file.read(head, 0)));
+  } finally {
+    await file.close();
+  }
+}
+
+async function copyTo(
+  runtime: Runtime,
+  path: string,
+  chunks: AsyncIterable<Uint8Array>,
+): Promise<string> {
+  const file = await runtime.files.open(path, "create");
+  try {
+    let position = 0;
+    for await (const chunk of chunks) {
+      file.write([chunk], position);
+      position += chunk.length;
+    }
+  } finally {
+    await file.close();
+  }
+  return path;
+}
+
+async function requireFile(runtime: Runtime, path: string): Promise<void> {
+  await refuseEtcdDirectory(runtime.files, path);
+  if (await runtime.files.size(path) !== null) return;
+  throw new CommandFailure(`Cannot find the snapshot "${path}"`, {
+    exit: ExitCode.notFound,
+    fix: [
+      "use a file written by raft snapshot save, or a file in snapshots/ in a data directory",
+    ],
+  });
+}
+
+/** What a snapshot covers, in a document. */
+export function snapshotFields(path: string, { meta, totalBytes }: StoredSnapshot): JsonObject {
+  return {
+    file: path,
+    bytes: totalBytes,
+    index: meta.lastIncludedIndex,
+    term: meta.lastIncludedTerm,
+    timestampMs: meta.logTimeMs,
+    clusterId: meta.clusterId,
+    snapshotId: meta.snapshotId,
+    machineVersion: machineVersionOf(meta.configuration),
+    configurationIndex: meta.configurationIndex,
+    configuration: configurationFields(meta.configuration),
+    ...(meta.isBase && { base: true }),
+  };
+}

@@ -1,0 +1,57 @@
+/**
+ * The flags of `raft start` about backups: which fit together, and what they mean.
+ *
+ * @module
+ */
+import type { BackupOptions } from "../../../../server/autopilot/autopilot_options.ts";
+import type { SettingValues } from "../../../../core/config/settings.ts";
+import type { startSettings } from "../../../../core/config/start_settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { BACKUP_EVERY_MS_DEFAULT } from "../../../../base/limits.ts";
+import { shellWord } from "../../bytes_text.ts";
+import type { CommandContext } from "../../command.ts";
+import type { ResolvedField } from "../../line/resolve_settings.ts";
+import { bucketOf, openPlace } from "../backup/named_place.ts";
+
+type Values = SettingValues<(typeof startSettings)["shape"]>;
+
+/** Refuses those that do not. */
+export function checkBackupFlags(values: Values): void {
+  const { backup, backupEveryMs, backupKeep, restore } = values;
+  if (backup !== undefined) return void bucketOf(backup, values);
+  const flag = restore !== undefined
+    ? "--restore"
+    : backupKeep !== undefined
+    ? "--backup-keep"
+    : backupEveryMs !== BACKUP_EVERY_MS_DEFAULT && "--backup-every";
+  if (flag === false) return;
+  throw new UsageError(`Cannot use ${flag} without --backup`, {
+    fix: ["set the backup destination: --backup DIR, or --backup s3://BUCKET/PREFIX"],
+  });
+}
+
+/** Does not access the destination, because a member must start without it. */
+export async function backupOptionsOf(
+  context: CommandContext,
+  values: Values,
+): Promise<BackupOptions | undefined> {
+  if (values.backup === undefined) return undefined;
+  return {
+    place: await openPlace(context, { named: values.backup, values }),
+    everyMs: values.backupEveryMs,
+    keep: values.backupKeep ?? null,
+    wantsLatest: values.restore !== undefined,
+    mayBeNew: values.new,
+    restoreAfterMs: values.restoreAfterMs,
+  };
+}
+
+/** The command line of this process without `--restore-after`, quoted for a shell. */
+export function startCommandOf(resolved: readonly ResolvedField[]): string {
+  const words = resolved.flatMap(({ field: { flag }, raw, source }) => {
+    if (source !== "flag" || flag === "restore-after") return [];
+    if (typeof raw === "boolean") return raw ? [`--${flag}`] : [];
+    return [`--${flag}`, shellWord(new TextEncoder().encode(String(raw)))];
+  });
+  return ["raft start", ...words].join(" ");
+}

@@ -1,0 +1,110 @@
+/**
+ * The flags of `raft start` by which a node finds the others: which fit together, and what they
+ * mean to the autopilot.
+ *
+ * @module
+ */
+import type { Finding } from "../../../../server/autopilot/autopilot_options.ts";
+import {
+  discoverBy,
+  type DiscoveryOptions,
+  isFile,
+  parseEntries,
+} from "../../../../server/autopilot/discovery.ts";
+import { parseAddress } from "../../../../core/config/address.ts";
+import type { SettingValues } from "../../../../core/config/settings.ts";
+import type { startSettings } from "../../../../core/config/start_settings.ts";
+import { formatDuration } from "../../../../core/config/units.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { REPLACE_AFTER_MS_DEFAULT } from "../../../../base/limits.ts";
+
+type Values = SettingValues<(typeof startSettings)["shape"]>;
+
+/** Less is no death, but an election that takes long. */
+const ELECTION_TIMEOUTS_OF_SILENCE_MIN = 3;
+
+/** Refuses those that do not fit together. */
+export function checkFindFlags(values: Values): void {
+  const { find, expect, voters, replaceAfterMs, electionTimeoutMs, learner, witness } = values;
+  if (voters === undefined && replaceAfterMs !== REPLACE_AFTER_MS_DEFAULT) {
+    throw refusal(
+      "--replace-after without --voters",
+      "set the target number of voters: --voters 3",
+    );
+  }
+  if (find === undefined) {
+    if (expect === undefined && voters === undefined) return;
+    const flag = voters === undefined ? "--expect" : "--voters";
+    throw refusal(
+      `${flag} without --find`,
+      "enable discovery instead of using --id: --find NAME",
+    );
+  }
+  if (values.id !== undefined) {
+    throw refusal(
+      "--id with --find: the cluster assigns node ids",
+      "omit --id; an existing node keeps its id if you pass its data directory: --data " +
+        `${values.data ?? `raft-data/${values.id}`}`,
+    );
+  }
+  const other = values.bootstrap
+    ? "--bootstrap"
+    : values.peers
+    ? "--peers"
+    : values.join && "--join";
+  if (other) {
+    throw refusal(
+      `${other} with --find`,
+      `omit ${other}: --find bootstraps or joins the cluster automatically`,
+    );
+  }
+  if (expect === undefined && voters === undefined && !learner && !witness) {
+    throw refusal("--find without --expect", "set the number of initial members: --expect 3");
+  }
+  if (expect !== undefined && voters !== undefined && expect > voters) {
+    throw refusal(
+      `--expect ${expect} with --voters ${voters}: every initial member stays a voter, so ` +
+        "--expect cannot exceed --voters",
+      `omit --expect: ${voters} nodes then bootstrap the cluster, and the others become spares ` +
+        "(standby nodes)",
+    );
+  }
+  if (
+    voters !== undefined && replaceAfterMs < ELECTION_TIMEOUTS_OF_SILENCE_MIN * electionTimeoutMs
+  ) {
+    throw refusal(
+      `--replace-after ${formatDuration(replaceAfterMs)} with --election-timeout ${
+        formatDuration(electionTimeoutMs)
+      }`,
+      `set --replace-after to at least ${ELECTION_TIMEOUTS_OF_SILENCE_MIN} times ` +
+        "--election-timeout",
+    );
+  }
+  const port = values.listen === undefined ? 1 : parseAddress(values.listen).port;
+  if (port === 0) {
+    throw refusal(
+      "port 0 with --find",
+      "use a fixed port in --listen, because discovery needs to know it",
+    );
+  }
+  if (!isFile(find)) parseEntries(find, port);
+}
+
+/** How the node finds its cluster; the flags were checked. */
+export function findingOf(
+  values: Values,
+  options: Omit<DiscoveryOptions, "advertise">,
+): Finding {
+  const { find, advertise, expect, voters, replaceAfterMs, learner, witness } = values;
+  return {
+    discovery: discoverBy(find!, { ...options, advertise }),
+    expect: expect ?? voters ?? 1,
+    voters: voters ?? expect ?? 1,
+    replaceAfterMs: voters === undefined ? null : replaceAfterMs,
+    joinsAs: witness ? "addWitness" : learner ? "addLearner" : "addSpare",
+  };
+}
+
+function refusal(what: string, fix: string): UsageError {
+  return new UsageError(`Cannot use ${what}`, { fix: [fix] });
+}

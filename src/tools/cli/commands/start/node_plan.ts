@@ -1,0 +1,430 @@
+/**
+ * The plan that a node is started with, made of the flags of `raft start`: addresses that agree,
+ * and how the cluster comes about. What does not fit together is refused, also before anybody types
+ * it.
+ *
+ * @module
+ */
+import { hostOf, isLoopbackHost, joinAddress } from "../../../../base/address.ts";
+import { assert } from "../../../../base/assert.ts";
+import {
+  isLoopback,
+  isWildcard,
+  parseAddress,
+  type Peer,
+} from "../../../../core/config/address.ts";
+import { checkSettings, settings, type SettingValues } from "../../../../core/config/settings.ts";
+import { CLUSTER_DEFAULT, startSettings } from "../../../../core/config/start_settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { WITNESS_STORE_BYTES_DEFAULT } from "../../../../base/limits.ts";
+import { deriveClusterId } from "../../../../server/startup/cluster_id.ts";
+import type { NodeOptions } from "../../../../server/node/raft_options.ts";
+import type { Routes } from "../../../../base/runtime/runtime.ts";
+import { type KnownAs, readKnownAs } from "../../../../core/storage/directory/identity_file.ts";
+import type { Address, NodeId } from "../../../../base/types.ts";
+import type { CommandContext } from "../../command.ts";
+import type { ResolvedField } from "../../line/resolve_settings.ts";
+import { checkBackupFlags } from "./backup_flags.ts";
+import { checkFindFlags } from "./find_flags.ts";
+import { BUILT_IN } from "./user_machine.ts";
+
+/** The checked flags of `raft start`. */
+export type StartValues = SettingValues<(typeof startSettings)["shape"]>;
+
+/** How the cluster comes about, for a data directory without an identity. */
+export type Formation =
+  | { readonly kind: "bootstrap" }
+  | { readonly kind: "peers"; readonly peers: readonly Peer[] }
+  | { readonly kind: "join"; readonly endpoints: readonly Address[]; readonly learner: boolean }
+  | { readonly kind: "existing" };
+
+/** What a node is started with. */
+export interface NodePlan {
+  readonly nodeId: NodeId;
+  readonly dataPath: string;
+  readonly clusterName: string;
+  readonly listen: Address;
+  readonly advertise: Address;
+  /** Where the cluster knows the node, if elsewhere: kept if the node is reached there. */
+  readonly knownAs?: Address;
+  /** Where members may be as well. */
+  readonly otherAddresses: readonly { readonly id?: NodeId; readonly address: Address }[];
+  readonly formation: Formation;
+}
+
+const LISTEN_DEFAULT = "127.0.0.1:7238";
+
+/** Who looks for other machines has to be reached by them. */
+const LISTEN_FOUND = "0.0.0.0:7238";
+
+/** An election needs to outlast a few heartbeats. */
+const HEARTBEATS_IN_ELECTION_TIMEOUT_MIN = 3;
+
+function formationOf({ bootstrap, peers, join, learner }: StartValues): Formation {
+  const given = [
+    ...(bootstrap ? ["--bootstrap"] : []),
+    ...(peers === undefined ? [] : ["--peers"]),
+    ...(join === undefined ? [] : ["--join"]),
+  ];
+  if (given.length > 1) {
+    throw new UsageError(`Cannot use ${given.join(" together with ")}`, {
+      fix: [
+        "--bootstrap creates a single-node cluster",
+        "--peers creates a cluster of all the listed nodes",
+        "--join joins an existing cluster",
+      ],
+    });
+  }
+  if (learner && join === undefined) {
+    throw new UsageError(
+      "Cannot use --learner without --join: the initial members of a cluster are always voters",
+    );
+  }
+  if (join !== undefined) return { kind: "join", endpoints: join, learner };
+  if (peers !== undefined) return { kind: "peers", peers };
+  return bootstrap ? { kind: "bootstrap" } : { kind: "existing" };
+}
+
+/** Refuses what only a witness can do for a server, and the other way round. */
+function checkWitness(values: StartValues, known: KnownAs | null): void {
+  const { id, witness, witnessStoreBytes, etcd, stateMachine, learner, bootstrap, peers } = values;
+  const refusal = (what: string, fix: string): UsageError =>
+    new UsageError(`Cannot use ${what}`, { fix: [fix] });
+  if (witness && known !== null && !known.isWitness) {
+    throw new UsageError(
+      `Cannot use --witness on "${dataPathOf(values)}": this data directory ` +
+        "belongs to a server, not a witness",
+      {
+        fix: [
+          `to start node ${id} as a server, omit --witness`,
+          "a witness must join as a new member: raft start --id NEW --data NEW_DIR --witness " +
+          "--join HOST:PORT",
+        ],
+      },
+    );
+  }
+  if (!witness && !known?.isWitness) {
+    if (witnessStoreBytes === WITNESS_STORE_BYTES_DEFAULT) return;
+    throw refusal(
+      "--witness-store on a node that is not a witness",
+      "omit --witness-store, or add --witness to start a new witness",
+    );
+  }
+  if (etcd !== undefined) {
+    throw refusal(
+      "--etcd on a witness: a witness stores no keys",
+      "use --etcd only on the servers",
+    );
+  }
+  if (stateMachine !== BUILT_IN) {
+    const fix = "use --state-machine only on the servers: a witness works with any state machine";
+    throw refusal("--state-machine on a witness: a witness runs no state machine", fix);
+  }
+  if (learner) {
+    const fix = "for a replica that does not vote, use --learner; for a voter without a copy of " +
+      "the data, use --witness";
+    throw refusal("--learner with --witness: a witness must be able to vote", fix);
+  }
+  if (values.find !== undefined) return;
+  if (known !== null || (values.join !== undefined && !bootstrap && peers === undefined)) return;
+  const what = bootstrap ? "with --bootstrap" : peers ? "with --peers" : "without --join";
+  throw refusal(
+    `--witness ${what}: a witness can only join an existing cluster`,
+    `start the servers first, then: raft start --id ${id} --witness --join HOST:PORT`,
+  );
+}
+
+/** This node's entry in --peers. */
+function ownEntry({ id, peers }: StartValues): Peer | undefined {
+  const own = peers?.find((peer) => peer.id === id);
+  if (peers !== undefined && own === undefined) {
+    const ids = peers.map((peer) => peer.id).join(", ");
+    throw new UsageError(
+      `Cannot start node ${id}: it is missing from --peers, which lists ${ids}`,
+      {
+        fix: ["use the same --peers on every node, and include the node itself"],
+      },
+    );
+  }
+  return own;
+}
+
+function advertiseOf(
+  values: StartValues,
+  { listen, own, known }: {
+    readonly listen: Address;
+    readonly own: Peer | undefined;
+    readonly known: KnownAs | null;
+  },
+): Address {
+  const { advertise } = values;
+  if (advertise !== undefined && own !== undefined && advertise !== own.address) {
+    throw new UsageError(
+      `Cannot advertise ${advertise}: --peers lists node ${own.id} at ${own.address}`,
+      { fix: ["omit --advertise, or use the same address in both flags"] },
+    );
+  }
+  const address = advertise ?? movedTo(values, known) ?? own?.address ?? listen;
+  if (!isWildcard(address)) return address;
+  const { port } = parseAddress(listen);
+  throw new UsageError(
+    `Cannot advertise ${address}: other machines cannot connect to a wildcard address`,
+    {
+      why: ["other nodes and clients use the advertised address to connect to this node"],
+      fix: [`set an address at which they can reach this machine: --advertise HOST:${port}`],
+    },
+  );
+}
+
+/**
+ * This node's place in a list that was written after its cluster was founded: it has moved. The
+ * list that founded the cluster, which may stay in a unit for ever, says nothing new.
+ */
+function listedAnew({ id, peers }: StartValues, known: KnownAs | null): Address | undefined {
+  if (known === null || peers === undefined) return undefined;
+  const isFounding = deriveClusterId(known.clusterName, peers) === known.clusterId;
+  return isFounding ? undefined : peers.find((peer) => peer.id === id)?.address;
+}
+
+/** Where a node that its cluster knows is now, by its --listen; null for one that is not known. */
+function movedTo({ listen }: StartValues, known: KnownAs | null): Address | null {
+  const address = known?.address ?? null;
+  if (address === null || listen === undefined || !isWildcard(listen)) {
+    return address === null ? null : listen ?? address;
+  }
+  // Every interface of the same machine, at a port that may be another one.
+  return joinAddress({ host: parseAddress(address).host, port: parseAddress(listen).port });
+}
+
+/** The addresses in flags that found no cluster any more. */
+function otherAddressesOf({ id, peers = [], join = [] }: StartValues): NodePlan["otherAddresses"] {
+  return [...peers.filter((peer) => peer.id !== id), ...join.map((address) => ({ address }))];
+}
+
+/** A node that joins must be reached by the members, and is none of them itself. */
+function checkJoin(endpoints: readonly Address[], advertise: Address): void {
+  if (endpoints.includes(advertise)) {
+    throw new UsageError(`Cannot join at ${advertise}: that is this node's own address`, {
+      fix: [
+        "pass the address of an existing member: --join HOST:PORT",
+        "or give this node a different address with --listen",
+      ],
+    });
+  }
+  const far = endpoints.find((endpoint) => !isLoopback(endpoint));
+  if (far === undefined || !isLoopback(advertise)) return;
+  throw new UsageError(
+    `Cannot join from ${advertise}: other machines cannot reach a loopback address`,
+    {
+      why: [
+        `the cluster is at ${far}, and its nodes would use the loopback address to connect to ` +
+        "this node",
+      ],
+      fix: [
+        "set an address at which they can reach this machine: --listen HOST:PORT, or " +
+        "--advertise HOST:PORT",
+      ],
+    },
+  );
+}
+
+/** Each of a node's services has a port of its own: the system would blame another process. */
+function checkPorts(listen: Address, { http, etcd }: StartValues): void {
+  const taken = [{ flag: "--listen", address: listen }];
+  for (const [flag, address] of [["--etcd", etcd], ["--http", http]] as const) {
+    if (address === undefined) continue;
+    const other = taken.find((one) => meets(one.address, address));
+    if (other !== undefined) {
+      throw new UsageError(`Cannot use ${address} for both ${other.flag} and ${flag}`, {
+        fix: ["use a different port for each flag"],
+      });
+    }
+    taken.push({ flag, address });
+  }
+}
+
+/** Whether the system lets only one of them be listened on; port 0 is any that is free. */
+function meets(one: Address, other: Address): boolean {
+  const { host, port } = parseAddress(one);
+  const second = parseAddress(other);
+  const isSameHost = host === second.host || covers(one, second.host) || covers(other, host);
+  return isSameHost && port === second.port && port !== 0;
+}
+
+/** Whether an address stands for this host, too: all of IPv4 leaves IPv6 to others. */
+function covers(address: Address, host: string): boolean {
+  return isWildcard(address) && !(address.startsWith("0.0.0.0:") && host.includes(":"));
+}
+
+/** Where the data directory is. */
+export function dataPathOf({ data, id, find, cluster = CLUSTER_DEFAULT }: StartValues): string {
+  return data ?? `raft-data/${find === undefined ? id : cluster.replace(/[^\w-]/g, "_")}`;
+}
+
+function checkTiming({ heartbeatMs, electionTimeoutMs }: StartValues): void {
+  if (electionTimeoutMs >= heartbeatMs * HEARTBEATS_IN_ELECTION_TIMEOUT_MIN) return;
+  throw new UsageError(
+    `Cannot use --election-timeout ${electionTimeoutMs}ms with --heartbeat ${heartbeatMs}ms`,
+    {
+      fix: [
+        `set --election-timeout to at least ${HEARTBEATS_IN_ELECTION_TIMEOUT_MIN} times --heartbeat`,
+      ],
+    },
+  );
+}
+
+/**
+ * Refuses flags that say nothing, or two things, of who a node is.
+ *
+ * @returns Whether it is told its id.
+ */
+export function isNamed(values: StartValues): boolean {
+  checkFindFlags(values);
+  checkBackupFlags(values);
+  if (values.find !== undefined) return false;
+  if (values.id !== undefined) return true;
+  throw new UsageError("Cannot start a node without --id or --find", {
+    fix: [
+      "for a single-node cluster: raft start --id 1 --bootstrap",
+      "for discovery, run this on every machine: raft start --find NAME --expect 3",
+    ],
+  });
+}
+
+/** What a node that finds the others is started with, but for what it finds out. */
+export function planFound(
+  values: StartValues,
+  known: KnownAs | null,
+): Pick<NodePlan, "dataPath" | "clusterName" | "listen"> {
+  checkTiming(values);
+  checkWitness(values, known);
+  const listen = values.listen ?? LISTEN_FOUND;
+  checkPorts(listen, values);
+  if (values.advertise !== undefined && isWildcard(values.advertise)) {
+    throw new UsageError(
+      `Cannot advertise ${values.advertise}: other machines cannot connect to a wildcard address`,
+    );
+  }
+  const clusterName = values.cluster ?? known?.clusterName ?? CLUSTER_DEFAULT;
+  return { dataPath: dataPathOf(values), clusterName, listen };
+}
+
+/**
+ * Works out what is not said and refuses what does not fit together.
+ *
+ * @param values The checked flags.
+ * @param known What the data directory says of the node; null before it has a cluster.
+ */
+export function planNode(values: StartValues, known: KnownAs | null = null): NodePlan {
+  const { id } = values;
+  assert(id !== undefined, "a node that is planned has an id");
+  checkTiming(values);
+  checkWitness(values, known);
+  // A node that has a cluster keeps it: --peers and --bootstrap found one, and change none.
+  const formation: Formation = known === null ? formationOf(values) : { kind: "existing" };
+  // One that has restored its cluster is where the list has it, until that cluster knows better.
+  const isUnplaced = known === null || (known.address === null && values.restore !== undefined);
+  const own = isUnplaced ? ownEntry(values) : undefined;
+  const listen = values.listen ?? listedAnew(values, known) ?? known?.address ?? own?.address ??
+    LISTEN_DEFAULT;
+  checkPorts(listen, values);
+  const advertise = advertiseOf({ ...values, listen }, { listen, own, known });
+  const knownAs = values.advertise === undefined ? known?.address ?? null : null;
+  if (formation.kind === "join") checkJoin(formation.endpoints, advertise);
+  return {
+    nodeId: id,
+    dataPath: dataPathOf(values),
+    clusterName: values.cluster ?? known?.clusterName ?? CLUSTER_DEFAULT,
+    listen,
+    advertise,
+    ...(knownAs === null || knownAs === advertise ? {} : { knownAs }),
+    otherAddresses: known === null ? [] : otherAddressesOf(values),
+    formation,
+  };
+}
+
+/** The flags that say who a node is, where, and in which cluster. */
+const FLAGS_OF_PLACE: ReadonlySet<string> = new Set(
+  ["id", "data", "listen", "advertise", "cluster", "bootstrap", "peers", "join", "restore", "new"],
+);
+
+/** What a node needs of its command line to advise another one. */
+export function commandLineOf(
+  { peers = [], join = [] }: StartValues,
+  resolved: readonly ResolvedField[],
+): NonNullable<NodeOptions["commandLine"]> {
+  const flags = resolved.flatMap(({ field: { flag }, raw, source }) => {
+    if (source !== "flag" || FLAGS_OF_PLACE.has(flag)) return [];
+    if (typeof raw === "boolean") return raw ? [`--${flag}`] : [];
+    return [`--${flag}`, String(raw)];
+  });
+  return { named: [...peers, ...join.map((address) => ({ address }))], flags };
+}
+
+/**
+ * Where a node listens. One that joins with --advertise alone is not reached at the default: where
+ * that address is this machine's it listens there, as it will at every later start.
+ */
+export async function listenOf(
+  { listen, advertise, formation }: NodePlan,
+  { values, routes }: { readonly values: StartValues; readonly routes: Routes | undefined },
+): Promise<Address> {
+  if (formation.kind !== "join" || values.listen !== undefined || routes === undefined) {
+    return listen;
+  }
+  // A tunnel may lead from another port of loopback to the default.
+  if (isLoopback(advertise)) return listen;
+  for (const address of await routes.lookUpOwn(hostOf(advertise)).catch(() => [])) {
+    if (isLoopbackHost(address) || await routes.sourceFor(address) === address) return advertise;
+  }
+  return listen;
+}
+
+/** How a message calls a setting: as whoever wrote it did. */
+function nameOf({ field, source }: ResolvedField): string {
+  if (source === "environment") return field.environment ?? field.flag;
+  return source === "file" ? field.fileKey : `--${field.flag}`;
+}
+
+/** The refusal of a call, or null where it refuses nothing. */
+async function refusalOf(call: () => unknown): Promise<string | null> {
+  try {
+    await call();
+    return null;
+  } catch (error) {
+    if (error instanceof UsageError) return error.message;
+    throw error;
+  }
+}
+
+/**
+ * A line for each value that cannot be used, else for the first that does not fit the others.
+ *
+ * @param resolved The settings of a node; others are passed over.
+ */
+export async function startRefusals(
+  context: Pick<CommandContext, "runtime">,
+  resolved: readonly ResolvedField[],
+): Promise<string[]> {
+  const own = resolved.filter(({ field }) => field.key in startSettings.shape);
+  const raw: Record<string, unknown> = {};
+  const refusals: string[] = [];
+  for (const one of own) {
+    const { field, raw: value } = one;
+    if (value === undefined) continue;
+    raw[field.key] = value;
+    const shape = { [field.key]: startSettings.shape[field.key as keyof StartValues] };
+    const group = settings(shape);
+    const check = (): unknown => checkSettings({ group, raw, nameOf: () => nameOf(one) });
+    const refusal = await refusalOf(check);
+    if (refusal !== null) refusals.push(refusal);
+  }
+  // Without an id nothing says yet which node is meant: it comes with the command.
+  if (refusals.length > 0 || (raw["id"] ?? raw["find"]) === undefined) return refusals;
+  const values = checkSettings({ group: startSettings, raw, nameOf: ({ flag }) => `--${flag}` });
+  const known = await readKnownAs(await context.runtime(), dataPathOf(values)).catch(() => null);
+  const refusal = await refusalOf(() =>
+    isNamed(values) ? planNode(values, known) : planFound(values, known)
+  );
+  return refusal === null ? [] : [refusal];
+}

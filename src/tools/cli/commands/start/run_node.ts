@@ -1,0 +1,289 @@
+/**
+ * One node of `raft start`, run to its end: with its plan, its state machine, the signals that it
+ * heeds, and the word to whoever waits for it.
+ *
+ * @module
+ */
+import type { Place } from "../../../../server/autopilot/autopilot_options.ts";
+import { parseAddress } from "../../../../core/config/address.ts";
+import { nodeSettings } from "../../../../core/config/start_settings.ts";
+import type { HttpPages } from "../../../../server/pages/http_pages.ts";
+import { leaveOnStop } from "../../../../server/library/leave_on_stop.ts";
+import { Raft } from "../../../../server/library/raft.ts";
+import { RemovedError } from "../../../../server/node/cluster/removed_error.ts";
+import type { NodeOptions } from "../../../../server/node/raft_options.ts";
+import type { LogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
+import { TraceWriter } from "../../../../core/observability/trace_writer.ts";
+import { sleep } from "../../../../base/runtime/next_turn.ts";
+import type { Runtime } from "../../../../base/runtime/runtime.ts";
+import { readKnownAs } from "../../../../core/storage/directory/identity_file.ts";
+import type { NodeId } from "../../../../base/types.ts";
+import { awaitValidCertificate } from "../../certificate_dates.ts";
+import type { CommandContext, GlobalValues } from "../../command.ts";
+import {
+  commandLineOf,
+  dataPathOf,
+  isNamed,
+  listenOf,
+  type NodePlan,
+  planFound,
+  planNode,
+  type StartValues,
+} from "./node_plan.ts";
+import { onStopSignals } from "../../terminal.ts";
+import { tlsFilesOf } from "../../tls_flags.ts";
+import { BUILT_IN, explainMachineFailure, noteMachine, openMachine } from "./user_machine.ts";
+
+/** So long before the end of --stop-timeout a stop in good order is given up, in milliseconds. */
+const GIVE_UP_AHEAD_MS = 500;
+
+/** So long before the end of --stop-timeout the process ends in any case, in milliseconds. */
+export const END_AHEAD_MS = 300;
+
+/** Whether people read the log: then the next commands to type are printed between its lines. */
+export function isTextLog(context: CommandContext, { logFormat }: StartValues): boolean {
+  if (logFormat === "auto") return context.host.standardError.isTerminal;
+  return logFormat === "text";
+}
+
+/** What to type next, for a person who has just started a node. */
+function nextSteps(
+  { formation }: NodePlan,
+  node: Raft,
+  { stateMachine, ...globals }: Pick<StartValues, "stateMachine"> & GlobalValues,
+): string[] {
+  const { witness, members } = node.status();
+  const isWitness = witness?.id === node.nodeId;
+  const known = isWitness && formation.kind === "existing" && members.length > 0
+    ? members.map(({ address }) => address)
+    : formation.kind === "peers"
+    ? formation.peers.map(({ address }) => address)
+    : formation.kind === "join"
+    ? [...formation.endpoints, node.address]
+    : [node.address];
+  const endpoints = known.join(",");
+  const isDefault = endpoints === "127.0.0.1:7238";
+  return [
+    `${
+      isWitness ? "witness" : "node"
+    } ${node.nodeId} is ready at ${node.address}; next, in another terminal:`,
+    ...(isDefault ? [] : [`  export RAFT_ENDPOINTS=${endpoints}`]),
+    ...(tlsFilesOf(globals) === undefined
+      ? []
+      : ["  export RAFT_TLS_DIR=DIR    # create it with: raft tls client NAME"]),
+    ...(isWitness
+      ? ["  raft health", "  raft doctor"]
+      : stateMachine === BUILT_IN
+      ? ["  raft put greeting hello", "  raft get greeting"]
+      : ["  raft propose COMMAND", "  raft query QUERY"]),
+    "  raft status",
+  ];
+}
+
+/** Tells whoever waits for it that the node is ready. */
+async function announce(
+  context: CommandContext,
+  { node, values, http }: { node: Raft; values: StartValues; http: HttpPages },
+): Promise<void> {
+  const { nodeId, address, clusterId } = node;
+  const document = {
+    ready: values.ready,
+    nodeId,
+    address,
+    clusterId,
+    pid: context.host.pid,
+    ...(http.address === null ? {} : { http: http.address }),
+    ...(node.etcdAddress === null ? {} : { etcd: node.etcdAddress }),
+  };
+  if (values.readyFile !== undefined) {
+    await context.host.files.replace(values.readyFile, `${JSON.stringify(document)}\n`);
+  }
+  // One that waits in a unit file may start what needs this node.
+  await context.host.notifyServiceManager(`READY=1\nSTATUS=Node ${nodeId} at ${address}`);
+  if (context.isJson) await context.emit(document);
+}
+
+/** SIGHUP: takes a new certificate. What is new or wrong is in the log already. */
+async function reloadCertificate(node: Raft, logger: LogtapeLogger): Promise<void> {
+  const isNew = await node.renewCertificate().catch(() => true);
+  if (!isNew) logger.info("SIGHUP: no new certificate found");
+}
+
+/** Stops the node in good order, and the process anyway when that takes too long. */
+function stopInTime(
+  context: CommandContext,
+  { node, logger, values }: { node: Raft; logger: LogtapeLogger; values: StartValues },
+): void {
+  context.host.endWithin(values.stopTimeoutMs - END_AHEAD_MS);
+  const timeoutMs = values.stopTimeoutMs - GIVE_UP_AHEAD_MS;
+  context.runtime().then(({ clock }) => {
+    const timer = clock.setTimer(() => {
+      logger.error("The node did not stop within --stop-timeout", { timeoutMs });
+      context.host.exitNow(1);
+    }, timeoutMs);
+    const stop = values.leaveOnStop ? leaveOnStop(node, { clock, logger, timeoutMs }) : node.stop();
+    return stop.finally(() => clock.clearTimer(timer));
+  }).catch((error) => {
+    const reason = error instanceof Error ? error.message : String(error);
+    logger.error("The node did not stop cleanly", { reason });
+  });
+}
+
+type NodeSettingName = keyof typeof nodeSettings;
+
+/** What the node does as it is told, word by word. */
+export function nodeSettingsOf(values: StartValues): Pick<NodeOptions, NodeSettingName> {
+  const names = Object.keys(nodeSettings) as NodeSettingName[];
+  const chosen = Object.fromEntries(names.map((name) => [name, values[name]]));
+  return chosen as Pick<StartValues, NodeSettingName>;
+}
+
+/** Where and how clients of etcd are answered; undefined for nowhere. */
+function etcdOptionsOf(values: StartValues): NodeOptions["etcd"] {
+  return values.etcd === undefined ? undefined : {
+    ...parseAddress(values.etcd),
+    watchProgressMs: values.etcdWatchProgressMs,
+    maxRequestBytes: values.etcdMaxRequestBytes,
+  };
+}
+
+/** What the flags mean for the data directory as it is, with what the autopilot has found. */
+async function planStart(
+  runtime: Runtime,
+  { values, logger, place }: Pick<NodeRun, "values" | "logger" | "place">,
+): Promise<NodePlan> {
+  const known = await readKnownAs(runtime, dataPathOf(values));
+  if (!isNamed(values)) {
+    return { ...planFound(values, known), otherAddresses: [], ...place } as NodePlan;
+  }
+  const plan = planNode(values, known);
+  if (known !== null && (values.bootstrap || values.peers || values.join)) {
+    logger.info(
+      "The data directory already belongs to a cluster: --bootstrap, --peers and " +
+        "--join do not change its membership",
+    );
+  }
+  const listen = await listenOf(plan, { values, routes: runtime.network.routes });
+  return { ...plan, listen, ...place };
+}
+
+/** What one node is run with. */
+export interface NodeRun {
+  readonly values: StartValues;
+  readonly logger: LogtapeLogger;
+  readonly http: HttpPages;
+  readonly runtime: Runtime;
+  /** Resolves when it is to stop. */
+  readonly released?: Promise<void> | undefined;
+  /** What the autopilot has found out, and hears; left out where there is none. */
+  readonly place?: Place;
+  readonly started?: (node: Raft) => void;
+}
+
+/** Has `stop` be called by the first signal that asks for it. */
+export function heedStopSignals(
+  context: CommandContext,
+  { logger, stop }: { readonly logger: LogtapeLogger; readonly stop: () => void },
+): () => void {
+  return onStopSignals(context, (signal) => {
+    logger.info("Stopping", { signal });
+    void context.host.notifyServiceManager("STOPPING=1");
+    stop();
+  });
+}
+
+/** Runs the node until a signal or a failure stops it; returns its id. */
+export async function runNode(context: CommandContext, run: NodeRun): Promise<NodeId> {
+  const { host, program } = context;
+  const { values, logger, http, runtime, released } = run;
+  const plan = await planStart(runtime, run);
+  const { nodeId } = plan;
+  if (!await awaitValidCertificate(context, { nodeId, logger, http, released })) return nodeId;
+  const trace = values.trace === undefined
+    ? null
+    : await TraceWriter.open(runtime, values.trace, logger);
+  const { stateMachine: path } = values;
+  const machine = await openMachine(context, { dataPath: plan.dataPath, path });
+  let [isOver, isLeaving] = [false, false];
+  const node = await Raft.start({
+    runtime,
+    ...plan,
+    commandLine: commandLineOf(values, context.resolved),
+    listen: parseAddress(plan.listen),
+    etcd: etcdOptionsOf(values),
+    usage: () => context.host.usage(),
+    isLeaving: () => isLeaving,
+    ...nodeSettingsOf(values),
+    savesBlackBox: true,
+    tls: tlsFilesOf(context.globals),
+    tlsOptional: values.tlsOptional,
+    insecure: values.insecure,
+    logger,
+    version: program.version,
+    ...machine,
+    ...(trace === null ? {} : { tracer: trace.tracer }),
+  });
+  http.shows(node);
+  run.started?.(node);
+  await noteMachine(context, plan.dataPath, path);
+  const stop = (): void => {
+    isLeaving = values.leaveOnStop;
+    if (!isOver) stopInTime(context, { node, logger, values });
+  };
+  // The autopilot heeds them between two nodes as well.
+  const releaseSignals = run.place === undefined
+    ? heedStopSignals(context, { logger, stop })
+    : null;
+  const releaseReload = host.onSignal("SIGHUP", () => void reloadCertificate(node, logger));
+  released?.then(stop);
+  try {
+    // A node that stops before it is ready never becomes ready.
+    await Promise.race([tellWhenReady(context, { ...run, node, plan }), node.stopped]);
+    const { error } = await node.stopped;
+    if (error !== null) throw error;
+    return nodeId;
+  } catch (error) {
+    await node.stop({ handOver: false });
+    if (isLeaving && error instanceof RemovedError) return nodeId;
+    throw explainMachineFailure(path, error);
+  } finally {
+    isOver = true;
+    releaseSignals?.();
+    releaseReload();
+    await trace?.close();
+  }
+}
+
+/** The pause between two checks of the replay, in milliseconds. */
+const REPLAY_CHECK_MS = 20;
+
+/** Resolves when the state machine has caught up, or is stuck. Rejects if the node stops. */
+async function waitForReplay(context: CommandContext, node: Raft): Promise<void> {
+  const { clock } = await context.runtime();
+  for (;;) {
+    const { nodeId, applyBehind = [], stuck = [] } = node.status();
+    if (!applyBehind.includes(nodeId) || stuck.some((one) => one.nodeId === nodeId)) return;
+    await sleep(clock, REPLAY_CHECK_MS);
+    await node.ready("leader");
+  }
+}
+
+/** Resolves when the node is ready, and whoever waits for that was told. */
+function tellWhenReady(
+  context: CommandContext,
+  { node, plan, values, logger, http }: NodeRun & { readonly node: Raft; readonly plan: NodePlan },
+): Promise<void> {
+  const ready = node.ready(values.ready).then(async () => {
+    if (values.ready === "leader") await waitForReplay(context, node);
+    logger.info("READY", { node: node.nodeId, address: node.address, kind: values.ready });
+    return announce(context, { node, values, http });
+  });
+  if (isTextLog(context, values)) {
+    // What to type next works once there is a leader: a node that listens may still be refused.
+    ready.then(() => node.ready("leader"))
+      .then(() => nextSteps(plan, node, { ...values, ...context.globals }).forEach(context.talk))
+      // Whoever cannot be told needs no telling: `ready` itself is waited for.
+      .catch(() => {});
+  }
+  return ready;
+}

@@ -1,0 +1,209 @@
+/**
+ * `raft start`: its log lines and its pages, around one node (run_node.ts) or one after the other
+ * (run_piloted.ts). What the flags mean together is decided in cli/commands/start/node_plan.ts.
+ *
+ * @module
+ */
+import { settings } from "../../../../core/config/settings.ts";
+import { startSettings } from "../../../../core/config/start_settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { openHttpPages } from "../../../../server/pages/http_pages.ts";
+import {
+  createLogtapeLogger,
+  LogOutput,
+  type LogtapeLogger,
+} from "../../../../core/observability/logtape_logger.ts";
+import type { Runtime } from "../../../../base/runtime/runtime.ts";
+import { checkUsable } from "../../../../core/storage/directory/foreign_files.ts";
+import { directoryHolder } from "../../../../core/storage/inspection/directory_contents.ts";
+import { Credentials } from "../../../../core/transport/credentials.ts";
+import { type CommandContext, declareCommand } from "../../command.ts";
+import {
+  type ConfigurationFile,
+  readConfigurationFile,
+  readVariable,
+  resolveSettings,
+} from "../../line/resolve_settings.ts";
+import { dataPathOf, isNamed, type StartValues } from "./node_plan.ts";
+import { styleFor } from "../../output/style.ts";
+import { tlsFilesOf } from "../../tls_flags.ts";
+import { isTextLog, runNode } from "./run_node.ts";
+import { runPiloted } from "./run_piloted.ts";
+
+/**
+ * How long the process lives on once its node has stopped, in milliseconds: for last answers that
+ * wait for a client, and last lines that wait for whoever reads the log.
+ */
+const LEFTOVERS_TIMEOUT_MS = 2_000;
+
+function createLogger(context: CommandContext, values: StartValues): LogtapeLogger {
+  const { standardError, environment } = context.host;
+  const { isColored } = styleFor(standardError, { color: context.globals.color, environment });
+  const output = new LogOutput({
+    write: (line) => standardError.write(line),
+    lost: (count) =>
+      logger.warn("Log lines were dropped because standard error was not being read", { count }),
+  });
+  const logger = createLogtapeLogger({
+    level: values.logLevel,
+    format: isTextLog(context, values) ? "text" : "json",
+    isColored,
+    write: (line) => output.write(line),
+  });
+  return logger;
+}
+
+/**
+ * Removes the file that tells readiness, as the last run left it: who waits for it would take this
+ * node for ready. That of a node that runs on the same data stays, for this start will be refused.
+ */
+async function clearReadyFile(context: CommandContext, values: StartValues): Promise<void> {
+  if (values.readyFile === undefined) return;
+  if (await directoryHolder(await context.runtime(), dataPathOf(values)) !== null) return;
+  await context.host.files.remove(values.readyFile);
+}
+
+/** Duplicate keys do not stop a node, because earlier releases accepted them. */
+function warnOfDuplicateKeys(logger: LogtapeLogger, file: ConfigurationFile | null): void {
+  if (file === null) return;
+  for (const { key, previousLine, line } of file.duplicates) {
+    logger.warn(
+      "Duplicate key in the configuration file: it is set twice, and the last value is used",
+      {
+        path: file.path,
+        setting: key,
+        lines: [previousLine, line].join(", "),
+      },
+    );
+  }
+}
+
+/** SIGHUP: reads the level from the configuration file again. */
+async function reloadLogLevel(context: CommandContext, logger: LogtapeLogger): Promise<void> {
+  const { host, globals } = context;
+  const path = globals.config ?? readVariable(host.environment, "RAFT_CONFIG");
+  if (path === undefined || path === "") {
+    logger.info("SIGHUP: no configuration file to reload");
+    return;
+  }
+  try {
+    const file = await readConfigurationFile(host.files, path);
+    warnOfDuplicateKeys(logger, file);
+    const { logLevel } = startSettings.shape;
+    const values = resolveSettings(settings({ logLevel }), { flags: {}, environment: {}, file });
+    logger.setLevel(values.logLevel);
+    logger.info("SIGHUP: reloaded the log level", { logLevel: values.logLevel });
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    logger.error("SIGHUP: cannot reload the configuration file", { reason });
+  }
+}
+
+/** What the pages are encrypted with; undefined where they are not. */
+async function pageCredentials(
+  context: CommandContext,
+  { http, httpTls }: StartValues,
+): Promise<Credentials | undefined> {
+  if (!httpTls) return undefined;
+  if (http === undefined) throw new UsageError("Cannot use --http-tls without --http");
+  const source = tlsFilesOf(context.globals);
+  if (source === undefined) {
+    throw new UsageError("Cannot use --http-tls without a certificate: add --tls-dir DIR");
+  }
+  return new Credentials(source, { ...await context.runtime(), holder: "node" });
+}
+
+/** The world around the node; where a parent runs it, also when that one lets go of it. */
+async function worldOf(
+  { host, runtime }: CommandContext,
+  { stopWithInput }: StartValues,
+): Promise<{ readonly runtime: Runtime; readonly released?: Promise<void> }> {
+  if (!stopWithInput) return { runtime: await runtime() };
+  const { heedParent } = await import("../demo/parent_line.ts");
+  return heedParent(host.standardInput, await runtime());
+}
+
+/** `raft start` */
+export const start = declareCommand({
+  name: "start",
+  summary: "Run a node",
+  description:
+    "On the first start, choose how the cluster forms. --bootstrap creates a single-node " +
+    "cluster. --peers creates a cluster of all the listed nodes; use the same list on each. " +
+    "--join adds the node to an existing cluster: it copies the log as a learner, and becomes " +
+    "a voter once it has caught up, unless you pass --learner. Later starts need none of " +
+    "these flags, because the data directory records the cluster and the node's address. If " +
+    "the flags list nodes of another cluster, the log, raft status and raft doctor report it. " +
+    "The node keeps running in its own cluster, unless that is a single-node cluster that has " +
+    "never stored a key: then it exits with code 8.\n\n" +
+    "With --find (discovery), you run the same command on every machine. --expect N empty " +
+    "nodes bootstrap the cluster after every discovered address responds. Other nodes join, " +
+    "and the cluster assigns their ids. With --voters, a spare (a standby node without a " +
+    "vote) automatically replaces a failed voter. If the failed node returns, it moves its old " +
+    "files to a replaced-… subdirectory and becomes a spare.\n\nWith --backup, the leader " +
+    "writes scheduled backups like raft backup run, and every server raises an alarm if a " +
+    "backup is late. If the destination already has backups with this cluster name, a new " +
+    "cluster requires --restore latest or --new. With --restore latest, an empty node first " +
+    "looks for a surviving cluster, at the addresses in its flags and those recorded with " +
+    "the backups. If a node there has data, the empty node joins its cluster. Otherwise one " +
+    "node restores the backup, and the others join it. An unreachable address delays the " +
+    "restore by --restore-after. --restore and --new apply only to the first start, so they " +
+    "may stay in a unit file.\n\nWith --witness, the node joins as a tie-breaking voter for " +
+    "two or four servers, so that any one member can fail. A witness has no state machine " +
+    "and serves no clients. It stores entries only while a server is unreachable, so a small " +
+    "machine is enough. Later starts do not need --witness, but --witness-store must be " +
+    "repeated.\n\nOne port serves both other nodes and clients. SIGTERM or Ctrl-C stops the " +
+    "node cleanly within 5 seconds; a leader transfers leadership first. A second signal " +
+    "stops the node immediately. A node id is permanently tied to its data directory.",
+  examples: {
+    "raft start --id 1 --bootstrap": "a single-node cluster",
+    "raft start --id 1 --peers 1=10.0.0.1:7238,2=10.0.0.2:7238,3=10.0.0.3:7238":
+      "the first of three nodes; use --id 2 and --id 3 on the others",
+    "raft start --id 4 --listen 10.0.0.4:7238 --join 10.0.0.1:7238,10.0.0.2:7238":
+      "add a fourth node to a running cluster",
+    "raft start --id 3 --witness --listen 10.0.0.3:7238 --join 10.0.0.1:7238":
+      "add a witness to two servers",
+    "raft start --find raft.example --voters 3 --self-repair":
+      "on every machine: find the others by DNS, keep 3 voters, and repair corrupt data",
+    "raft start --find raft.example --voters 3 --backup /mnt/backups --restore latest --new":
+      "take backups; if all nodes are empty, restore the latest, or start empty if none exists",
+    "raft start --id 1": "restart after a stop or a crash",
+    "raft start --id 1 --bootstrap --state-machine counter.ts":
+      "a custom state machine, for raft propose and raft query",
+  },
+  isForShell: false,
+  hasNoFields: true,
+  options: startSettings,
+  async run(context, { options: values }) {
+    isNamed(values);
+    const logger = createLogger(context, values);
+    warnOfDuplicateKeys(logger, context.configurationFile);
+    // Before anything of the directory is read: that would tell of the first file only.
+    await checkUsable((await context.runtime()).files, dataPathOf(values));
+    await clearReadyFile(context, values);
+    // The pages can be asked before the node is there, and are gone with it.
+    const http = await openHttpPages(context.host, {
+      listen: values.http,
+      tokenPath: values.httpToken,
+      tls: await pageCredentials(context, values),
+      insecure: values.insecure,
+      network: (await context.runtime()).network,
+      clock: (await context.runtime()).clock,
+      logger,
+    });
+    // Before the node is there: who has renewed the certificate that it waits for sends one.
+    const release = context.host.onSignal("SIGHUP", () => void reloadLogLevel(context, logger));
+    try {
+      const run = { values, logger, http, ...await worldOf(context, values) };
+      const isPiloted = values.selfRepair || values.find !== undefined ||
+        values.backup !== undefined;
+      const nodeId = await (isPiloted ? runPiloted : runNode)(context, run);
+      return { document: { nodeId, stopped: true }, isPrinted: true };
+    } finally {
+      // Also where the node stopped by itself: a supervisor waits for the end of the process.
+      context.host.endWithin(LEFTOVERS_TIMEOUT_MS);
+      await http.close();
+      release();
+    }
+  },
+});

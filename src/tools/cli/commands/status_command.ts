@@ -1,0 +1,349 @@
+/**
+ * The commands that show the state of the cluster, from one picture of it: `status`, `health` and
+ * `leader`.
+ *
+ * @module
+ */
+import {
+  witnessFields,
+  witnessOf,
+  witnessReasons,
+} from "../../../client/administration/witness_view.ts";
+import { assessCluster } from "../../../client/health/verdict.ts";
+import { capacityText, fixLines, verdictFields } from "../../../client/health/verdict_text.ts";
+import type { StatusOfAllOptions } from "../../../client/raft_client.ts";
+import { settings, toggle } from "../../../core/config/settings.ts";
+import { formatDuration } from "../../../core/config/units.ts";
+import type { FindingCode, HealthVerdict } from "../../../core/wire/messages/health_verdict.ts";
+import type { BackupStatus } from "../../../core/wire/messages/node_status.ts";
+import { NOTE_CODES } from "../../../core/wire/messages/note_codes.ts";
+import { notesOf } from "../../../core/wire/messages/status_notes.ts";
+import { doubtClock } from "../certificate_dates.ts";
+import {
+  checkHealth,
+  confirmVerdict,
+  HEALTH_EXITS,
+  leavingTimeForRead,
+} from "../cluster/cluster_health.ts";
+import {
+  changesUnderWay,
+  type ClusterView,
+  isStuck,
+  type MemberView,
+  roleOf,
+  viewCluster,
+  voteOf,
+} from "../cluster/cluster_view.ts";
+import {
+  type MachineView,
+  type MemberMachine,
+  needNotes,
+  waitNotes,
+} from "../cluster/machine_view.ts";
+import { repeatTimes, surveyTimes } from "../cluster/survey_times.ts";
+import { type CommandContext, declareCommand } from "../command.ts";
+import type { JsonObject } from "../output/json.ts";
+import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
+import { alignColumns, type Style } from "../output/style.ts";
+import { tlsFilesOf } from "../tls_flags.ts";
+
+const COLUMNS = [
+  "id",
+  "address",
+  "role",
+  "voter",
+  "reachable",
+  "match",
+  "lag",
+  "snapshot",
+  "version",
+];
+
+/** What the state machine of a member can act as, and what its data need. */
+function machineCells(machine: MemberMachine | undefined): string[] {
+  if (machine === undefined) return ["-", "-"];
+  const { oldest, newest, needed } = machine;
+  return [oldest === newest ? `${oldest}` : `${oldest}-${newest}`, `${needed}`];
+}
+
+function tableOf(view: ClusterView): { columns: string[]; rows: string[][] } {
+  const { machine, members } = view;
+  return {
+    columns: [...COLUMNS, ...machine === null ? [] : ["machine", "needs"]],
+    rows: members.map((member) => [
+      ...rowOf(member, view),
+      ...machine === null
+        ? []
+        : member.id === view.witness?.id
+        ? ["-", "-"]
+        : machineCells(machine.members.get(member.id)),
+    ]),
+  };
+}
+
+function rowOf(member: MemberView, view: ClusterView): string[] {
+  const { id, address, role, reachable, matchIndex, lag, snapshotIndex, version } = member;
+  return [
+    String(id),
+    address,
+    isStuck(view, id) ? `${role} (STUCK)` : roleOf(view, member),
+    voteOf(member),
+    reachable ? "yes" : member.presence === "connected" ? "indirect" : "NO",
+    String(matchIndex ?? "-"),
+    String(lag ?? "-"),
+    String(snapshotIndex ?? "-"),
+    version || "-",
+  ];
+}
+
+/** A member with the fields of the contract first. */
+function documentOf(member: MemberView, { machine, witness }: ClusterView) {
+  const { id, address, role, voter, reachable, matchIndex, lag, version } = member;
+  const { promotion, snapshotIndex, applyLag, presence } = member;
+  const contract = { id, address, role, voter, reachable, matchIndex, lag, version };
+  const own = machine?.members.get(id);
+  const versions = machine && { machine: own === undefined ? null : { ...own } };
+  return {
+    ...contract,
+    promotion,
+    snapshotIndex,
+    applyLag,
+    presence,
+    ...versions,
+    ...(id === witness?.id && { witness: true }),
+    ...(member.isSpare && { spare: true }),
+  };
+}
+
+/** The scheduled backups, according to the node that knows the newest one. */
+function backupOf({ state }: ClusterView): BackupStatus | undefined {
+  const known = state.statuses.flatMap(({ backup }) => backup ?? []);
+  return known.toSorted((a, b) => (a.ageMs ?? Infinity) - (b.ageMs ?? Infinity) || 0)[0];
+}
+
+function backupText({ ageMs, everyMs }: BackupStatus): string {
+  const age = ageMs === null ? "-" : `${formatDuration(ageMs - ageMs % 1000)} ago`;
+  return `last backup: ${age} (every ${formatDuration(everyMs)})`;
+}
+
+/** The steps that nodes report for an address of another cluster. They are not findings. */
+function otherClusterSteps({ state }: ClusterView): string[] {
+  return state.statuses.flatMap((status) =>
+    notesOf(status).filter(({ code }) => code === "other_cluster_fix")
+      .map(({ message }) => `node ${status.nodeId}: ${message}`)
+  );
+}
+
+/** The findings that the field `notes` contains, in addition to those from nodes' notes. */
+const NOTED: readonly FindingCode[] = [
+  "client_denied",
+  "unreachable_from_client",
+  "link_down",
+  "state_machine_mismatch",
+  "uninitialized_node",
+  ...NOTE_CODES.filter((code) => code !== "one_copy" && code !== "witness_filling"),
+];
+
+/** The page for people: the cluster, a line for each member, then the verdict. */
+function pageOf(view: ClusterView, verdict: HealthVerdict, style: Style): string[] {
+  const { cluster, clusterId, leader, term, commitIndex, machine } = view;
+  // The first line shows a missing leader, alarms have their own lines, and `changesUnderWay`
+  // shows a membership change.
+  const findings = verdict.findings.filter(({ code, message }) =>
+    code !== "no_leader" && !(code === "membership_change" && view.joint) &&
+    !view.alarmMessages.includes(message)
+  );
+  const notes = new Set([
+    ...findings.map(({ message }) => message),
+    ...otherClusterSteps(view),
+    ...view.warnings,
+    ...changesUnderWay(view),
+    ...machine === null ? [] : [...waitNotes(machine), ...needNotes(machine)],
+  ]);
+  const leads = leader === null
+    ? style.red("no leader")
+    : `leader ${style.green(`${leader.id}`)} at ${leader.address}`;
+  const data = view.formatWaits.length === 0 ? "" : `, format ${view.format}`;
+  const inForce = machine === null ? "" : `, state machine version ${machine.version}`;
+  const { columns, rows } = tableOf(view);
+  const backup = backupOf(view);
+  return [
+    `cluster ${style.bold(cluster || "(no name)")} ${style.dim(clusterId)}`,
+    `${leads}, term ${term}, commit index ${commitIndex}${data}${inForce}`,
+    "",
+    alignColumns([columns.map((name) => name.toUpperCase()), ...rows]),
+    "",
+    `${colored(verdict.status, style)}; ${capacityText(verdict)}`,
+    ...backup === undefined ? [] : [backupText(backup)],
+    ...view.alarmMessages.map((message) => style.red(`ALARM: ${message}`)),
+    ...[...notes].map((note) => style.yellow(`note: ${note}`)),
+    ...fixLines(verdict).map((step) => `fix: ${step}`),
+  ];
+}
+
+/** `raft status` */
+export const status = declareCommand({
+  name: "status",
+  summary: "Show the members, the leader and replication progress",
+  description:
+    "Requests the status of every member. REACHABLE is NO if the member does not respond or the " +
+    "leader has no connection to it, and indirect if only other members reach it. MATCH is " +
+    "the last log index that the member is known to have, and LAG is the number of entries " +
+    "that it is behind the leader. Unknown values are shown as -. The line below the table is " +
+    "the result of raft health.\n\nIf the state machine declares versions, MACHINE shows the " +
+    "versions that a node supports, and NEEDS shows the oldest version that its log or " +
+    "snapshot still requires.",
+  examples: {
+    "raft status": "the cluster at a glance",
+    "raft status --watch": "refresh every second, until Ctrl-C",
+    "raft status --field leader.id": "print only the leader's id",
+  },
+  options: settings({
+    watch: toggle({ short: "w", summary: "Refresh repeatedly; implied by --interval and --count" }),
+    ...repeatSettings,
+  }),
+  run(context, { options: { watch, intervalMs, count } }) {
+    const isRepeated = watch || intervalMs !== undefined || count !== undefined;
+    if (!isRepeated) return lookAtStatus(context, leavingTimeForRead(surveyTimes(context)));
+    return showRepeatedly(context, {
+      intervalMs,
+      count,
+      look: async () => {
+        const { document, text, ...rest } = await lookAtStatus(context, repeatTimes(context));
+        const time = new Date().toISOString();
+        return { document: { time, ...document }, text: [time, ...text], ...rest };
+      },
+    });
+  },
+});
+
+/** The cluster as it is now. */
+async function lookAtStatus(context: CommandContext, times: StatusOfAllOptions) {
+  const cluster = await context.cluster();
+  const probes = await cluster.statusOfAll(times);
+  const view = viewCluster(probes);
+  const { state, stuck, machine, witness } = view;
+  // A voter that is connected but does not respond may be paused. Only a read shows a quorum then.
+  const verdict = state.members.some(({ voter, presence }) => voter && presence === "connected")
+    ? await confirmVerdict(context, { view, probes, times })
+    : assessCluster(state);
+  const backup = backupOf(view);
+  const replacements = state.leader?.replacements;
+  return {
+    document: {
+      cluster: view.cluster,
+      clusterId: view.clusterId,
+      leader: view.leader,
+      term: view.term,
+      commitIndex: view.commitIndex,
+      members: view.members.map((member) => documentOf(member, view)),
+      configurationIndex: view.configurationIndex,
+      joint: view.joint,
+      transferTarget: view.transferTarget,
+      notes: [
+        ...verdict.findings.flatMap(({ code, message }) => NOTED.includes(code) ? message : []),
+        ...otherClusterSteps(view),
+        ...view.warnings,
+      ],
+      alarms: view.alarms.map(({ node, index, message }) => ({
+        node,
+        index,
+        message,
+        ...(stuck.some((one) => one.index === index && one.nodes.includes(node!)) &&
+          { stuck: true }),
+      })),
+      format: view.format,
+      formatWaits: view.formatWaits.map((wait) => ({ ...wait })),
+      drained: view.drained,
+      ...(stuck.length > 0 && { stuck: stuck.map((entry) => ({ ...entry })) }),
+      ...(machine && { machine: machineFields(machine) }),
+      ...(witness && { witness: witnessFields(witness) }),
+      ...(backup && { backup: { ...backup } }),
+      ...(replacements && { replacements: replacements.map((pending) => ({ ...pending })) }),
+      health: verdict,
+    },
+    text: pageOf(view, verdict, context.style),
+    table: tableOf(view),
+  };
+}
+
+function machineFields({ members: _, waits, ...versions }: MachineView): JsonObject {
+  return { ...versions, waits: waits.map((wait) => ({ ...wait })) };
+}
+
+function colored(status: HealthVerdict["status"], style: Style): string {
+  if (status === "healthy") return style.green(status);
+  return status === "degraded" ? style.yellow(status) : style.red(status);
+}
+
+/** What the clock of this machine may have to do with it that nobody answers. */
+async function clockDoubts({ globals, runtime }: CommandContext): Promise<readonly string[]> {
+  const files = tlsFilesOf(globals);
+  if (files === undefined) return [];
+  const doubt = await doubtClock(await runtime(), files);
+  return doubt === null ? [] : [doubt.reason, ...doubt.fix];
+}
+
+/** `raft health` */
+export const health = declareCommand({
+  name: "health",
+  summary: "Check cluster health; the exit code shows the result",
+  description: "Shows whether the cluster accepts writes, how many more failures it survives, " +
+    "and what to do.\n\nhealthy (exit 0): a majority confirms the leader, and every member " +
+    "responds and follows it.\ndegraded (exit 4): the cluster has a quorum, but needs attention; " +
+    "for example, a member is down or behind, the voters are changing, or a backup is late." +
+    "\nno_quorum (exit 6): there is no leader or no majority, or every voter is stuck." +
+    "\nunknown (exit 5): no node responds.",
+  examples: {
+    "raft health && echo fine": "print fine only if the cluster is healthy",
+    "raft health -o json": "print JSON, with a code for each problem",
+    "raft health --field failuresTolerated": "how many more nodes can fail",
+  },
+  async run(context) {
+    const { verdict, failures } = await checkHealth(context);
+    const { status } = verdict;
+    const fields = verdictFields(verdict);
+    const doubts = status === "unknown" ? await clockDoubts(context) : [];
+    const reasons = [...fields.reasons, ...failures, ...doubts];
+    const fix = fixLines(verdict);
+    const isHealthy = status === "healthy";
+    return {
+      document: { ...fields, reasons, ...(fix.length > 0 && { fix }) },
+      text: [
+        colored(status, context.style),
+        ...reasons.map((reason) => `  - ${reason}`),
+        ...isHealthy || status === "unknown" ? [] : [capacityText(verdict)],
+        ...fix.map((step) => `fix: ${step}`),
+      ],
+      // Scripts compare the output for a healthy cluster with the single word.
+      notes: isHealthy && !context.isJson ? [capacityText(verdict)] : [],
+      exit: HEALTH_EXITS[status],
+    };
+  },
+});
+
+/** `raft leader` */
+export const leader = declareCommand({
+  name: "leader",
+  summary: "Show the current leader",
+  description: "Retries until a node reports that it is the leader. Exits with code 6 if none " +
+    "does before the timeout.",
+  examples: {
+    "raft leader": "id and address",
+    "raft leader --field id": "only the id",
+  },
+  async run(context) {
+    const cluster = await context.cluster();
+    const membership = await cluster.members({ timeoutMs: context.remainingMs() });
+    const { leaderId: id, term, members, successor } = membership;
+    const address = members.find((member) => member.id === id)?.address ?? "";
+    return {
+      document: { id, address, term, transferTarget: successor },
+      text: `${id} ${address} (term ${term})`,
+      notes: [
+        ...witnessReasons(witnessOf(membership)),
+        ...successor === null ? [] : [`leadership is being transferred to node ${successor}`],
+      ],
+    };
+  },
+});

@@ -1,0 +1,199 @@
+/**
+ * The checks of credentials in `raft tls check` and `raft doctor`: of the files of a node, a client
+ * or an authority, one file, or a node that runs.
+ *
+ * @module
+ */
+import { type HostAndPort, joinAddress } from "../../../../base/address.ts";
+import { RaftError } from "../../../../base/errors.ts";
+import { baseName } from "../../../../base/runtime/file_path.ts";
+import { FileError, NetworkError, type TlsOptions } from "../../../../base/runtime/runtime.ts";
+import { readPrivateKey } from "../../../../base/runtime/shared/private_key.ts";
+import { servedCertificates } from "../../../../base/runtime/shared/served_certificates.ts";
+import { type PemContent, readPem } from "../../../../core/transport/pem_file.ts";
+import { Credentials, type TlsFiles } from "../../../../core/transport/credentials.ts";
+import type { CommandContext } from "../../command.ts";
+import { type Check, fine, problem, warning } from "../doctor/check.ts";
+import { ExitCode } from "../../errors/exit_codes.ts";
+import { authoritiesFileOf } from "../../tls_flags.ts";
+import { Certificate, parseCertificates } from "./certificate.ts";
+import { judgeAuthorities, judgeCertificate, judgeKey } from "./judge_certificate.ts";
+
+/** What the pairs of a directory may be called, and whom they are for. */
+const PAIRS = [["node", "node"], ["client", "client"], ["tls", undefined]] as const;
+
+/** The bits of a mode that let others read. */
+const OTHERS_READ = 0o044;
+
+/** A certificate and its key. */
+interface Pair {
+  readonly certificate: string;
+  readonly key: string;
+  readonly holder?: "node" | "client" | undefined;
+}
+
+/** Looks at files and servers, and keeps what it finds. */
+export class CredentialChecks {
+  /** What was found. */
+  readonly found: Check[] = [];
+  readonly #context: CommandContext;
+  readonly #nowMs: number;
+
+  /** Has looked at nothing yet. */
+  constructor(context: CommandContext, nowMs: number) {
+    this.#context = context;
+    this.#nowMs = nowMs;
+  }
+
+  /** Looks at the files that flags name, and at the directory where they name no other. */
+  async checkNamed({ directory = ".", caFile, certificateFile, keyFile }: TlsFiles): Promise<void> {
+    if (certificateFile === undefined || keyFile === undefined) {
+      return await this.checkDirectory(directory).catch((error) => this.#keep(directory, error));
+    }
+    const pair = { certificate: certificateFile, key: keyFile };
+    await this.#checkFiles(caFile ?? `${directory}/ca.crt`, [pair]);
+  }
+
+  /** Looks at all that a directory holds. Rejects with a FileError where there is none. */
+  async checkDirectory(directory: string): Promise<void> {
+    const names = await (await this.#context.runtime()).files.readDirectory(directory);
+    const pairs = PAIRS.filter(([name]) => names.some((one) => one.startsWith(`${name}.`)))
+      .map(([name, holder]): Pair => ({
+        certificate: `${directory}/${name}.crt`,
+        key: `${directory}/${name}.key`,
+        holder,
+      }));
+    const authorities = await this.#checkFiles(`${directory}/ca.crt`, pairs);
+    if (names.includes("ca.key") && authorities !== null) {
+      await this.#checkKey(`${directory}/ca.key`, authorities, "ca.crt");
+    }
+  }
+
+  /** Looks at certificates with their keys, and at the authorities that they are to trust. */
+  async #checkFiles(ca: string, pairs: readonly Pair[]): Promise<Certificate[] | null> {
+    const trusted = await this.#read(ca, "certificate", parseCertificates);
+    if (trusted !== null) {
+      const options = { name: baseName(ca), nowMs: this.#nowMs };
+      this.found.push(...judgeAuthorities(trusted, options));
+    }
+    for (const { certificate, key, holder } of pairs) {
+      const shown = await this.#read(certificate, "certificate", parseCertificates);
+      const name = baseName(certificate);
+      if (shown !== null) {
+        const options = { name, nowMs: this.#nowMs, holder };
+        this.found.push(...await judgeCertificate(shown, trusted, options));
+      }
+      await this.#checkKey(key, shown?.slice(0, 1) ?? null, name);
+    }
+    return trusted;
+  }
+
+  /** Looks at one file, whatever it is. */
+  async checkFile(path: string): Promise<void> {
+    const { name, nowMs } = { name: baseName(path), nowMs: this.#nowMs };
+    const content = await this.#context.host.files.read(path);
+    try {
+      readPrivateKey(readPem(content, { path, wanted: "private key" }));
+      this.found.push(fine(name, "a valid private key"));
+      return await this.#checkMode(path);
+    } catch (error) {
+      if (!(error instanceof RaftError)) throw error;
+    }
+    const shown = await this.#read(path, "certificate", parseCertificates);
+    if (shown === null) return;
+    this.found.push(
+      ...shown[0]!.isAuthority
+        ? judgeAuthorities(shown, { name, nowMs })
+        : await judgeCertificate(shown, null, { name, nowMs }),
+    );
+  }
+
+  /** Looks at what a node shows to whoever dials it. */
+  async checkServer(
+    address: HostAndPort,
+    { name, files }: { readonly name: string; readonly files: TlsFiles | undefined },
+  ): Promise<void> {
+    const timeoutMs = this.#context.remainingMs();
+    let served: Uint8Array[];
+    try {
+      const own = files === undefined ? null : await this.#readOwn(files);
+      served = await servedCertificates({ ...address, timeoutMs, own });
+    } catch (error) {
+      if (!(error instanceof NetworkError)) throw error;
+      const isPlain = error.code === "ETLSPLAIN";
+      const fix = isPlain
+        ? "start the node with --tls-dir DIR"
+        : "check the address, and that the node is running";
+      const exit = isPlain ? ExitCode.denied : ExitCode.unreachable;
+      this.found.push(problem(name, { message: error.message, fix: [fix], exit }));
+      return;
+    }
+    const shown = served.map((content) => new Certificate(new Uint8Array(content).buffer));
+    const ca = authoritiesFileOf(files);
+    const trusted = ca === null ? null : await this.#read(ca, "certificate", parseCertificates);
+    const options = {
+      name,
+      nowMs: this.#nowMs,
+      holder: "node",
+      address: joinAddress(address),
+    } as const;
+    this.found.push(...await judgeCertificate(shown, trusted, options));
+  }
+
+  /** What this side can show; null where that cannot be used, which is judged elsewhere. */
+  async #readOwn(source: TlsFiles): Promise<TlsOptions | null> {
+    const runtime = await this.#context.runtime();
+    const credentials = new Credentials(source, { ...runtime, holder: "client" });
+    return await credentials.latest().catch(() => null);
+  }
+
+  /** What `parse` makes of a file; null where that fails, which is then among what was found. */
+  async #read<T>(path: string, wanted: PemContent, parse: (pem: string) => T): Promise<T | null> {
+    try {
+      const content = await this.#context.host.files.read(path);
+      return parse(readPem(content, { path, wanted }));
+    } catch (error) {
+      this.#keep(path, error);
+      return null;
+    }
+  }
+
+  /** Keeps why a file cannot be used. */
+  #keep(path: string, error: unknown): void {
+    if (!(error instanceof Error)) throw error;
+    const name = baseName(path);
+    const { message } = error;
+    if (error instanceof FileError) {
+      const exit = error.code === "ENOENT" ? ExitCode.notFound : ExitCode.denied;
+      this.found.push(
+        problem(name, { message, fix: ["check that the file exists and is readable"], exit }),
+      );
+    } else if (error instanceof RaftError) {
+      this.found.push(problem(name, { message, fix: error.fix, exit: ExitCode.badData }));
+    } else {
+      this.found.push(problem(name, {
+        message: `the file is damaged or has an unsupported format: ${message}`,
+        fix: ["copy the file again; if it is intact, reissue it with an ECDSA P-256 key"],
+        exit: ExitCode.badData,
+      }));
+    }
+  }
+
+  /** Whether a key is that of one of these certificates, and whether others may read it. */
+  async #checkKey(path: string, of: readonly Certificate[] | null, file: string): Promise<void> {
+    const key = await this.#read(path, "private key", readPrivateKey);
+    if (key === null) return;
+    if (of !== null) this.found.push(judgeKey(key, of, { name: baseName(path), file }));
+    await this.#checkMode(path);
+  }
+
+  async #checkMode(path: string): Promise<void> {
+    const { mode = 0 } = await this.#context.host.machine.ownership(path) ?? {};
+    if ((mode & OTHERS_READ) === 0) return;
+    this.found.push(
+      warning(baseName(path), `other users can read this private key (mode ${mode.toString(8)})`, [
+        `restrict access: chmod 600 ${path}`,
+      ]),
+    );
+  }
+}

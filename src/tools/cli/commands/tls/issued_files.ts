@@ -1,0 +1,267 @@
+/**
+ * The directories of an authority, of nodes and of clients: what is there already, and what is
+ * written. Nothing is replaced unless the user says so. A renewed certificate keeps its key, so
+ * that one file changes, in one step: whoever reads meanwhile always finds a pair that fits.
+ *
+ * @module
+ */
+import type { UserFiles } from "../../../../base/runtime/process.ts";
+import { FileError } from "../../../../base/runtime/runtime.ts";
+import {
+  type PrivateKeyForms,
+  readPrivateKey,
+} from "../../../../base/runtime/shared/private_key.ts";
+import { readPem } from "../../../../core/transport/pem_file.ts";
+import type { CommandResult } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { type Certificate, parseCertificates } from "./certificate.ts";
+import {
+  type Authority,
+  createAuthority,
+  issueCertificate,
+  newPrivateKey,
+  renewAuthority,
+  type Validity,
+} from "./issue_certificate.ts";
+
+/** A node can always be reached from its own machine. */
+const OWN_HOSTS = ["localhost", "127.0.0.1", "::1"];
+
+/** What is written, and where. */
+export interface IssueOptions extends Validity {
+  /** The directory that is written to. */
+  readonly out: string;
+  /** Whether what is there is made anew. */
+  readonly renew: boolean;
+}
+
+/** Whom a certificate is for. What is left out is that of the one before, where there is one. */
+export interface Holder {
+  /** The common name. */
+  readonly name: string;
+  /** What the files are called. */
+  readonly kind: "node" | "client";
+  readonly hosts?: readonly string[] | undefined;
+  readonly role?: string | undefined;
+  readonly cluster?: string | undefined;
+  /** Whether a renewed certificate gets another key. */
+  readonly newKey: boolean;
+}
+
+/** What a file holds, or null where there is none. */
+async function readIfThere(files: UserFiles, path: string): Promise<Uint8Array | null> {
+  try {
+    return await files.read(path);
+  } catch (error) {
+    if (error instanceof FileError && error.code === "ENOENT") return null;
+    throw error;
+  }
+}
+
+function certificatesIn(content: Uint8Array, path: string): Certificate[] {
+  return parseCertificates(readPem(content, { path, wanted: "certificate" }));
+}
+
+function keyIn(content: Uint8Array, path: string): PrivateKeyForms {
+  return readPrivateKey(readPem(content, { path, wanted: "private key" }));
+}
+
+/** The certificates that are to be renewed, null where there must be none. */
+async function readBefore(
+  files: UserFiles,
+  kind: string,
+  { out, renew }: IssueOptions,
+): Promise<Certificate[] | null> {
+  const path = `${out}/${kind}.crt`;
+  const content = await readIfThere(files, path);
+  if (renew && content !== null) return certificatesIn(content, path);
+  if (renew) {
+    throw new CommandFailure(`Cannot renew the certificate: "${path}" does not exist`, {
+      exit: ExitCode.notFound,
+      fix: [
+        "to create a new one, run the same command without --renew",
+        "if it is in another directory, add --out DIR",
+      ],
+    });
+  }
+  const hasKey = await readIfThere(files, `${out}/${kind}.key`) !== null;
+  if (content === null && !hasKey) return null;
+  const there = content === null ? `${out}/${kind}.key` : path;
+  throw new CommandFailure(`"${there}" already exists: nothing was changed`, {
+    exit: ExitCode.refused,
+    fix: [
+      "to replace it, add --renew; this keeps its key and all settings that you do not pass again",
+      "to write to another directory, add --out DIR",
+    ],
+  });
+}
+
+/** An authority in its directory, and whom those that it signs are to trust. */
+async function readAuthority(
+  files: UserFiles,
+  directory: string,
+): Promise<Authority & { readonly trusted: readonly Certificate[] }> {
+  const [certificatePath, keyPath] = [`${directory}/ca.crt`, `${directory}/ca.key`];
+  const content = await readIfThere(files, certificatePath);
+  const keyContent = await readIfThere(files, keyPath);
+  if (content === null || keyContent === null) {
+    throw new CommandFailure(`Cannot find a certificate authority in "${directory}"`, {
+      exit: ExitCode.notFound,
+      why: [`"${content === null ? certificatePath : keyPath}" does not exist`],
+      fix: ["create one: raft tls ca", "or pass the directory that contains it"],
+    });
+  }
+  const key = keyIn(keyContent, keyPath);
+  const trusted = certificatesIn(content, certificatePath);
+  const certificate = trusted.find((one) => one.hasKey(key.publicKey));
+  if (certificate?.isAuthority === true) return { certificate, key, trusted };
+  throw new CommandFailure(
+    `"${keyPath}" does not match any CA certificate in "${certificatePath}"`,
+    {
+      exit: ExitCode.badData,
+      fix: ["use the certificate and key that were created together"],
+    },
+  );
+}
+
+/**
+ * Whom a node or client is to trust besides those that its directory names already; null where it
+ * names them all. What it trusted before it goes on to trust, so that one authority can take the
+ * place of another.
+ */
+async function newlyTrusted(
+  files: UserFiles,
+  wanted: readonly Certificate[],
+  { out, renew }: IssueOptions,
+): Promise<readonly Certificate[] | null> {
+  const path = `${out}/ca.crt`;
+  const content = await readIfThere(files, path);
+  if (content === null) return wanted;
+  const before = certificatesIn(content, path);
+  if (wanted.every((one) => before.some(({ pem }) => pem === one.pem))) return null;
+  if (renew) {
+    const isReplaced = (one: Certificate) => wanted.some((other) => other.hasKey(one.publicKey));
+    return [...wanted, ...before.filter((one) => !isReplaced(one))];
+  }
+  throw new CommandFailure(
+    `"${path}" contains a different certificate authority: nothing was changed`,
+    {
+      exit: ExitCode.refused,
+      fix: ["to write to another directory, add --out DIR"],
+    },
+  );
+}
+
+/** Makes an authority, or renews it: all that it has signed stays valid. */
+export async function writeAuthority(
+  files: UserFiles,
+  cluster: string,
+  options: IssueOptions,
+): Promise<CommandResult> {
+  const { out } = options;
+  const before = await readBefore(files, "ca", options);
+  let trusted: readonly Certificate[];
+  if (before === null) {
+    const key = await newPrivateKey();
+    trusted = [await createAuthority(readPrivateKey(key), cluster, options)];
+    await files.makeDirectory(out);
+    // No node needs it, and whoever has it makes operators.
+    await files.replace(`${out}/ca.key`, key, { isPrivate: true, staysOwn: true });
+  } else {
+    const authority = await readAuthority(files, out);
+    const renewed = await renewAuthority(authority, options);
+    trusted = authority.trusted.map((one) => one === authority.certificate ? renewed : one);
+  }
+  await files.replace(`${out}/ca.crt`, pemOf(trusted));
+  return resultOf(trusted[0]!, { out, written: ["ca.crt", ...before === null ? ["ca.key"] : []] });
+}
+
+/** Makes a certificate by the authority in `ca`, or renews it. */
+export async function writeCertificate(
+  files: UserFiles,
+  { ca, ...options }: IssueOptions & { readonly ca: string },
+  holder: Holder,
+): Promise<CommandResult> {
+  const { out } = options;
+  const { kind, name, newKey } = holder;
+  const authority = await readAuthority(files, ca);
+  const authorityEndsMs = authority.certificate.expiresAtMs;
+  if (authorityEndsMs <= options.nowMs) {
+    throw new CommandFailure(`The certificate authority in "${ca}" has expired`, {
+      exit: ExitCode.denied,
+      fix: [`renew it, then copy ${ca}/ca.crt to all nodes and clients: raft tls ca --renew`],
+    });
+  }
+  const trusted = await newlyTrusted(files, authority.trusted, options);
+  const [before] = await readBefore(files, kind, options) ?? [];
+  if (before !== undefined && before.commonName !== name) {
+    throw new CommandFailure(
+      `"${out}/${kind}.crt" was not issued to ${name}: nothing was changed`,
+      {
+        exit: ExitCode.refused,
+        why: [`it was issued to ${before.commonName}`],
+        fix: ["pass the directory of the certificate to renew: --out DIR"],
+      },
+    );
+  }
+  const key = before === undefined || newKey ? await newPrivateKey() : null;
+  const certificate = await issueCertificate(authority, {
+    ...options,
+    name,
+    cluster: holder.cluster ?? before?.organization ?? authority.certificate.organization,
+    units: holder.role === undefined ? before?.units ?? [] : [holder.role],
+    hosts: kind === "client"
+      ? []
+      : [...new Set([...holder.hosts ?? before?.hosts ?? [], ...OWN_HOSTS])],
+    isForServers: kind === "node",
+    publicKey: key === null ? before!.publicKey : readPrivateKey(key).publicKey,
+  });
+  const between = authority.certificate.isRoot ? [] : [authority.certificate];
+  const contents = {
+    "ca.crt": trusted === null ? null : pemOf(trusted),
+    [`${kind}.key`]: key,
+    [`${kind}.crt`]: pemOf([certificate, ...between]),
+  };
+  await files.makeDirectory(out);
+  const written: string[] = [];
+  for (const [file, text] of Object.entries(contents)) {
+    if (text === null) continue;
+    await files.replace(`${out}/${file}`, text, { isPrivate: file.endsWith(".key") });
+    written.push(file);
+  }
+  const isShort = options.nowMs + options.validMs > authorityEndsMs;
+  return {
+    ...resultOf(certificate, { out, written }),
+    notes: isShort
+      ? [
+        "the certificate expires early, together with its CA; renew the CA first: " +
+        "raft tls ca --renew",
+      ]
+      : [],
+  };
+}
+
+function pemOf(certificates: readonly Certificate[]): string {
+  return certificates.map(({ pem }) => pem).join("");
+}
+
+/** What is said of a certificate that was written. */
+function resultOf(
+  certificate: Certificate,
+  { out, written }: { readonly out: string; readonly written: readonly string[] },
+): CommandResult {
+  const { commonName, organization, units, hosts, expiresAtMs } = certificate;
+  const expires = new Date(expiresAtMs).toISOString();
+  return {
+    document: {
+      name: commonName,
+      cluster: organization,
+      role: units[0] ?? null,
+      hosts,
+      expires,
+      directory: out,
+      files: written,
+    },
+    text: [`${out}: ${commonName} of cluster ${organization}, valid until ${expires.slice(0, 10)}`],
+  };
+}

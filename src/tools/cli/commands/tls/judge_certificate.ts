@@ -1,0 +1,232 @@
+/**
+ * The judgement of certificates and keys, as nodes and clients will make it: whom they name,
+ * whether the other side would trust them, and for how long.
+ *
+ * @module
+ */
+import { clockFix, renewalCommand } from "../../../../base/advice.ts";
+import { roleOf } from "../../../../server/node/clients/caller.ts";
+import type { PrivateKeyForms } from "../../../../base/runtime/shared/private_key.ts";
+import {
+  dayOf,
+  formatTimeLeft,
+  isRenewalDue,
+} from "../../../../core/transport/certificate_expiry.ts";
+import {
+  hostNamedBy,
+  hostObjection,
+  nodeNamedBy,
+} from "../../../../core/transport/node_identity.ts";
+import type { Address } from "../../../../base/types.ts";
+import { type Check, fine, problem, warning } from "../doctor/check.ts";
+import { ExitCode } from "../../errors/exit_codes.ts";
+import type { Certificate } from "./certificate.ts";
+import { authorityFaults, findChain } from "./certificate_chain.ts";
+
+/** Shorter keys are refused by the runtimes. */
+const RSA_BITS_MIN = 2048;
+
+/** The keys that all runtimes take, as {@linkcode describeKey} calls them. */
+const KEY_KINDS = /^(?:RSA with|ECDSA P-|Ed25519$)/;
+
+/** What a certificate is judged by. */
+export interface JudgeOptions {
+  /** What it is called in the checks, such as `node.crt`. */
+  readonly name: string;
+  readonly nowMs: number;
+  /** What it is for; unless told, that is read from it. */
+  readonly holder?: "node" | "client" | undefined;
+  /** Where the node that showed it was reached. */
+  readonly address?: Address | undefined;
+}
+
+/** Something for which the other side would refuse the connection. */
+function refusal(name: string, message: string, ...fix: readonly string[]): Check {
+  return problem(name, { message, fix, exit: ExitCode.denied });
+}
+
+/** Whom a certificate names, as nodes read it. */
+function describeHolder(certificate: Certificate): string {
+  const { commonName, organization, hosts, isForServers } = certificate;
+  const id = nodeNamedBy(certificate);
+  const cluster = organization === "" ? "" : ` of "${organization}"`;
+  const forHosts = hosts.length === 0 ? "" : ` for ${hosts.join(", ")}`;
+  if (id !== null) return `node ${id}${cluster}${forHosts}`;
+  if (hostNamedBy(certificate) !== null) return `any node${cluster}${forHosts}`;
+  const role = roleOf(certificate) ?? "no role";
+  const orNode = isForServers && hosts.length > 0 ? `; also valid as a node${forHosts}` : "";
+  return `client "${commonName}"${cluster}, ${role}${orNode}`;
+}
+
+/** `364 days left, until 2027-01-31`. */
+function timeLeft({ expiresAtMs }: Certificate, nowMs: number): string {
+  return `${formatTimeLeft(expiresAtMs - nowMs)} left, until ${dayOf(expiresAtMs)}`;
+}
+
+/** How whoever has a certificate gets one that is valid for longer. */
+function renewalOf(certificate: Certificate): string {
+  const { commonName, isAuthority } = certificate;
+  const node = isAuthority ? null : nodeNamedBy(certificate) ?? hostNamedBy(certificate);
+  const other = `raft tls ${isAuthority ? "ca" : `client ${commonName}`} --renew`;
+  return `renew it: ${node === null ? other : renewalCommand(node)}; or ask its issuer for a new ` +
+    "certificate";
+}
+
+/** Whether a certificate is valid now, and for how long. */
+function judgeTime(
+  certificate: Certificate,
+  { name, nowMs }: JudgeOptions,
+  holder: string,
+): Check {
+  const { startsAtMs, expiresAtMs } = certificate;
+  if (expiresAtMs <= nowMs) {
+    const message = `${holder}: expired on ${dayOf(expiresAtMs)}`;
+    return refusal(name, message, renewalOf(certificate), clockFix(nowMs));
+  }
+  if (startsAtMs > nowMs) {
+    return refusal(
+      name,
+      `${holder}: not valid before ${new Date(startsAtMs).toISOString()}`,
+      clockFix(nowMs),
+    );
+  }
+  const text = `${holder}; ${timeLeft(certificate, nowMs)}`;
+  const isDue = isRenewalDue(certificate, { nowMs, isAuthority: certificate.isAuthority });
+  return isDue ? warning(name, text, [renewalOf(certificate)]) : fine(name, text);
+}
+
+/** What keeps a certificate from being used for what it is there for. */
+function judgeUse(certificate: Certificate, { name, holder, address }: JudgeOptions): Check[] {
+  const { hosts, isForServers, isForClients, isAuthority } = certificate;
+  const isNode = holder === "node" || nodeNamedBy(certificate) !== null;
+  const hostFault = address === undefined ? null : hostObjection(certificate, address);
+  const kind = describeKey(certificate);
+  const { modulusLength = RSA_BITS_MIN } = certificate.keyAlgorithm;
+  const purposes = isNode ? "serverAuth and clientAuth" : "clientAuth";
+  /** Whether it is so, what is said, and with what it has to be made anew. */
+  const rules: readonly (readonly [boolean, string, string])[] = [
+    [
+      isAuthority,
+      "it is a CA certificate, which cannot identify a node or client",
+      "CA:FALSE in its basic constraints",
+    ],
+    [!certificate.isForSigning, "its key is not allowed to sign (key usage)", "digitalSignature"],
+    [isNode && !isForServers, "it is for clients only (extended key usage)", purposes],
+    [
+      !isForClients,
+      `it is for servers only${isNode ? ", but nodes also connect as clients" : ""} ` +
+      "(extended key usage)",
+      purposes,
+    ],
+    [
+      isNode && hosts.length === 0,
+      "it has no host name or IP address (subject alternative name)",
+      "the host names and IP addresses at which the node is reached",
+    ],
+    [
+      hostFault !== null,
+      hostFault ?? "",
+      "that host, or connect through a host that the certificate lists",
+    ],
+    [
+      !KEY_KINDS.test(kind),
+      `its key type is not supported by every runtime: ${kind}`,
+      "ECDSA P-256",
+    ],
+    [
+      modulusLength < RSA_BITS_MIN,
+      `its key is too short: ${kind}`,
+      `a key of at least ${RSA_BITS_MIN} bits`,
+    ],
+    [certificate.signatureHash === "SHA-1", "it has an insecure SHA-1 signature", "SHA-256"],
+  ];
+  return rules.filter(([isBroken]) => isBroken)
+    .map(([, fault, want]) => refusal(name, fault, `reissue the certificate with ${want}`));
+}
+
+/**
+ * Judges the certificate of a node or a client.
+ *
+ * @param shown The certificate, and those that are shown with it.
+ * @param trusted The authorities of the other side; null where they are not known.
+ */
+export async function judgeCertificate(
+  shown: readonly Certificate[],
+  trusted: readonly Certificate[] | null,
+  options: JudgeOptions,
+): Promise<Check[]> {
+  const own = shown[0]!;
+  const checks = [judgeTime(own, options, describeHolder(own)), ...judgeUse(own, options)];
+  return trusted === null ? checks : [...checks, ...await judgeChain(shown, trusted, options)];
+}
+
+/** Whether the other side would trust a certificate. */
+async function judgeChain(
+  shown: readonly Certificate[],
+  trusted: readonly Certificate[],
+  options: JudgeOptions,
+): Promise<Check[]> {
+  const name = "chain";
+  const chain = await findChain({ shown, trusted });
+  const { certificates, gap } = chain;
+  if (gap !== null) {
+    return [refusal(
+      name,
+      gap,
+      "if an intermediate CA is missing, append its certificate to the node or client certificate",
+      "if the root CA is missing, append its certificate to ca.crt on all nodes and clients",
+    )];
+  }
+  const [fault] = authorityFaults(chain);
+  if (fault !== undefined) {
+    return [refusal(name, fault, "contact the operator of that certificate authority")];
+  }
+  // Those that are trusted were looked at before.
+  const times = certificates.slice(1).filter((one) => !trusted.includes(one))
+    .map((one) => judgeTime(one, { ...options, name }, `authority "${one.commonName}"`))
+    .filter(({ status }) => status !== "ok");
+  const strict = certificates.flatMap((one) =>
+    one.faults.map((found) =>
+      warning(name, `"${one.commonName}": ${found}`, [
+        "raft accepts this certificate, but strict tools such as openssl verify -x509_strict " +
+        "reject it",
+      ])
+    )
+  );
+  if (times.length + strict.length > 0) return [...times, ...strict];
+  const authorities = certificates.slice(1).map(({ commonName }) => `"${commonName}"`);
+  return [fine(name, `signed by ${authorities.join(", by ")}, which is trusted`)];
+}
+
+/** Judges the authorities that a node or a client trusts. */
+export function judgeAuthorities(trusted: readonly Certificate[], options: JudgeOptions): Check[] {
+  return trusted.map((one) => {
+    if (one.isAuthority) return judgeTime(one, options, `authority "${one.commonName}"`);
+    return refusal(
+      options.name,
+      `"${one.commonName}" is not a certificate authority`,
+      "replace it with the certificate of the CA that signs the node and client certificates",
+    );
+  });
+}
+
+/** Judges whether a key is that of one of the certificates in a file. */
+export function judgeKey(
+  { publicKey }: PrivateKeyForms,
+  certificates: readonly Certificate[],
+  { name, file }: { readonly name: string; readonly file: string },
+): Check {
+  const own = certificates.find((one) => one.hasKey(publicKey));
+  if (own !== undefined) return fine(name, `the key of ${file}, ${describeKey(own)}`);
+  return problem(name, {
+    message: `this private key does not match ${file}`,
+    fix: ["use the certificate and key that were created together"],
+    exit: ExitCode.badData,
+  });
+}
+
+/** `ECDSA P-256`, `RSA with 2048 bits`. */
+function describeKey({ keyAlgorithm: { name, namedCurve, modulusLength } }: Certificate): string {
+  if (modulusLength !== undefined) return `RSA with ${modulusLength} bits`;
+  return namedCurve === undefined ? name : `${name} ${namedCurve}`;
+}

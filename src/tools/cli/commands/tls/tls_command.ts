@@ -1,0 +1,316 @@
+/**
+ * Certificates: `raft tls …`. The library that makes and reads them is loaded by these commands
+ * alone.
+ *
+ * @module
+ */
+import { splitAddress } from "../../../../base/address.ts";
+import {
+  choice,
+  duration,
+  hostList,
+  integer,
+  optional,
+  settings,
+  text,
+  toggle,
+} from "../../../../core/config/settings.ts";
+import { CLUSTER_DEFAULT } from "../../../../core/config/start_settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { FileError } from "../../../../base/runtime/runtime.ts";
+import { HOST_NAME_PREFIX, nodeNamedBy } from "../../../../core/transport/node_identity.ts";
+import { type CommandContext, declareCommand } from "../../command.ts";
+import { reportChecks } from "../doctor/check_report.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import type { CredentialChecks } from "./credential_checks.ts";
+import type { IssueOptions } from "./issued_files.ts";
+import { tlsFilesOf } from "../../tls_flags.ts";
+
+const DAY_MS = 86_400_000;
+
+/** Where an authority is that nobody named. */
+const DIRECTORY_DEFAULT = "tls";
+
+/** What fits into the fields of a subject. */
+const NAME_CHARACTERS_MAX = 64;
+
+/** The flags of what writes certificates. */
+const validity = (days: number) =>
+  duration({
+    summary: "How long the certificate is valid",
+    defaultText: `${days}d`,
+    min: DAY_MS / 24,
+  });
+const renew = toggle({ summary: "Replace the existing certificate with one that expires later" });
+
+/** The flags of what an authority signs. */
+const issueSettings = {
+  ca: text({
+    placeholder: "DIR",
+    summary: "The directory that contains ca.crt and ca.key",
+    defaultText: DIRECTORY_DEFAULT,
+  }),
+  out: optional(text({
+    placeholder: "DIR",
+    summary: "The directory to write to",
+    defaultNote: "a subdirectory of --ca, named after the certificate",
+  })),
+  cluster: optional(text({
+    placeholder: "NAME",
+    summary: "The cluster name",
+    defaultNote: "the cluster name of the CA",
+  })),
+  valid: validity(365),
+  renew,
+  newKey: toggle({ summary: "With --renew: also create a new private key" }),
+};
+
+/** Refuses a name that a subject cannot hold. */
+function checkName(name: string, what: string): void {
+  if ([...name].length <= NAME_CHARACTERS_MAX) return;
+  throw new UsageError(`Cannot use "${name}" as ${what}: it is too long`, {
+    fix: [`use at most ${NAME_CHARACTERS_MAX} characters`],
+  });
+}
+
+async function issueOptions(
+  context: CommandContext,
+  { out, valid, renew }: { readonly out: string; readonly valid: number; readonly renew: boolean },
+): Promise<IssueOptions> {
+  const { clock } = await context.runtime();
+  return { out, validMs: valid, renew, nowMs: clock.wallMs() };
+}
+
+/** `raft tls ca` */
+export const tlsCa = declareCommand({
+  name: "tls ca",
+  confirms: true,
+  summary: "Create a certificate authority (CA) for a cluster",
+  description: "Writes ca.crt, which is public, and ca.key. Anyone who has ca.key can issue " +
+    "certificates with full access, so keep it on a machine that is not a node.\n\n" +
+    "--renew keeps the key, so all issued certificates stay valid. Copy the new ca.crt to all " +
+    "nodes and clients before the old one expires.",
+  examples: {
+    "raft tls ca --cluster prod": "create the CA of cluster prod in the directory tls",
+    "raft tls ca --renew": "renew the CA for another ten years",
+  },
+  options: settings({
+    cluster: text({
+      placeholder: "NAME",
+      summary: "The cluster name",
+      defaultText: CLUSTER_DEFAULT,
+    }),
+    out: text({
+      placeholder: "DIR",
+      summary: "The directory to write to",
+      defaultText: DIRECTORY_DEFAULT,
+    }),
+    valid: validity(3650),
+    renew,
+  }),
+  async run(context, { options: { cluster, ...options } }) {
+    checkName(`${cluster} CA`, "the name of a certificate authority");
+    const { writeAuthority } = await import("./issued_files.ts");
+    const issue = await issueOptions(context, options);
+    const result = await writeAuthority(context.host.files, cluster, issue);
+    return { ...result, notes: [`next, for each node: raft tls issue ID --san HOST`] };
+  },
+});
+
+/** `raft tls issue ID` */
+export const tlsIssue = declareCommand({
+  name: "tls issue",
+  confirms: true,
+  summary: "Issue a certificate for a node",
+  description: "Writes a directory for raft start --tls-dir, with ca.crt, node.crt and node.key. " +
+    "The certificate is valid only for node ID, at the hosts in --san: the names and addresses " +
+    "at which nodes and clients reach it. localhost is always included.\n\n" +
+    "--renew keeps the key and all settings that you do not change. Copy only node.crt to the " +
+    "node, which loads it without a restart.\n\n" +
+    "For a node that uses --find, see raft tls host.",
+  examples: {
+    "raft tls issue 1 --san 10.0.0.1,node-1.example":
+      "issue node 1's certificate for these two hosts, in tls/node-1",
+    "raft tls issue 1 --renew": "renew for another year",
+    "raft tls issue 1 --renew --san 10.0.0.7": "renew for the node's new address, 10.0.0.7",
+  },
+  arguments: settings({
+    id: integer({ placeholder: "ID", summary: "The id of the node", min: 1 }),
+  }),
+  options: settings({
+    san: optional(
+      hostList({ summary: "Host names and IP addresses at which the node is reached" }),
+    ),
+    ...issueSettings,
+  }),
+  async run(context, { arguments: { id }, options }) {
+    const { ca, out, san, newKey, cluster } = options;
+    const name = `node-${id}`;
+    const directory = out ?? `${ca}/${name}`;
+    const { writeCertificate } = await import("./issued_files.ts");
+    const issue = await issueOptions(context, { ...options, out: directory });
+    const holder = { name, kind: "node", hosts: san, cluster, newKey } as const;
+    const result = await writeCertificate(context.host.files, { ...issue, ca }, holder);
+    return {
+      ...result,
+      notes: [...result.notes ?? [], `use it: raft start --id ${id} --tls-dir ${directory} …`],
+    };
+  },
+});
+
+/** `raft tls host HOST` */
+export const tlsHost = declareCommand({
+  name: "tls host",
+  confirms: true,
+  summary: "Issue a certificate for a host whose node uses --find",
+  description: "Writes a directory for raft start --find --tls-dir. The certificate contains no " +
+    "node id. It is valid for any node at one of these hosts, even after the node's id " +
+    "changes. The certificate is named after the first host.\n\n" +
+    "If --find is a list or a file, nodes use the host names as written. If --find is a single " +
+    "DNS name, nodes use the IP addresses that it resolves to, so list those addresses here. " +
+    "Alternatively, give each node its own name with --advertise, and list both the name and " +
+    "the address here.\n\n" +
+    "--renew keeps the key. To renew with the same list of hosts, pass only the first host.",
+  examples: {
+    "raft tls host a.example": "issue a certificate for a.example, in tls/host-a.example",
+    "raft tls host a.example,10.0.0.1": "also include the host's IP address",
+    "raft tls host '*.raft.shop.svc'": "one certificate for all pods of a StatefulSet",
+    "raft tls host a.example --renew": "renew for another year",
+  },
+  arguments: settings({
+    hosts: hostList({ summary: "Host names and IP addresses at which the machine is reached" }),
+  }),
+  options: settings(issueSettings),
+  async run(context, { arguments: { hosts }, options }) {
+    const { ca, out, newKey, cluster } = options;
+    const name = `${HOST_NAME_PREFIX}${hosts[0]}`;
+    checkName(name, "the name of a certificate (derived from the first host)");
+    const directory = out ?? `${ca}/${name.replace(/[^\w.-]/g, "_")}`;
+    const { writeCertificate } = await import("./issued_files.ts");
+    const issue = await issueOptions(context, { ...options, out: directory });
+    const keepsHosts = options.renew && hosts.length === 1;
+    const holder = {
+      name,
+      kind: "node",
+      cluster,
+      newKey,
+      ...(keepsHosts ? {} : { hosts }),
+    } as const;
+    const result = await writeCertificate(context.host.files, { ...issue, ca }, holder);
+    return {
+      ...result,
+      notes: [...result.notes ?? [], `use it: raft start --find LIST --tls-dir ${directory} …`],
+    };
+  },
+});
+
+/** `raft tls client NAME` */
+export const tlsClient = declareCommand({
+  name: "tls client",
+  confirms: true,
+  summary: "Issue a certificate for a client",
+  description: "Writes a directory for --tls-dir or RAFT_TLS_DIR, with ca.crt, client.crt and " +
+    "client.key. NAME identifies the client in access rules and logs.\n\n" +
+    "A reader can read, a writer can also write, and an operator can do everything. A client " +
+    "without a role can do everything except change the access rules, as long as the cluster " +
+    "has no such rules.\n\n" +
+    "--renew keeps the role and the key.",
+  examples: {
+    "raft tls client alice --role operator": "issue a certificate with full access, in tls/alice",
+    "raft get greeting --tls-dir tls/alice": "use the certificate",
+  },
+  arguments: settings({ name: text({ placeholder: "NAME", summary: "The name of the client" }) }),
+  options: settings({
+    role: optional(
+      choice(["reader", "writer", "operator"], { summary: "The permissions of the client" }),
+    ),
+    ...issueSettings,
+  }),
+  async run(context, { arguments: { name }, options }) {
+    const { ca, out, role, newKey, cluster } = options;
+    checkName(name, "the name of a client");
+    const id = nodeNamedBy({ commonName: name });
+    if (id !== null) {
+      throw new UsageError(
+        `Cannot use "${name}" as the name of a client: it is reserved for a node`,
+        {
+          fix: [
+            `to issue the node's certificate: raft tls issue ${id}`,
+            "for a client on that machine, choose another name",
+          ],
+        },
+      );
+    }
+    const isFileName = /^[^/\\]+$/.test(name) && !/^\.\.?$/.test(name);
+    if (out === undefined && !isFileName) {
+      throw new UsageError(`Cannot use "${name}" as a directory name`, { fix: ["add --out DIR"] });
+    }
+    const directory = out ?? `${ca}/${name}`;
+    const { writeCertificate } = await import("./issued_files.ts");
+    const issue = await issueOptions(context, { ...options, out: directory });
+    const holder = { name, kind: "client", role, cluster, newKey } as const;
+    const result = await writeCertificate(context.host.files, { ...issue, ca }, holder);
+    return {
+      ...result,
+      notes: [...result.notes ?? [], `use it: raft status --tls-dir ${directory}`],
+    };
+  },
+});
+
+/** What there is at the path that the user named, or the address that it is. */
+async function checkTarget(
+  context: CommandContext,
+  checks: CredentialChecks,
+  target: string | undefined,
+): Promise<void> {
+  const named = tlsFilesOf(context.globals);
+  if (target === undefined && named !== undefined) return await checks.checkNamed(named);
+  const path = target ?? DIRECTORY_DEFAULT;
+  try {
+    return await checks.checkDirectory(path);
+  } catch (error) {
+    if (!(error instanceof FileError)) throw error;
+    if (error.code === "ENOTDIR") return await checks.checkFile(path);
+    const address = error.code === "ENOENT" ? splitAddress(path) : null;
+    if (address === null) {
+      throw new CommandFailure(`Cannot find "${path}"`, {
+        exit: ExitCode.notFound,
+        why: [error.message],
+        fix: [
+          "pass the directory to check: raft tls check DIR",
+          "or create certificates: raft tls ca",
+        ],
+        cause: error,
+      });
+    }
+    await checks.checkServer(address, { name: "node", files: named });
+  }
+}
+
+/** `raft tls check` */
+export const tlsCheck = declareCommand({
+  name: "tls check",
+  summary: "Check certificates: names, role, key, authorities, days left",
+  description: "Checks the TLS directory of a node or client, a single file, or the certificate " +
+    "that a running node presents. The certificates can come from any CA.\n\n" +
+    "Each check reports ok, warning or problem, with a fix. The exit code is 8 if a peer would " +
+    "reject the certificate, 9 if a file is unusable, and 3 if a file is missing.",
+  examples: {
+    "raft tls check tls/node-1": "check the files before starting the node",
+    "raft tls check 10.0.0.1:7238 --tls-dir tls/alice": "check a running node against your ca.crt",
+  },
+  arguments: settings({
+    what: optional(text({
+      placeholder: "DIR|FILE|HOST:PORT",
+      summary: "The directory, file or node to check",
+      defaultNote: "--tls-dir, or tls",
+    })),
+  }),
+  async run(context, { arguments: { what } }) {
+    const { clock } = await context.runtime();
+    const { CredentialChecks } = await import("./credential_checks.ts");
+    const checks = new CredentialChecks(context, clock.wallMs());
+    await checkTarget(context, checks, what);
+    return reportChecks(checks.found, context.style);
+  },
+});

@@ -1,0 +1,145 @@
+/**
+ * `raft top`: how much the cluster does, and how its members keep up.
+ *
+ * @module
+ */
+import type { MemberStatus } from "../../../client/administration/ask_every_member.ts";
+import { witnessFields } from "../../../client/administration/witness_view.ts";
+import { settings } from "../../../core/config/settings.ts";
+import { formatDuration } from "../../../core/config/units.ts";
+import type { NodeId } from "../../../base/types.ts";
+import { type ClusterView, type MemberView, roleOf, viewCluster } from "../cluster/cluster_view.ts";
+import { repeatTimes } from "../cluster/survey_times.ts";
+import { type CommandResult, declareCommand } from "../command.ts";
+import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
+import { alignColumns, type Style } from "../output/style.ts";
+
+const COLUMNS = ["id", "address", "role", "applied/s", "lag", "round trip", "leader contact", "up"];
+
+/** How far a node was when it was last looked at. */
+interface Look {
+  readonly atMs: number;
+  readonly appliedIndex: number;
+}
+
+/** A member with what it does. */
+interface MemberLoad extends Pick<MemberView, "id" | "address" | "role" | "reachable" | "lag"> {
+  /** Left out for any other. */
+  readonly spare?: true;
+  /** Entries a second since the last look; null at the first, and where it did not answer. */
+  readonly appliedPerSecond: number | null;
+  readonly roundTripMs: number | null;
+  readonly leaderContactAgeMs: number | null;
+  readonly uptimeMs: number | null;
+}
+
+function toTenths(number: number | null): number | null {
+  return number === null ? null : Math.round(number * 10) / 10;
+}
+
+function duration(durationMs: number | null): string {
+  return durationMs === null ? "-" : formatDuration(Math.round(durationMs));
+}
+
+function rowOf(member: MemberLoad, view: ClusterView): string[] {
+  const { id, address, reachable, lag, ...load } = member;
+  const role = roleOf(view, { ...member, isSpare: member.spare === true });
+  return [
+    String(id),
+    address,
+    reachable ? role : `${role} (UNREACHABLE)`,
+    String(load.appliedPerSecond ?? "-"),
+    String(lag ?? "-"),
+    duration(load.roundTripMs),
+    duration(load.leaderContactAgeMs),
+    duration(load.uptimeMs),
+  ];
+}
+
+/** Looks again and again, and knows how it was before. */
+class Observer {
+  #looks = new Map<NodeId, Look>();
+
+  /** What has changed since the last look. */
+  see(statuses: readonly MemberStatus[], atMs: number, style: Style): CommandResult {
+    const view = viewCluster(statuses);
+    const looks = new Map<NodeId, Look>();
+    const members = view.members.map((member): MemberLoad => {
+      const { id, address, role, reachable, lag, isSpare } = member;
+      const answer = statuses.find(({ status }) => status?.nodeId === id);
+      const status = answer?.status ?? null;
+      if (status !== null && id !== view.witness?.id) {
+        looks.set(id, { atMs, appliedIndex: status.appliedIndex });
+      }
+      return {
+        id,
+        address,
+        role,
+        reachable,
+        lag,
+        appliedPerSecond: rateOf(this.#looks.get(id), looks.get(id)),
+        roundTripMs: toTenths(answer?.roundTripMs ?? null),
+        leaderContactAgeMs: status?.leaderContactAgeMs ?? null,
+        uptimeMs: status?.uptimeMs ?? null,
+        ...(isSpare && { spare: true }),
+      };
+    });
+    this.#looks = looks;
+    const { leader, term, commitIndex } = view;
+    const time = new Date().toISOString();
+    const leads = leader === null ? style.red("no leader") : `leader ${leader.id}, term ${term}`;
+    const rows = members.map((member) => rowOf(member, view));
+    const table = alignColumns([COLUMNS.map((name) => name.toUpperCase()), ...rows]);
+    const alarms = view.alarmMessages.map((message) => style.red(`ALARM: ${message}`));
+    const risks = view.witness?.risks.map((risk) => style.yellow(`note: ${risk}`)) ?? [];
+    return {
+      document: {
+        time,
+        leader,
+        term,
+        commitIndex,
+        members: members.map((member) => ({ ...member })),
+        ...(view.witness && { witness: witnessFields(view.witness) }),
+      },
+      text: [`${time}  ${leads}, commit index ${commitIndex}`, "", table, ...alarms, ...risks],
+      table: { columns: COLUMNS, rows },
+    };
+  }
+}
+
+function rateOf(before: Look | undefined, now: Look | undefined): number | null {
+  if (before === undefined || now === undefined || now.atMs <= before.atMs) return null;
+  // A node that has begun anew applies its log again.
+  const entries = Math.max(0, now.appliedIndex - before.appliedIndex);
+  return Math.round(entries * 1000 / (now.atMs - before.atMs));
+}
+
+/** `raft top` */
+export const top = declareCommand({
+  name: "top",
+  summary: "Show live throughput, lag and latency of each member",
+  description: "Shows one line per member, refreshed every second. APPLIED/S counts log entries " +
+    "per second, both client commands and internal entries. A member that applies fewer entries " +
+    "than the others is falling behind. ROUND TRIP is measured from this machine. LEADER " +
+    "CONTACT is the time since the member's last contact with the leader.",
+  examples: {
+    "raft top": "until Ctrl-C",
+    "raft top --interval 5s -o json >> load.jsonl":
+      "append one JSON object to a file every five seconds",
+    "raft top --count 2 -o json | tail -1": "measure the load for one second",
+  },
+  options: settings(repeatSettings),
+  async run(context, { options: { intervalMs, count } }) {
+    const cluster = await context.cluster();
+    const { clock } = await context.runtime();
+    const observer = new Observer();
+    return showRepeatedly(context, {
+      intervalMs,
+      count,
+      look: async () => {
+        const statuses = await cluster.statusOfAll(repeatTimes(context));
+        return observer.see(statuses, clock.nowMs(), context.style);
+      },
+    });
+  },
+});

@@ -1,0 +1,177 @@
+/**
+ * `raft txn`: reads and changes several keys at once.
+ *
+ * @module
+ */
+import type {
+  DeleteStepResult,
+  ListStepResult,
+  PutStepResult,
+  Transaction,
+  TransactionResult,
+  TransactionStep,
+} from "../../../../client/key_value/transaction.ts";
+import { optional, settings, text } from "../../../../core/config/settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import type { Bytes } from "../../../../base/types.ts";
+import type { KvEntry } from "../../../../core/wire/messages/kv_messages.ts";
+import { keyFields, printable, valueFields } from "../../bytes_text.ts";
+import { type CommandContext, declareCommand } from "../../command.ts";
+import { counted } from "../../../../base/counted.ts";
+import { ExitCode } from "../../errors/exit_codes.ts";
+import {
+  explainLease,
+  readOptions,
+  requestIdSetting,
+  writeOptions,
+} from "../../key_value_requests.ts";
+import type { JsonObject } from "../../output/json.ts";
+import { readAllLines, standardInputOf } from "../../terminal.ts";
+import { parseTransactionJson } from "./transaction_json.ts";
+import { parseTransactionText } from "./transaction_text.ts";
+
+/** The transaction in a file, or on standard input. */
+async function readTransaction(context: CommandContext, file: string): Promise<Transaction> {
+  const { host, isInShell } = context;
+  const isInput = file === "-";
+  if (isInput && isInShell) {
+    throw new UsageError("Cannot read a transaction from standard input inside the shell", {
+      fix: ["pass a file name: txn FILE"],
+    });
+  }
+  if (isInput && host.standardInput.isTerminal) {
+    context.talk("Type the transaction, then press Ctrl-D; for the syntax, see: raft help txn");
+  }
+  const pieces = isInput
+    ? standardInputOf(host, ["pass a file name, or redirect standard input: raft txn < FILE"])
+    : host.files.chunks(file);
+  const words = (await readAllLines(pieces)).join("\n");
+  // An empty transaction does nothing and succeeds: whoever lost its words has to hear of it.
+  if (words.trim() === "") {
+    const source = isInput ? "standard input" : `"${file}"`;
+    throw new UsageError(`Cannot read a transaction: ${source} is empty`, {
+      fix: ["see the syntax: raft help txn"],
+    });
+  }
+  return words.trimStart().startsWith("{")
+    ? parseTransactionJson(words)
+    : parseTransactionText(words);
+}
+
+/** What a step answered, as a document and as lines for people. */
+interface Described {
+  readonly document: JsonObject | null;
+  readonly lines: readonly string[];
+  /** Those that do more than confirm; all unless told. */
+  readonly asked?: readonly string[];
+}
+
+function askedLines(described: readonly Described[]): string[] {
+  return described.flatMap(({ lines, asked = lines }) => asked);
+}
+
+function describeSteps(
+  steps: readonly TransactionStep[],
+  results: readonly unknown[],
+): Described[] {
+  return results.map((result, place) => describeStep(steps[place]!, result));
+}
+
+/** The type of a result is that of its step. */
+function describeStep(step: TransactionStep, result: unknown): Described {
+  if ("put" in step) {
+    const { created, previous } = result as PutStepResult;
+    const was = previous === null ? {} : { previous: entryFields(previous) };
+    const name = printable(step.put as Uint8Array);
+    const asked = previous === null ? [] : [entryLine({ ...previous, key: step.put as Bytes })];
+    return { document: { created, ...was }, lines: [`put ${name}`, ...asked], asked };
+  }
+  if ("get" in step) {
+    const entry = result as KvEntry | null;
+    if (entry !== null) return { document: entryFields(entry), lines: [entryLine(entry)] };
+    return { document: null, lines: [`${printable(step.get as Uint8Array)} does not exist`] };
+  }
+  if ("list" in step) {
+    const { items, more } = result as ListStepResult;
+    const lines = [...items.map(entryLine), ...(more ? ["(more keys not shown)"] : [])];
+    return { document: { items: items.map(entryFields), more }, lines };
+  }
+  if ("delete" in step || "deletePrefix" in step) {
+    const { count, previous } = result as DeleteStepResult;
+    const was = step.returnPrevious ? { previous: previous.map(entryFields) } : {};
+    const lines = [`deleted ${counted(count, "key")}`, ...previous.map(entryLine)];
+    return { document: { deleted: count, ...was }, lines, asked: lines.slice(1) };
+  }
+  const { succeeded, results } = result as TransactionResult;
+  const inner = describeSteps((succeeded ? step.then : step.else) ?? [], results);
+  return {
+    document: { succeeded, results: inner.map(({ document }) => document) },
+    lines: inner.flatMap(({ lines }) => lines),
+    asked: askedLines(inner),
+  };
+}
+
+function entryFields({ key, value, revision, createRevision, version }: KvEntry): JsonObject {
+  return { ...keyFields(key), ...valueFields(value), revision, createRevision, version };
+}
+
+function entryLine({ key, value }: KvEntry): string {
+  return `${printable(key)} = ${printable(value)}`;
+}
+
+/** `raft txn [FILE]` */
+export const txn = declareCommand({
+  name: "txn",
+  confirms: true,
+  isWrite: true,
+  summary: "Read and change several keys in one atomic transaction",
+  description: "A transaction is applied completely or not at all. The transaction comes from a " +
+    "file or from standard input, with a line for each condition and each step:\n\n" +
+    "if KEY = VALUE (also !=, <, >), if KEY exists, if KEY absent\n\n" +
+    "if KEY revision N (also created, version, lease; =, !=, < or > may come before N)\n\n" +
+    "then put KEY VALUE [--ttl DUR | --lease ID] [--previous]\n\n" +
+    "then get KEY, then ls PREFIX, then del KEY [--prefix]\n\n" +
+    "else … with the same steps\n\n" +
+    "Values are compared as bytes, not as numbers: 100 is less than 50. Pad numbers with zeros " +
+    "to the same length to compare them.\n\n" +
+    "Words with spaces are quoted, as in a shell. Put JSON values in single quotes.\n\n" +
+    "The input of etcdctl txn is accepted too, with the quoting of etcdctl: an unquoted word " +
+    'such as {"a":1} is stored unchanged, and double quotes allow Go escapes such as \\n and ' +
+    "\\xff. In that form, a lease id of 16 digits is hexadecimal, as etcdctl prints it, and a " +
+    "shorter id is decimal. The library's JSON format is also accepted.\n\n" +
+    "If a condition is false, the else steps run and the exit code is 4. A transaction can " +
+    "write each key only once.",
+  examples: {
+    "printf 'if a = 7\\nthen put a 3\\nthen put b 4\\n' | raft txn": "write both keys, or neither",
+    "raft txn move.txt": "read the transaction from a file",
+    'echo \'{"then":[{"get":"a"},{"list":"b/"}]}\' | raft txn -o json':
+      "read several keys at one revision",
+  },
+  arguments: settings({
+    file: optional(text({ placeholder: "FILE", summary: "The transaction; - is standard input" })),
+  }),
+  options: settings({ requestId: requestIdSetting() }),
+  async run(context, { arguments: { file }, options }) {
+    const transaction = await readTransaction(context, file ?? "-");
+    const { keyValue } = await context.cluster();
+    const { consistency, maxAgeMs } = readOptions(context);
+    const send = {
+      ...await writeOptions(context, options.requestId),
+      ...(consistency === undefined ? {} : { consistency }),
+      ...(maxAgeMs === undefined ? {} : { maxAgeMs }),
+    };
+    const result = await keyValue.transaction(transaction, send).catch(explainLease);
+    const { succeeded, revision, results } = result as TransactionResult;
+    const steps = (succeeded ? transaction.then : transaction.else) ?? [];
+    const described = describeSteps(steps, results);
+    return {
+      document: { succeeded, revision, results: described.map(({ document }) => document) },
+      text: described.flatMap(({ lines }) => lines).map((line) => `${line}\n`).join(""),
+      askedText: askedLines(described).join("\n"),
+      notes: succeeded
+        ? [`done, revision ${revision}`]
+        : ['a condition was false, so the "then" steps were not run'],
+      exit: succeeded ? ExitCode.ok : ExitCode.condition,
+    };
+  },
+});

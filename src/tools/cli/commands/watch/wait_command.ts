@@ -1,0 +1,409 @@
+/**
+ * `raft wait …`: each looks again and again until what it waits for is there; for a key when that
+ * was changed.
+ *
+ * @module
+ */
+import { isSameBytes } from "../../../../base/bytes.ts";
+import type { Membership } from "../../../../client/administration/membership.ts";
+import { isSafeToStop } from "../../../../client/health/safe_to_stop.ts";
+import { verdictFields } from "../../../../client/health/verdict_text.ts";
+import type { KeyValueWatch } from "../../../../client/key_value/key_value_watch.ts";
+import {
+  choice,
+  data,
+  integer,
+  optional,
+  settings,
+  text,
+} from "../../../../core/config/settings.ts";
+import { formatDuration } from "../../../../core/config/units.ts";
+import { counted } from "../../../../base/counted.ts";
+import { DeniedError, RaftError } from "../../../../base/errors.ts";
+import { sleep } from "../../../../base/runtime/next_turn.ts";
+import { isFarAbove } from "../../../../core/state_machine/key_value/undone_revisions.ts";
+import type { Index, NodeId } from "../../../../base/types.ts";
+import { keyBytes, keyFields, printable, toBytes, valueFields } from "../../bytes_text.ts";
+import { checkHealth, type HealthCheck, leavingTimeForRead } from "../../cluster/cluster_health.ts";
+import { viewCluster } from "../../cluster/cluster_view.ts";
+import { lastRevision } from "../../cluster/last_revision.ts";
+import { ownStatusOf } from "../../cluster/own_status.ts";
+import { lookTimes } from "../../cluster/survey_times.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { readOptions } from "../../key_value_requests.ts";
+import { KeyAlarm } from "./key_alarm.ts";
+
+/** `raft wait leader` */
+export const waitLeader = declareCommand({
+  name: "wait leader",
+  confirms: true,
+  summary: "Wait until there is a leader",
+  description: "Unreachable nodes are retried. Exits with code 4 if --timeout expires first.",
+  examples: { "raft wait leader --timeout 30s": "wait up to 30 seconds for a leader" },
+  async run(context) {
+    const cluster = await context.cluster();
+    return waitUntil(context, {
+      what: "a leader",
+      look: async () => {
+        const { id, address, term } = await cluster.leader({
+          timeoutMs: context.remainingMs(),
+        });
+        return { result: { document: { id, address, term }, text: `${id} ${address}` } };
+      },
+    });
+  },
+});
+
+/** `raft wait healthy` */
+export const waitHealthy = declareCommand({
+  name: "wait healthy",
+  confirms: true,
+  summary: "Wait until the cluster is healthy",
+  description: "Uses the same checks as raft health. Exits with code 4 if --timeout expires first.",
+  examples: {
+    "raft wait healthy --timeout 1m": "wait up to a minute for a healthy cluster",
+    "raft wait healthy --voters 3": "also require exactly three voters",
+  },
+  options: settings({
+    voters: optional(integer({
+      placeholder: "N",
+      summary: "Also require exactly this many voters",
+      min: 1,
+    })),
+  }),
+  run(context, { options: { voters: wanted } }) {
+    const voters = wanted === undefined ? "" : ` with ${counted(wanted, "voter")}`;
+    return waitUntil(context, {
+      what: `a healthy cluster${voters}`,
+      look: async () => {
+        const check = await checkHealth(context, leavingTimeForRead(lookTimes(context)));
+        const count = check.view?.voterCount ?? 0;
+        if (check.verdict.status !== "healthy") return { missing: verdictText(check) };
+        if (wanted !== undefined && count !== wanted) {
+          return { missing: `the cluster has ${counted(count, "voter")}, expected ${wanted}` };
+        }
+        const document = { ...verdictFields(check.verdict), voters: count };
+        return { result: { document, text: `healthy, ${counted(count, "voter")}` } };
+      },
+    });
+  },
+});
+
+function verdictText({ verdict, failures }: HealthCheck): string {
+  return `${verdict.status}: ${[...verdictFields(verdict).reasons, ...failures].join("; ")}`;
+}
+
+/** `raft wait safe-to-stop [NODE]` */
+export const waitSafeToStop = declareCommand({
+  name: "wait safe-to-stop",
+  confirms: true,
+  summary: "Wait until a node can be stopped without stopping writes",
+  description: "Succeeds if the other voters have caught up, are connected to each other, and " +
+    "form a quorum. Problems that do not affect the quorum, such as a late backup, are " +
+    "ignored.\n\n" +
+    "NODE is an id or an advertised address; the default is RAFT_ADVERTISE. If NODE is not " +
+    "given or is not a member, it must be safe to stop any one node. Exits with code 4 if " +
+    "--timeout expires first.",
+  examples: {
+    "raft wait safe-to-stop 2 --timeout 5m": "wait up to 5 minutes until node 2 can be stopped",
+    "raft wait safe-to-stop": "wait until any one node can be stopped",
+  },
+  arguments: settings({
+    node: optional(text({ placeholder: "NODE", summary: "The id or address of the node" })),
+  }),
+  run(context, { arguments: { node: given } }) {
+    const node = given ?? (context.host.environment["RAFT_ADVERTISE"] || undefined);
+    return waitUntil(context, {
+      what: `a quorum without ${node === undefined ? "any one node" : `node ${node}`}`,
+      look: async (): Promise<Look> => {
+        const check = await checkHealth(context, leavingTimeForRead(lookTimes(context)));
+        const { verdict, view } = check;
+        const id = view?.members.find((member) =>
+          member.isMember && (String(member.id) === node || member.address === node)
+        )?.id ?? null;
+        if (view === null || !isSafeToStop(view.state, verdict, id)) {
+          const voters =
+            `the remaining voters would not be a quorum (${view?.voterCount} in total)`;
+          return { missing: verdict.status === "healthy" ? voters : verdictText(check) };
+        }
+        const document = { node: id, ...verdictFields(verdict) };
+        const which = id === null ? "any one node" : `node ${id}`;
+        return { result: { document, text: `it is safe to stop ${which}` } };
+      },
+    });
+  },
+});
+
+/** `raft wait key K[=V]` */
+export const waitKey = declareCommand({
+  name: "wait key",
+  summary: "Wait until a key exists, or has a given value",
+  description: "With K, waits until the key exists. With K=V, waits until its value is V; the " +
+    "argument is split at the first =. Exits with code 4 if --timeout expires first.",
+  examples: {
+    "raft wait key ready --timeout 1m": "wait up to a minute until the key ready exists",
+    "raft wait key state=done": "wait until the value is done",
+  },
+  arguments: settings({
+    key: data({ placeholder: "K[=V]", summary: "The key, and optionally the expected value" }),
+  }),
+  async run(context, { arguments: { key: asked } }) {
+    const at = asked.indexOf("=");
+    const key = keyBytes(at < 0 ? asked : asked.slice(0, at));
+    const value = at < 0 ? null : toBytes(asked.slice(at + 1));
+    const { keyValue } = await context.cluster();
+    return waitUntil(context, {
+      what: value === null ? `key "${printable(key)}"` : `${printable(key)}=${printable(value)}`,
+      watch: () => keyValue.watch(key, readOptions(context)),
+      look: async () => {
+        const read = await keyValue.get(key, readOptions(context));
+        if (!read.found) return { missing: "the key does not exist" };
+        if (value !== null && !isSameBytes(value, read.value)) {
+          return { missing: `the current value is ${printable(read.value).slice(0, 80)}` };
+        }
+        const { revision, servedBy } = read;
+        const document = { ...keyFields(key), ...valueFields(read.value), revision, servedBy };
+        return { result: { document, text: read.value } };
+      },
+    });
+  },
+});
+
+/** `raft wait absent K` */
+export const waitAbsent = declareCommand({
+  name: "wait absent",
+  confirms: true,
+  summary: "Wait until a key does not exist",
+  description: "Exits with code 4 if --timeout expires first.",
+  examples: { "raft wait absent maintenance": "wait until the key is deleted" },
+  arguments: settings({ key: data({ placeholder: "K", summary: "The key" }) }),
+  async run(context, { arguments: { key: asked } }) {
+    const key = keyBytes(asked);
+    const { keyValue } = await context.cluster();
+    return waitUntil(context, {
+      what: `key "${printable(key)}" to be deleted`,
+      watch: () => keyValue.watch(key, readOptions(context)),
+      look: async () => {
+        const read = await keyValue.get(key, readOptions(context));
+        if (read.found) return { missing: `the key exists, at revision ${read.revision}` };
+        const document = { ...keyFields(key), absent: true, servedBy: read.servedBy };
+        return { result: { document, text: `${printable(key)} does not exist` } };
+      },
+    });
+  },
+});
+
+/** `raft wait index N` */
+export const waitIndex = declareCommand({
+  name: "wait index",
+  confirms: true,
+  summary: "Wait until a log entry is committed",
+  description: "N is a log index, or a revision printed by raft put. The two are equal unless an " +
+    "import has raised the revision. Exits with code 4 if --timeout expires first.",
+  examples: { "raft wait index 1042": "wait until entry 1042 is committed" },
+  arguments: settings({
+    index: integer({ placeholder: "N", summary: "The index of the entry", min: 1 }),
+  }),
+  async run(context, { arguments: { index } }) {
+    const cluster = await context.cluster();
+    return waitUntil(context, {
+      what: `entry ${index} to be committed`,
+      look: async () => {
+        const statuses = await cluster.statusOfAll(lookTimes(context));
+        const { commitIndex } = viewCluster(statuses);
+        const revision = isFarAbove(index, commitIndex)
+          ? (await lastRevision(context)).revision
+          : 0;
+        if (revision >= index) {
+          return { result: { document: { index, commitIndex }, text: `committed ${revision}` } };
+        }
+        if (revision > commitIndex) return { missing: `the last revision is ${revision}` };
+        if (commitIndex < index) return { missing: `the commit index is ${commitIndex}` };
+        return { result: { document: { index, commitIndex }, text: `committed ${commitIndex}` } };
+      },
+    });
+  },
+});
+
+const STATES = ["caught-up", "voter", "gone"] as const;
+
+/** What is so in the end. */
+const REACHED = {
+  "caught-up": "has caught up",
+  "voter": "is a voter",
+  "gone": "is not a member",
+} as const;
+
+type State = (typeof STATES)[number];
+
+/** The same, where it is still to come. */
+const AWAITED: Readonly<Record<State, string>> = {
+  "caught-up": "to catch up",
+  "voter": "to become a voter",
+  "gone": "to be removed",
+};
+
+/** What is missing until the member is as wanted; null where nothing is. */
+function missing(membership: Membership, id: NodeId, state: State): string | null {
+  const { members, isJoint, commitIndex, witness, spares, applyBehind } = membership;
+  const member = members.find((other) => other.id === id);
+  if (isJoint && state !== "caught-up") return "a membership change is in progress";
+  if (state === "gone") return member === undefined ? null : `node ${id} is still a member`;
+  if (member === undefined) return `node ${id} is not a member`;
+  // Beside a witness a drain leaves the vote: who waits for it means that the node is back.
+  if (witness !== undefined && !member.reachable) {
+    return `node ${id} is not connected to the leader`;
+  }
+  if (witness?.standsInFor.includes(id)) {
+    return `node ${id} has not caught up: the witness still stores writes for it`;
+  }
+  if (id === witness?.id) {
+    return member.voter || state === "caught-up"
+      ? null
+      : "the witness is a voter only while the number of voting servers is even";
+  }
+  if (state === "voter" && spares?.includes(id)) {
+    return `node ${id} is a spare (standby node): it becomes a voter only if a voter is missing`;
+  }
+  if (applyBehind?.includes(id)) return `the state machine of node ${id} has not caught up`;
+  if (state === "voter") return member.voter ? null : `node ${id} is a learner`;
+  const { matchIndex } = member;
+  return matchIndex >= commitIndex
+    ? null
+    : `node ${id} has ${matchIndex} of ${commitIndex} entries`;
+}
+
+/**
+ * What the member itself reports as missing up to `index`. The leader's view is not enough: an older
+ * node reports nothing to the leader, and a node that has just restarted has not reported yet.
+ */
+async function unapplied(
+  context: CommandContext,
+  { members, witness }: Membership,
+  { id, index }: { readonly id: NodeId; readonly index: Index },
+): Promise<string | null> {
+  const member = members.find((other) => other.id === id);
+  if (member === undefined || id === witness?.id) return null;
+  const own = await ownStatusOf(context, member);
+  if (own === null || own.appliedIndex >= index) return null;
+  return `node ${id} has applied ${own.appliedIndex} of ${index} entries`;
+}
+
+/** `raft wait member ID STATE` */
+export const waitMember = declareCommand({
+  name: "wait member",
+  confirms: true,
+  summary: "Wait for a member to catch up, vote, or be removed",
+  description:
+    "caught-up: the member has stored and applied all committed entries. voter: the member " +
+    "is a voter and, if it is running, has applied its log. gone: the node is no longer a " +
+    "member. In a cluster with a witness, a voter must also be connected and up to date. " +
+    "Exits with code 4 if --timeout expires first.",
+  examples: {
+    "raft wait member 4 voter --timeout 5m": "wait up to 5 minutes until node 4 is a voter",
+    "raft wait member 3 gone": "wait until node 3 is no longer a member",
+  },
+  arguments: settings({
+    id: integer({ placeholder: "ID", summary: "The id of the member", min: 1 }),
+    state: choice(STATES, { summary: "The state to wait for" }),
+  }),
+  async run(context, { arguments: { id, state } }) {
+    const cluster = await context.cluster();
+    // Fixed at its first use, because under load a follower is always a few entries behind.
+    let index: Index | undefined;
+    return waitUntil(context, {
+      what: `node ${id} ${AWAITED[state]}`,
+      look: async (): Promise<Look> => {
+        const membership = await cluster.members({ timeoutMs: context.remainingMs() });
+        const lack = missing(membership, id, state) ??
+          await unapplied(context, membership, { id, index: index ??= membership.commitIndex });
+        if (lack !== null) return { missing: lack };
+        const { configurationIndex } = membership;
+        const document = { id, state, configurationIndex };
+        return { result: { document, text: `node ${id} ${REACHED[state]}` } };
+      },
+    });
+  },
+});
+
+/** The pause between two looks: short at first, then longer. */
+const PAUSE_MS_MIN = 50;
+const PAUSE_MS_MAX = 500;
+
+/** What one look found: the result, or what is missing still. */
+type Look = { readonly result: CommandResult } | { readonly missing: string };
+
+/** What to wait for. */
+interface WaitOptions {
+  /** In words, for the message: `a leader`. */
+  readonly what: string;
+  /** Looks once; a RaftError counts as "not yet". */
+  readonly look: () => Promise<Look>;
+  /** Tells when it may be there; without one it is looked for every now and then. */
+  readonly watch?: () => KeyValueWatch;
+}
+
+/** Looks once; an error that may pass is what is missing. */
+async function lookOnce(look: () => Promise<Look>): Promise<Look> {
+  try {
+    return await look();
+  } catch (error) {
+    if (error instanceof DeniedError) throw error;
+    const mayPass = error instanceof RaftError ||
+      (error instanceof CommandFailure && error.isRetryable);
+    if (!mayPass) throw error;
+    return { missing: error.message };
+  }
+}
+
+/**
+ * Looks again and again until it is there; exit code 4 where the deadline passes first.
+ *
+ * @param context The command, whose deadline counts.
+ * @param options What to wait for.
+ */
+async function waitUntil(
+  context: CommandContext,
+  { what, look, watch }: WaitOptions,
+): Promise<CommandResult> {
+  const { clock } = await context.runtime();
+  let alarm: KeyAlarm | null = null;
+  let pauseMs = PAUSE_MS_MIN;
+  let missing = "";
+  try {
+    for (let isLast = false;;) {
+      const seen = await lookOnce(look);
+      if ("result" in seen) return seen.result;
+      if (context.signal.aborted) throw new CommandFailure("stopped", { exit: ExitCode.condition });
+      context.detail(`not yet: ${seen.missing}`);
+      context.waitsFor(what, seen.missing);
+      // The last look may have failed for lack of time alone: then the one before it says more.
+      const leftMs = context.remainingMs() - PAUSE_MS_MIN;
+      if ((!isLast && leftMs > 0) || missing === "") missing = seen.missing;
+      if (leftMs <= 0) throw notInTime(context, what, missing);
+      isLast = leftMs <= pauseMs;
+      if (watch === undefined) {
+        await sleep(clock, Math.min(pauseMs, leftMs));
+      } else {
+        alarm ??= new KeyAlarm(clock, watch());
+        await alarm.wait({ pauseMs: Math.min(pauseMs, leftMs), leftMs });
+      }
+      pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX);
+    }
+  } finally {
+    alarm?.close();
+  }
+}
+
+function notInTime({ globals }: CommandContext, what: string, missing: string): CommandFailure {
+  return new CommandFailure(
+    `gave up waiting for ${what} after ${formatDuration(globals.timeoutMs)}`,
+    {
+      exit: ExitCode.condition,
+      why: [missing],
+      fix: ["wait longer: --timeout 60s", "see what is wrong: raft health"],
+      isRetryable: true,
+    },
+  );
+}

@@ -1,0 +1,349 @@
+/**
+ * `raft watch`: what becomes of keys, as lines or as runs of a program.
+ *
+ * @module
+ */
+import { isSameBytes } from "../../../../base/bytes.ts";
+import type { KeyValueWatch, WatchOptions } from "../../../../client/key_value/key_value_watch.ts";
+import {
+  choice,
+  data,
+  integer,
+  optional,
+  program,
+  settings,
+  type SettingValues,
+  toggle,
+} from "../../../../core/config/settings.ts";
+import { formatDuration } from "../../../../core/config/units.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { RevisionCompactedError } from "../../../../base/errors.ts";
+import type { SignalName } from "../../../../base/runtime/process.ts";
+import type { Clock } from "../../../../base/runtime/runtime.ts";
+import { keyBytes, toBytes } from "../../bytes_text.ts";
+import type { KeyValueAccess } from "../../cluster/cluster.ts";
+import { type CommandContext, declareCommand } from "../../command.ts";
+import { BROKEN_PIPE_EXIT, CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { prefixHint, readOptions } from "../../key_value_requests.ts";
+import { flagWithValue } from "../../line/typed_again.ts";
+import { onTimeOver } from "../../output/repeated_view.ts";
+import { onStopSignals, signalExitCode } from "../../terminal.ts";
+import { ChangeCollector, ChangePrinter, type ChangeReaction } from "./change_printer.ts";
+import { ChangeRunner, EXEC_MODES, isUnrunnable } from "./change_runner.ts";
+
+const watchOptions = settings({
+  prefix: optional(data({ placeholder: "P", summary: "Watch every key with this prefix" })),
+  end: optional(data({
+    placeholder: "KEY",
+    summary: "Watch the range from KEY up to, but not including, this key",
+  })),
+  from: optional(integer({
+    placeholder: "REVISION",
+    summary: "Start at this revision, which can be in the past",
+    min: 1,
+  })),
+  initial: toggle({ summary: "Print the current values first" }),
+  previous: toggle({ summary: "Also show the previous value of each key" }),
+  count: optional(integer({ placeholder: "N", summary: "Stop after this many changes", min: 1 })),
+  until: optional(data({ placeholder: "KEY=VALUE", summary: "Stop when the key has this value" })),
+  execMode: optional(choice(EXEC_MODES, {
+    summary: "How to handle changes while CMD runs: queue a run for each, run once for the " +
+      "latest, or restart CMD",
+    defaultNote: "queue",
+  })),
+});
+
+type WatchFlags = SettingValues<(typeof watchOptions)["shape"]>;
+
+/** What has to hold in the end. */
+interface Goal {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
+
+function goalOf(until: string | undefined): Goal | null {
+  if (until === undefined) return null;
+  const at = until.indexOf("=");
+  if (at < 0) {
+    throw new UsageError(`Invalid --until ${until}: the value is missing`, {
+      fix: ["use --until KEY=VALUE; the argument is split at the first ="],
+    });
+  }
+  return { key: keyBytes(until.slice(0, at)), value: toBytes(until.slice(at + 1)) };
+}
+
+/** Begins to watch the keys that were named. */
+function openWatch(
+  keyValue: KeyValueAccess,
+  { key, flags, options }: {
+    readonly key: string | undefined;
+    readonly flags: WatchFlags;
+    readonly options: WatchOptions;
+  },
+): KeyValueWatch {
+  const { prefix, end, from, initial, previous: withPrevious } = flags;
+  if (prefix !== undefined && (key ?? end) !== undefined) {
+    throw new UsageError("Cannot use --prefix with KEY or --end", {
+      fix: [
+        "use KEY, KEY with --end, or --prefix P",
+        "to run a command for each change, put -- before the command",
+      ],
+    });
+  }
+  if (initial && from !== undefined) {
+    throw new UsageError("Cannot use both --initial and --from", {
+      fix: ["use --initial to start with the current values, or --from REVISION to replay changes"],
+    });
+  }
+  const all = { ...options, initial, withPrevious, ...(from === undefined ? {} : { from }) };
+  if (end !== undefined) return keyValue.watchRange(toBytes(key ?? ""), toBytes(end), all);
+  if (key === undefined) return keyValue.watchPrefix(toBytes(prefix ?? ""), all);
+  return keyValue.watch(keyBytes(key), all);
+}
+
+/** Whether the goal was reached before the first change that the watch will tell. */
+async function isReached(
+  context: CommandContext,
+  { keyValue, watch, goal }: {
+    readonly keyValue: KeyValueAccess;
+    readonly watch: KeyValueWatch;
+    readonly goal: Goal;
+  },
+): Promise<boolean> {
+  await watch.ready();
+  const { found, value, revision } = await keyValue.get(goal.key, readOptions(context));
+  return found && isSameBytes(value, goal.value) && revision <= watch.revision;
+}
+
+/**
+ * How a watch has ended: what was asked for has come, nobody wants more changes, or somebody or the
+ * time has ended it.
+ */
+type Ending = "met" | "unwanted" | "ended";
+
+/** Hands on changes. */
+async function follow(
+  watch: KeyValueWatch,
+  { count, goal, reaction }: {
+    readonly count: number | undefined;
+    readonly goal: Goal | null;
+    readonly reaction: ChangeReaction;
+  },
+): Promise<Ending> {
+  let taken = 0;
+  let isMet = false;
+  for await (const change of watch) {
+    await reaction.take(change);
+    if (reaction.isOver) return "unwanted";
+    taken += 1;
+    isMet ||= goal !== null && change.op === "put" && isSameBytes(change.key, goal.key) &&
+      isSameBytes(change.value, goal.value);
+    // What was there in the beginning is shown to its end.
+    if ((isMet && watch.revision > 0) || taken === count) return "met";
+  }
+  return reaction.isOver ? "unwanted" : "ended";
+}
+
+/** Who watches `flags/` waits for ever. Said beside the watch, which waits for nothing. */
+async function hintAtPrefix(context: CommandContext, key: string): Promise<void> {
+  const asked = {
+    key: toBytes(key),
+    words: ["watch", flagWithValue("--prefix", key)],
+    isAwaited: true,
+  };
+  (await prefixHint(context, asked)).forEach(context.talk);
+}
+
+/** How often it is checked that a watch has a node, in milliseconds. */
+const LOOK_MS = 1_000;
+/** After how many checks without one people are told. */
+const LOOKS_MAX = 3;
+
+/** Tells people where nothing comes because no node is there, until it is ended. */
+function tellCutOff(context: CommandContext, clock: Clock, watch: KeyValueWatch): () => void {
+  let count = 0;
+  let hasBegun = false;
+  watch.ready().then(() => hasBegun = true, () => {});
+  const look = (): void => {
+    // One that has not begun fails where nobody serves it in time.
+    if (hasBegun) tell();
+    else if (watch.isCutOff) context.waitsFor("a node to accept the watch");
+    timer = clock.setTimer(look, LOOK_MS);
+    clock.unref?.(timer);
+  };
+  const tell = (): void => {
+    if (count >= LOOKS_MAX && !watch.isCutOff) context.talk("reconnected: the watch has resumed");
+    count = watch.isCutOff ? count + 1 : 0;
+    if (count === LOOKS_MAX) {
+      context.talk("no reachable node can serve the watch; it will resume when one is available");
+    }
+  };
+  let timer = clock.setTimer(look, LOOK_MS);
+  clock.unref?.(timer);
+  return () => clock.clearTimer(timer);
+}
+
+/** Closes the watch at the end of the time that somebody has set for it. */
+function limitTime(context: CommandContext, clock: Clock, watch: KeyValueWatch): () => void {
+  let forget: (() => void) | null = () => {};
+  // Who serves it has to be found in the same time: that nobody does is an error.
+  watch.ready().then(() => {
+    if (forget !== null) forget = onTimeOver(context, clock, () => watch.close());
+  }, () => {});
+  return () => {
+    forget?.();
+    forget = null;
+  };
+}
+
+function explainCompacted(error: unknown): never {
+  if (!(error instanceof RevisionCompactedError)) throw error;
+  const { keptFrom } = error;
+  throw new CommandFailure(`changes before revision ${keptFrom} have been compacted`, {
+    exit: ExitCode.notFound,
+    fix: [
+      `start at the oldest available revision: --from ${keptFrom}`,
+      "or start with the current values: --initial",
+    ],
+    // Who runs a program for each change has to begin anew then, and by itself.
+    keepsExit: true,
+    cause: error,
+  });
+}
+
+/** What is done with each change. */
+async function reactionOf(
+  context: CommandContext,
+  { command, flags: { previous: withPrevious, execMode: mode = "queue" } }: {
+    readonly command: readonly string[] | undefined;
+    readonly flags: WatchFlags;
+  },
+): Promise<ChangeReaction> {
+  const { host, isInShell, isJson } = context;
+  const { clock } = await context.runtime();
+  if (command !== undefined) {
+    const ended = (exit: number): void => {
+      if (exit !== 0 && !isUnrunnable(exit)) context.talk(`${command[0]} exited with code ${exit}`);
+    };
+    return new ChangeRunner({ host, clock, command, mode, withPrevious, ended });
+  }
+  // A shell that is given its lines prints one document for each.
+  const isCollected = isInShell && isJson && !host.standardInput.isTerminal;
+  if (isCollected) return new ChangeCollector(withPrevious);
+  return new ChangePrinter(context, clock, withPrevious);
+}
+
+function checkProgram(
+  { isInShell }: CommandContext,
+  command: readonly string[] | undefined,
+  { execMode }: WatchFlags,
+): void {
+  if (execMode !== undefined && command === undefined) {
+    throw new UsageError("Cannot use --exec-mode without a command", {
+      fix: ["put the command after --: raft watch KEY --exec-mode latest -- CMD"],
+    });
+  }
+  if (isInShell && command !== undefined) {
+    throw new UsageError("Cannot run a program for each change inside the shell", {
+      fix: ["run raft watch in another terminal"],
+    });
+  }
+}
+
+/** Whether the exit code says that something has come. */
+function awaitsSomething({ count, until }: WatchFlags): boolean {
+  return count !== undefined || until !== undefined;
+}
+
+/** The time is over: that is how it was to end, unless something was waited for. */
+function checkDone({ globals }: CommandContext, flags: WatchFlags): void {
+  if (!awaitsSomething(flags)) return;
+  const { count, until } = flags;
+  const what = until ?? (count === 1 ? "a change" : `${count} changes`);
+  throw new CommandFailure(
+    `gave up waiting for ${what} after ${formatDuration(globals.timeoutMs)}`,
+    {
+      exit: ExitCode.condition,
+      fix: ["wait longer with --timeout 60s, or omit --timeout to wait without a limit"],
+      isRetryable: true,
+    },
+  );
+}
+
+/** `raft watch` */
+export const watch = declareCommand({
+  name: "watch",
+  summary: "Follow changes to keys",
+  description: "Prints each change to KEY, to the keys with --prefix, or to all keys. A line has " +
+    "the revision, the operation (put, del or expire), the key and its value. Each change is " +
+    "printed exactly once and in order, even if nodes fail.\n\n" +
+    "A command after -- runs for each change. It gets the change as one line of JSON on " +
+    "standard input, and in RAFT_WATCH_KEY, RAFT_WATCH_VALUE, RAFT_WATCH_OP and " +
+    "RAFT_WATCH_REVISION. A variable is unset if its data is binary or too large. --exec-mode " +
+    "handles changes that arrive while the command runs: queue runs it once per change, latest " +
+    "runs it once for the last change, and restart sends SIGTERM and starts it again. The exit " +
+    "code is that of the last run.\n\n" +
+    "--from replays the history from an earlier revision, and exits with code 3 if that " +
+    "revision has been compacted. --timeout ends the watch, with exit code 4 if --count or " +
+    "--until was not reached.",
+  examples: {
+    "raft watch config/color": "watch one key until Ctrl-C",
+    "raft watch --prefix jobs/ --until jobs/7=done": "print changes until job 7 is done",
+    "raft watch --from 1042 -o json": "print every change since revision 1042 as JSON",
+    "raft watch config --initial -- sh -c 'echo \"$RAFT_WATCH_VALUE\" > app.conf'":
+      "write the value to a file, now and after each change",
+    "raft watch config --initial --exec-mode restart -- ./server":
+      "start ./server now (--initial), and restart it after each change",
+  },
+  returnsProgramCode: true,
+  arguments: settings({
+    key: optional(data({
+      placeholder: "KEY",
+      summary: "The key to watch; all keys by default",
+    })),
+    command: program({ summary: "The command to run for each change" }),
+  }),
+  options: watchOptions,
+  async run(context, { arguments: { key, command }, options: flags }) {
+    const goal = goalOf(flags.until);
+    checkProgram(context, command, flags);
+    const { keyValue } = await context.cluster();
+    const { clock } = await context.runtime();
+    const reaction = await reactionOf(context, { command, flags });
+    const watch = openWatch(keyValue, { key, flags, options: readOptions(context) });
+    if (key !== undefined && flags.end === undefined) void hintAtPrefix(context, key);
+    let stopExit = 0;
+    const stop = (signal: SignalName): void => {
+      stopExit = signalExitCode(signal);
+      reaction.stop?.();
+      watch.close();
+    };
+    const releases = [
+      onStopSignals(context, stop, () => reaction.kill?.()),
+      tellCutOff(context, clock, watch),
+      limitTime(context, clock, watch),
+      // A program that is run for each change needs no reader.
+      ...(command === undefined ? [context.host.onReaderGone(() => watch.close())] : []),
+    ];
+    try {
+      const mayHold = goal !== null && !flags.initial;
+      const ending = mayHold && await isReached(context, { keyValue, watch, goal })
+        ? "met"
+        : await follow(watch, { count: flags.count, goal, reaction });
+      if (ending === "ended") reaction.breakOff?.();
+      const result = await reaction.end();
+      if (stopExit !== 0) return { ...result, exit: stopExit };
+      if (ending === "ended") checkDone(context, flags);
+      const isCut = ending === "unwanted" && command === undefined && awaitsSomething(flags);
+      return isCut ? { ...result, exit: BROKEN_PIPE_EXIT } : result;
+    } catch (error) {
+      // A program that is left behind would run on beside that of the next watch.
+      reaction.breakOff?.();
+      await reaction.end();
+      explainCompacted(error);
+    } finally {
+      watch.close();
+      releases.forEach((release) => release());
+    }
+  },
+});

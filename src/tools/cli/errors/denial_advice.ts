@@ -1,0 +1,59 @@
+/**
+ * Advice for where a node refuses a client, or is refused by it.
+ *
+ * @module
+ */
+import { clockFix, commandWords, EXPIRED_AUTHORITY_FIX } from "../../../base/advice.ts";
+import { requestReportOf } from "../../../client/pending/request_report.ts";
+import type { DeniedError } from "../../../base/errors.ts";
+import { isAboutDates, type ReasonCode } from "../../../base/reason_codes.ts";
+import { SystemClock } from "../../../base/runtime/system_clock.ts";
+
+/** The advice for each reason. If endpoints give several reasons, the first listed here wins. */
+const WAYS_OUT: readonly (readonly [code: ReasonCode, fix: readonly string[]])[] = [
+  ["tls_required", [
+    "connect with a client certificate: --tls-dir DIR or RAFT_TLS_DIR",
+    "if you have none, create one on the machine that has ca.key: raft tls client NAME",
+  ]],
+  ["tls_unsupported", [
+    "omit --tls-dir and unset RAFT_TLS_DIR, or start the nodes with certificates: see raft help " +
+    "tls",
+    "check that the port does not belong to another program",
+  ]],
+  ["untrusted_authority", [
+    "use a certificate from the cluster's certificate authority (CA); create it on the " +
+    "machine that has ca.key: raft tls client NAME",
+    "each run of raft tls ca creates a different CA with the same name; check yours: raft tls " +
+    "check DIR",
+  ]],
+  ["certificate_not_yet_valid", [
+    "compare the clocks of this machine and the node (date -u), and correct the wrong one",
+  ]],
+  ["authority_expired", [commandWords(EXPIRED_AUTHORITY_FIX)]],
+  ["certificate_expired", [
+    "renew the certificate on the machine that has ca.key: raft tls client NAME --renew, " +
+    "or for a node: raft tls issue ID --renew",
+    "if the certificate should still be valid, a clock is wrong: run date -u here and on the node",
+  ]],
+  ["wrong_cluster", [
+    "correct or omit --cluster, or connect to a node of the intended cluster: -e HOST:PORT",
+  ]],
+];
+
+/** For a reason that nobody here knows. */
+const CHECK = "check the endpoint, node id, cluster name and certificate (--tls-dir)";
+
+/** The way out of a refusal, by the reasons that were given. */
+export function denialAdvice(reasons: readonly (ReasonCode | undefined)[]): readonly string[] {
+  const known = WAYS_OUT.find(([code]) => reasons.includes(code));
+  const fix = known?.[1] ?? [CHECK];
+  // A handshake goes by the clock of the system, whichever one the runtime has.
+  return reasons.some(isAboutDates) ? [...fix, clockFix(new SystemClock().wallMs())] : fix;
+}
+
+/** The advice for a denied request, by the reasons of the error and of every endpoint. */
+export function denialAdviceFor(error: DeniedError): readonly string[] {
+  const observations = requestReportOf(error)?.observations ?? [];
+  const reasons = observations.map(({ failure }) => failure?.reasonCode);
+  return denialAdvice([error.reasonCode, ...reasons]);
+}

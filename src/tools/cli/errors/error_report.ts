@@ -1,0 +1,507 @@
+/**
+ * The report of whatever was thrown, for people and scripts: what happened, why, how to mend it,
+ * and the exit code.
+ *
+ * @module
+ */
+import { commandWords } from "../../../base/advice.ts";
+import { AssertionError } from "../../../base/assert.ts";
+import { probeFailureCodeOf } from "../../../client/connections/probe_failure.ts";
+import {
+  type EndpointObservation,
+  leaderlessMajority,
+  type RequestReport,
+  requestReportOf,
+  unreachedLeader,
+} from "../../../client/pending/request_report.ts";
+import { seeHelp, UsageError } from "../../../core/config/usage_error.ts";
+import {
+  AnswerForgottenError,
+  type Applied,
+  BadDataError,
+  ChangeInProgressError,
+  DeniedError,
+  InternalError,
+  InvalidRequestError,
+  LeadershipLostError,
+  NoQuorumError,
+  NotFoundError,
+  NotLeaderError,
+  OverloadedError,
+  ProtocolError,
+  RaftError,
+  RefusedError,
+  RequestExpiredError,
+  RevisionCompactedError,
+  saidOf,
+  SessionExpiredError,
+  ShutdownError,
+  StaleReadError,
+  StateMachineError,
+  StorageError,
+  TooLargeError,
+  UnknownOutcomeError,
+  UnreachableError,
+} from "../../../base/errors.ts";
+import type { CodedReason } from "../../../base/reason_codes.ts";
+import { FileError, LockedError, NetworkError } from "../../../base/runtime/runtime.ts";
+import { formatRequestId } from "../../../core/state_machine/exactly_once/command_id.ts";
+import { type JsonObject, NoSuchFieldError } from "../output/json.ts";
+import { columnsOf, type Style, wrapMessage } from "../output/style.ts";
+import { denialAdviceFor } from "./denial_advice.ts";
+import { CommandFailure, ExitCode, exitCodeName } from "./exit_codes.ts";
+import { fileFailureOf } from "./file_failure.ts";
+import { withRetryAdvice } from "./retry_advice.ts";
+import { unanswered } from "./unanswered.ts";
+
+/** What people and scripts are told about a failure. */
+export interface ErrorReport {
+  readonly exit: ExitCode;
+  /** The name of what went wrong, such as `no_quorum`. */
+  readonly code: string;
+  readonly applied: Applied;
+  readonly message: string;
+  readonly why: readonly string[];
+  readonly fix: readonly string[];
+  readonly retryable: boolean;
+  /** The id to repeat a command with, where its outcome is unknown. */
+  readonly requestId?: string;
+}
+
+/** What is known of the command that failed. */
+export interface FailedCommand {
+  /** Whether it would have changed the state of the cluster. */
+  readonly isWrite: boolean;
+  /** True if it sends several writes, so that `--request-id` cannot repeat it. */
+  readonly hasManyRequests?: boolean;
+  /** The value of `--request-id`, if the user gave one. */
+  readonly requestId?: string;
+  /** What it is called, where it is known. */
+  readonly name?: string;
+  /** Whether it ends with the code of a program that it runs, so that its own must differ. */
+  readonly returnsProgramCode?: boolean;
+}
+
+/** What the errors of a class do not say themselves. */
+type Told = Partial<ErrorReport> & Pick<ErrorReport, "exit">;
+
+type Mapper = (error: Error, command: FailedCommand) => Told;
+
+/** The outcome of a rejected write. With a request id, it is known for this attempt only. */
+function notApplied({ requestId }: FailedCommand): string {
+  return requestId === undefined ? "your write was not applied" : "this attempt was not applied";
+}
+
+/** Why, as the report of the client says it, if the error carries one. */
+function lines(report: RequestReport | null): readonly string[] {
+  return report?.why ?? [];
+}
+
+/** `2`, `2 or 3`, `2, 3 or 4`. */
+export function listIds(ids: readonly number[], word: "and" | "or"): string {
+  const last = ids.at(-1);
+  const others = ids.slice(0, -1).join(", ");
+  return others === "" ? `${last}` : `${others} ${word} ${last}`;
+}
+
+/** Those that are there are enough: what may keep them from a leader is the way between them. */
+function joinMajority(report: RequestReport | null): readonly string[] {
+  const ids = leaderlessMajority(report?.observations ?? []).flatMap(({ id }) => id ?? []);
+  if (ids.length < 2) return [];
+  return [
+    `check that nodes ${listIds(ids, "and")} can reach each other: they are enough to ` +
+    "elect a leader",
+  ];
+}
+
+/** The nodes that somebody has to start, as far as anybody knows them; learners are no quorum. */
+function startMissing(report: RequestReport | null): string {
+  const missing = (report?.observations ?? []).filter(({ reached, voter }) =>
+    !reached && voter !== false
+  );
+  const ids = missing.flatMap(({ id }) => id ?? []);
+  if (ids.length > 0) return `start node ${listIds(ids, "or")}, then try again`;
+  if (missing.length > 0) {
+    return `start the node at ${missing.map(({ address }) => address).join(", ")}, then try again`;
+  }
+  return "wait for an election and try again, or connect to another node with -e; see: raft status";
+}
+
+/** Whether a leader and all voters answered, so that time alone was lacking. */
+function isSlow(report: RequestReport | null): boolean {
+  if (report === null) return false;
+  const { observations } = report;
+  return observations.every(({ reached, voter }) => reached || voter === false) &&
+    observations.some(({ isLeader }) => isLeader);
+}
+
+/** The cluster has a leader, and this client has no way to it: no node needs to be started. */
+function leaderOutOfReach(
+  { id, address }: EndpointObservation,
+  report: RequestReport,
+  command: FailedCommand,
+): Told {
+  const { isWrite } = command;
+  const outcome = isWrite ? notApplied(command) : "the request could not be served";
+  return {
+    exit: ExitCode.noQuorum,
+    message: `the leader is unreachable from this client: ${outcome}`,
+    why: report.why,
+    fix: [
+      `allow connections from this machine to node ${id} at ${address}, and to the other nodes, ` +
+      "because any of them can become leader",
+      "if you use port forwarding, list an endpoint for every node: -e HOST:PORT,HOST:PORT,…",
+      "or run the command on a machine that can reach all nodes",
+      ...(isWrite ? [] : ["to read possibly outdated data from one node, add --consistency stale"]),
+    ],
+    retryable: true,
+  };
+}
+
+/** The advice if no node that responded has joined a cluster yet; otherwise null. */
+function notJoinedAdvice(report: RequestReport | null): readonly string[] | null {
+  const observations = report?.observations ?? [];
+  const responded = observations.filter(({ reached }) => reached);
+  if (responded.length === 0 || responded.some(({ waits }) => waits !== true)) return null;
+  const hasMissing = observations.some(({ reached, voter }) => !reached && voter !== false);
+  return [
+    hasMissing
+      ? startMissing(report)
+      : "if the cluster is already running, send the request to one of its members: -e HOST:PORT",
+    "a node serves no requests until it has joined or formed its cluster: if it keeps waiting, " +
+    "check its log and the addresses in its --join or --peers",
+  ];
+}
+
+function noQuorum(error: Error, command: FailedCommand): Told {
+  const { isWrite } = command;
+  const report = requestReportOf(error);
+  const lostLeader = report === null ? null : unreachedLeader(report.observations);
+  if (report !== null && lostLeader !== null) {
+    return leaderOutOfReach(lostLeader, report, command);
+  }
+  const isLed = isSlow(report);
+  // Without a report the error is the word of one node that was asked.
+  const what = isLed
+    ? "the leader did not respond in time"
+    : report === null
+    ? "the cluster did not respond in time"
+    : "no leader";
+  const outcome = isWrite ? notApplied(command) : "the request could not be served";
+  const isOther = isLed || report === null;
+  return {
+    exit: ExitCode.noQuorum,
+    message: isOther && !isWrite ? what : `${what}: ${outcome}`,
+    why: report === null ? [error.message] : lines(report),
+    fix: notJoinedAdvice(report) ?? [
+      ...(isOther ? [] : joinMajority(report)),
+      isOther
+        ? "a node that has just started must replay its log first: wait longer with --timeout " +
+          "1m, or see: raft status"
+        : startMissing(report),
+      ...(isWrite ? [] : ["to read possibly outdated data from one node, add --consistency stale"]),
+    ],
+    retryable: true,
+  };
+}
+
+/** Lists the nodes only if one is unreachable or none leads, which can cause the backlog. */
+function overloaded(error: Error): Told {
+  const report = requestReportOf(error);
+  const sharedCode = "no_quorum (exit 6) is also the code for a node or client that is too busy";
+  return {
+    exit: ExitCode.noQuorum,
+    why: isSlow(report)
+      ? [`the leader is reachable; ${sharedCode}`]
+      : [sharedCode, ...lines(report)],
+    fix: ["try again later, with fewer concurrent requests"],
+    retryable: true,
+  };
+}
+
+/** The failure and the advice of a stuck node; null if the error has another reason. */
+function stuckOf(error: Error & CodedReason): { reason: string; advice: string } | null {
+  const [reason, advice] = error.reasonCode === "node_stuck" ? error.reasonArgs ?? [] : [];
+  return reason === undefined || advice === undefined ? null : { reason, advice };
+}
+
+function unknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Told {
+  const report = requestReportOf(error);
+  const requestId = report?.commandId ? formatRequestId(report.commandId) : undefined;
+  const stuck = stuckOf(error);
+  const repeat = hasManyRequests === true
+    ? []
+    : [`repeat the same command with --request-id ${requestId}: it is never applied twice`];
+  return {
+    exit: ExitCode.unknownOutcome,
+    message: stuck === null
+      ? "the response was lost: your write may have been applied"
+      : "the nodes are stuck at a log entry: your write may be applied after they are repaired",
+    why: stuck === null ? [error.message, ...lines(report)] : [stuck.reason],
+    fix: [
+      ...(stuck === null ? [] : [stuck.advice]),
+      ...(requestId === undefined
+        ? ["read the key to check whether the write was applied"]
+        : repeat),
+    ],
+    retryable: requestId !== undefined,
+    ...(requestId === undefined ? {} : { requestId }),
+  };
+}
+
+/** Stuck nodes have nothing against the request: to a script it is as if they were down. */
+function refused(error: Error, command: FailedCommand): Told {
+  const stuck = stuckOf(error);
+  const seeStatus = "check the cluster: raft status";
+  if (stuck === null) return { exit: ExitCode.refused, fix: [seeStatus] };
+  return {
+    exit: ExitCode.noQuorum,
+    message: `the nodes are stuck at a log entry: ${
+      command.isWrite ? notApplied(command) : "the request could not be served"
+    }`,
+    why: [stuck.reason],
+    fix: [stuck.advice, seeStatus],
+    retryable: true,
+  };
+}
+
+function unreachable(error: Error & CodedReason, command: FailedCommand): Told {
+  const report = requestReportOf(error);
+  const why = report === null ? [error.message] : lines(report);
+  const codes = report?.observations.map(({ failure }) => failure?.code);
+  const { what, fix } = unanswered(codes ?? [probeFailureCodeOf(error.reasonCode)]);
+  return {
+    exit: ExitCode.unreachable,
+    message: `${what}: ${
+      command.requestId === undefined ? "nothing was applied" : notApplied(command)
+    }`,
+    why,
+    fix,
+    retryable: true,
+  };
+}
+
+/** The command was repeated: it had been applied, and what it answered then is gone. */
+function answerForgotten(error: Error): Told {
+  return {
+    exit: ExitCode.failed,
+    message: "your write was applied, but its result is no longer available",
+    why: [error.message, ...lines(requestReportOf(error))],
+    fix: ["read the key to see the result; do not repeat the write with a different request id"],
+  };
+}
+
+/** Errors that any command may meet, by class. The first that fits decides. */
+const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Told | Mapper])[] = [
+  [UsageError, (_, { name }) => ({ exit: ExitCode.usage, fix: [seeHelp(name)] })],
+  [CommandFailure, (error) => {
+    const { exit, applied, isRetryable } = error as CommandFailure;
+    return { exit, applied, retryable: isRetryable };
+  }],
+  [NoSuchFieldError, { exit: ExitCode.notFound, applied: "yes" }],
+  [UnreachableError, unreachable],
+  [NoQuorumError, noQuorum],
+  [NotLeaderError, noQuorum],
+  [UnknownOutcomeError, unknownOutcome],
+  [LeadershipLostError, unknownOutcome],
+  [AnswerForgottenError, answerForgotten],
+  [OverloadedError, overloaded],
+  [ShutdownError, {
+    exit: ExitCode.noQuorum,
+    fix: ["try again: another node will take over"],
+    retryable: true,
+  }],
+  [StaleReadError, {
+    exit: ExitCode.noQuorum,
+    fix: [
+      "allow older data: --consistency stale:MAX_AGE",
+      "check which nodes are unreachable: raft status",
+    ],
+    retryable: true,
+  }],
+  [RefusedError, refused],
+  [ChangeInProgressError, (error) => ({
+    exit: ExitCode.condition,
+    message: "another membership change is in progress: this change was not made",
+    why: [error.message],
+    fix: [
+      "wait until it finishes, then try again; check its progress: raft member ls",
+      "if it does not finish, see: raft health",
+    ],
+    retryable: true,
+  })],
+  [NotFoundError, (_, { name }) => ({
+    exit: ExitCode.notFound,
+    why: [],
+    // These commands read a snapshot or the log, which the node may compact at the same time.
+    fix: /^(?:rehearse|snapshot|backup)\b/.test(name ?? "")
+      ? ["the node may have deleted this data while the command was reading it: try again"]
+      : ["list the members: raft member ls"],
+  })],
+  [RevisionCompactedError, {
+    exit: ExitCode.notFound,
+    fix: ["read the current data, and continue from its revision"],
+  }],
+  [RequestExpiredError, {
+    exit: ExitCode.refused,
+    fix: [
+      "read the key to check whether the write was applied; request ids expire after at " +
+      "most 15 minutes",
+    ],
+  }],
+  [SessionExpiredError, {
+    exit: ExitCode.refused,
+    fix: [
+      "open a new session; if the outcome of a write is unknown, read the key before you " +
+      "repeat it",
+    ],
+  }],
+  [TooLargeError, {
+    exit: ExitCode.refused,
+    fix: [
+      "keys are limited to 64KiB and values to 8MiB: store large data elsewhere, and save a " +
+      "reference to it",
+    ],
+  }],
+  [InvalidRequestError, (_, { name }) => ({ exit: ExitCode.usage, fix: [seeHelp(name)] })],
+  [DeniedError, (error) => ({
+    exit: ExitCode.denied,
+    fix: denialAdviceFor(error as DeniedError),
+  })],
+  [BadDataError, { exit: ExitCode.badData }],
+  [LockedError, (error) => {
+    const { holderPid } = error as LockedError;
+    const holder = holderPid === null ? "another process" : `process ${holderPid}`;
+    const fix = [
+      `${holder} is using the data directory, and is probably a running node: choose another ` +
+      "--data",
+      "before you stop that node, check that the other nodes are a quorum without it: raft status",
+    ];
+    return { exit: ExitCode.badData, fix };
+  }],
+  [StorageError, (error) =>
+    fileFailureOf(error) ?? {
+      exit: ExitCode.badData,
+      fix: ["check the disk, then restart the node: it verifies its stored data at startup"],
+    }],
+  [FileError, (error) => fileFailureOf(error) ?? { exit: ExitCode.failed }],
+  [NetworkError, { exit: ExitCode.failed, retryable: true }],
+  [InternalError, (error) => {
+    const { cause, applied } = error as InternalError;
+    // Another state machine than the command is for has answered it.
+    if (cause instanceof ProtocolError && applied === "no") return { exit: ExitCode.refused };
+    return { exit: ExitCode.failed, fix: ["see that node's log for details"] };
+  }],
+];
+
+/** What to do about something that should not have happened. */
+const REPORT_IT = "this is a bug: please report it with the output of raft version -o json";
+
+/** The message for an error that has no entry in {@linkcode mappers}. */
+function describeUnexpected(error: Error): string {
+  if (error instanceof AssertionError) {
+    return `an internal check failed, which is a bug in raft (${error.message})`;
+  }
+  if (error instanceof ProtocolError) return `received malformed data (${error.message})`;
+  return `${error.name}: ${error.message}`;
+}
+
+/** Joins what an error says and what is known of its kind. Its own way out is the better one. */
+function complete(error: Error, told: Told, { returnsProgramCode }: FailedCommand): ErrorReport {
+  const { why } = error as Error & Partial<Pick<ErrorReport, "why">>;
+  const { message, fix } = saidOf(error);
+  const keepsExit = error instanceof CommandFailure && error.keepsExit;
+  return {
+    applied: error instanceof RaftError ? error.applied : "no",
+    message: commandWords(message),
+    // Where a node has answered, it does not matter who else could be reached.
+    why: why ?? (told.retryable === true ? lines(requestReportOf(error)) : []),
+    retryable: false,
+    ...told,
+    fix: fix.length > 0 ? fix.map(commandWords) : told.fix ?? [],
+    code: exitCodeName(told.exit),
+    exit: returnsProgramCode === true && told.exit < ExitCode.lost && !keepsExit
+      ? ExitCode.ownFailure
+      : told.exit,
+  };
+}
+
+/**
+ * The report for anything that was thrown.
+ *
+ * @param thrown What was caught.
+ * @param command What is known of the command that threw it.
+ */
+export function reportError(
+  thrown: unknown,
+  command: FailedCommand = { isWrite: false },
+): ErrorReport {
+  const error = thrown instanceof Error ? thrown : new Error(String(thrown));
+  for (const [type, map] of mappers) {
+    if (!(error instanceof type)) continue;
+    const report = complete(error, typeof map === "function" ? map(error, command) : map, command);
+    return withRetryAdvice(report, { error, requestId: command.requestId });
+  }
+  const isDefect = !(error instanceof RaftError) || error instanceof StateMachineError ||
+    error instanceof ProtocolError;
+  const stack = (error.stack ?? "").split("\n").slice(1, 4).map((line) => line.trim());
+  return complete(error, {
+    exit: ExitCode.failed,
+    // Whatever went wrong here may have done so after the command was carried out.
+    ...(isDefect ? { applied: command.isWrite ? "unknown" as const : "no" as const } : {}),
+    message: describeUnexpected(error),
+    why: isDefect ? stack : [],
+    fix: isDefect ? [REPORT_IT] : [],
+  }, command);
+}
+
+/** The error document of `-o json`. */
+export function errorDocument(report: ErrorReport): { readonly error: JsonObject } {
+  const { exit, code, applied, message, why, fix, retryable, requestId } = report;
+  return {
+    error: {
+      code,
+      exit,
+      applied,
+      message,
+      why,
+      fix,
+      retryable,
+      ...(requestId === undefined ? {} : { requestId }),
+    },
+  };
+}
+
+/** The column at which the code stands on the first line, if the message leaves room. */
+const CODE_COLUMN = 66;
+
+/** Where the texts behind `why:` and `fix:` begin. */
+const TEXT_COLUMN = 8;
+
+function block(label: string, texts: readonly string[], { width }: Style): string {
+  return texts
+    .flatMap((text) => text.split("\n"))
+    .map((line, position) => {
+      const start = `  ${(position === 0 ? label : "").padEnd(TEXT_COLUMN - 2)}`;
+      return `${start}${wrapMessage(line, { width, used: TEXT_COLUMN, indent: TEXT_COLUMN })}\n`;
+    })
+    .join("");
+}
+
+/** The error for people: what happened, why, how to mend it. */
+export function formatErrorText(report: ErrorReport, style: Style): string {
+  const label = "error:";
+  const code = `[${report.code}, exit ${report.exit}]`;
+  const { width } = style;
+  const message = wrapMessage(` ${report.message}`, { width, used: label.length, indent: 2 });
+  const lines = `${label}${message}`.split("\n");
+  const lastColumns = columnsOf(lines.at(-1)!);
+  const column = Math.min(CODE_COLUMN, width - code.length);
+  const gap = lastColumns + 2 + code.length > width
+    ? `\n${" ".repeat(Math.max(2, column))}`
+    : " ".repeat(Math.max(2, column - lastColumns));
+  return `${style.red(style.bold(label))}${message}${gap}${style.dim(code)}\n` +
+    block("why:", report.why, style) + block("fix:", report.fix, style);
+}
+
+// What a failed call to a file means to whoever ran the command.

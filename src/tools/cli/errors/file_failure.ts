@@ -1,0 +1,120 @@
+/**
+ * A failed file operation as the failure of a command: the exit code, and the way out.
+ *
+ * @module
+ */
+import { BadDataError } from "../../../base/errors.ts";
+import { FileError, NO_WORKING_DIRECTORY, NoInodesError } from "../../../base/runtime/runtime.ts";
+import { ExitCode } from "./exit_codes.ts";
+
+/** What is said of it, besides the message, which names the file and the reason. */
+export interface FileFailure {
+  readonly exit: ExitCode;
+  readonly fix: readonly string[];
+  /** Whether the same may succeed later; false unless told. */
+  readonly retryable?: boolean;
+}
+
+/** No error has more causes than that. */
+const CAUSES_MAX = 8;
+
+const DISK_FULL: FileFailure = {
+  exit: ExitCode.refused,
+  fix: [
+    "free space on that disk (check with df PATH) or enlarge it, then try again",
+    "data that was already stored is intact",
+  ],
+  retryable: true,
+};
+
+const NO_INODES: FileFailure = {
+  ...DISK_FULL,
+  fix: [
+    "delete files from that disk, even small ones, to free inodes (check with df -i PATH), then " +
+    "try again",
+    "data that was already stored is intact",
+  ],
+};
+
+const NOT_THERE: FileFailure = {
+  exit: ExitCode.notFound,
+  fix: ["check the path: ls -ld PATH"],
+};
+
+const NOT_ALLOWED: FileFailure = {
+  exit: ExitCode.denied,
+  fix: [
+    "give the current user access to the path (ls -ld PATH shows its owner), or use another path",
+  ],
+};
+
+const FAILURES: ReadonlyMap<string, FileFailure> = new Map([
+  ["ENOENT", NOT_THERE],
+  ["ENOTDIR", NOT_THERE],
+  [NO_WORKING_DIRECTORY, {
+    exit: ExitCode.notFound,
+    fix: [
+      "use an absolute path, or change to a directory that exists",
+      'if the directory was deleted and recreated, enter it again: cd "$PWD"',
+    ],
+  }],
+  ["EISDIR", {
+    exit: ExitCode.badData,
+    fix: [
+      "the path is a directory, but a file is expected: use another path, or move the " +
+      "directory if it is unused",
+    ],
+  }],
+  ["EEXIST", {
+    exit: ExitCode.refused,
+    fix: ["use another path, or move the existing file or directory if it is unused"],
+  }],
+  ["ENAMETOOLONG", { exit: ExitCode.usage, fix: ["use a shorter path"] }],
+  ["ENOSPC", DISK_FULL],
+  ["EDQUOT", DISK_FULL],
+  ["EACCES", NOT_ALLOWED],
+  ["EPERM", NOT_ALLOWED],
+  ["EROFS", {
+    exit: ExitCode.denied,
+    fix: [
+      "remount the file system read-write, or use a path on another file system",
+      "check whether the kernel made it read-only after device errors: dmesg",
+    ],
+  }],
+  ["EMFILE", {
+    exit: ExitCode.failed,
+    fix: ["raise the open file limit (ulimit -n), then try again"],
+    retryable: true,
+  }],
+  ["ENFILE", {
+    exit: ExitCode.failed,
+    fix: ["too many files are open on this machine: close some, or raise fs.file-max"],
+    retryable: true,
+  }],
+  ["EIO", {
+    exit: ExitCode.badData,
+    fix: [
+      "check the disk (see dmesg), then restart the node: it verifies its stored data at startup",
+      "if the disk is lost and the other members are a majority, replace the node: raft member " +
+      "replace OLD NEW HOST:PORT",
+    ],
+  }],
+]);
+
+/** What is said where a call failed with `code`, the system's word; null where nothing is known. */
+export function fileFailureFor(code: string): FileFailure | null {
+  return FAILURES.get(code) ?? null;
+}
+
+/** What is said of an error that comes from a file; null where none does, or nothing is known. */
+export function fileFailureOf(error: Error): FileFailure | null {
+  let cause: unknown = error;
+  for (let depth = 0; depth < CAUSES_MAX && cause instanceof Error; depth += 1) {
+    // What stands there was read, and says more.
+    if (cause instanceof BadDataError) return null;
+    if (cause instanceof NoInodesError) return NO_INODES;
+    if (cause instanceof FileError) return FAILURES.get(cause.code) ?? null;
+    cause = cause.cause;
+  }
+  return null;
+}

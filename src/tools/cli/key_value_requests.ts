@@ -1,0 +1,147 @@
+/**
+ * The requests of commands to the key-value state machine, and their failures where it refuses.
+ *
+ * @module
+ */
+import {
+  ConditionFailedError,
+  LeaseNotFoundError,
+} from "../../client/key_value/key_value_answer.ts";
+import type { ProposeOptions, QueryOptions } from "../../client/raft_client.ts";
+import { integer, optional, type Setting, text } from "../../core/config/settings.ts";
+import { RaftError } from "../../base/errors.ts";
+import { requestIdFromText } from "../../core/state_machine/exactly_once/command_id.ts";
+import type { KvCondition } from "../../core/wire/messages/kv_messages.ts";
+import { printable, toBytes } from "./bytes_text.ts";
+import type { CommandContext } from "./command.ts";
+import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
+import { typedAgain } from "./line/typed_again.ts";
+
+/** What people part the names in a key with. */
+const SEPARATORS = "/:.";
+
+/** `--request-id ID` of every command that writes. */
+export function requestIdSetting(): Setting<string | undefined> {
+  return optional(text({
+    placeholder: "ID",
+    summary: "Id for deduplication: a retry with the same id is applied only once",
+  }));
+}
+
+/** `--revision N` of the commands that read what was. */
+export function revisionSetting(): Setting<number | undefined> {
+  return optional(integer({
+    placeholder: "N",
+    summary: "Read the data as of this past revision. See raft history",
+    min: 1,
+  }));
+}
+
+/** How a command that writes is sent. */
+export async function writeOptions(
+  context: CommandContext,
+  requestId: string | undefined,
+): Promise<ProposeOptions> {
+  const timeoutMs = context.remainingMs();
+  if (requestId === undefined) return { timeoutMs };
+  return { timeoutMs, commandId: await requestIdFromText(requestId) };
+}
+
+/**
+ * How one of many reads is sent that together make a result of any length. The command has no
+ * deadline unless somebody has set one.
+ */
+export function pageOptions(context: CommandContext): QueryOptions {
+  const timeout = context.resolved.find(({ field }) => field.key === "timeoutMs");
+  const options = readOptions(context);
+  if (timeout?.source !== "default") return options;
+  return { ...options, timeoutMs: context.globals.timeoutMs };
+}
+
+/** How a command that reads is sent. */
+export function readOptions(context: CommandContext): QueryOptions {
+  const { level, maxAgeMs } = context.globals.consistency;
+  return { timeoutMs: context.remainingMs(), consistency: level, maxAgeMs };
+}
+
+/**
+ * Says how to mean all keys that begin with one that does not exist itself and is like the name of
+ * a folder: it ends with a sign such as `/`, or others go on with one. No line where that is not
+ * so, or cannot be found out.
+ *
+ * @param words The suggested command, as {@linkcode typedAgain} takes it.
+ * @param isAwaited Whether it is said also where no key begins so yet.
+ */
+export async function prefixHint(
+  context: CommandContext,
+  { key, words, isAwaited = false }: {
+    readonly key: Uint8Array;
+    readonly words: readonly (string | Uint8Array)[];
+    readonly isAwaited?: boolean;
+  },
+): Promise<string[]> {
+  if (context.globals.quiet) return [];
+  const { keyValue } = await context.cluster();
+  const look = { ...readOptions(context), limit: 1, withValues: false };
+  const found = await keyValue.list(key, look).catch((error) => {
+    if (error instanceof RaftError) return null;
+    throw error;
+  });
+  const first = found?.items[0]?.key;
+  if (found === null || first?.length === key.length || (!first && !isAwaited)) return [];
+  const signs = [key.at(-1), first?.[key.length]].map((byte) => String.fromCharCode(byte ?? 0));
+  if (!signs.some((sign) => SEPARATORS.includes(sign))) return [];
+  const others = first === undefined ? "" : `, but "${printable(first)}" exists`;
+  const command = typedAgain(context, words);
+  return [`key "${printable(key)}" not found${others}; to use it as a prefix: ${command}`];
+}
+
+/** What was asked of the key. */
+function wanted(condition: KvCondition): string {
+  switch (condition.type) {
+    case "none":
+      return "anything";
+    case "revision":
+      return condition.revision === 0 ? "the key not to exist" : `revision ${condition.revision}`;
+    case "value":
+      return "a different value";
+    case "absent":
+      return "the key not to exist";
+    case "present":
+      return "the key to exist";
+  }
+}
+
+/** Throws what the client threw, for a command with a condition: says what was found instead. */
+export function explainCondition(
+  error: unknown,
+  { context, key, condition }: {
+    readonly context: CommandContext;
+    readonly key: Uint8Array;
+    readonly condition: KvCondition;
+  },
+): never {
+  if (!(error instanceof ConditionFailedError)) throw error;
+  const { revision } = error;
+  const name = printable(key);
+  const found = revision === 0 ? "the key does not exist" : `the key has revision ${revision}`;
+  throw new CommandFailure(`condition failed for key "${name}": nothing was changed`, {
+    exit: ExitCode.condition,
+    why: [`expected ${wanted(condition)}, but ${found}`],
+    fix: revision === 0
+      ? [`create it: ${typedAgain(context, ["put", key, toBytes("VALUE"), "--if-absent"])}`]
+      : [`read it, then use --if-revision ${revision}: ${typedAgain(context, ["get", key])}`],
+    cause: error,
+  });
+}
+
+/** Throws what the client threw, for a command that names a lease: says where there is none. */
+export function explainLease(error: unknown): never {
+  if (!(error instanceof LeaseNotFoundError)) throw error;
+  throw new CommandFailure(`lease ${error.leaseId} does not exist`, {
+    exit: ExitCode.notFound,
+    why: ["it expired, was revoked, or never existed"],
+    fix: ["list the leases: raft lease ls", "create one: raft lease grant 30s"],
+    cause: error,
+  });
+}

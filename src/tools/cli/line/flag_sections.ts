@@ -1,0 +1,35 @@
+/**
+ * The flags of a command, in the sections that help, the man page and the reference show.
+ *
+ * @module
+ */
+import { globalSettings } from "../../../core/config/global_settings.ts";
+import { type SettingField, shownFields } from "../../../core/config/settings.ts";
+import { startSettings } from "../../../core/config/start_settings.ts";
+import { startTopics } from "../../../core/config/start_topics.ts";
+import type { Command } from "../command.ts";
+import { dataFlagOf } from "./data_flag.ts";
+
+/** Flags that are listed together. */
+export interface FlagSection {
+  /** Null if the flags of the command are not grouped by topic. */
+  readonly topic: string | null;
+  readonly fields: readonly SettingField[];
+}
+
+/** The visible flags of a command, without the global flags. */
+export function shownFlags(command: Command): SettingField[] {
+  return [...dataFlagOf(command), ...shownFields(command.options)];
+}
+
+/** The sections of a command. The list is empty if the command has no flags. */
+export function flagSections(command: Command): FlagSection[] {
+  const fields = shownFlags(command);
+  if (command.options !== startSettings) return fields.length > 0 ? [{ topic: null, fields }] : [];
+  // The command's own flags come first, because its --cluster replaces the global one.
+  const known = [...fields, ...shownFields(globalSettings)];
+  return Object.entries(startTopics).map(([topic, keys]) => ({
+    topic,
+    fields: keys.map((key) => known.find((field) => field.key === key)!),
+  }));
+}

@@ -1,0 +1,342 @@
+/**
+ * Help pages, made from the declarations of the commands.
+ *
+ * @module
+ */
+import { globalSettings } from "../../../core/config/global_settings.ts";
+import { nearestMatch } from "../../../core/config/nearest_match.ts";
+import {
+  fieldsOf,
+  placeholderOf,
+  type SettingField,
+  shownFields,
+} from "../../../core/config/settings.ts";
+import { UsageError } from "../../../core/config/usage_error.ts";
+import type { Catalogue, Command, Examples } from "../command.ts";
+import { namedExitCodes } from "../errors/exit_codes.ts";
+import { type Style, wrapCommand, wrapMessage, wrapText } from "../output/style.ts";
+import { COMPARISON_HEADING, comparisonFor } from "./command_comparisons.ts";
+import { flagSections } from "./flag_sections.ts";
+import { adviceFor } from "./mistaken_words.ts";
+import { usageLine } from "./usage_line.ts";
+
+/** How wide a page is at most. */
+const WIDTH_MAX = 96;
+
+/** What the overview shows for a start. */
+const firstSteps: Examples = {
+  "raft demo": "run three local nodes and watch them survive a crash",
+  "raft start --id 1 --bootstrap": "start a single-node cluster",
+  "raft put greeting hello": "write a key",
+  "raft get greeting": "read it back",
+};
+
+/** The order in which the sources of a setting apply. */
+export const PRECEDENCE =
+  "A flag overrides an environment variable, which overrides the --config file, which overrides " +
+  "the default.";
+
+/** The topic that lists every command. */
+const ALL = "all";
+
+/** Breaks a paragraph into lines; the first is expected to start at `indent` already. */
+function wrap(paragraph: string, { indent, style }: { indent: number; style: Style }): string {
+  return wrapText(paragraph, { width: style.width, used: indent, indent });
+}
+
+/** Breaks each line of a text. */
+function wrapAll(text: string, style: Style): string {
+  return text.split("\n").map((line) => wrap(line, { indent: 0, style })).join("\n");
+}
+
+/** Breaks a line that ends with a command to type. */
+function pointer(line: string, style: Style): string {
+  return wrapMessage(line, { width: style.width, indent: 0 });
+}
+
+/** How wide the first column is at most: of words, and of commands to copy. */
+const LABEL_WIDTH_MAX = 34;
+const EXAMPLE_WIDTH_MAX = 52;
+
+type Rows = readonly (readonly [string, string])[];
+
+/** Two columns with two spaces before them; the second wraps. */
+function columns(rows: Rows, style: Style, areExamples = false): string {
+  const widthMax = areExamples ? EXAMPLE_WIDTH_MAX : LABEL_WIDTH_MAX;
+  // On a narrow terminal the second one needs room, too.
+  const cap = Math.min(widthMax, Math.floor(style.width / 2) - 4);
+  const width = Math.min(cap, Math.max(0, ...rows.map(([left]) => left.length)));
+  const indent = width + 4;
+  return rows.map(([left, right]) => {
+    const label = areExamples
+      ? wrapCommand(left, { width: style.width, used: 2, indent: 2 })
+      : left;
+    const gap = left.length > width
+      ? `\n${" ".repeat(indent)}`
+      : " ".repeat(indent - 2 - left.length);
+    const text = wrap(right, { indent, style });
+    return `  ${style.cyan(label)}${gap}${areExamples ? style.dim(text) : text}\n`;
+  }).join("");
+}
+
+function heading(text: string, style: Style): string {
+  return `\n${style.bold(text)}\n`;
+}
+
+/** `-t, --timeout DUR` */
+export function flagLabel({ flag, short, isSwitch, placeholder }: SettingField): string {
+  const long = isSwitch ? `--${flag}` : `--${flag} ${placeholder ?? "VALUE"}`;
+  return short === undefined ? long : `-${short}, ${long}`;
+}
+
+/** What a flag does, its default and its variable. */
+export function flagText(field: SettingField): string {
+  const { summary, defaultText, defaultNote, environment } = field;
+  const known = defaultNote ?? defaultText;
+  const notes = [
+    ...(known === undefined ? [] : [`default: ${known}`]),
+    ...(environment === null ? [] : [environment]),
+  ];
+  return notes.length === 0 ? summary : `${summary} (${notes.join("; ")})`;
+}
+
+function flagRows(fields: readonly SettingField[]): Rows {
+  return fields.map((field) => [flagLabel(field), flagText(field)] as const);
+}
+
+/** The table that compares a command or a command group with similar commands, if there is one. */
+function comparisonSection(name: string, style: Style): string {
+  const rows = comparisonFor(name)?.rows.map(([other, text]) => [`raft ${other}`, text] as const);
+  return rows === undefined ? "" : heading(COMPARISON_HEADING, style) + columns(rows, style);
+}
+
+/** The page of one command. */
+function commandHelp(command: Command, style: Style): string {
+  const used = `raft ${command.name}`.length;
+  const parts = [
+    style.bold(`raft ${command.name}`),
+    wrapText(`: ${command.summary}\n`, { width: style.width, used, indent: 2 }),
+    `\n${wrap(`usage: ${usageLine(command)}`, { indent: 2, style })}\n`,
+  ];
+  for (const paragraph of command.description.split("\n\n")) {
+    parts.push(`\n${wrapAll(paragraph, style)}\n`);
+  }
+  const positional = fieldsOf(command.arguments).map((field) =>
+    [placeholderOf(field), flagText(field)] as const
+  );
+  if (positional.length > 0) parts.push(heading("Arguments", style), columns(positional, style));
+  for (const { topic, fields } of flagSections(command)) {
+    parts.push(heading(topic ?? "Flags", style), columns(flagRows(fields), style));
+  }
+  parts.push(heading("Examples", style), columns(Object.entries(command.examples), style, true));
+  parts.push(comparisonSection(command.name, style));
+  parts.push(
+    `\n${
+      style.dim(pointer("Global flags, such as --endpoints and --config: raft help flags", style))
+    }\n`,
+  );
+  return parts.join("");
+}
+
+/** The commands, loaded. */
+export function loadCommands(catalogue: Catalogue): Promise<Command[]> {
+  return Promise.all(catalogue.map(({ load }) => load()));
+}
+
+async function overview(
+  all: Catalogue,
+  { style, isWhole }: { readonly style: Style; readonly isWhole: boolean },
+): Promise<string> {
+  const catalogue = all.filter(({ isRare }) => isWhole || isRare !== true);
+  const parts = [
+    style.bold("raft"),
+    wrapText(": a replicated, strongly consistent log and key-value store\n", {
+      width: style.width,
+      used: "raft".length,
+      indent: 2,
+    }),
+    "\nusage: raft COMMAND [ARGUMENT…] [FLAG…]\n",
+  ];
+  for (const title of new Set(catalogue.map((entry) => entry.heading))) {
+    const commands = await loadCommands(catalogue.filter((entry) => entry.heading === title));
+    const rows = commands.map(({ name, summary }) => [name, summary] as const);
+    parts.push(heading(title, style), columns(rows, style));
+  }
+  parts.push(heading("FIRST STEPS", style), columns(Object.entries(firstSteps), style, true));
+  const others = `list all ${all.length} commands, including backups, leases, TLS and repair`;
+  const more = [
+    ...(isWhole ? [] : [[`raft help ${ALL}`, others] as const]),
+    ["raft help COMMAND", "description, flags and examples of a command"],
+    ["raft help flags", "global flags, environment variables and the --config file"],
+    ["raft help exit-codes", "exit codes, and whether a retry is safe"],
+    ["raft help restart", "rolling restart or upgrade without downtime"],
+    ["raft help recover", "disaster recovery after a permanent loss of quorum"],
+  ] as const;
+  parts.push(heading("MORE", style), columns(more, style));
+  return parts.join("");
+}
+
+function flagsPage(style: Style): string {
+  return `${style.bold("Global flags")}\n\n` +
+    columns(flagRows(shownFields(globalSettings)), style) +
+    wrapAll(
+      `\n${PRECEDENCE}\nDurations (500ms, 5s, 2m) and sizes (64KiB, 16MiB) need a unit.\n` +
+        "A flag that is followed by another flag instead of its value is an error (exit code 2). " +
+        "To pass such a word as the value, write --flag=VALUE.\n" +
+        "Show the source of each value: raft config show --explain\n",
+      style,
+    );
+}
+
+function exitCodesPage(style: Style): string {
+  const rows = namedExitCodes.map(({ code, name, meaning, retry }) =>
+    [`${String(code).padStart(3)} ${name}`, `${meaning} (retry: ${retry})`] as const
+  );
+  return `${style.bold("Exit codes")}\n\n${columns(rows, style)}` +
+    `\n${pointer("Explain one code and what to do about it: raft error CODE", style)}\n`;
+}
+
+/** What to do when a cluster has lost its quorum, step by step. */
+const recoverSteps: Rows = [
+  [
+    "1 check",
+    "Run raft status to see which voters are unreachable. If a voter still has its disk, " +
+    "restart it instead of recovering: raft start --id N --data DIR",
+  ],
+  [
+    "2 backup",
+    "Restore a backup only if no data directory survives. This creates a new cluster with a " +
+    "new cluster id, and loses all writes made after the backup. From a file: raft snapshot " +
+    "restore FILE. From a backup directory or S3: raft backup restore DIR|URL",
+  ],
+  [
+    "3 stop",
+    "Otherwise, stop the surviving nodes. Copy or move their data directories to one machine",
+  ],
+  [
+    "4 compare",
+    "Run raft recover plan DIR… to find the most up-to-date directory. It reports whether " +
+    "acknowledged writes may be lost, and prints the command for step 5",
+  ],
+  [
+    "5 recover",
+    "Run raft recover apply --data DIR --id N --confirm CLUSTER to turn that directory into a " +
+    "new single-node cluster with a new cluster id. Warning: this cannot be undone",
+  ],
+  [
+    "6 start",
+    "Run raft start --id N --data DIR. The node serves requests alone, with all its keys, " +
+    "sessions and request ids",
+  ],
+  [
+    "7 add nodes",
+    "On each other machine, run raft start --id M --join HOST:PORT with an empty data " +
+    "directory. Then check the result: raft wait healthy --voters 3",
+  ],
+];
+
+function recoverPage(style: Style): string {
+  return `${style.bold("Disaster recovery after a permanent loss of quorum")}\n\n` +
+    columns(recoverSteps, style) +
+    wrapAll(
+      "\nIf step 5 is interrupted, run the same command again. No node can start in the " +
+        "directory until then.\nThe new cluster rejects members of the old cluster, and they " +
+        "exit with code 8. Keep their data directories, because they may contain writes that " +
+        "the new cluster does not have.\n",
+      style,
+    );
+}
+
+/** What to do with each node in turn. */
+const restartSteps: Rows = [
+  [
+    "1 drain",
+    "Run raft drain N. The node gives up leadership and its vote. The command is refused if " +
+    "the other nodes would have no quorum",
+  ],
+  [
+    "2 restart",
+    "Stop the node. For an upgrade, replace the binary. Start the node with the same data " +
+    "directory",
+  ],
+  ["3 undrain", "Run raft undrain N. The node gets its vote back after it has caught up"],
+  ["4 wait", "Run raft wait member N voter --timeout 10m. Then continue with the next node"],
+];
+
+function restartPage(style: Style): string {
+  return `${style.bold("Rolling restart or upgrade: repeat these steps for each node")}\n\n` +
+    columns(restartSteps, style) +
+    wrapAll(
+      "\nOld and new releases can run in the same cluster. After all nodes are upgraded, the " +
+        "cluster upgrades its data format, and the older release can no longer open the data. " +
+        "To keep a rollback possible, run one node with --hold-format until you have verified " +
+        "the upgrade.\n",
+      style,
+    );
+}
+
+const topics: ReadonlyMap<string, (style: Style) => string> = new Map([
+  ["flags", flagsPage],
+  ["exit-codes", exitCodesPage],
+  ["restart", restartPage],
+  ["recover", recoverPage],
+]);
+
+/** What there is help for besides the commands. */
+export const helpTopics: readonly string[] = [ALL, ...topics.keys()];
+
+/** The command for a topic such as `bench put`, whose last word is a choice of its argument. */
+async function commandWithChoice(
+  topic: string,
+  catalogue: Catalogue,
+): Promise<Command | undefined> {
+  const words = topic.split(" ");
+  const choice = words.pop()!;
+  const command = await catalogue.find(({ name }) => name === words.join(" "))?.load();
+  if (command === undefined) return undefined;
+  return fieldsOf(command.arguments)[0]?.choices?.includes(choice) ? command : undefined;
+}
+
+/**
+ * The page for a topic: nothing for the overview, the words of a command, or the name of a topic.
+ *
+ * @param topic The words.
+ * @param catalogue The commands that there are.
+ * @param style How to decorate.
+ */
+export async function helpPage(
+  topic: readonly string[],
+  { catalogue, style: given }: { catalogue: Catalogue; style: Style },
+): Promise<string> {
+  const style = { ...given, width: Math.min(WIDTH_MAX, given.width) };
+  const name = topic.join(" ");
+  if (name === "" || name === ALL) {
+    return await overview(catalogue, { style, isWhole: name === ALL });
+  }
+  const entry = catalogue.find((candidate) => candidate.name === name);
+  const inGroup = catalogue.filter((candidate) => candidate.name.startsWith(`${name} `));
+  const rows = (await loadCommands(inGroup))
+    .map((command) => [usageLine(command), command.summary] as const);
+  const group = rows.length === 0
+    ? ""
+    : `\n${columns(rows, style)}\n${style.dim(`Details: raft help ${name} SUBCOMMAND`)}\n`;
+  if (entry !== undefined) return commandHelp(await entry.load(), style) + group;
+  const page = topics.get(name);
+  if (page !== undefined) return page(style);
+  if (group !== "") {
+    return `${style.bold(`raft ${name}`)}\n${group}${comparisonSection(name, style)}`;
+  }
+  const chosen = await commandWithChoice(name, catalogue);
+  if (chosen !== undefined) return commandHelp(chosen, style);
+  const advice = adviceFor(name);
+  const near = advice.length > 0
+    ? undefined
+    : nearestMatch(name, [...catalogue.map((one) => one.name), ...helpTopics]);
+  throw new UsageError(`Unknown help topic "${name}"`, {
+    fix: [
+      ...advice,
+      ...(near === undefined ? [] : [`did you mean raft help ${near}?`]),
+      `topics: ${helpTopics.join(", ")}; commands: raft help`,
+    ],
+  });
+}

@@ -1,0 +1,102 @@
+/**
+ * The manual page, made from the declarations of the commands as the help pages are.
+ *
+ * @module
+ */
+import { globalSettings } from "../../../core/config/global_settings.ts";
+import {
+  fieldsOf,
+  placeholderOf,
+  type SettingField,
+  shownFields,
+} from "../../../core/config/settings.ts";
+import type { Catalogue, Command } from "../command.ts";
+import { namedExitCodes } from "../errors/exit_codes.ts";
+import {
+  type CommandComparison,
+  commandComparisons,
+  COMPARISON_HEADING,
+} from "./command_comparisons.ts";
+import { type FlagSection, flagSections } from "./flag_sections.ts";
+import { flagLabel, flagText, loadCommands, PRECEDENCE } from "./help.ts";
+import { usageLine } from "./usage_line.ts";
+
+/** Text that troff prints as it stands. */
+function plain(text: string): string {
+  return text
+    .replaceAll("\\", "\\e")
+    .replaceAll("-", "\\-")
+    .replaceAll("…", "...")
+    // A dot or a quote at the start of a line begins a request.
+    .replaceAll(/^(?=[.'])/gm, "\\&")
+    // deno-lint-ignore no-control-regex
+    .replaceAll(/[^\x00-\x7f]/gu, (character) => {
+      return `\\[u${character.codePointAt(0)!.toString(16).toUpperCase().padStart(4, "0")}]`;
+    });
+}
+
+/** Paragraphs, with the line breaks that they have. */
+function paragraphs(text: string): string {
+  return text.split("\n\n").map((paragraph) => plain(paragraph).replaceAll("\n", "\n.br\n"))
+    .join("\n.PP\n");
+}
+
+/** A term in bold, with what it means behind or below it. */
+function item(term: string, text: string): string {
+  return `.TP\n.B ${plain(term)}\n${plain(text)}\n`;
+}
+
+function flagItems(fields: readonly SettingField[]): string {
+  return fields.map((field) => item(flagLabel(field), flagText(field))).join("");
+}
+
+function flagPart({ topic, fields }: FlagSection): string {
+  return (topic === null ? "" : `.PP\n.I "${plain(topic)}"\n`) + flagItems(fields);
+}
+
+function comparisonPart({ title, rows }: CommandComparison): string {
+  const items = rows.map(([name, purpose]) => item(`raft ${name}`, `${purpose}.`));
+  return `.SS "${plain(title)}"\n${items.join("")}`;
+}
+
+function argumentItem(field: SettingField): string {
+  return item(placeholderOf(field), flagText(field));
+}
+
+function commandPart(command: Command): string {
+  const examples = Object.entries(command.examples)
+    .map(([line, what]) => `${plain(line)}\n${plain(`    # ${what}`)}\n`);
+  return [
+    `.SS "${plain(usageLine(command)).replaceAll('"', '""')}"\n`,
+    `${plain(`${command.summary}.`)}\n.PP\n${paragraphs(command.description)}\n`,
+    ...fieldsOf(command.arguments).map(argumentItem),
+    ...flagSections(command).map(flagPart),
+    `.PP\n.nf\n${examples.join("")}.fi\n`,
+  ].join("");
+}
+
+/** The page in the language of man(7): `raft man | man -l -` shows it. */
+export async function manPage(catalogue: Catalogue, version: string): Promise<string> {
+  const headings = [...new Set(catalogue.map(({ heading }) => heading))];
+  const parts = await Promise.all(headings.map(async (heading) => {
+    const commands = await loadCommands(catalogue.filter((entry) => entry.heading === heading));
+    return `.SH "${heading}"\n${commands.map(commandPart).join("")}`;
+  }));
+  return [
+    `.TH RAFT 1 "" "raft ${plain(version)}" "User Commands"\n`,
+    ".SH NAME\nraft \\- a replicated, strongly consistent log and key\\-value store\n",
+    ".SH SYNOPSIS\n.B raft\n.I COMMAND\n[\\fIARGUMENT\\fR...] [\\fIFLAG\\fR...]\n",
+    ".SH DESCRIPTION\nThe raft program runs a node or acts as a client. It writes results to ",
+    "standard output, and all other messages to standard error.\n",
+    `.SH "${COMPARISON_HEADING.toUpperCase()}"\n`,
+    ...commandComparisons.map(comparisonPart),
+    ...parts,
+    `.SH "GLOBAL FLAGS"\n${flagItems(shownFields(globalSettings))}`,
+    `.PP\n${plain(PRECEDENCE)}\n`,
+    `.SH "EXIT STATUS"\n${
+      namedExitCodes.map(({ code, name, meaning }) => item(`${code} ${name}`, `${meaning}.`)).join(
+        "",
+      )
+    }`,
+  ].join("");
+}

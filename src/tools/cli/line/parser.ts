@@ -1,0 +1,463 @@
+/**
+ * The parser of a command line: from its words to a command and the raw values of its flags. The
+ * only file that knows `commander`, which is used for one thing: telling flags, their values and
+ * operands apart.
+ *
+ * @module
+ */
+import { Command as WordParser, CommanderError, Option } from "commander";
+import { globalSettings } from "../../../core/config/global_settings.ts";
+import { nearestMatch } from "../../../core/config/nearest_match.ts";
+import {
+  checkSettings,
+  fieldsOf,
+  type SettingField,
+  type Settings,
+  settings,
+  type SettingShape,
+  type SettingValues,
+  toggle,
+} from "../../../core/config/settings.ts";
+import { seeHelp, UsageError } from "../../../core/config/usage_error.ts";
+import type { Catalogue, Command } from "../command.ts";
+import { applyDataFlag, dataFlagOf } from "./data_flag.ts";
+import { rejectFlagAsValue } from "./missing_value.ts";
+import { adviceFor, plainSigns } from "./mistaken_words.ts";
+import { usageLine } from "./usage_line.ts";
+
+/** Property name to what the user wrote. */
+export type RawFlags = Record<string, unknown>;
+
+/** A command line, understood as far as its words go; values are not checked yet. */
+export interface ParsedLine {
+  /** The command, or null where help was asked for. */
+  readonly command: Command | null;
+  /** What help was asked for: the words of a command or topic, none for the overview. */
+  readonly helpTopic: readonly string[];
+  readonly globalFlags: RawFlags;
+  readonly optionFlags: RawFlags;
+  readonly argumentValues: RawFlags;
+}
+
+const versionSettings = settings({ version: toggle({ short: "V", summary: "Show the version" }) });
+
+/** A parser of words that knows these flags and stops at nothing else. */
+function wordParser(known: readonly SettingField[]): WordParser {
+  const parser = new WordParser();
+  parser.exitOverride().helpOption(false).configureOutput({ outputError: () => {} });
+  for (const { flag, short, isSwitch, isList, isVerbatim } of known) {
+    const names = short === undefined ? `--${flag}` : `-${short}, --${flag}`;
+    const option = new Option(isSwitch ? names : `${names} <value>`);
+    if (isList && isVerbatim) {
+      // A comma is a sign like others in such a value.
+      option.argParser((value: string, previous: string[] = []) => [...previous, value]);
+    } else if (isList) {
+      option.argParser((value: string, previous: unknown) =>
+        typeof previous === "string" ? `${previous},${value}` : value
+      );
+    }
+    parser.addOption(option);
+  }
+  return parser;
+}
+
+/** Flags by property name, operands in order, and the rest from the first unknown flag on. */
+interface SplitWords {
+  readonly flags: RawFlags;
+  readonly operands: string[];
+  readonly unknown: string[];
+}
+
+/** Splits words; with `stopsAtOperand` all behind the first operand is taken as it is. */
+function splitWords(
+  words: readonly string[],
+  known: readonly SettingField[],
+  stopsAtOperand = false,
+): SplitWords {
+  // Most lines begin with the name of a command, and many have no flag at all: to make a parser
+  // for those would take a millisecond.
+  const own = stopsAtOperand ? words.slice(0, 1) : words;
+  if (!own.some((word) => word.startsWith("-"))) {
+    return { flags: {}, operands: [...words], unknown: [] };
+  }
+  const parser = wordParser(known);
+  if (stopsAtOperand) parser.enablePositionalOptions().passThroughOptions();
+  try {
+    const { operands, unknown } = parser.parseOptions([...words]);
+    const values = parser.opts();
+    const flags: RawFlags = {};
+    for (const { key, fileKey } of known) {
+      if (values[fileKey] !== undefined) flags[key] = values[fileKey];
+    }
+    return { flags, operands, unknown };
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    const flag = /--[\w-]+/.exec(error.message)?.[0] ?? "A flag";
+    const field = known.find((candidate) => `--${candidate.flag}` === flag);
+    throw new UsageError(`${flag} needs a value`, {
+      fix: [`write ${flag} ${field?.placeholder ?? "VALUE"}`],
+      cause: error,
+    });
+  }
+}
+
+/** Tells flags from other words in a line that is no command line, and checks them. */
+export function readFlags<S extends SettingShape>(
+  words: readonly string[],
+  group: Settings<S>,
+): { readonly operands: readonly string[]; readonly options: SettingValues<S> } {
+  const known = fieldsOf(group);
+  rejectFlagAsValue(words, known);
+  const { flags, operands, unknown } = splitWords(words, known);
+  if (unknown[0] !== undefined) throw unknownFlag(unknown[0], "", known);
+  const options = checkSettings({ group, raw: flags, nameOf: ({ flag }) => `--${flag}` });
+  return { operands, options };
+}
+
+/** What other programs call these flags: the first that the command has is meant. */
+const OTHER_FLAGS = new Map<string, readonly string[]>([
+  ...["--port", "--host", "--bind", "--addr", "--address"].map((flag) =>
+    [flag, ["--listen", "--endpoints"]] as const
+  ),
+  ...["--server", "--servers"].map((flag) => [flag, ["--endpoints"]] as const),
+  ...["--data-dir", "--dir"].map((flag) => [flag, ["--data"]] as const),
+  ...["--name", "--node", "--node-id"].map((flag) => [flag, ["--id"]] as const),
+  ["--http-port", ["--http"]],
+]);
+
+/** The flag that is meant by one that does not exist, with its value where the name is another. */
+function meantFlag(flag: string, known: readonly SettingField[]): string | undefined {
+  for (const other of OTHER_FLAGS.get(flag) ?? []) {
+    const field = known.find((candidate) => `--${candidate.flag}` === other);
+    if (field !== undefined) return `${other} ${field.placeholder}`;
+  }
+  // Without the dashes, which all have: a word of three letters is not near to any other.
+  const shown = known.filter((field) => !field.isHidden);
+  const near = nearestMatch(flag.replace(/^-+/, ""), shown.map((field) => field.flag));
+  return near === undefined ? undefined : `--${near}`;
+}
+
+/** How a command is written that takes as an argument what the flag names. */
+function lineWithoutFlag(flag: string, command: Command): string | undefined {
+  const names = (word: string) => [word, ...(OTHER_FLAGS.get(word) ?? [])];
+  const isArgument = fieldsOf(command.arguments).some(({ placeholder, isProgram }) => {
+    if (placeholder === undefined || isProgram) return false;
+    return names(`--${placeholder.toLowerCase()}`).some((name) => names(flag).includes(name));
+  });
+  return isArgument ? usageLine(command) : undefined;
+}
+
+function unknownFlag(
+  word: string,
+  name: string,
+  known: readonly SettingField[],
+  found?: Command,
+): UsageError {
+  const flag = word.split("=")[0]!;
+  const switched = known.find((field) => field.isSwitch && `--${field.flag}` === flag);
+  if (switched !== undefined) return new UsageError(`${flag} takes no value`);
+  const where = name === "" ? "" : ` for raft ${name}`;
+  const command = OTHER_NAMES.get(`${name} ${flag}`);
+  const line = found === undefined || command !== undefined
+    ? undefined
+    : lineWithoutFlag(flag, found);
+  if (line !== undefined) {
+    return new UsageError(`Unknown flag "${flag}"${where}`, {
+      fix: [`pass the value as an argument, without the flag: ${line}`, seeHelp(name)],
+    });
+  }
+  const near = command === undefined ? meantFlag(flag, known) : `raft ${command}`;
+  return new UsageError(`Unknown flag "${flag}"${where}`, {
+    fix: [
+      ...(near === undefined ? [] : [`did you mean ${near}?`]),
+      ...(name === "" ? [] : [`if it is a value, put -- before it: raft ${name} … -- ${word}`]),
+      seeHelp(name),
+    ],
+  });
+}
+
+/** The words that may come next behind `prefix`: commands, or the second words of a group. */
+export function nextWords(catalogue: Catalogue, prefix: string): string[] {
+  const start = prefix === "" ? "" : `${prefix} `;
+  const names = catalogue.map(({ name }) => name).filter((name) => name.startsWith(start));
+  return [...new Set(names.map((name) => name.slice(start.length).split(" ")[0]!))];
+}
+
+/** Other names that can mean nothing else, with the same arguments: they are taken. */
+const SAME_NAMES: ReadonlyMap<string, string> = new Map([
+  ["set", "put"],
+  ["list", "ls"],
+  ...["rm", "delete"].map((word) => [word, "del"] as const),
+  ...["member", "lease", "access", "log"].map((group) => [`${group} list`, "ls"] as const),
+  ...["rm", "del", "delete"].map((word) => [`member ${word}`, "remove"] as const),
+]);
+
+/** What other stores and the shell call these commands, some by a flag. */
+const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
+  ...["write", "store"].map((word) => [word, "put"] as const),
+  ...["read", "show", "cat"].map((word) => [word, "get"] as const),
+  ...["remove", "unset"].map((word) => [word, "del"] as const),
+  ...["keys", "scan", "dir"].map((word) => [word, "ls"] as const),
+  ...["inc", "increment", "add"].map((word) => [word, "incr"] as const),
+  ...["members", "nodes", "peers"].map((word) => [word, "member ls"] as const),
+  ...["run", "serve", "server", "node"].map((word) => [word, "start"] as const),
+  ...["join", "bootstrap"].map((word) => [word, `start --${word}`] as const),
+  ["backup", "snapshot save"],
+  ["dump", "export"],
+  ["init", "start --bootstrap"],
+  ["restore", "snapshot restore"],
+  ...["info", "cluster", "endpoint", "ps"].map((word) => [word, "status"] as const),
+  ...["ping", "alarm"].map((word) => [word, "health"] as const),
+  ...["monitor", "subscribe", "tail", "follow"].map((word) => [word, "watch"] as const),
+  ...["compact", "compaction"].map((word) => [word, "history compact"] as const),
+  ...["master", "primary"].map((word) => [word, "leader"] as const),
+  ...["cert", "certs", "certificate"].map((word) => [word, "tls ca"] as const),
+  ["logs", "events"],
+  ["unlock", "lock show"],
+  ["move-leader", "transfer"],
+  ["get --prefix", "ls PREFIX --values"],
+  ["ls --prefix", "ls PREFIX"],
+  ["member update", "member set"],
+  ["lease create", "lease grant"],
+  ["lease timetolive", "lease show"],
+  ["lease keep-alive", "lease keep"],
+  ["lease delete", "lease revoke"],
+  ["snapshot status", "snapshot inspect"],
+]);
+
+function unknownCommand(catalogue: Catalogue, prefix: string, word: string): UsageError {
+  const words = nextWords(catalogue, prefix);
+  const full = prefix === "" ? "" : `${prefix} `;
+  const advice = [...(prefix === "" ? adviceFor(word) : []), ...plainSigns(word)];
+  const near = advice.length > 0 ? undefined : nearestMatch(word, words);
+  const meant = OTHER_NAMES.get(`${full}${word}`) ?? (near && `${full}${near}`);
+  return new UsageError(`Unknown command "${full}${word}"`, {
+    fix: [
+      ...advice,
+      ...(meant === undefined ? [] : [`did you mean raft ${meant}?`]),
+      ...(prefix === "" ? [] : [`expected one of: ${words.join(", ")}`]),
+      seeHelp(prefix),
+    ],
+  });
+}
+
+/** What was found in front of, and as, the name of a command. */
+interface FoundCommand extends Pick<ParsedLine, "command" | "helpTopic"> {
+  readonly flags: RawFlags;
+  readonly rest: readonly string[];
+}
+
+/** Whether the words go on with the second one of a command such as `lock ls`, beside `lock`. */
+function hasSecondWord(name: string, words: readonly string[], catalogue: Catalogue): boolean {
+  const seconds = nextWords(catalogue, name);
+  if (seconds.length === 0) return false;
+  const end = words.indexOf("--");
+  // `raft once ls … -- CMD` runs a job named "ls", as it did before the subcommands existed.
+  if (name === "once" && end >= 0) return false;
+  const own = end < 0 ? words : words.slice(0, end);
+  const { operands, unknown } = splitWords(own, fieldsOf(globalSettings), true);
+  return unknown.length === 0 && seconds.includes(operands[0] ?? "");
+}
+
+/** The words that precede `tail`, which is the end of `words`. */
+function wordsBefore(words: readonly string[], tail: readonly string[]): readonly string[] {
+  return words.slice(0, words.length - tail.length);
+}
+
+/** Reads global flags and the one or two words of a command's name. */
+async function findCommand(words: readonly string[], catalogue: Catalogue): Promise<FoundCommand> {
+  const globals = fieldsOf(globalSettings);
+  const known = [...globals, ...fieldsOf(versionSettings)];
+  let flags: RawFlags = {};
+  let rest: readonly string[] = words;
+  let prefix = "";
+  for (;;) {
+    const split = splitWords(rest, known, true);
+    rejectFlagAsValue(wordsBefore(rest, split.operands), known);
+    flags = { ...flags, ...split.flags };
+    const [unknown] = split.unknown;
+    if (unknown !== undefined) {
+      const name = unknown.replace(/^-+/, "");
+      if (prefix !== "" || !nextWords(catalogue, "").includes(name)) {
+        throw unknownFlag(unknown, prefix, known);
+      }
+      throw new UsageError(`Unknown flag "${unknown}"`, { fix: [`did you mean raft ${name}?`] });
+    }
+    const typed = split.operands[0];
+    const same = SAME_NAMES.get(`${prefix} ${typed}`.trim()) ?? "";
+    const word = nextWords(catalogue, prefix).includes(same) ? same : typed;
+    // Whatever else is wanted, or wrong: not even the configuration is read that a flag names.
+    if (flags["version"] === true) return await findCommand(["version"], catalogue);
+    const helpTopic = prefix === "" ? [] : [prefix];
+    if (word === undefined) {
+      // Alone it has nothing to tell more of, and asks many programs for their version.
+      const isAsked = flags["verbose"] === true && flags["help"] !== true;
+      if (prefix === "" && isAsked) {
+        const { verbose: _verbose, ...others } = flags;
+        return { ...await findCommand(["version"], catalogue), flags: others };
+      }
+      if (prefix === "" || flags["help"] === true) {
+        return { command: null, helpTopic, flags, rest: [] };
+      }
+      const fix = [`expected one of: ${nextWords(catalogue, prefix).join(", ")}`, seeHelp(prefix)];
+      throw new UsageError(`Missing subcommand for raft ${prefix}`, { fix });
+    }
+    const name = prefix === "" ? word : `${prefix} ${word}`;
+    rest = split.operands.slice(1);
+    const entry = catalogue.find((candidate) => candidate.name === name);
+    if (entry !== undefined && !hasSecondWord(name, rest, catalogue)) {
+      return { command: await entry.load(), helpTopic, flags, rest };
+    }
+    if (!nextWords(catalogue, prefix).includes(word)) {
+      throw unknownCommand(catalogue, prefix, word);
+    }
+    prefix = name;
+  }
+}
+
+/** The words in front of `--`, and the program behind it where the command runs one. */
+function splitProgram(command: Command, words: readonly string[]): {
+  readonly own: readonly string[];
+  readonly program: RawFlags;
+} {
+  const field = fieldsOf(command.arguments).find(({ isProgram }) => isProgram);
+  const end = field === undefined ? -1 : words.indexOf("--");
+  if (field === undefined || end < 0) return { own: words, program: {} };
+  const program = words.slice(end + 1);
+  if ((program[0] ?? "") === "") {
+    throw new UsageError("Missing command after --", {
+      fix: ["add a command or remove --; in a script, check for an empty variable"],
+    });
+  }
+  return { own: words.slice(0, end), program: { [field.key]: program } };
+}
+
+/**
+ * Reads `del KEY --prefix`, the spelling of etcdctl, as `del --prefix=KEY`. KEY must precede the
+ * flag, so that `del --prefix $EMPTY --dry-run` and `del $EMPTY --prefix` still lack a value.
+ *
+ * @returns Null if the words do not have this form.
+ * @throws {UsageError} If KEY is empty, or if the line also has another prefix.
+ */
+function splitTrailingPrefix(
+  words: readonly string[],
+  known: readonly SettingField[],
+): SplitWords | null {
+  const position = words.indexOf("--prefix");
+  if (position < 0 || words[position + 1]?.startsWith("-") === false) return null;
+  const before = words.slice(0, position);
+  if (before.includes("--")) return null;
+  rejectFlagAsValue([...before, "--prefix"], known);
+  if (splitWords(before, known).operands.length === 0) return null;
+  const others = [...before, ...words.slice(position + 1)];
+  rejectFlagAsValue(others, known);
+  const { flags, operands: [prefix, ...excess], unknown } = splitWords(others, known);
+  if (excess.length > 0 || flags["prefix"] !== undefined) {
+    throw new UsageError("raft del takes only one prefix", {
+      fix: ["write raft del KEY --prefix, or raft del --prefix P"],
+    });
+  }
+  if (prefix === "") {
+    throw new UsageError("Cannot use an empty KEY with --prefix: it would delete every key", {
+      fix: [
+        "in a script, check for an empty variable",
+        "to delete every key: raft del --prefix ''",
+      ],
+    });
+  }
+  return { flags: { ...flags, prefix }, operands: [], unknown };
+}
+
+/** Splits the words that follow the name of a command, and rejects a flag without its value. */
+function splitCommandWords(
+  words: readonly string[],
+  { command, known }: { readonly command: Command; readonly known: readonly SettingField[] },
+): SplitWords {
+  const rewritten = command.name === "del" ? splitTrailingPrefix(words, known) : null;
+  if (rewritten !== null) return rewritten;
+  rejectFlagAsValue(words, known);
+  return splitWords(words, known);
+}
+
+/** What is no value of a command by itself, and often the second of a list with a space in it. */
+const ADDRESS = /^(?:\d+=)?[\w.-]+:\d+,?$/;
+
+/** Gives the operands to the arguments in order. */
+function assignOperands(command: Command, operands: readonly string[]): RawFlags {
+  const declared = fieldsOf(command.arguments).filter(({ isProgram }) => !isProgram);
+  const values: RawFlags = {};
+  declared.forEach(({ key, isRest, isList }, position) => {
+    if (isRest) {
+      const words = operands.slice(position);
+      if (words.length > 0) values[key] = isList ? words : words.join(" ");
+    } else if (operands[position] !== undefined) values[key] = operands[position];
+  });
+  const takesAll = declared.some(({ isRest }) => isRest);
+  const excess = operands[declared.length];
+  if (excess !== undefined && !takesAll) {
+    const runsProgram = declared.length < fieldsOf(command.arguments).length;
+    const signs = operands.flatMap(plainSigns);
+    const fix = signs.length > 0
+      ? [...new Set(signs)]
+      : ADDRESS.test(excess)
+      ? ["separate addresses with commas and no spaces: -e HOST:PORT,HOST:PORT"]
+      : runsProgram
+      ? [`if it is a command to run, put -- before it: raft ${command.name} … -- ${excess}`]
+      : declared.length > 0 && operands.every((word) => !word.includes(" "))
+      ? ["put quotes around a value that contains spaces", seeHelp(command.name)]
+      : [seeHelp(command.name)];
+    const count = declared.length === 0 ? "no arguments" : `at most ${declared.length}`;
+    throw new UsageError(`Unexpected argument "${excess}": raft ${command.name} takes ${count}`, {
+      fix,
+    });
+  }
+  return values;
+}
+
+/**
+ * Understands the words of a command line. Throws a {@linkcode UsageError} that names the nearest
+ * match for a command or flag that does not exist.
+ *
+ * @param words What follows the program's name.
+ * @param catalogue The commands that there are.
+ * @param onCommand Called with the command once it is known: what follows may be wrong still.
+ */
+export async function parseCommandLine(
+  words: readonly string[],
+  catalogue: Catalogue,
+  onCommand: (command: Command, runsProgram: boolean) => void = () => {},
+): Promise<ParsedLine> {
+  const found = await findCommand(words, catalogue);
+  const { command } = found;
+  const noValues = { optionFlags: {}, argumentValues: {} };
+  if (command === null) {
+    return { command, helpTopic: found.helpTopic, globalFlags: found.flags, ...noValues };
+  }
+  const options = [...fieldsOf(command.options), ...dataFlagOf(command)];
+  // A command may mean something else by a flag, such as the cluster that is to be founded.
+  const globals = fieldsOf(globalSettings).filter(({ key }) =>
+    !options.some((own) => own.key === key)
+  );
+  const known = [...options, ...globals];
+  onCommand(command, found.rest.includes("--"));
+  const { own, program } = splitProgram(command, found.rest);
+  // A global flag before the command name can also be followed by one of the command's flags.
+  rejectFlagAsValue(wordsBefore(words, found.rest), [...fieldsOf(globalSettings), ...options]);
+  const split = splitCommandWords(own, { command, known });
+  const globalFlags: RawFlags = {};
+  const optionFlags: RawFlags = {};
+  for (const [key, value] of Object.entries({ ...found.flags, ...split.flags })) {
+    if (options.some((option) => option.key === key)) optionFlags[key] = value;
+    else globalFlags[key] = value;
+  }
+  if (globalFlags["help"] === true) {
+    return { command: null, helpTopic: command.name.split(" "), globalFlags, ...noValues };
+  }
+  const [unknown] = split.unknown;
+  if (unknown !== undefined) throw unknownFlag(unknown, command.name, known, command);
+  const { flags, values } = applyDataFlag(command, {
+    flags: optionFlags,
+    values: { ...assignOperands(command, split.operands), ...program },
+  });
+  return { command, helpTopic: [], globalFlags, optionFlags: flags, argumentValues: values };
+}

@@ -1,0 +1,541 @@
+/**
+ * A session that runs command lines: parse, resolve settings, run, render, exit code. One session
+ * serves one command line, or all lines of a shell, which then share a connection.
+ *
+ * @module
+ */
+import { globalSettings } from "../../core/config/global_settings.ts";
+import { startSettings } from "../../core/config/start_settings.ts";
+import { UsageError } from "../../core/config/usage_error.ts";
+import { RaftError } from "../../base/errors.ts";
+import type { HostProcess, OutputStream } from "../../base/runtime/process.ts";
+import { FileError, type Runtime } from "../../base/runtime/runtime.ts";
+import type { TlsFiles } from "../../core/transport/credentials.ts";
+import type { doubtClock } from "./certificate_dates.ts";
+import type { Cluster, ConnectOptions, Reach } from "./cluster/cluster.ts";
+import type {
+  Catalogue,
+  Command,
+  CommandContext,
+  CommandResult,
+  GlobalValues,
+  LineOutcome,
+  ProgramVersion,
+} from "./command.ts";
+import {
+  errorDocument,
+  type ErrorReport,
+  type FailedCommand,
+  reportError,
+} from "./errors/error_report.ts";
+import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
+import { helpPage } from "./line/help.ts";
+import {
+  expandArguments,
+  findHomePaths,
+  type HomePaths,
+  type Surroundings,
+} from "./line/home_paths.ts";
+import { parseCommandLine, type ParsedLine, type RawFlags } from "./line/parser.ts";
+import {
+  checkArguments,
+  type ConfigurationFile,
+  describeDuplicate,
+  readConfigurationFile,
+  readVariable,
+  resolveFields,
+  resolveSettings,
+  type SettingSources,
+  unknownVariables,
+  unseenEnds,
+} from "./line/resolve_settings.ts";
+import { ItemPrinter } from "./output/item_printer.ts";
+import { formatJson, type Json, type JsonObject } from "./output/json.ts";
+import { type OutputOptions, type Renderer, renderError, renderResult } from "./output/output.ts";
+import { styleFor, wrapMessage } from "./output/style.ts";
+import { WaitingNotice } from "./output/waiting_notice.ts";
+import { tlsFilesOf } from "./tls_flags.ts";
+
+/** What a session is made of. */
+export interface LineSessionOptions {
+  readonly host: HostProcess;
+  readonly catalogue: Catalogue;
+  readonly program: ProgramVersion;
+  /** Finds the runtime; called at most once. */
+  readonly detect: () => Promise<Runtime>;
+  /** Opens a cluster; it connects when it is first asked. */
+  readonly connect: (options: ConnectOptions) => Promise<Cluster>;
+  /** Says why this machine's clock may be wrong; null where nothing speaks for that. */
+  readonly doubtClock: typeof doubtClock;
+}
+
+/** How one line is run. */
+export interface RunOptions {
+  /** Whether the result or the error is printed. */
+  readonly print: boolean;
+  /** Whether it is a line of a shell. */
+  readonly isInShell?: boolean;
+  /** Aborted where the person at the terminal stops this line. */
+  readonly signal?: AbortSignal;
+  /** Global flags of the shell around it, which the line's own flags replace. */
+  readonly inherited?: RawFlags;
+  /** The commands that there are, where they are not those of the session. */
+  readonly catalogue?: Catalogue;
+}
+
+/** A line on its way. */
+interface Line {
+  readonly parsed: ParsedLine;
+  readonly globals: GlobalValues;
+  readonly sources: SettingSources;
+  readonly catalogue: Catalogue;
+  readonly options: RunOptions;
+  readonly output: OutputOptions;
+  readonly startMs: number;
+  /** Takes what a command prints by itself. */
+  readonly printed: OutputStream | CollectedOutput;
+  /** Nobody waits for it any more: what it still says is not for anybody. */
+  isAbandoned: boolean;
+  /** Tells a person at a terminal what it waits for; null before it has asked the cluster. */
+  notice: WaitingNotice | null;
+}
+
+const formatFlags = /^(?:--json|(?:-o|--output)=?(text|json|table)?)$/;
+
+/** The output format that a line asks for, for errors that come before it is understood. */
+export function guessFormat(words: readonly string[], fallback: unknown): OutputOptions["format"] {
+  let format = fallback === "json" ? "json" : "text";
+  words.forEach((word, position) => {
+    const match = formatFlags.exec(word);
+    if (match === null) return;
+    if (word === "--json") format = "json";
+    else format = match[1] ?? words[position + 1] ?? format;
+  });
+  return format === "json" ? "json" : "text";
+}
+
+/** Of a command that only a signal to its process stops. */
+const NEVER_STOPPED = new AbortController().signal;
+
+/** How long a command that was stopped may take to end by itself, twice, in milliseconds. */
+const STOPPED_COMMAND_MS = 300;
+
+/** Runs command lines and keeps what they share. */
+export class LineSession {
+  readonly #options: LineSessionOptions;
+  readonly #clusters = new Map<string, Promise<Cluster>>();
+  #runtime: Promise<Runtime> | null = null;
+  #hasWarned = false;
+
+  /** Creates a session that has connected to nothing. */
+  constructor(options: LineSessionOptions) {
+    this.#options = options;
+  }
+
+  /** Runs one line; never rejects. The exit code is in the outcome. */
+  async run(words: readonly string[], options: RunOptions): Promise<LineOutcome> {
+    const { host } = this.#options;
+    const { catalogue = this.#options.catalogue } = options;
+    const startMs = host.nowMs();
+    const inherited = options.inherited ?? {};
+    let output: OutputOptions = {
+      format: guessFormat(
+        words,
+        inherited["output"] ?? readVariable(host.environment, "RAFT_OUTPUT"),
+      ),
+      field: undefined,
+    };
+    let color: GlobalValues["color"] = "auto";
+    let failed: FailedCommand = { isWrite: false };
+    let tls: TlsFiles | undefined;
+    try {
+      const parsed = await parseCommandLine(words, catalogue, (command, runsProgram) => {
+        const { name, isWrite = false, returnsProgramCode = false } = command;
+        failed = { isWrite, name, returnsProgramCode: returnsProgramCode && runsProgram };
+      });
+      const { requestId } = parsed.optionFlags;
+      if (typeof requestId === "string") failed = { ...failed, requestId };
+      const flags = { ...inherited, ...parsed.globalFlags };
+      const sources = await this.#readSources(parsed, flags);
+      const globals = resolveSettings(globalSettings, sources);
+      color = globals.color;
+      tls = tlsFilesOf(globals);
+      output = {
+        format: globals.json ? "json" : globals.output,
+        field: globals.field,
+        endsLines: options.isInShell ?? false,
+        isQuiet: globals.quiet,
+      };
+      this.#warnOnce(globals, { file: sources.file, command: parsed.command });
+      const printed = options.print ? host.standardOutput : new CollectedOutput();
+      const place = { options, output, printed, startMs, isAbandoned: false, notice: null };
+      const line: Line = { parsed, globals, sources, catalogue, ...place };
+      const result = await this.#runCommand(line);
+      const renderer = this.#renderer(color);
+      if (options.print) await print(renderer, result, output);
+      const { document, exit = ExitCode.ok } = result;
+      return {
+        exit,
+        document: printed instanceof CollectedOutput ? printed.addTo(document) : document,
+      };
+    } catch (error) {
+      const report = await this.#doubtClock(reportError(error, failed), { ...failed, tls });
+      const renderer = this.#renderer(color);
+      // Before anything is printed: where nobody reads it, the process may be ended meanwhile.
+      if (options.isInShell !== true) host.setExitCode(report.exit);
+      if (options.print) await renderError(renderer, report, output);
+      return { exit: report.exit, document: errorDocument(report) };
+    } finally {
+      if (!options.isInShell) await this.#end();
+    }
+  }
+
+  /** Closes every connection. */
+  async close(): Promise<void> {
+    const clusters = [...this.#clusters.values()];
+    this.#clusters.clear();
+    await Promise.allSettled(clusters.map(async (cluster) => (await cluster).close()));
+  }
+
+  /** Closes every connection for good: no further line follows. */
+  async #end(): Promise<void> {
+    const hasConnected = this.#clusters.size > 0;
+    await this.close();
+    // What a client has begun, such as the look-up of a name, is nothing to wait for.
+    if (hasConnected) this.#options.host.endOnceWritten();
+  }
+
+  /** Where nobody answers, a wrong clock may keep the node of this machine waiting. */
+  async #doubtClock(
+    report: ErrorReport,
+    { name = "", tls }: FailedCommand & { readonly tls: TlsFiles | undefined },
+  ): Promise<ErrorReport> {
+    const isUnanswered = report.code === "unreachable" ||
+      (report.code === "condition" && name.startsWith("wait"));
+    if (tls === undefined || !isUnanswered) return report;
+    const doubt = await this.#options.doubtClock(await this.#detect(), tls);
+    if (doubt === null) return report;
+    return { ...report, why: [...report.why, doubt.reason], fix: [...doubt.fix, ...report.fix] };
+  }
+
+  #renderer(color: GlobalValues["color"]): Renderer {
+    const { standardOutput: output, standardError: errors, environment } = this.#options.host;
+    const choice = { color, environment };
+    const [style, errorStyle] = [styleFor(output, choice), styleFor(errors, choice)];
+    return { output, errors, style, errorStyle };
+  }
+
+  /** Reads the configuration file, and expands the paths that start with `~`. */
+  async #readSources(parsed: ParsedLine, flags: RawFlags): Promise<SettingSources> {
+    const { environment, files } = this.#options.host;
+    const given = flags["config"] ?? readVariable(environment, "RAFT_CONFIG");
+    // The path of the file itself is expanded first, and only once.
+    const configFields = resolveFields(globalSettings, {
+      flags: { config: given },
+      environment,
+      file: null,
+    })
+      .filter(({ field }) => field.key === "config");
+    const configPaths = await findHomePaths(configFields, this.#surroundings());
+    const path = configPaths.get("config") ?? given;
+    const hasFile = typeof path === "string" && path !== "";
+    const file = hasFile ? await readConfigurationFile(files, path) : null;
+    const paths = await this.#findHomePaths(parsed, { flags, environment, file });
+    return { flags, environment, file, paths: new Map([...configPaths, ...paths]) };
+  }
+
+  /** What the paths of a line mean that begin with `~`; most lines have none. */
+  #findHomePaths(parsed: ParsedLine, sources: SettingSources): Promise<HomePaths> {
+    const { command, optionFlags: flags } = parsed;
+    // That one shows what a node would take.
+    const own = command?.name === "config show" ? startSettings : command?.options;
+    const fields = [
+      ...resolveFields(globalSettings, sources).filter(({ field }) => field.key !== "config"),
+      ...(own === undefined ? [] : resolveFields(own, { ...sources, flags })),
+    ];
+    return findHomePaths(fields, this.#surroundings());
+  }
+
+  /** What the expansion of `~` needs. The runtime is loaded only if a path starts with `~`. */
+  #surroundings(): Surroundings {
+    return {
+      files: {
+        size: async (path) => (await this.#detect()).files.size(path),
+        readDirectory: async (path) => (await this.#detect()).files.readDirectory(path),
+      },
+      home: this.#options.host.environment["HOME"],
+      warn: (line) => this.#say(line),
+    };
+  }
+
+  #warnOnce(
+    globals: GlobalValues,
+    { file, command }: {
+      readonly file: ConfigurationFile | null;
+      readonly command: Command | null;
+    },
+  ): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    if (globals.quiet) return;
+    const { environment, standardError } = this.#options.host;
+    for (const warning of unknownVariables(environment)) this.#say(warning);
+    // Such a value works, and some scripts take any word on stderr for a failure.
+    // `raft start` logs its own warning about duplicate keys.
+    const showsDuplicates = command?.name === "config show" ||
+      (standardError.isTerminal && command?.name !== "start");
+    if (showsDuplicates && file !== null) {
+      for (const duplicate of file.duplicates) {
+        this.#say(`warning: ${file.path}: ${describeDuplicate(duplicate)}; the last value is used`);
+      }
+    }
+    if (!standardError.isTerminal) return;
+    for (const warning of unseenEnds(environment)) this.#say(warning);
+  }
+
+  #say(line: string): void {
+    // Talk that nobody can hear is no reason to fail.
+    const { standardError } = this.#options.host;
+    const width = standardError.isTerminal ? standardError.columns : Infinity;
+    standardError.write(`${wrapMessage(line, { width, indent: 2 })}\n`).catch(() => {});
+  }
+
+  async #runCommand(line: Line): Promise<CommandResult> {
+    const { parsed, globals, sources, catalogue } = line;
+    const { command } = parsed;
+    if (command === null) {
+      const { style } = this.#renderer(globals.color);
+      const text = await helpPage(parsed.helpTopic, { catalogue, style });
+      return { document: { help: text }, text };
+    }
+    if (line.options.isInShell && command.isForShell === false) {
+      throw new UsageError(`raft ${command.name} cannot run inside the shell`, {
+        fix: [`run it in another terminal: raft ${command.name}`],
+      });
+    }
+    if (command.hasNoFields === true && globals.field !== undefined) {
+      throw new UsageError(`Cannot use --field: the output of raft ${command.name} has no fields`, {
+        fix: ["remove --field"],
+      });
+    }
+    const options = resolveSettings(command.options, {
+      ...sources,
+      flags: parsed.optionFlags,
+    });
+    const values = await expandArguments(parsed.argumentValues, {
+      group: command.arguments,
+      around: this.#surroundings(),
+    });
+    const checked = checkArguments(command, values);
+    const context = this.#createContext(line, command);
+    const running = command.run(context, { arguments: checked, options });
+    const { signal } = line.options;
+    const ended = signal ? this.#untilStopped(line, running, signal) : running;
+    const result = await ended.finally(() => line.notice?.end());
+    context.detail(`took ${Math.round(this.#options.host.nowMs() - line.startMs)}ms`);
+    const { exit = ExitCode.ok, askedText = exit === ExitCode.ok ? "" : undefined } = result;
+    const isSilenced = globals.quiet && command.confirms === true && askedText !== undefined;
+    return isSilenced ? { ...result, text: askedText } : result;
+  }
+
+  /** The result of a command, or how it ended soon after it was stopped. */
+  async #untilStopped(
+    line: Line,
+    running: Promise<CommandResult>,
+    signal: AbortSignal,
+  ): Promise<CommandResult> {
+    const ended = running.then(() => {}, () => {});
+    await Promise.race([
+      ended,
+      new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true })),
+    ]);
+    if (!signal.aborted) return await running;
+    const { clock } = await this.#detect();
+    const endsWithin = (delayMs: number): Promise<boolean> =>
+      Promise.race([
+        ended.then(() => true),
+        new Promise<boolean>((resolve) => clock.setTimer(() => resolve(false), delayMs)),
+      ]);
+    // Some have something to tell, such as what was measured so far; others wait for the cluster,
+    // and end with their connection.
+    if (!await endsWithin(STOPPED_COMMAND_MS)) void this.close();
+    if (await endsWithin(STOPPED_COMMAND_MS)) {
+      try {
+        return await running;
+      } catch (error) {
+        if (error instanceof RaftError && error.applied !== "no") throw error;
+      }
+    }
+    line.isAbandoned = true;
+    return { document: { stopped: true }, exit: ExitCode.failed, isPrinted: true };
+  }
+
+  #createContext(line: Line, command: Command): CommandContext {
+    const { host, program } = this.#options;
+    const { globals, sources, catalogue, options, printed } = line;
+    // What it takes to load the client is not the cluster's time: a busy machine may need a second.
+    let { startMs } = line;
+    let isLoaded = false;
+    const reach = reachOf(globals, sources);
+    const remainingMs = (): number => Math.max(0, startMs + globals.timeoutMs - host.nowMs());
+    const connect = async (): Promise<Cluster> => {
+      // Whoever asks no cluster, as a node does, may have it in the configuration file.
+      if (globals.timeoutMs === 0) {
+        throw new UsageError('--timeout: Cannot use "0" as a duration: expected at least 1ms');
+      }
+      const cluster = await this.#cluster(reach);
+      if (!isLoaded) startMs = host.nowMs();
+      isLoaded = true;
+      if (host.standardError.isTerminal && !globals.quiet) {
+        const { clock } = await this.#detect();
+        line.notice ??= new WaitingNotice({ clock, cluster, remainingMs, talk });
+      }
+      return cluster;
+    };
+    const isJson = line.output.format === "json";
+    const { style } = this.#renderer(globals.color);
+    const talk = (text: string): void => {
+      if (!globals.quiet && !line.isAbandoned) this.#say(text);
+    };
+    return {
+      host,
+      program,
+      globals,
+      configurationFile: sources.file,
+      catalogue,
+      style,
+      isJson,
+      isInShell: options.isInShell ?? false,
+      signal: options.signal ?? NEVER_STOPPED,
+      // Few commands ask for it.
+      get resolved() {
+        return resolvedFields(line, command);
+      },
+      runtime: () => this.#detect(),
+      reach,
+      cluster: connect,
+      remainingMs,
+      talk,
+      warn: (text) => this.#say(text),
+      waitsFor: (what, why) => line.notice?.waitsFor(what, why),
+      detail: (text) => globals.verbose ? talk(text) : undefined,
+      show: (text) => {
+        if (isJson || line.isAbandoned) talk(text);
+        else printed.write(`${text}\n`).catch(() => {});
+      },
+      items: () => new ItemPrinter(untilStopped(printed, options.signal), line.output),
+      print: (result) => {
+        const renderer = { ...this.#renderer(globals.color), output: printed };
+        return renderResult(renderer, result, line.output);
+      },
+      emit: (document: JsonObject) => printed.write(formatJson(document, false)),
+      runLine: (words, { flags, ...given }) => {
+        // From now on the lines speak for themselves.
+        line.notice?.end();
+        const { config: _config, help: _help, field: _field, ...own } = sources.flags;
+        const inherited = { ...own, ...flags };
+        return this.run(words, { catalogue, ...given, isInShell: true, inherited });
+      },
+    };
+  }
+
+  #detect(): Promise<Runtime> {
+    this.#runtime ??= this.#options.detect();
+    return this.#runtime;
+  }
+
+  #cluster(reach: Reach): Promise<Cluster> {
+    const key = JSON.stringify(reach);
+    let cluster = this.#clusters.get(key);
+    if (cluster === undefined) {
+      cluster = this.#detect().then((runtime) => this.#options.connect({ runtime, ...reach }));
+      this.#clusters.set(key, cluster);
+    }
+    return cluster;
+  }
+}
+
+/** How a line reaches its cluster. */
+function reachOf(globals: GlobalValues, { flags }: SettingSources): Reach {
+  const { endpoints, cluster: clusterName = "" } = globals;
+  // A variable or a file may name the cluster for `raft start`, and is no word of this line.
+  const isNameRequired = clusterName !== "" && flags["cluster"] !== undefined;
+  return { endpoints, clusterName, isNameRequired, tls: tlsFilesOf(globals) };
+}
+
+/** An output whose reader has gone once the command is stopped: the rest need not be made. */
+function untilStopped(output: OutputStream, signal = NEVER_STOPPED): OutputStream {
+  return {
+    isTerminal: output.isTerminal,
+    columns: output.columns,
+    get readerIsGone() {
+      return signal.aborted || output.readerIsGone;
+    },
+    write: (bytes) => signal.aborted ? Promise.resolve() : output.write(bytes),
+  };
+}
+
+/** Prints what a command has returned; what it did is done, whatever becomes of that. */
+async function print(
+  renderer: Renderer,
+  result: CommandResult,
+  options: OutputOptions,
+): Promise<void> {
+  try {
+    await renderResult(renderer, result, options);
+  } catch (cause) {
+    if (!(cause instanceof FileError)) throw cause;
+    throw new CommandFailure("the command was executed, but its result cannot be printed", {
+      exit: ExitCode.failed,
+      applied: "yes",
+      why: [cause.message],
+      fix: ["free disk space for the output, or redirect it to another file"],
+      cause,
+    });
+  }
+}
+
+/** Every setting with its source: the global ones, and those of a node. */
+function resolvedFields(line: Line, command: Command): CommandContext["resolved"] {
+  const { sources, parsed } = line;
+  const globals = resolveFields(globalSettings, sources);
+  const isStart = command.options as unknown === startSettings;
+  const flags = isStart ? parsed.optionFlags : {};
+  return [
+    ...globals,
+    ...resolveFields(startSettings, { ...sources, flags }),
+  ];
+}
+
+/**
+ * The results that a command prints one by one, gathered for a shell that prints one document for
+ * each line.
+ */
+class CollectedOutput implements OutputStream {
+  readonly isTerminal = false;
+  readonly columns = Infinity;
+  readonly readerIsGone = false;
+  readonly #decoder = new TextDecoder();
+  #text = "";
+
+  /** Keeps it all. */
+  write(bytes: Uint8Array | string): Promise<void> {
+    this.#text += typeof bytes === "string" ? bytes : this.#decoder.decode(bytes);
+    return Promise.resolve();
+  }
+
+  /** The document of the command, with what was printed as `results`, if anything. */
+  addTo(document: JsonObject): JsonObject {
+    const lines = this.#text.split("\n").filter((line) => line !== "");
+    return lines.length === 0 ? document : { ...document, results: lines.map(parsePrinted) };
+  }
+}
+
+/** A document of the command, or a line of text where that was asked for. */
+function parsePrinted(line: string): Json {
+  try {
+    return JSON.parse(line);
+  } catch {
+    return line;
+  }
+}

@@ -1,0 +1,35 @@
+/**
+ * The command line from its words to its exit code.
+ *
+ * @module
+ */
+import type { HostProcess } from "../../base/runtime/process.ts";
+import { catalogue } from "./catalogue.ts";
+import { PARTNER_WORD } from "./child/partner_messages.ts";
+import type { ProgramVersion } from "./command.ts";
+import { LineSession } from "./line_session.ts";
+
+/**
+ * Runs the command line of this process. The process ends by itself when nothing is left to do, so
+ * that a slow reader of a large result gets all of it.
+ *
+ * @param host The process.
+ * @param program What the program says of itself.
+ */
+export async function main(host: HostProcess, program: ProgramVersion): Promise<void> {
+  if (host.arguments[0] === PARTNER_WORD) {
+    const { runGuardPartner } = await import("./child/guard_partner.ts");
+    return await runGuardPartner(host);
+  }
+  const session = new LineSession({
+    host,
+    catalogue,
+    program,
+    detect: async () => (await import("../../base/runtime/detect.ts")).detectRuntime(),
+    connect: async (options) => (await import("./cluster/cluster.ts")).connectCluster(options),
+    doubtClock: async (runtime, files) =>
+      (await import("./certificate_dates.ts")).doubtClock(runtime, files),
+  });
+  const { exit } = await session.run(host.arguments, { print: true });
+  host.setExitCode(exit);
+}

@@ -1,0 +1,147 @@
+/**
+ * The only renderer: turns what a command returns into text, JSON or a table. Data goes to standard
+ * output; what is said to people goes to standard error.
+ *
+ * @module
+ */
+import type { OutputStream } from "../../../base/runtime/process.ts";
+import type { CommandResult, Table } from "../command.ts";
+import { errorDocument, type ErrorReport, formatErrorText } from "../errors/error_report.ts";
+import { LINE_END } from "../terminal.ts";
+import type { ItemOptions } from "./item_printer.ts";
+import {
+  formatField,
+  formatJson,
+  isJsonObject,
+  type Json,
+  type JsonObject,
+  readField,
+  readFieldBytes,
+} from "./json.ts";
+import { type Style, wrapMessage } from "./style.ts";
+
+/** How results are printed. */
+export interface OutputOptions extends ItemOptions {
+  /** Whether bytes are followed by a line end even where nobody watches: between shell lines. */
+  readonly endsLines?: boolean;
+  /** Whether data alone is wanted: notes are not printed. */
+  readonly isQuiet?: boolean;
+}
+
+/** A value in a cell or behind a name. */
+function formatValue(value: Json | undefined): string {
+  if (value === null || value === undefined) return "-";
+  return typeof value === "string" ? value : JSON.stringify(value);
+}
+
+/** The fields of a document, one a line, for commands without a text of their own. */
+function formatFields(document: JsonObject): string {
+  const entries = Object.entries(document).filter(([, value]) => value !== undefined);
+  const width = Math.max(0, ...entries.map(([name]) => name.length));
+  return entries.map(([name, value]) => `${name.padEnd(width)}  ${formatValue(value)}\n`).join("");
+}
+
+/** Breaks sentences at the edge of the terminal; what has several lines, as a table, stays. */
+function formatText(text: string | readonly string[], { width }: Style): string {
+  if (typeof text === "string") return text;
+  return text
+    .map((line) => line.includes("\n") ? line : wrapMessage(line, { width, indent: 2 }))
+    .join("\n");
+}
+
+/** A table for a document that brings none: the first list of objects in it, or its fields. */
+function tableOf(document: JsonObject): Table {
+  const lists = Object.values(document).filter((value) => Array.isArray(value)) as Json[][];
+  const rows = lists.find((list) => list.length > 0 && list.every(isJsonObject)) as
+    | JsonObject[]
+    | undefined;
+  if (rows === undefined) {
+    const fields = Object.entries(document).map(([name, value]) => [name, formatValue(value)]);
+    return { columns: ["field", "value"], rows: fields };
+  }
+  const columns = [...new Set(rows.flatMap((row) => Object.keys(row)))];
+  return {
+    columns,
+    rows: rows.map((row) => columns.map((column) => formatValue(row[column]))),
+  };
+}
+
+/** Draws a table; the library is loaded by the first one. */
+async function drawTable(table: Table, style: Style): Promise<string> {
+  const { default: Drawing } = await import("cli-table3");
+  const drawing = new Drawing({
+    head: table.columns.map((column) => style.bold(column)),
+    style: { head: [], border: [] },
+  });
+  for (const row of table.rows) drawing.push([...row]);
+  return `${drawing.toString()}\n`;
+}
+
+/** Writes bytes as they are; without `endsLine` nothing is added. */
+async function writeRaw(
+  stream: OutputStream,
+  bytes: Uint8Array,
+  endsLine: boolean,
+): Promise<void> {
+  await stream.write(bytes);
+  if (endsLine && bytes[bytes.length - 1] !== LINE_END) await stream.write("\n");
+}
+
+/** Where and how to print. */
+export interface Renderer {
+  readonly output: OutputStream;
+  readonly errors: OutputStream;
+  /** The style of standard output. */
+  readonly style: Style;
+  /** The style of standard error. */
+  readonly errorStyle: Style;
+}
+
+/**
+ * Prints a result. Throws a NoSuchFieldError where `--field` names none.
+ *
+ * @param renderer Where to print.
+ * @param result What the command returned.
+ * @param options How to print it.
+ */
+export async function renderResult(
+  renderer: Renderer,
+  result: CommandResult,
+  options: OutputOptions,
+): Promise<void> {
+  const { output, style } = renderer;
+  if (result.isPrinted) return;
+  const endsLine = output.isTerminal || options.endsLines === true;
+  if (options.field !== undefined) {
+    const value = readField(result.document, options.field);
+    const bytes = readFieldBytes(result.document, options.field);
+    if (bytes === null) await output.write(formatField(value));
+    else await writeRaw(output, bytes, endsLine);
+  } else if (options.format === "json") {
+    await output.write(formatJson(result.document, output.isTerminal));
+  } else if (options.format === "table") {
+    await output.write(await drawTable(result.table ?? tableOf(result.document), style));
+  } else if (result.text instanceof Uint8Array) {
+    await writeRaw(output, result.text, endsLine);
+  } else {
+    const text = formatText(result.text ?? formatFields(result.document), style);
+    await output.write(text === "" || text.endsWith("\n") ? text : `${text}\n`);
+  }
+  if (options.isQuiet === true) return;
+  const { width } = renderer.errorStyle;
+  for (const line of (result.notes ?? []).flatMap((note) => note.split("\n"))) {
+    await renderer.errors.write(`${wrapMessage(line, { width, indent: 2 })}\n`);
+  }
+}
+
+/** Prints an error on standard error: as text, or as the error document with `-o json`. */
+export async function renderError(
+  { errors, errorStyle }: Renderer,
+  report: ErrorReport,
+  { format }: OutputOptions,
+): Promise<void> {
+  const text = format === "json"
+    ? formatJson(errorDocument(report), false)
+    : formatErrorText(report, errorStyle);
+  await errors.write(text);
+}

@@ -1,0 +1,95 @@
+/**
+ * The target of a command that saves something: a file, a directory to name one in, a pipe or a
+ * device, or `-` for standard output.
+ *
+ * @module
+ */
+import { isDirectory, SavedFile } from "../../../server/backup/saved_file.ts";
+import { UsageError } from "../../../core/config/usage_error.ts";
+import { shellWord, toBytes } from "../bytes_text.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
+
+/** Where the bytes go. */
+export interface Target {
+  write(bytes: Uint8Array): Promise<void>;
+  finish(): Promise<void>;
+  discard(): Promise<void>;
+}
+
+/** What is to be saved, and where. */
+interface Wanted {
+  /** The noun of the command, and the ending of a file that nobody has named. */
+  readonly what: "snapshot" | "incident";
+  /** What the user wrote. */
+  readonly named: string;
+  readonly overwrite: boolean;
+}
+
+/** Opens it; `file` is the path that was meant, or `-`. */
+export async function openTarget(
+  context: CommandContext,
+  wanted: Wanted,
+): Promise<{ readonly file: string; readonly target: Target }> {
+  const { what, named, overwrite } = wanted;
+  if (named === "-") {
+    if (context.globals.field === undefined) {
+      return { file: named, target: standardOutput(context, what) };
+    }
+    throw new UsageError(`Cannot use --field while the ${what} is written to standard output`, {
+      fix: ["remove --field, or save to a FILE"],
+    });
+  }
+  const file = await fileAt(context, wanted);
+  const target = await context.host.files.isStream(file)
+    ? await streamAt(context, file)
+    : await SavedFile.create(await context.runtime(), { path: file, overwrite });
+  return { file, target };
+}
+
+/** It is there as a whole or the command fails, whatever its reader is content with. */
+function standardOutput({ host: { standardOutput } }: CommandContext, what: string): Target {
+  const checkReader = (): void => {
+    if (!standardOutput.readerIsGone) return;
+    throw new CommandFailure(`the ${what} was not saved: the output pipe was closed`, {
+      exit: ExitCode.failed,
+      fix: [
+        "check why the program that reads the pipe exited, then try again",
+        `or save it to a file: raft ${what} save FILE`,
+      ],
+      isRetryable: true,
+    });
+  };
+  return {
+    write: async (bytes) => {
+      await standardOutput.write(bytes);
+      checkReader();
+    },
+    finish: () => Promise.resolve(checkReader()),
+    discard: () => Promise.resolve(),
+  };
+}
+
+/** A pipe or a device that was named as a file. */
+async function streamAt({ host }: CommandContext, path: string): Promise<Target> {
+  const stream = await host.files.openStream(path);
+  return {
+    write: (bytes) => stream.write(bytes),
+    finish: () => Promise.resolve(),
+    discard: () => stream.close(),
+  };
+}
+
+/** The file that is meant: in a directory, one that is named for this second. */
+async function fileAt(context: CommandContext, { what, named: path }: Wanted): Promise<string> {
+  const runtime = await context.runtime();
+  if (await isDirectory(runtime, path)) {
+    const time = new Date(runtime.clock.wallMs()).toISOString().replace(/:|\.\d+/g, "");
+    return `${path.replace(/\/+$/, "")}/raft-${time}.${what}`;
+  }
+  if (!path.endsWith("/")) return path;
+  throw new CommandFailure(`directory "${path}" is missing or unreadable: nothing was saved`, {
+    exit: ExitCode.notFound,
+    fix: [`check that its disk is mounted, or create it: mkdir -p ${shellWord(toBytes(path))}`],
+  });
+}

@@ -1,0 +1,87 @@
+/**
+ * The bytes that an argument means: the text itself, `-` for standard input, `@FILE` for a file.
+ *
+ * @module
+ */
+import { UsageError } from "../../core/config/usage_error.ts";
+import { VALUE_BYTES_MAX } from "../../base/limits.ts";
+import { FileError } from "../../base/runtime/runtime.ts";
+import { toBytes } from "./bytes_text.ts";
+import type { CommandContext } from "./command.ts";
+import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
+import { fileFailureOf } from "./errors/file_failure.ts";
+import { expandValueFile } from "./line/home_paths.ts";
+import { readStandardInput } from "./terminal.ts";
+
+/** How a value is read. */
+export interface ReadValueOptions {
+  /** The command and what stands before the value, such as `put KEY`: for messages. */
+  readonly command: string;
+  /** Whether it is the text itself in any case. */
+  readonly isLiteral: boolean;
+  /** Where standard input is read no further, as it is too much anyway. */
+  readonly bytesMax?: number;
+}
+
+/** What helps whoever did not mean a file. */
+const NO_FILE = "to use the text as the value and not as a file name, add --literal";
+
+/** Standard input to its end; stops reading where it is too much anyway. */
+async function readInput(
+  context: CommandContext,
+  { command, bytesMax = VALUE_BYTES_MAX }: ReadValueOptions,
+): Promise<Uint8Array> {
+  const { host } = context;
+  if (context.isInShell) {
+    throw new UsageError("Cannot read a value from standard input inside the shell", {
+      fix: ["give the value as an argument, or as @FILE", 'to use "-" as the value, add --literal'],
+    });
+  }
+  if (host.standardInput.isTerminal) context.talk("Type the value, then press Ctrl-D:");
+  const instead = [
+    `give the value through a pipe or from a file: raft ${command} - < FILE`,
+    `for an empty value: raft ${command} ''`,
+  ];
+  return await readStandardInput(host, instead, bytesMax);
+}
+
+async function readFile(context: CommandContext, path: string, command: string) {
+  if (path === "") {
+    throw new UsageError('Cannot use "@" as a value: the file name is missing', {
+      fix: ["write @FILE", NO_FILE],
+    });
+  }
+  if (!path.isWellFormed()) {
+    throw new UsageError("Cannot read the file: its name is not UTF-8", {
+      fix: [`pass the file on standard input: raft ${command} - < FILE`, NO_FILE],
+    });
+  }
+  const { host, warn } = context;
+  const { files } = await context.runtime();
+  const expanded = await expandValueFile(path, { files, home: host.environment["HOME"], warn });
+  try {
+    return await host.files.read(expanded);
+  } catch (error) {
+    if (!(error instanceof FileError)) throw error;
+    const { exit, fix } = fileFailureOf(error) ?? { exit: ExitCode.failed, fix: [] };
+    throw new CommandFailure(error.message, { exit, fix: [...fix, NO_FILE], cause: error });
+  }
+}
+
+/**
+ * The bytes that an argument means. Nothing is added or taken away.
+ *
+ * @param context The command.
+ * @param value What the user wrote.
+ * @param options How to take it.
+ */
+export async function readValue(
+  context: CommandContext,
+  value: string,
+  options: ReadValueOptions,
+): Promise<Uint8Array> {
+  const { isLiteral, command } = options;
+  if (!isLiteral && value === "-") return await readInput(context, options);
+  if (!isLiteral && value.startsWith("@")) return await readFile(context, value.slice(1), command);
+  return toBytes(value);
+}

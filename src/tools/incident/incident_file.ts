@@ -1,0 +1,237 @@
+/**
+ * The file of an incident: lines of JSON, packed by gzip, so that anybody can look at what they are
+ * about to give away. The first line is the header; each other one is a turn of a node:
+ *
+ * ```
+ * [TRACK, MILLISECONDS, [HAPPENING, …], [CAUSE, …]]
+ * ```
+ *
+ * A happening is an object (black_box/happening.ts), or a row of numbers whose fields the header
+ * names. There is a cause for each message that arrives: how many sendings back in the file its own
+ * is, 1 for the last one, or 0 where that was not recorded.
+ *
+ * @module
+ */
+import { NO_INCIDENT_FIX } from "../../base/advice.ts";
+import type { Happening, Output } from "../../core/black_box/happening.ts";
+import type { Stored } from "../../core/black_box/packing.ts";
+import { ROW_FIELDS } from "../../core/black_box/rows.ts";
+import { BadDataError } from "../../base/errors.ts";
+import { INCIDENT_LINE_CHARACTERS_MAX } from "../../base/limits.ts";
+import type { Address, NodeId } from "../../base/types.ts";
+import { happeningIn } from "./runs.ts";
+
+/** The version of the file that this program writes, and the newest that it reads. */
+export const INCIDENT_VERSION = 1;
+
+/** What an incident is of. */
+export interface IncidentHeader {
+  /** The version of the file. */
+  readonly incident: number;
+  /** The time of day at 0 ms, as most of the machines had it, in milliseconds since 1970. */
+  readonly startsAtMs: number;
+  readonly durationMs: number;
+  readonly turnsCount: number;
+  /** The node of each track. One that has had several data directories has several. */
+  readonly tracks: readonly NodeId[];
+  /** The addresses of nodes, where they were asked for. */
+  readonly names?: Readonly<Record<NodeId, Address>>;
+  /** What the rows mean. */
+  readonly rows: Readonly<Record<number, string>>;
+}
+
+/** The last happening of a run: nothing is known of the node until its next one begins. */
+export interface RunEnd {
+  readonly type: "end";
+}
+
+/** A line behind the header. */
+export type IncidentLine = readonly [
+  track: number,
+  atMs: number,
+  stored: readonly (Stored | RunEnd)[],
+  causes?: readonly number[],
+];
+
+/** A happening of an incident. A sending has a number, from 1 on, by which its arrival names it. */
+export type IncidentHappening =
+  | Exclude<Happening, { readonly type: "send" | "input" }>
+  | (Extract<Output, { readonly type: "send" }> & { readonly number: number })
+  /** `cause` is 0 but for a message whose sending is in the file. */
+  | (Extract<Happening, { readonly type: "input" }> & { readonly cause: number })
+  | RunEnd;
+
+/** What happened at one node at one time. */
+export interface IncidentTurn {
+  readonly track: number;
+  readonly nodeId: NodeId;
+  /** Since the incident began; never less than that of the turn before. */
+  readonly atMs: number;
+  readonly happenings: readonly IncidentHappening[];
+}
+
+/** An incident that is being read. */
+export interface Incident {
+  readonly header: IncidentHeader;
+  /** All turns in their causal order, some at a time, once. Throws a BadDataError at damage. */
+  readonly turns: AsyncIterable<readonly IncidentTurn[]>;
+}
+
+/** About so many characters are packed at a time. */
+const PART_CHARACTERS = 256 * 1024;
+
+/** The bytes of a file. */
+export async function packIncident(
+  header: IncidentHeader,
+  lines: Iterator<IncidentLine>,
+): Promise<Uint8Array> {
+  const encoder = new TextEncoder();
+  const text = new ReadableStream<BufferSource>({
+    start: (controller) => controller.enqueue(encoder.encode(`${JSON.stringify(header)}\n`)),
+    pull(controller): void {
+      let part = "";
+      while (part.length < PART_CHARACTERS) {
+        const line = lines.next();
+        if (line.done === true) break;
+        part += `${JSON.stringify(line.value)}\n`;
+      }
+      if (part === "") controller.close();
+      else controller.enqueue(encoder.encode(part));
+    },
+  });
+  const packed = new Response(text.pipeThrough(new CompressionStream("gzip")));
+  return new Uint8Array(await packed.arrayBuffer());
+}
+
+/**
+ * Opens the bytes of a file, also of one that somebody has unpacked.
+ *
+ * @throws {BadDataError} If they are no incident, or one of a later version.
+ */
+export async function openIncident(bytes: Uint8Array): Promise<Incident> {
+  const parts = linesOf(bytes);
+  const [first = "", ...rest] = (await parts.next()).value ?? [];
+  const header = headerOf(first);
+  async function* turns(): AsyncGenerator<IncidentTurn[]> {
+    const reader = new TurnReader(header);
+    yield rest.map((line) => reader.read(line));
+    for await (const lines of parts) yield lines.map((line) => reader.read(line));
+    if (reader.count !== header.turnsCount) {
+      throw damaged(`it has ${reader.count} records, expected ${header.turnsCount}`);
+    }
+  }
+  return { header, turns: turns() };
+}
+
+/** The error for a file that is not as it was saved. */
+export function damaged(why: string, options?: ErrorOptions): BadDataError {
+  const fix = ["copy the original file again, in binary mode"];
+  return new BadDataError(`The incident file is damaged: ${why}`, fix, options);
+}
+
+/** The lines that are not empty, at least one at a time. */
+async function* linesOf(bytes: Uint8Array): AsyncGenerator<string[], undefined> {
+  const decoder = new TextDecoder();
+  let rest = "";
+  for await (const part of partsOf(bytes)) {
+    const lines = decoder.decode(part, { stream: true }).split("\n");
+    lines[0] = rest + lines[0];
+    rest = lines.pop()!;
+    if (rest.length > INCIDENT_LINE_CHARACTERS_MAX) throw damaged("a line is too long");
+    const filled = lines.filter((line) => line.trim() !== "");
+    if (filled.length > 0) yield filled;
+  }
+  if (rest.trim() !== "") yield [rest];
+}
+
+/** So many packed bytes are unpacked at a time: a runtime may hand out all of them at once. */
+const PACKED_PART_BYTES = 16 * 1024;
+
+async function* partsOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+  let at = 0;
+  const parts = new ReadableStream<BufferSource>({
+    pull(controller): void {
+      if (at >= bytes.length) controller.close();
+      else controller.enqueue(new Uint8Array(bytes.subarray(at, at += PACKED_PART_BYTES)));
+    },
+  });
+  const isPacked = bytes[0] === 0x1f && bytes[1] === 0x8b;
+  const reader = (isPacked ? parts.pipeThrough(new DecompressionStream("gzip")) : parts)
+    .getReader();
+  for (;;) {
+    const { done, value } = await reader.read().catch((cause) => {
+      throw damaged("it cannot be fully decompressed", { cause });
+    });
+    if (done) return;
+    yield value as Uint8Array;
+  }
+}
+
+function headerOf(line: string): IncidentHeader {
+  const header = parsed(line) as Partial<IncidentHeader> | null;
+  if (typeof header?.incident !== "number") {
+    throw new BadDataError("The file is not an incident file", [NO_INCIDENT_FIX]);
+  }
+  if (header.incident > INCIDENT_VERSION) {
+    throw new BadDataError(
+      `Cannot read the incident file: it has format version ${header.incident}, but this binary ` +
+        `supports only up to ${INCIDENT_VERSION}`,
+      ["use the release that saved the file, or a newer one"],
+    );
+  }
+  const { startsAtMs, durationMs, turnsCount, tracks } = header;
+  if (!Array.isArray(tracks) || !isNumbers([startsAtMs, durationMs, turnsCount, ...tracks])) {
+    throw damaged("its header lacks a field");
+  }
+  return header as IncidentHeader;
+}
+
+function parsed(line: string): unknown {
+  try {
+    return JSON.parse(line);
+  } catch {
+    return null;
+  }
+}
+
+function isNumbers(values: unknown): boolean {
+  return Array.isArray(values) && values.every((value) => Number.isFinite(value));
+}
+
+class TurnReader {
+  count = 0;
+  readonly #header: IncidentHeader;
+  #sendingsCount = 0;
+  #lastMs = 0;
+
+  constructor(header: IncidentHeader) {
+    this.#header = header;
+  }
+
+  read(text: string): IncidentTurn {
+    this.count += 1;
+    const line = parsed(text);
+    const [track, atMs, stored, causes = []] = (Array.isArray(line) ? line : []) as unknown[];
+    const nodeId = typeof track === "number" ? this.#header.tracks[track] : undefined;
+    const isTurn = nodeId !== undefined && typeof atMs === "number" && atMs >= this.#lastMs &&
+      Array.isArray(stored) && stored.every(isStored) && isNumbers(causes);
+    if (!isTurn) throw damaged(`line ${this.count + 1} is not a valid record`);
+    this.#lastMs = atMs;
+    const distances = (causes as number[]).values();
+    const happenings = stored.map(happeningIn).map((happening): IncidentHappening => {
+      if (happening.type === "send") return { ...happening, number: this.#sendingsCount += 1 };
+      if (happening.type !== "input") return happening;
+      const { input } = happening;
+      const distance = input.type === "message" ? distances.next().value ?? 0 : 0;
+      return { type: "input", input, cause: distance > 0 ? this.#sendingsCount + 1 - distance : 0 };
+    });
+    return { track: track as number, nodeId, atMs, happenings };
+  }
+}
+
+function isStored(value: unknown): value is Stored {
+  if (Array.isArray(value)) return isNumbers(value) && ROW_FIELDS[value[0]] !== undefined;
+  const { type, input, send } = (value ?? {}) as Record<string, { type?: unknown } | undefined>;
+  if (typeof type !== "string") return false;
+  return typeof (type === "input" ? input : type === "send" ? send : { type })?.type === "string";
+}

@@ -1,0 +1,168 @@
+/**
+ * The making of an incident's file from the black boxes of its nodes: one order, one clock, and
+ * nothing that names anybody.
+ *
+ * @module
+ */
+import type { Happening } from "../../core/black_box/happening.ts";
+import type { Stored, StoredTurn } from "../../core/black_box/packing.ts";
+import { findStretches } from "../../core/black_box/pages.ts";
+import { ROW_FIELDS } from "../../core/black_box/rows.ts";
+import { allMembers } from "../../core/consensus/quorum.ts";
+import { BadDataError, InvalidRequestError } from "../../base/errors.ts";
+import type { Address, NodeId } from "../../base/types.ts";
+import { orderTurns } from "./causal_order.ts";
+import {
+  INCIDENT_VERSION,
+  type IncidentHeader,
+  type IncidentLine,
+  packIncident,
+  type RunEnd,
+} from "./incident_file.ts";
+import { Pseudonyms } from "./pseudonyms.ts";
+import { happeningIn, type Run, stretchesOf, tracksOf } from "./runs.ts";
+
+/** The black box of a node. */
+export interface GivenBox {
+  /** Where it is from, for errors. */
+  readonly source: string;
+  /** Its file, or all that the node has answered, one part behind the other. */
+  readonly pages: Uint8Array;
+}
+
+/** The file of an incident. */
+export interface MadeIncident {
+  readonly header: IncidentHeader;
+  readonly bytes: Uint8Array;
+  /** The node of each box that was given; null where it holds nothing. */
+  readonly nodeIds: readonly (NodeId | null)[];
+}
+
+/**
+ * Makes the file; with `hasNames` it says the address of each node.
+ *
+ * @throws {BadDataError} If no box holds anything, or one is of a later version.
+ * @throws {InvalidRequestError} If they are of several clusters.
+ */
+export async function makeIncident(
+  boxes: readonly GivenBox[],
+  { hasNames = false }: { readonly hasNames?: boolean } = {},
+): Promise<MadeIncident> {
+  const stretches = boxes.map(({ pages }) => stretchesOf(pages));
+  checkBoxes(boxes, stretches);
+  const tracks = tracksOf(stretches.flat());
+  const lastWallsMs = tracks.map((runs) => runs.at(-1)!)
+    .map(({ timesMs, wallAheadMs }) => timesMs.at(-1)! + wallAheadMs.last);
+  const order = orderTurns(tracks);
+  const firstMs = order[0]!.timesMs[0]!;
+  const starts = tracks.map((runs, track) =>
+    lastWallsMs[track]! - (runs.at(-1)!.timesMs.at(-1)! - firstMs)
+  ).sort((a, b) => a - b);
+  const header: IncidentHeader = {
+    incident: INCIDENT_VERSION,
+    startsAtMs: Math.round(starts[starts.length >> 1]!),
+    durationMs: rounded(order.at(-1)!.timesMs.at(-1)! - firstMs),
+    turnsCount: order.length,
+    tracks: tracks.map(([run]) => run!.beginning.nodeId),
+    ...(hasNames && { names: namesOf(tracks.flat()) }),
+    rows: ROW_FIELDS,
+  };
+  const bytes = await packIncident(header, linesOf(tracks, order));
+  return { header, bytes, nodeIds: stretches.map((own) => own.at(-1)?.beginning.nodeId ?? null) };
+}
+
+function checkBoxes(
+  boxes: readonly GivenBox[],
+  stretches: readonly ReturnType<typeof stretchesOf>[],
+): void {
+  const newer = boxes.find(({ pages }) => findStretches(pages).hasNewerPages);
+  if (newer !== undefined) {
+    throw new BadDataError(
+      `Cannot read the flight recorder of ${newer.source}: a newer raft ` +
+        "version wrote it",
+      [
+        "save the incident with the release that the nodes run",
+      ],
+    );
+  }
+  const first = stretches.findIndex((own) => own.length > 0);
+  if (first < 0) {
+    const sources = boxes.map(({ source }) => source).join(", ");
+    throw new BadDataError(`Cannot save an incident: no flight recorder data in ${sources}`, [
+      "a node starts recording after it joins a cluster, unless its flight recorder is disabled " +
+      "(size 0)",
+    ]);
+  }
+  // A cluster that was recovered has had another id before.
+  const known = new Set(stretches[first]!.map(({ beginning }) => beginning.clusterId));
+  const other = stretches.findIndex((own) =>
+    own.length > 0 && !own.some(({ beginning }) => known.has(beginning.clusterId))
+  );
+  if (other < 0) return;
+  throw new InvalidRequestError(
+    `Cannot combine two clusters in one incident: ${boxes[other]!.source} belongs to a different ` +
+      "cluster than " +
+      boxes[first]!.source,
+    { fix: ["save a separate incident for each cluster"] },
+  );
+}
+
+/** The address of each node, by the latest configuration that has it. */
+function namesOf(runs: readonly Run[]): Record<NodeId, Address> {
+  const told = runs.flatMap((run) => {
+    const own = [];
+    for (const { stored } of run.turns()) {
+      for (const one of stored as Happening[]) if (one.type === "members") own.push(one);
+    }
+    return own;
+  }).sort((a, b) => a.index - b.index);
+  const members = told.flatMap(({ configuration }) => allMembers(configuration));
+  return Object.fromEntries(members.map(({ id, address }) => [id, address]));
+}
+
+/** How far a run is written. */
+interface Written {
+  readonly track: number;
+  readonly turns: Generator<StoredTurn>;
+  turnsCount: number;
+  sendingsCount: number;
+  arrivalsCount: number;
+}
+
+function* linesOf(
+  tracks: readonly (readonly Run[])[],
+  order: readonly Run[],
+): Generator<IncidentLine> {
+  const pseudonyms = new Pseudonyms();
+  const hide = (one: Stored): Stored =>
+    Array.isArray(one) ? one : pseudonyms.hide(happeningIn(one));
+  const counts = { turnsCount: 0, sendingsCount: 0, arrivalsCount: 0 };
+  const progress = new Map<Run, Written>(
+    tracks.flatMap((runs, track) =>
+      runs.map((run) => [run, { track, turns: run.turns(), ...counts }] as const)
+    ),
+  );
+  const firstMs = order[0]!.timesMs[0]!;
+  let sendingsCount = 0;
+  for (const run of order) {
+    const written = progress.get(run)!;
+    const turn = written.turnsCount++;
+    const causes: number[] = [];
+    // The inputs of a turn come before what it sends.
+    while (run.arrivals[written.arrivalsCount]?.turn === turn) {
+      const { cause } = run.arrivals[written.arrivalsCount++]!;
+      causes.push(cause === null ? 0 : sendingsCount + 1 - cause.number);
+    }
+    while (run.sendings[written.sendingsCount]?.turn === turn) {
+      run.sendings[written.sendingsCount++]!.number = sendingsCount += 1;
+    }
+    const stored: (Stored | RunEnd)[] = (written.turns.next().value as StoredTurn).stored.map(hide);
+    if (written.turnsCount === run.timesMs.length) stored.push({ type: "end" });
+    const atMs = rounded(run.timesMs[turn]! - firstMs);
+    yield causes.length > 0 ? [written.track, atMs, stored, causes] : [written.track, atMs, stored];
+  }
+}
+
+function rounded(ms: number): number {
+  return Math.round(ms * 100) / 100;
+}

@@ -1,0 +1,114 @@
+/**
+ * Which voters were available at each time of an incident, and whether they formed a quorum.
+ *
+ * @module
+ */
+import { majority } from "../../../core/consensus/quorum.ts";
+import type { NodeId } from "../../../base/types.ts";
+import type { Scene } from "./scene.ts";
+import { type Cut, type Members, type Moment, type Span, WEIGHTS } from "./story.ts";
+
+/** The facts about an incident that are known after its last turn. */
+export interface Evidence {
+  readonly scene: Scene;
+  readonly moments: readonly Moment[];
+  readonly cuts: readonly Cut[];
+}
+
+/** A period in which the members, the faults and the recording nodes did not change. */
+export interface Interval {
+  readonly span: Span;
+  readonly members: Members;
+  /** The nodes that were recording. */
+  readonly recorders: readonly NodeId[];
+  /** The active faults of single voters. */
+  readonly faults: readonly Moment[];
+  readonly cuts: readonly Cut[];
+}
+
+const NO_MEMBERS: Members = { atMs: 0, voters: [], voterSets: [], learners: [], witness: 0 };
+
+/** Divides a span into intervals. A span of length 0 has one interval. */
+export function intervalsOf(span: Span, { scene, moments, cuts: allCuts }: Evidence): Interval[] {
+  const [fromMs, untilMs] = span;
+  const nodes = [...scene.nodes.values()];
+  const faults = moments.filter((one) => isNodeFault(one) && overlaps(spanOf(one), span));
+  const cuts = allCuts.filter((cut) => overlaps(cut.span, span));
+  const changes = [
+    ...faults.flatMap((fault) => [...spanOf(fault), fault.provenFromMs ?? fault.atMs]),
+    ...cuts.flatMap((cut) => cut.span),
+    ...nodes.flatMap(({ runs }) => runs.filter((run) => overlaps(run, span)).flat()),
+    ...scene.members.map(({ atMs }) => atMs),
+  ].filter((atMs) => fromMs < atMs && atMs < untilMs);
+  const starts = [fromMs, ...new Set(changes)].sort((a, b) => a - b);
+  return starts.map((startMs, index): Interval => {
+    const endMs = starts[index + 1] ?? untilMs;
+    const covers = ([from, until]: Span): boolean => from <= startMs && endMs <= until;
+    const members = scene.members.findLast(({ atMs }) => atMs <= startMs) ?? NO_MEMBERS;
+    return {
+      span: [startMs, endMs],
+      members,
+      recorders: nodes.filter((node) => node.hasRecorded(startMs, endMs)).map(({ id }) => id),
+      faults: faults.filter((one) => covers(spanOf(one)) && members.voters.includes(one.nodes[0]!)),
+      cuts: cuts.filter((cut) => covers(cut.span)),
+    };
+  });
+}
+
+/** The voters that were neither recording nor proven to be down. */
+export function unobservedVoters({ span, members, recorders, faults }: Interval): NodeId[] {
+  const down = faults.filter((one) => isDown(one) && (one.provenFromMs ?? one.atMs) <= span[0]);
+  return members.voters.filter((id) => !recorders.includes(id) && !affects(down, id));
+}
+
+/** Whether the recordings rule out that a quorum accepted writes without being recorded. */
+export function isObserved(interval: Interval): boolean {
+  return !isQuorum(unobservedVoters(interval), interval.members);
+}
+
+/** Whether some voter without a fault could exchange messages with a quorum of such voters. */
+export function hasConnectedQuorum({ members, faults, cuts }: Interval): boolean {
+  const healthy = members.voters.filter((id) => !affects(faults, id));
+  const isCut = (a: NodeId, b: NodeId): boolean =>
+    cuts.some(({ from, to }) => (from === a && to === b) || (from === b && to === a));
+  return members.voters.length === 0 ||
+    healthy.some((id) => isQuorum(healthy.filter((other) => !isCut(id, other)), members));
+}
+
+/** Whether too few voters were running for a quorum. */
+export function isQuorumDown({ members, faults }: Interval): boolean {
+  const down = faults.filter(isDown);
+  return !isQuorum(members.voters.filter((id) => !affects(down, id)), members);
+}
+
+/** Whether the moment makes its node unable to count towards a quorum. */
+export function isNodeFault({ condition, weight }: Moment): boolean {
+  return condition === "stopped" || (condition !== undefined && weight >= WEIGHTS.trouble);
+}
+
+export function spanOf({ atMs, untilMs = atMs }: Moment): Span {
+  return [atMs, untilMs];
+}
+
+export function overlaps(a: Span, b: Span): boolean {
+  return a[0] <= b[1] && b[0] <= a[1];
+}
+
+/** The total length of spans that do not overlap, in milliseconds. */
+export function lengthOf(spans: readonly Span[]): number {
+  return spans.reduce((sum, [fromMs, untilMs]) => sum + untilMs - fromMs, 0);
+}
+
+function isQuorum(ids: readonly NodeId[], { voterSets }: Members): boolean {
+  return voterSets.every((voters) =>
+    voters.filter((id) => ids.includes(id)).length >= majority(voters.length)
+  );
+}
+
+function isDown({ condition }: Moment): boolean {
+  return condition === "down" || condition === "stopped";
+}
+
+function affects(faults: readonly Moment[], id: NodeId): boolean {
+  return faults.some(({ nodes }) => nodes[0] === id);
+}

@@ -1,0 +1,311 @@
+/**
+ * The watcher of leadership: why a term began, who voted, who led, and why a leader gave up.
+ *
+ * @module
+ */
+import type { Standing } from "../../../core/black_box/happening.ts";
+import type { Message, RequestVoteResponse } from "../../../core/consensus/messages.ts";
+import { counted } from "../../../base/counted.ts";
+import type { NodeId, Term } from "../../../base/types.ts";
+import type { IncidentHappening } from "../incident_file.ts";
+import type { Figure, Scene, Watcher } from "./scene.ts";
+import { WEIGHTS } from "./story.ts";
+import { capital, lasting, named } from "./wording.ts";
+
+/** So many terms are open at once: an older one gets no more votes. */
+const OPEN_TERMS_MAX = 32;
+
+/** A leader that was asked to hand over, and stops within so many milliseconds, asked itself. */
+const STOPPING_MS = 5_000;
+
+/** Why a node stands: a clause that follows "because", and how much that matters. */
+interface Reason {
+  readonly text: string;
+  readonly weight: number;
+}
+
+interface Candidacy {
+  readonly atMs: number;
+  readonly reason: Reason;
+  readonly votes: Map<NodeId, boolean>;
+}
+
+interface Election {
+  readonly candidates: Map<NodeId, Candidacy>;
+  won: { readonly by: NodeId; readonly atMs: number } | null;
+  /** The leader of this term has asked another node to stand. */
+  handover: { atMs: number; from: NodeId; to: NodeId; why: string; isAsked: boolean } | null;
+}
+
+/** What a node knows of leaders in its present run. */
+interface View {
+  /** The last one, when it was last heard, and whether it was found gone since. */
+  leader: { readonly id: NodeId; heardMs: number; isGone: boolean } | null;
+  /** When it was asked to hand over. */
+  askedMs: number;
+  /** It asks for pre-votes, so many times by now. */
+  asking: (Candidacy & { count: number; lastMs: number }) | null;
+}
+
+type RoleTold = Standing & { readonly type: "role" };
+
+export class Elections implements Watcher {
+  readonly #scene: Scene;
+  readonly #views = new Map<NodeId, View>();
+  readonly #elections = new Map<Term, Election>();
+  /** The latest term that is told, and the first one that anybody led in. */
+  #toldTerm: Term = -1;
+  #firstLedTerm: Term = Infinity;
+
+  constructor(scene: Scene) {
+    this.#scene = scene;
+  }
+
+  see(happening: IncidentHappening, node: Figure): void {
+    const { nowMs } = this.#scene;
+    let view = this.#views.get(node.id);
+    if (view === undefined) {
+      this.#views.set(node.id, view = { leader: null, askedMs: -Infinity, asking: null });
+    }
+    if (happening.type === "role") this.#role(node, view, happening);
+    else if (happening.type === "send") {
+      const { send } = happening;
+      if (send.type === "message") this.#send(node, view, send);
+    } else if (happening.type === "input") {
+      const { input } = happening;
+      if (input.type === "message") this.#arrive(node, view, input);
+      else if (input.type === "transferLeadership") view.askedMs = nowMs;
+      else if (input.type === "peerGone" && view.leader?.id === input.peer) {
+        view.leader.isGone = true;
+      }
+    } else if (happening.type === "event" && happening.event === "stopped") {
+      for (const { handover } of this.#elections.values()) {
+        if (handover?.from !== node.id || !handover.isAsked) continue;
+        if (nowMs - handover.atMs < STOPPING_MS) handover.why = "it was about to stop";
+      }
+    } else if (happening.type === "end") {
+      this.#endAsking(node, view);
+      this.#views.delete(node.id);
+    }
+  }
+
+  finish(): void {
+    for (const term of [...this.#elections.keys()].sort((a, b) => a - b)) this.#tell(term);
+  }
+
+  #election(term: Term): Election {
+    let election = this.#elections.get(term);
+    if (election !== undefined) return election;
+    election = { candidates: new Map(), won: null, handover: null };
+    if (term <= this.#toldTerm) return election;
+    if (this.#elections.size === OPEN_TERMS_MAX) this.#tell(Math.min(...this.#elections.keys()));
+    this.#elections.set(term, election);
+    return election;
+  }
+
+  #role(node: Figure, view: View, now: RoleTold): void {
+    const { nowMs, isStanding } = this.#scene;
+    if (!isStanding) {
+      if (node.role === "leader" && now.role !== "leader") this.#stepDown(node, now);
+      if (now.term > node.term && (now.role === "candidate" || now.role === "leader")) {
+        const reason = this.#askedBy(node) ?? view.asking?.reason ?? this.#reasonOf(node, view);
+        this.#election(now.term).candidates.set(node.id, { atMs: nowMs, reason, votes: new Map() });
+        // One round that succeeds is part of its election.
+        if (view.asking?.count === 1) view.asking = null;
+        this.#endAsking(node, view, "Then a majority agreed.");
+      }
+    }
+    if (now.leaderId === null) return;
+    this.#endAsking(node, view);
+    this.#election(now.term).won ??= { by: now.leaderId, atMs: nowMs };
+    this.#firstLedTerm = Math.min(this.#firstLedTerm, now.term);
+    if (view.leader?.id === now.leaderId) return;
+    view.leader = { id: now.leaderId, heardMs: nowMs, isGone: false };
+  }
+
+  #askedBy({ inputs }: Figure): Reason | null {
+    const asking = inputs.find((one) =>
+      one.type === "message" && one.message.type === "timeoutNow"
+    );
+    if (asking?.type !== "message") return null;
+    return {
+      text: `node ${asking.from} had transferred leadership to it`,
+      weight: WEIGHTS.notable,
+    };
+  }
+
+  #reasonOf(node: Figure, { leader }: View): Reason {
+    const { nowMs, bornMs } = this.#scene;
+    const weight = WEIGHTS.trouble;
+    const isFirst = bornMs !== null && this.#firstLedTerm === Infinity;
+    if (isFirst) return { text: "the cluster was new and had no leader", weight: WEIGHTS.detail };
+    const before = this.#elections.get(node.term);
+    if (before !== undefined && before.won === null && before.candidates.size > 0) {
+      const isSplit = before.candidates.size > 1;
+      const what = isSplit ? "the votes were split in" : "it knew of no winner of";
+      return { text: `${what} term ${node.term}`, weight };
+    }
+    if (leader === null) {
+      const since = node.starts.length === 0 ? "it knew" : "it had started and knew";
+      return { text: `${since} of no leader`, weight: WEIGHTS.notable };
+    }
+    if (leader.id === node.id) {
+      return { text: "it had stepped down and knew of no other leader", weight };
+    }
+    if (leader.isGone) {
+      return { text: `the process of its leader, node ${leader.id}, had ended`, weight };
+    }
+    const silence = lasting(nowMs - leader.heardMs);
+    return { text: `it had no message from its leader, node ${leader.id}, for ${silence}`, weight };
+  }
+
+  #send(node: Figure, view: View, { to, message }: { to: NodeId; message: Message }): void {
+    const { nowMs, electionTimeoutMs, members } = this.#scene;
+    if (message.type === "requestVoteResponse") this.#vote(message, { by: node.id, to });
+    else if (message.type === "requestVoteRequest" && message.preVote) {
+      const reason = view.asking?.reason ?? this.#reasonOf(node, view);
+      view.asking ??= { atMs: nowMs, reason, votes: new Map(), count: 0, lastMs: -1 };
+      if (view.asking.lastMs !== nowMs) view.asking.count += 1;
+      view.asking.lastMs = nowMs;
+    } else if (message.type === "timeoutNow") {
+      const unfit = unfitness(node) ?? (node.isFull ? "its disk was full" : null);
+      const isAsked = unfit === null && nowMs - view.askedMs <= 2 * electionTimeoutMs;
+      const { witness, voters } = members.at(-1) ?? {};
+      const why = unfit ??
+        (isAsked
+          ? "a transfer was requested"
+          : witness === node.id
+          ? "it is a witness"
+          : voters?.includes(node.id) === false
+          ? "it was no longer a voter"
+          : "");
+      this.#election(message.term).handover ??= { atMs: nowMs, from: node.id, to, why, isAsked };
+    }
+  }
+
+  #arrive(node: Figure, view: View, { from, message }: { from: NodeId; message: Message }): void {
+    const { nowMs } = this.#scene;
+    if (message.type === "appendEntriesRequest" || message.type === "installSnapshotRequest") {
+      if (view.leader?.id !== from || message.term !== node.term) return;
+      view.leader.heardMs = nowMs;
+      view.leader.isGone = false;
+    } else if (message.type === "requestVoteResponse") {
+      if (message.preVote) view.asking?.votes.set(from, message.voteGranted === true);
+      else this.#vote(message, { by: from, to: node.id });
+    } else if (message.type === "requestVoteRequest" && !message.preVote) {
+      const { candidates } = this.#election(message.term);
+      if (candidates.has(from)) return;
+      const isFirst = this.#scene.bornMs !== null && this.#firstLedTerm === Infinity;
+      const reason = message.leadershipTransfer
+        ? { text: "its leader had transferred leadership to it", weight: WEIGHTS.notable }
+        : { text: "", weight: isFirst ? WEIGHTS.detail : WEIGHTS.trouble };
+      candidates.set(from, { atMs: nowMs, reason, votes: new Map() });
+    }
+  }
+
+  #vote(response: RequestVoteResponse, { by, to }: { by: NodeId; to: NodeId }): void {
+    if (response.preVote) return;
+    // Who refuses may be in any term.
+    const term = response.voteGranted ? response.term : this.#scene.node(to).term;
+    const { candidates, won } = this.#elections.get(term) ?? {};
+    // An answer long after the end had no part in it.
+    if (won && this.#scene.nowMs - won.atMs > this.#scene.heartbeatMs) return;
+    const votes = candidates?.get(to)?.votes;
+    if (votes?.get(by) !== true) votes?.set(by, response.voteGranted === true);
+  }
+
+  #stepDown(node: Figure, now: RoleTold): void {
+    const scene = this.#scene;
+    const teller = node.inputs.find((one) =>
+      one.type === "message" && one.message.term > node.term
+    );
+    const from = teller?.type === "message" ? ` from node ${teller.from}` : "";
+    const hasNoQuorum = now.term === node.term && node.wasTold("quorum");
+    const why = now.term > node.term ? `it learned of term ${now.term}${from}` : unfitness(node) ??
+      (hasNoQuorum
+        ? `no majority had responded for ${lasting(scene.electionTimeoutMs)}`
+        : "the members had changed");
+    // A handover says it all, and may be told of only later in this turn.
+    const isTold = unfitness(node) !== null || this.#elections.get(node.term)?.handover;
+    scene.tell({
+      kind: "stepped_down",
+      atMs: scene.nowMs,
+      nodes: [node.id],
+      weight: isTold ? WEIGHTS.detail : hasNoQuorum ? WEIGHTS.trouble : WEIGHTS.notable,
+      text: `Node ${node.id} stepped down because ${why}.`,
+    });
+  }
+
+  #endAsking({ id }: Figure, view: View, end = "No election followed."): void {
+    if (view.asking === null) return;
+    const { atMs, lastMs, count, reason, votes } = view.asking;
+    view.asking = null;
+    const often = count === 1 ? "" : ` ${counted(count, "time")} in ${lasting(lastMs - atMs)}`;
+    const refusers = votersOf(votes, false);
+    const answer = refusers.length > 0
+      ? ` ${capital(named(refusers))} refused.`
+      : votes.size === 0
+      ? " No node responded."
+      : "";
+    const isNotable = count > 1 && reason.weight === WEIGHTS.trouble;
+    this.#scene.tellOnce(`asks ${id}`, {
+      kind: "pre_vote",
+      atMs,
+      untilMs: lastMs,
+      nodes: [id],
+      weight: isNotable ? WEIGHTS.notable : WEIGHTS.detail,
+      text: `Node ${id} requested pre-votes${often} because ${reason.text}.${answer} ${end}`,
+    });
+  }
+
+  #tell(term: Term): void {
+    const scene = this.#scene;
+    const { candidates, won, handover } = this.#elections.get(term)!;
+    this.#elections.delete(term);
+    this.#toldTerm = Math.max(this.#toldTerm, term);
+    for (const [id, { atMs, reason, votes }] of candidates) {
+      const why = reason.text === "" ? " for an unrecorded reason" : ` because ${reason.text}`;
+      const [granters, refusers] = [votersOf(votes, true), votersOf(votes, false)];
+      const got = granters.length === 0
+        ? "no vote but its own"
+        : `the ${granters.length === 1 ? "vote" : "votes"} of ${named(granters)}`;
+      const refused = refusers.length === 0 ? "" : `; ${named(refusers)} refused`;
+      const end = won?.by === id
+        ? `It became leader ${lasting(Math.max(0, won.atMs - atMs))} later, with ${got}`
+        : `The recording does not show a win. It received ${got}`;
+      const text = `Node ${id} started an election in term ${term}${why}. ${end}${refused}.`;
+      scene.tell({ kind: "term", atMs, nodes: [id], weight: reason.weight, text });
+    }
+    if (won !== null) {
+      const isSeen = candidates.has(won.by);
+      const isNews = !isSeen && term > this.#firstLedTerm;
+      scene.tell({
+        kind: "elected",
+        atMs: won.atMs,
+        nodes: [won.by],
+        weight: isNews ? WEIGHTS.notable : WEIGHTS.detail,
+        text: `Node ${won.by} was the leader in term ${term}${
+          isSeen ? "" : "; its election is not recorded"
+        }.`,
+      });
+    }
+    if (handover === null) return;
+    const { atMs, from, to, why } = handover;
+    const clause = `node ${from} transferred leadership to node ${to}`;
+    const text = `${capital(clause)}${why && ` because ${why}`}.`;
+    const nodes = [from, to];
+    scene.tell({ kind: "handover", atMs, nodes, weight: WEIGHTS.notable, clause, text });
+  }
+}
+
+/** Why a leader gives up in its present turn; null where it is fit. */
+function unfitness(node: Figure): string | null {
+  if (node.wasTold("storageStalled")) {
+    return node.isFull ? "its disk was full" : "it could not sync its log to disk";
+  }
+  return node.wasTold("stateDeviates") ? "its state differed from that of the others" : null;
+}
+
+function votersOf(votes: ReadonlyMap<NodeId, boolean>, isGranted: boolean): NodeId[] {
+  return [...votes].filter(([, vote]) => vote === isGranted).map(([id]) => id);
+}

@@ -1,0 +1,148 @@
+/**
+ * The watcher of what says by itself that it matters: members, logs that are cut, refusals, alarms
+ * and the other events of a node's journal.
+ *
+ * @module
+ */
+import type { BoxEvent, Standing } from "../../../core/black_box/happening.ts";
+import { counted } from "../../../base/counted.ts";
+import { STORY_MOMENTS_MAX } from "../../../base/limits.ts";
+import type { Index, Member, NodeId } from "../../../base/types.ts";
+import type { IncidentHappening } from "../incident_file.ts";
+import type { Figure, Scene, Watcher } from "./scene.ts";
+import { type Members, type MomentKind, WEIGHTS } from "./story.ts";
+import { named } from "./wording.ts";
+
+const { detail, notable, trouble, fault } = WEIGHTS;
+
+/** What a node did or found, behind its name. */
+type Told = readonly [weight: number, text: string];
+
+const EVENTS: ReadonlyMap<string, Told> = new Map([
+  ["directory_gone", [fault, "reported that its data directory is missing"]],
+  ["directory_back", [notable, "reported that its data directory is available again"]],
+  ["snapshot_failed", [trouble, "could not take a snapshot"]],
+  ["quota", [trouble, "warned that the store is near its quota or has reached it"]],
+  ["limit", [notable, "reached one of its limits"]],
+  ["other_code", [trouble, "found that the nodes run different state machines"]],
+  ["witness_called", [notable, "activated the witness in place of a server"]],
+  ["witness_at_rest", [detail, "made the witness idle again"]],
+  ["witness_filling", [trouble, "warned that the witness is running out of space"]],
+  ["witness_full", [fault, "ran out of witness storage for new entries"]],
+  ["one_copy", [trouble, "warned that only one server has the latest data"]],
+  ["voter_replaced", [notable, "began to replace a voter that was down"]],
+  ["spare_promoted", [notable, "began to promote a spare (a standby node) to voter"]],
+  ["backup_failed", [trouble, "could not write a backup"]],
+  ["backup_conflict", [trouble, "warned that the backups of two clusters conflict"]],
+  ["backup_late", [trouble, "warned that a backup is late"]],
+]);
+
+const OUTCOMES: ReadonlyMap<string, Told> = new Map([
+  ["proposal no_room", [trouble, "rejected writes because too few nodes had free space"]],
+  ["proposal overloaded", [trouble, "rejected writes because too many were waiting to commit"]],
+  ["transfer timed_out", [trouble, "aborted a leadership transfer that timed out"]],
+  ["transfer target_down", [notable, "rejected a leadership transfer to a node that was down"]],
+]);
+
+/** Nodes that join within so many milliseconds of the first start are part of it. */
+const FORMING_MS = 60_000;
+
+export class Journal implements Watcher {
+  readonly #scene: Scene;
+  #configurationIndex: Index = -1;
+  /** The members before a change that is under way. */
+  #settled: Members | null = null;
+
+  constructor(scene: Scene) {
+    this.#scene = scene;
+  }
+
+  see(happening: IncidentHappening, node: Figure): void {
+    switch (happening.type) {
+      case "members":
+        return this.#members(happening);
+      case "truncated": {
+        const entries = counted(Math.max(1, node.lastIndex - happening.lastIndexKept), "entry");
+        const text = `replaced ${entries} after index ${happening.lastIndexKept} with the ` +
+          "leader's entries. The replaced entries were never committed";
+        return this.#tell("replaced", node, [notable, text]);
+      }
+      case "installed": {
+        const text = `replaced its log with a snapshot up to index ${happening.index}`;
+        const isUsual = node.lastIndex <= 1 || this.#scene.members.at(-1)?.witness === node.id;
+        return this.#tell("snapshot", node, [isUsual ? detail : notable, text]);
+      }
+      case "broke":
+        return this.#tell("broke", node, [fault, "violated an invariant, which is a bug in raft"]);
+      case "outcome": {
+        const sort = `${happening.of === "transfer" ? "transfer" : "proposal"} ${happening.result}`;
+        const told = OUTCOMES.get(sort);
+        if (told !== undefined) this.#tell("refused", node, told, sort);
+        return;
+      }
+      case "event":
+        return this.#event(node, happening);
+    }
+  }
+
+  finish(): void {}
+
+  #tell(kind: MomentKind, { id }: Figure, [weight, what]: Told, sort: string = kind): void {
+    const rejectsWrites = sort === "proposal no_room" || sort === "proposal overloaded";
+    const moment = { kind, atMs: this.#scene.nowMs, nodes: [id], weight, rejectsWrites };
+    this.#scene.tellOnce(`${sort} ${id}`, { ...moment, text: `Node ${id} ${what}.` });
+  }
+
+  #event(node: Figure, { event, peer, node: about = node.id, index }: BoxEvent): void {
+    const told = EVENTS.get(event);
+    if (told !== undefined) this.#tell("event", node, told, event);
+    else if (event === "alarm") {
+      const text = `raised an alarm${index === undefined ? "" : ` at entry ${index}`}: its state ` +
+        "differs from that of the others, or it cannot apply the entry. See the node's log for " +
+        "details";
+      this.#tell("alarm", this.#scene.node(about), [fault, text]);
+    } else if (event === "disk_full" && this.#scene.members.at(-1)?.witness === node.id) {
+      this.#tell("disk_full", node, [fault, "had a full disk and could not act as the witness"]);
+    } else if (event === "disconnected" && peer !== undefined) {
+      this.#tell("event", node, [detail, `lost its connection to node ${peer}`], `cut ${peer}`);
+    }
+  }
+
+  #members({ index, configuration }: Standing & { readonly type: "members" }): void {
+    const scene = this.#scene;
+    const idsOf = (
+      members: readonly Member[],
+    ): NodeId[] => [...new Set(members.map(({ id }) => scene.node(id).id))];
+    const voters = idsOf([...configuration.voters, ...configuration.votersOld]);
+    if (index <= this.#configurationIndex || voters.length === 0) return;
+    this.#configurationIndex = index;
+    const { nowMs: atMs, bornMs } = scene;
+    const { learners, witness = 0, votersOld } = configuration;
+    const voterSets = [configuration.voters, votersOld].map(idsOf).filter((ids) => ids.length > 0);
+    const now = { atMs, voters, voterSets, learners: idsOf(learners), witness };
+    if (scene.members.length === STORY_MOMENTS_MAX) scene.members.shift();
+    scene.members.push(now);
+    if (votersOld.length > 0) return;
+    const before = this.#settled ?? now;
+    this.#settled = now;
+    const [all, allBefore] = [now, before].map((one) => [...one.voters, ...one.learners]);
+    const removed = allBefore!.filter((id) => !all!.includes(id));
+    const changes = ([
+      [removed, "left"],
+      [now.learners.filter((id) => !allBefore!.includes(id)), "joined as a non-voter"],
+      [voters.filter((id) => !before.voters.includes(id)), "gained a vote"],
+      [now.learners.filter((id) => before.voters.includes(id)), "stopped voting"],
+    ] as const).filter(([ids]) => ids.length > 0);
+    if (changes.length === 0) return;
+    const isForming = bornMs !== null && atMs - bornMs < FORMING_MS &&
+      before.voters.every((id) => voters.includes(id)) && removed.length === 0;
+    const what = changes.map(([ids, did]) => `${named(ids)} ${did}`).join(", ");
+    scene.tell({
+      kind: "members",
+      atMs,
+      nodes: changes.flatMap(([ids]) => ids),
+      weight: isForming ? detail : notable,
+      text: `The members changed: ${what}. The voters were then ${named(voters)}.`,
+    });
+  }
+}

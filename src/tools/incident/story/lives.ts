@@ -1,0 +1,276 @@
+/**
+ * The watcher of lives: when a process starts, stops, fails, or is missed.
+ *
+ * The end of a recording says nothing by itself: it may have been saved there, or have a gap, and
+ * a node at rest writes nothing. So a node is missed only from its last sign of life on, its own or
+ * one that another node has had, and only where others find it gone, ask it in vain, or it starts.
+ *
+ * @module
+ */
+import type { Beginning, BoxEvent } from "../../../core/black_box/happening.ts";
+import type { NodeId } from "../../../base/types.ts";
+import type { IncidentHappening } from "../incident_file.ts";
+import type { Figure, Scene, Watcher } from "./scene.ts";
+import { type Moment, WEIGHTS } from "./story.ts";
+import { lasting, named } from "./wording.ts";
+
+/** What is known of a node that does not record, since its last sign of life. */
+interface Absence {
+  /** Null where it has given none. */
+  readonly aliveMs: number | null;
+  /** Whether the recording that shows `aliveMs` would also show a later sign of life. */
+  readonly isAliveCurrent: boolean;
+  /** It said that it stops. */
+  readonly stop: Moment | null;
+  /** The first closed connection to the node, and the first refused one. */
+  cut: Observation | null;
+  gone: Observation | null;
+  finders: NodeId[];
+  /** It was asked again and again in this time. */
+  asked: [fromMs: number, untilMs: number] | null;
+  /** When it completed a handshake, which a starting node does before it begins to record. */
+  reachedMs: number | null;
+}
+
+interface Observation {
+  readonly atMs: number;
+  readonly by: Figure;
+}
+
+/** How an absence ends: by a start, by another sign of life, or with the recording. */
+type Return = "start" | "sign" | "none";
+
+/** What a node has sent may arrive for so many milliseconds after its end. */
+const LAST_WORDS_MS = 1_000;
+
+/** A handshake belongs to a start that is recorded within this many milliseconds. */
+const STARTUP_MS = 5_000;
+
+export class Lives implements Watcher {
+  readonly #scene: Scene;
+  readonly #absences = new Map<NodeId, Absence>();
+  readonly #stops = new Map<NodeId, Moment>();
+
+  constructor(scene: Scene) {
+    this.#scene = scene;
+  }
+
+  see(happening: IncidentHappening, node: Figure): void {
+    const { nowMs } = this.#scene;
+    if (happening.type === "begin") this.#begin(node, happening);
+    else if (happening.type === "end") {
+      this.#absences.set(node.id, {
+        ...absence(nowMs, node),
+        stop: this.#stops.get(node.id) ?? null,
+      });
+      this.#stops.delete(node.id);
+    } else if (happening.type === "event") {
+      if (happening.event === "stopped") this.#stops.set(node.id, stopOf(node, happening, nowMs));
+      if (happening.event !== "disconnected") return;
+      const lost = this.#afterHandshake(happening.peer ?? node.id);
+      if (lost !== null) lost.cut ??= { atMs: nowMs, by: node };
+    } else if (happening.type === "send") {
+      const { send } = happening;
+      if ("message" in send && send.message.type.endsWith("Request")) this.#ask(send.to);
+    } else if (happening.type === "input") {
+      const { input, cause } = happening;
+      if (input.type === "message" && cause === 0) this.#hear(input.from, node);
+      const reached = input.type === "peerReached" ? this.#of(input.peer) : null;
+      if (reached !== null && !isJustStopped(reached, nowMs)) reached.reachedMs ??= nowMs;
+      const gone = input.type === "peerGone" ? this.#afterHandshake(input.peer) : null;
+      if (gone === null) return;
+      gone.gone ??= { atMs: nowMs, by: node };
+      if (!gone.finders.includes(node.id)) gone.finders.push(node.id);
+    }
+  }
+
+  finish(): void {
+    for (const id of this.#absences.keys()) {
+      this.#afterHandshake(id);
+      this.#judge(this.#scene.node(id), "none");
+    }
+  }
+
+  /** Null for a node that records. */
+  #of(id: NodeId): Absence | null {
+    if (this.#scene.node(id).isRecording) return null;
+    if (!this.#absences.has(id)) this.#absences.set(id, absence(null, null));
+    const absent = this.#absences.get(id)!;
+    const isExpired = this.#scene.nowMs - (absent.reachedMs ?? Infinity) > STARTUP_MS;
+    return isExpired ? this.#afterHandshake(id) : absent;
+  }
+
+  /** Like `#of`, but a handshake ends the absence although no recorded start followed it. */
+  #afterHandshake(id: NodeId): Absence | null {
+    const reachedMs = this.#absences.get(id)?.reachedMs ?? null;
+    if (reachedMs !== null) {
+      this.#judge(this.#scene.node(id), "sign");
+      this.#absences.set(id, absence(reachedMs, null));
+    }
+    return this.#of(id);
+  }
+
+  #ask(id: NodeId): void {
+    const { nowMs, electionTimeoutMs } = this.#scene;
+    const absent = this.#of(id);
+    if (absent === null || absent.reachedMs !== null) return;
+    // Those who ask have gaps, too.
+    const goesOn = absent.asked !== null &&
+      (nowMs - absent.asked[1] < 3 * electionTimeoutMs || this.#isInVain(absent));
+    absent.asked = [goesOn ? absent.asked![0] : nowMs, nowMs];
+  }
+
+  #isInVain({ asked }: Absence): boolean {
+    return asked !== null && asked[1] - asked[0] > this.#scene.electionTimeoutMs;
+  }
+
+  #hear(id: NodeId, listener: Figure): void {
+    const { nowMs } = this.#scene;
+    const absent = this.#of(id);
+    if (absent === null || isJustStopped(absent, nowMs)) return;
+    this.#judge(this.#scene.node(id), "sign");
+    this.#absences.set(id, absence(nowMs, listener));
+  }
+
+  #begin(node: Figure, { options }: Beginning): void {
+    const scene = this.#scene;
+    // Expires a handshake that is too old to belong to this start.
+    this.#of(node.id);
+    const isMissed = this.#judge(node, options ? "start" : "sign");
+    this.#absences.delete(node.id);
+    if (!options) return;
+    // A cluster is born with one entry, its members; who joins has none.
+    const isNew = options.lastIndex <= 1 && options.currentTerm <= 1;
+    const isFirst = [...scene.nodes.values()].every(({ term }) => term <= 1);
+    if (isNew && isFirst) scene.bornMs ??= scene.nowMs;
+    const isAnew = isNew && node.lastIndex > 1;
+    if (!node.isRecording) node.starts.push(scene.nowMs);
+    Object.assign(node, { isNew, inputs: [] });
+    const how = isAnew ? " with a new data directory" : isNew ? " for the first time" : "";
+    scene.tell({
+      kind: "started",
+      atMs: scene.nowMs,
+      nodes: [node.id],
+      weight: isAnew || !(isNew || isMissed) ? WEIGHTS.notable : WEIGHTS.detail,
+      text: `Node ${node.id} started${how}.`,
+    });
+  }
+
+  /** Tells what the absence of a node was, if it was anything. */
+  #judge(node: Figure, how: Return): boolean {
+    const scene = this.#scene;
+    const absent = this.#absences.get(node.id);
+    const moment = absent === undefined ? null : absent.stop ?? this.#missed(node, absent, how);
+    if (moment === null) return false;
+    const untilMs = how === "sign" ? absent!.reachedMs ?? scene.nowMs : scene.nowMs;
+    const later = `${moment.provenFromMs === undefined ? "" : "up to "}${
+      lasting(untilMs - moment.atMs)
+    } later`;
+    const end = {
+      start: `It restarted ${later}.`,
+      sign: `It was reachable again ${later}.`,
+      none: "It had not returned when the recording ended.",
+    }[how];
+    scene.tell({ ...moment, untilMs, text: `${moment.text} ${end}` });
+    node.role = moment.kind === "silent" ? "silent" : "down";
+    scene.keepState(node, moment.atMs);
+    return true;
+  }
+
+  #missed(node: Figure, absent: Absence, how: Return): Moment | null {
+    const { electionTimeoutMs, bornMs, nowMs } = this.#scene;
+    const { aliveMs, cut, gone, finders, asked } = absent;
+    const isSilent = this.#isInVain(absent);
+    const hasRestarted = how === "start" && aliveMs !== null && node.runs.length > 0 &&
+      node.role !== "down" && node.role !== "silent";
+    if (gone === null && !isSilent && !hasRestarted) return null;
+    const isDown = gone !== null || hasRestarted;
+    const about = {
+      kind: isDown ? "ended" : "silent",
+      condition: isDown ? "down" : "unreachable",
+      nodes: [node.id],
+      weight: WEIGHTS.fault,
+    } as const;
+    const noticedMs = Math.min(...[cut?.atMs, gone?.atMs, asked?.[0]].map((atMs) => atMs ?? nowMs));
+    if (aliveMs === null) {
+      // The nodes of a new cluster start one after the other, and wait for each other.
+      if (how !== "none" && bornMs !== null) return null;
+      const state = isDown ? "down" : "unreachable";
+      const text = `Node ${node.id} was already ${state} when it first appears in the recording.`;
+      return { ...about, atMs: noticedMs, text };
+    }
+    const who = whoIs(node);
+    const refused = `${named(finders)} found its port closed`;
+    const first = cut !== null && cut.atMs <= (gone?.atMs ?? Infinity) ? cut : gone;
+    // The connections of a process close at once if it ends, and much later if its machine fails.
+    const isPrompt = first !== null && isDown &&
+      (!isSilent || first.atMs - asked![0] < electionTimeoutMs) &&
+      (first === cut || first.by.hasRecorded(aliveMs, first.atMs)) &&
+      this.#wasRunning(first, aliveMs);
+    if (isPrompt && gone !== null) {
+      const text = node.runs.length === 0
+        ? `The process of n${who.slice(1)} ended: ${refused}. The recording does not show ` +
+          "whether it was stopped or killed."
+        : `The process of n${who.slice(1)} ended without a clean shutdown: ${refused}.`;
+      return { ...about, atMs: first.atMs, text };
+    }
+    const text = !isDown
+      ? `${who} became unreachable. It has no recording of that time, so the cause may be its ` +
+        "machine, a pause or the network."
+      : hasRestarted
+      ? `${who} went down without a clean shutdown: its process ended, or its machine failed.`
+      : `${who} became unreachable, and later ${refused}.`;
+    if (isPrompt) return { ...about, atMs: first.atMs, text };
+    const isDated = (hasRestarted && absent.isAliveCurrent) ||
+      noticedMs - aliveMs <= electionTimeoutMs;
+    if (isDated) return { ...about, atMs: aliveMs, text };
+    const doubt = `That happened at an unrecorded time in the next ${
+      lasting(noticedMs - aliveMs)
+    }.`;
+    return { ...about, atMs: aliveMs, provenFromMs: noticedMs, text: `${text} ${doubt}` };
+  }
+
+  /** An observer that was down or paused notices a failure late, so it cannot date the failure. */
+  #wasRunning({ atMs, by }: Observation, sinceMs: number): boolean {
+    const { electionTimeoutMs } = this.#scene;
+    return !by.starts.some((startMs) => sinceMs < startMs && startMs <= atMs) &&
+      !by.standstills.some(([fromMs, untilMs]) =>
+        untilMs - fromMs > electionTimeoutMs && Math.abs(untilMs - atMs) < electionTimeoutMs &&
+        fromMs < atMs
+      );
+  }
+}
+
+/** `source` is the node whose recording shows the sign of life. */
+function absence(aliveMs: number | null, source: Figure | null): Absence {
+  return {
+    aliveMs,
+    isAliveCurrent: aliveMs !== null && source !== null && !source.mayBeIdle(aliveMs),
+    stop: null,
+    cut: null,
+    gone: null,
+    finders: [],
+    asked: null,
+    reachedMs: null,
+  };
+}
+
+function isJustStopped({ stop }: Absence, nowMs: number): boolean {
+  return stop !== null && nowMs < stop.atMs + LAST_WORDS_MS;
+}
+
+/** A node as a sentence begins with it. */
+export function whoIs({ id, role }: Figure): string {
+  return role === "leader" ? `Node ${id}, the leader,` : `Node ${id}`;
+}
+
+function stopOf(node: Figure, { code, systemCode }: BoxEvent, atMs: number): Moment {
+  const about = { atMs, nodes: [node.id] };
+  if (code === undefined) {
+    const text = `Node ${node.id} shut down cleanly, on request.`;
+    return { ...about, kind: "stopped", condition: "stopped", weight: WEIGHTS.notable, text };
+  }
+  const behind = systemCode === undefined ? "" : ` (${systemCode})`;
+  const text = `${whoIs(node)} stopped with the error "${code}"${behind}.`;
+  return { ...about, kind: "failed", condition: "down", weight: WEIGHTS.fault, text };
+}

@@ -1,0 +1,134 @@
+/**
+ * Finds the periods in which no write could commit. Two things prove that a write can commit: the
+ * leader commits and stores more entries, or a majority with free space acknowledges an idle leader.
+ * outage_report.ts decides what the time between two proofs shows.
+ *
+ * @module
+ */
+import { STORY_MOMENTS_MAX } from "../../../base/limits.ts";
+import type { Index, NodeId, Term } from "../../../base/types.ts";
+import type { IncidentHappening } from "../incident_file.ts";
+import { outagesOf, type UnprovenPeriod } from "./outage_report.ts";
+import type { Figure, Scene, Watcher } from "./scene.ts";
+import { type Cut, type Outage, WEIGHTS } from "./story.ts";
+
+/** The last proof that a write could commit, or the start of the recording. */
+interface Proof {
+  readonly atMs: number;
+  /** Null for the start of the recording. */
+  readonly term: Term | null;
+  readonly leaderId: NodeId | null;
+}
+
+export class Outages implements Watcher {
+  /** The outages, oldest first. Set by `finish`. */
+  found: readonly Outage[] = [];
+  /** Whether there was at least one proof. */
+  wasWritable = false;
+  readonly #scene: Scene;
+  readonly #network: { readonly cuts: readonly Cut[] };
+  readonly #periods: UnprovenPeriod[] = [];
+  /** When each node last acknowledged the leader of the latest term. */
+  readonly #answeredMs = new Map<NodeId, number>();
+  #last: Proof | null = null;
+  /** Whether all recordings were interrupted after the last proof. */
+  #hasGap = false;
+  #commitIndex: Index = 0;
+
+  constructor(scene: Scene, network: { readonly cuts: readonly Cut[] }) {
+    this.#scene = scene;
+    this.#network = network;
+  }
+
+  see(happening: IncidentHappening, node: Figure): void {
+    const scene = this.#scene;
+    const { nowMs } = scene;
+    if (happening.type === "log" && scene.isStanding) {
+      this.#commitIndex = Math.max(this.#commitIndex, happening.commitIndex);
+      // The first election of a new cluster is not an outage.
+      if (node.isNew && node.starts.at(-1) === nowMs) return;
+      this.#last ??= { atMs: nowMs, term: null, leaderId: null };
+    } else if (happening.type === "effects") {
+      const { leaderId } = node;
+      if (leaderId !== null && leaderId !== node.id && scene.node(leaderId).isRecording) return;
+      const doneIndex = Math.min(happening.commitIndex, happening.durableIndex);
+      if (doneIndex > this.#commitIndex) {
+        this.#commitIndex = doneIndex;
+        this.#prove(nowMs, node);
+      } else if (node.role === "leader" && !node.isFull && doneIndex === happening.lastIndex) {
+        const times = scene.voters.map((id) =>
+          id === node.id ? nowMs : this.#answeredMs.get(id) ?? -Infinity
+        );
+        this.#prove(times.sort((a, b) => b - a)[times.length >> 1] ?? 0, node);
+      }
+    } else if (happening.type === "input" && happening.input.type === "message") {
+      const { from, message } = happening.input;
+      if (message.term !== node.term || message.term < this.#termMin) return;
+      if (message.type === "appendEntriesResponse" && !message.storageFull) {
+        this.#answeredMs.set(from, nowMs);
+      }
+      // A leader that does not record is believed.
+      const isIdle = message.type === "appendEntriesRequest" && !scene.node(from).isRecording &&
+        message.leaderCommit >= node.lastIndex && node.termRuns.at(-1)?.term === node.term;
+      if (isIdle) this.#prove(nowMs, node);
+    } else if (happening.type === "end") {
+      this.#hasGap ||= [...scene.nodes.values()].every((one) => one === node || !one.isRecording);
+    }
+  }
+
+  /** Must be called after all other watchers have finished. */
+  finish(): void {
+    const scene = this.#scene;
+    if (this.#last !== null) this.#add(this.#last, null);
+    const evidence = { scene, moments: scene.moments(), cuts: this.#network.cuts };
+    this.found = this.#periods.flatMap((period) => outagesOf(period, evidence));
+    for (const { span, isUndated, durationMs, cause, headline } of this.found) {
+      const isSerious = durationMs >= scene.electionTimeoutMs || cause === "quorum_lost";
+      scene.tell({
+        kind: isUndated ? "undated_outage" : "no_commit",
+        atMs: span[0],
+        untilMs: span[1],
+        nodes: [],
+        weight: isSerious ? WEIGHTS.trouble : WEIGHTS.notable,
+        text: headline,
+      });
+    }
+  }
+
+  /** Older terms prove nothing. After a gap, a recovered cluster may have a lower term. */
+  get #termMin(): Term {
+    return this.#hasGap ? 0 : this.#last?.term ?? 0;
+  }
+
+  #prove(atMs: number, { term, leaderId }: Figure): void {
+    const { nowMs, electionTimeoutMs } = this.#scene;
+    // Acknowledgements from before a gap prove nothing.
+    if (atMs < nowMs - electionTimeoutMs) return;
+    const last = this.#last;
+    if (atMs < (last?.atMs ?? 0) || term < this.#termMin) return;
+    const proof = { atMs, term, leaderId };
+    if (last !== null) {
+      const isLate = atMs - last.atMs > electionTimeoutMs;
+      if (isLate || this.#hasGap || term !== last.term) this.#add(last, proof);
+    }
+    this.#last = proof;
+    this.#hasGap = false;
+    this.wasWritable = true;
+  }
+
+  /** `next` is null if the recording ends without another proof. */
+  #add(last: Proof, next: Proof | null): void {
+    if (next !== null && this.#periods.length === STORY_MOMENTS_MAX) {
+      this.#scene.droppedCount += 1;
+      return;
+    }
+    const isNewTerm = next !== null && last.term !== null && next.term! > last.term;
+    this.#periods.push({
+      span: [last.atMs, next?.atMs ?? this.#scene.nowMs],
+      isStartProven: last.term !== null,
+      isEndProven: next !== null,
+      leaderId: last.leaderId,
+      newLeaderId: isNewTerm ? next.leaderId : null,
+    });
+  }
+}

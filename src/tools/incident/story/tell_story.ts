@@ -1,0 +1,134 @@
+/**
+ * The telling of an incident's story, in one pass over its turns and within bounds. It runs no
+ * core: it says what was recorded, and where that fits two causes it names both.
+ *
+ * @module
+ */
+import type { NodeId } from "../../../base/types.ts";
+import {
+  damaged,
+  type Incident,
+  type IncidentHappening,
+  type IncidentHeader,
+} from "../incident_file.ts";
+import { checkHappening } from "./check_happening.ts";
+import { Elections } from "./elections.ts";
+import { Journal } from "./journal.ts";
+import { Lives } from "./lives.ts";
+import { Machines } from "./machines.ts";
+import { Outages } from "./outages.ts";
+import { Scene, type Watcher } from "./scene.ts";
+import type { Span, Story, StoryNode } from "./story.ts";
+import { summarize } from "./summary.ts";
+import { Ways } from "./ways.ts";
+
+/** The last time of day whose year has four digits. */
+const WALL_MS_MAX = Date.UTC(9999, 0);
+
+/** The longest address that there is: a host name and a port. */
+const NAME_CHARACTERS_MAX = 260;
+
+/**
+ * Reads all turns of an incident, and tells its story.
+ *
+ * @throws {BadDataError} If the file is damaged.
+ */
+export async function tellStory({ header, turns }: Incident): Promise<Story> {
+  const { startsAtMs } = header;
+  const scene = new Scene();
+  const ways = new Ways(scene);
+  const outages = new Outages(scene, ways);
+  // In the order in which they finish.
+  const watchers: readonly Watcher[] = [
+    new Lives(scene),
+    new Machines(scene, header),
+    new Elections(scene),
+    new Journal(scene),
+    ways,
+    outages,
+  ];
+  for await (const some of turns) {
+    for (const { nodeId, atMs, happenings } of some) {
+      if (!(startsAtMs >= 0 && startsAtMs + atMs < WALL_MS_MAX)) {
+        throw damaged("it contains an invalid timestamp");
+      }
+      const node = scene.node(nodeId);
+      scene.nowMs = atMs;
+      scene.isStanding = false;
+      for (const happening of happenings) {
+        checkHappening(happening, atMs);
+        if (happening.type === "begin") {
+          const { heartbeatMs, electionTimeoutMs } = happening;
+          Object.assign(scene, { isStanding: true, heartbeatMs, electionTimeoutMs });
+        } else if (isMark(happening, scene)) {
+          for (const thinned of [ways.messages, scene.logs, scene.states]) thinned.mark();
+        }
+        for (const watcher of watchers) watcher.see(happening, node);
+        scene.take(happening, node);
+      }
+    }
+  }
+  const recorded = unionOf([...scene.nodes.values()].flatMap(({ runs }) => runs));
+  if (recorded.length === 0) throw damaged("it contains no events");
+  for (const watcher of watchers) watcher.finish();
+  const moments = scene.moments();
+  return {
+    startsAtMs,
+    durationMs: scene.nowMs,
+    recorded,
+    ...summarize(moments, {
+      scene,
+      recorded,
+      outages: outages.found,
+      wasWritable: outages.wasWritable,
+    }),
+    outages: outages.found,
+    moments,
+    nodes: nodesOf(scene, header),
+    members: scene.members,
+    cuts: ways.cuts,
+    messages: ways.messages.take().sort((a, b) => a[0] - b[0]),
+    messagesCount: ways.messages.count,
+  };
+}
+
+/** The inputs around which somebody will want to see everything. */
+const MARKED_INPUTS: ReadonlySet<string> = new Set([
+  ...["storageStalled", "storageRoom", "transferLeadership", "connectionLost", "leaderSilent"],
+]);
+
+function isMark(happening: IncidentHappening, { isStanding }: Scene): boolean {
+  if (happening.type === "input") return MARKED_INPUTS.has(happening.input.type);
+  if (happening.type === "role" || happening.type === "members") return !isStanding;
+  const { type } = happening;
+  return type === "end" || type === "clock" || type === "truncated" || type === "installed";
+}
+
+function unionOf(spans: readonly Span[]): Span[] {
+  const union: [number, number][] = [];
+  for (const [fromMs, untilMs] of spans.toSorted((a, b) => a[0] - b[0])) {
+    const last = union.at(-1);
+    if (last !== undefined && fromMs <= last[1]) last[1] = Math.max(last[1], untilMs);
+    else union.push([fromMs, untilMs]);
+  }
+  return union;
+}
+
+function nodesOf(scene: Scene, { names }: IncidentHeader): StoryNode[] {
+  const [states, logs] = [scene.states.take(), scene.logs.take()];
+  const own = <Thing>(all: readonly (readonly [NodeId, Thing])[], id: NodeId): Thing[] =>
+    all.filter(([of]) => of === id).map(([, thing]) => thing);
+  return [...scene.nodes.values()].sort((a, b) => a.id - b.id).map(({ id, runs }) => {
+    const name = names?.[id];
+    return {
+      id,
+      // No address has a character that a terminal would obey.
+      name: typeof name === "string"
+        ? name.slice(0, NAME_CHARACTERS_MAX).replace(/[^ -~]/g, "?")
+        : "",
+      runs,
+      states: own(states, id).sort((a, b) => a.atMs - b.atMs),
+      logs: own(logs, id),
+    };
+  });
+}

@@ -1,0 +1,55 @@
+/**
+ * The words for times and nodes, the same in a story and on its page.
+ *
+ * @module
+ */
+import type { NodeId } from "../../../base/types.ts";
+import type { Outage } from "./story.ts";
+
+/** A duration, as exact as people want it: "0.2 ms", "340 ms", "1.2 s", "5 min", "3.5 h". */
+export function lasting(ms: number): string {
+  if (ms < 9.95) return `${ms.toFixed(1)} ms`;
+  if (ms < 999.5) return `${Math.round(ms)} ms`;
+  if (ms < 120_000) return `${(ms / 1_000).toFixed(1)} s`;
+  if (ms < 7_200_000) return `${Math.round(ms / 60_000)} min`;
+  return ms < 172_800_000 ? `${(ms / 3_600_000).toFixed(1)} h` : `${Math.round(ms / 864e5)} days`;
+}
+
+const QUALIFIERS: Readonly<Record<Outage["certainty"], string>> = {
+  "exact": "",
+  "at_least": "at least ",
+  "at_most": "up to ",
+  "estimated": "about ",
+  "unconfirmed": "",
+};
+
+/** The length of an outage, such as "at least 2.1 s". */
+export function durationOf(outage: Pick<Outage, "certainty" | "durationMs">): string {
+  return QUALIFIERS[outage.certainty] + lasting(outage.durationMs);
+}
+
+/** A time of day in UTC, to the millisecond: "03:14:15.926". */
+export function timeOfDay(wallMs: number): string {
+  return new Date(wallMs).toISOString().slice(11, 23);
+}
+
+/** A day and a time in UTC, to the second: "2026-01-31 03:14:15". */
+export function dayAndTime(wallMs: number): string {
+  return new Date(wallMs).toISOString().slice(0, 19).replace("T", " ");
+}
+
+/** "node 1", or "nodes 1, 2 and 3". */
+export function named(nodes: Iterable<NodeId>): string {
+  const ids = [...nodes].sort((a, b) => a - b);
+  return `${ids.length === 1 ? "node" : "nodes"} ${listed(ids)}`;
+}
+
+/** "a", "a and b", or "a, b and c". */
+export function listed(items: readonly (string | number)[]): string {
+  return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
+}
+
+/** As a sentence begins. */
+export function capital(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}

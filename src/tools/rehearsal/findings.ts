@@ -1,0 +1,203 @@
+/**
+ * The findings of a rehearsal: what runs show when they are compared, each with its entry.
+ *
+ * @module
+ */
+import { describeValue } from "../../base/checks.ts";
+import { placesOf } from "../../base/errors.ts";
+import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_gate.ts";
+import { MACHINE_VERSION_MIN, machineVersionOf } from "../../base/types.ts";
+import { type Answer, MachineRun, type Stage } from "./machine_run.ts";
+import type { Step } from "./recording.ts";
+import type { RehearsalCheck, RehearsalFinding } from "./rehearsal_report.ts";
+import { escaped, shown } from "./shown_bytes.ts";
+import { type StateDifference, stateDifference } from "./state_difference.ts";
+
+/** A run that says how it should be, and one that is judged. */
+export type RunPair = readonly [expected: MachineRun, found: MachineRun];
+
+/** What a comparison is about. */
+export interface Subject {
+  readonly check: RehearsalCheck;
+  /** Who did it, as a sentence begins. */
+  readonly who: string;
+  readonly fix: string;
+  /** What it is about instead, where the first code throws at a snapshot of the second. */
+  readonly ofUnread?: Subject;
+}
+
+/** Two states that differ at a position, and were alike at an earlier one, if that is not −1. */
+interface Parting extends StateDifference {
+  readonly position: number;
+  readonly alikeAt: number;
+}
+
+/** Into how many parts a stretch is cut, to find the step at which two states part. */
+const NARROWING_PARTS = 8;
+
+const FAILED_TO = {
+  start: "cannot start from the cluster's existing state",
+  step: "throws",
+  look: "throws in takeSnapshot, stateHash or nextDeadlineMs",
+  restart: "cannot continue from the snapshot",
+} as const;
+
+export class Findings {
+  readonly faults: RehearsalFinding[] = [];
+  readonly warnings: RehearsalFinding[] = [];
+  readonly checks = new Set<RehearsalCheck>();
+  readonly #stage: Stage;
+  /** The runs whose throws are among the findings. */
+  readonly #told = new WeakSet<MachineRun>();
+
+  /** Nothing is found yet. */
+  constructor(stage: Stage) {
+    this.#stage = stage;
+  }
+
+  /** Notes what may be harmless, once for each check. */
+  warn(finding: RehearsalFinding): void {
+    if (!this.warnings.some(({ check }) => check === finding.check)) this.warnings.push(finding);
+  }
+
+  /** Whether a check has found a fault. */
+  hasFailed(check: RehearsalCheck): boolean {
+    return this.faults.some((fault) => fault.check === check);
+  }
+
+  /** Notes a fault. */
+  fail(finding: RehearsalFinding): void {
+    this.checks.add(finding.check);
+    this.faults.push(finding);
+  }
+
+  /** The place behind so many steps. */
+  behind(steps: readonly Step[], position: number): Pick<RehearsalFinding, "index" | "version"> {
+    const meta = this.#stage.snapshot?.meta;
+    let version = meta === undefined ? MACHINE_VERSION_MIN : machineVersionOf(meta.configuration);
+    for (const step of steps.slice(0, position)) {
+      if ("version" in step) version = Math.max(version, step.version);
+    }
+    return { index: steps[position - 1]?.index ?? meta?.lastIncludedIndex ?? 0, version };
+  }
+
+  /** The place of the step behind a position. */
+  at(steps: readonly Step[], position: number): Omit<RehearsalFinding, "check" | "message"> {
+    const step = steps[position]!;
+    const command = step.type === "command"
+      ? step.payload.subarray(COMMAND_ID_BYTES)
+      : step.type === "tick"
+      ? "a tick"
+      : `the upgrade to version ${step.version}`;
+    return { ...this.behind(steps, position + 1), command: shown(command) };
+  }
+
+  /** What a run has thrown, which must have failed. */
+  thrown(run: MachineRun, { check, who, fix }: Subject): RehearsalFinding {
+    const { during, error } = run.failure!;
+    this.#told.add(run);
+    const { steps } = run.plan;
+    const place = during === "step"
+      ? this.at(steps, run.position)
+      : this.behind(steps, run.position);
+    const found = messageOf(error);
+    const message = `${who} ${FAILED_TO[during]}`;
+    return { check, message, ...place, found, stack: stackOf(error), fix };
+  }
+
+  /** Notes where the second run first differs from the first; true where it does not. */
+  async compare(runs: RunPair, subject: Subject): Promise<boolean> {
+    const [expected, found] = runs;
+    const { check, who, fix } = subject;
+    const { steps } = found.plan;
+    const count = this.faults.length;
+    this.checks.add(check);
+    const end = Math.min(expected.position, found.position);
+    let alike = 0;
+    while (alike < end && expected.digests[alike] === found.digests[alike]) alike += 1;
+    if (alike < end) {
+      const answers = bothShown(expected.answerAt(alike), found.answerAt(alike));
+      const message = `${who} returns a different result`;
+      this.fail({ check, message, ...this.at(steps, alike), ...answers, fix });
+    } else if (found.failure !== null && !this.#told.has(found)) {
+      const isAsExpected = expected.failure !== null && found.position >= expected.position;
+      if (!isAsExpected) this.fail(this.thrown(found, subject));
+    }
+    // A state that differs before any answer does is nearer to the cause.
+    const first = await this.#parting(runs, alike);
+    if (first !== null) {
+      const parting = await this.#narrowed(runs, first);
+      const { what, excuse, position, alikeAt } = parting;
+      const isOfStep = position > 0 && alikeAt === position - 1 && !found.plan.restarts;
+      const place = isOfStep ? this.at(steps, position - 1) : this.behind(steps, position);
+      const finding = { check, ...place, ...bothShown(parting.expected, parting.found) };
+      const message = `${who} has a different ${what}`;
+      const { ofUnread } = subject;
+      if (parting.unread !== undefined && ofUnread !== undefined) {
+        const { check, who, fix } = ofUnread;
+        const message = `${who} throws: ${messageOf(parting.unread)}`;
+        this.fail({ ...finding, check, message, stack: stackOf(parting.unread), fix });
+      } else if (excuse === null) this.fail({ ...finding, message, fix });
+      else this.warn({ ...finding, message: `${message}, but ${excuse}` });
+    }
+    return this.faults.length === count;
+  }
+
+  /** The first fault of the states up to a position, or else the first that has an excuse. */
+  async #parting([expected, found]: RunPair, end: number): Promise<Parting | null> {
+    const { code } = expected.plan;
+    const isSameCode = code === found.plan.code && code === (found.plan.restarts?.code ?? code);
+    // Who has put the time into a state has hardly put it into the hash.
+    const { hasReadClock, hasReadChance } = found.surroundings;
+    const trustsHash = isSameCode && (!!found.plan.restarts || !(hasReadClock || hasReadChance));
+    const isRepeated = isSameCode && !found.plan.restarts;
+    const kinship = { code, isSameCode, isRepeated, trustsHash, queries: this.#stage.queries };
+    let excused: Parting | null = null;
+    let alikeAt = -1;
+    for (const [position, state] of found.states) {
+      const wanted = expected.states.get(position);
+      if (wanted === undefined || position > end) continue;
+      const difference = await stateDifference([wanted, state], kinship);
+      if (difference?.excuse === null) return { ...difference, position, alikeAt };
+      excused ??= difference && { ...difference, position, alikeAt: -1 };
+      alikeAt = position;
+    }
+    return excused;
+  }
+
+  /** Runs both again with stops that are ever closer, until one step is left, or it is gone. */
+  async #narrowed(runs: RunPair, parting: Parting): Promise<Parting> {
+    const { alikeAt, position } = parting;
+    if (alikeAt < 0 || position - alikeAt <= 1 || runs[1].plan.restarts) return parting;
+    const stops = spread({ from: alikeAt, to: position }, NARROWING_PARTS);
+    const expected = await MachineRun.of(this.#stage, { ...runs[0].plan, stops });
+    const found = await MachineRun.of(this.#stage, { ...runs[1].plan, stops });
+    const closer = await this.#parting([expected, found], position);
+    const isCloser = closer?.excuse === null &&
+      closer.position - closer.alikeAt < position - alikeAt;
+    return isCloser && closer.alikeAt >= 0 ? await this.#narrowed(runs, closer) : parting;
+  }
+}
+
+/** The positions that cut a stretch into so many equal parts, its ends included. */
+export function spread({ from, to }: { from: number; to: number }, parts: number): number[] {
+  const cut = (_: unknown, part: number): number => from + Math.round((to - from) * part / parts);
+  return [...new Set(Array.from({ length: parts + 1 }, cut))];
+}
+
+function bothShown(expected: Answer, found: Answer): { expected: string; found: string } {
+  return { expected: shown(expected, found), found: shown(found, expected) };
+}
+
+function messageOf(error: unknown): string {
+  return escaped(error instanceof Error ? error.message || error.name : describeValue(error));
+}
+
+/** The first places of the stack of what was thrown first, up to where the machine was called. */
+function stackOf(error: unknown): string[] {
+  if (!(error instanceof Error)) return [];
+  if (error.cause instanceof Error) return stackOf(error.cause);
+  const places = placesOf(error);
+  const own = places.findIndex((line) => /command_gate|version_in_force|machine_run/.test(line));
+  return own < 0 ? places : places.slice(0, own);
+}

@@ -1,0 +1,301 @@
+/**
+ * The runs of a rehearsal, and which is compared with which.
+ *
+ * First the new code acts as the version that was in force at each entry, and must do just what the
+ * code in force does. Where it has a later version it is then raised to that, and may answer as it
+ * likes. In both it must be sound by itself: throw nothing, do the same in other surroundings, and
+ * the same by way of snapshots. A check is left out where an earlier one has failed that would make
+ * it fail too.
+ *
+ * @module
+ */
+import { isSameBytes } from "../../base/bytes.ts";
+import { InvalidRequestError } from "../../base/errors.ts";
+import { REHEARSAL_SNAPSHOT_BYTES_MAX, REHEARSAL_STOPS_MAX } from "../../base/limits.ts";
+import { describeVersions } from "../../core/state_machine/versioned_state_machine.ts";
+import type { MachineVersion } from "../../base/types.ts";
+import { Findings, spread, type Subject } from "./findings.ts";
+import type { MachineCode } from "./machine_code.ts";
+import { MachineRun, type RunPlan, type Stage } from "./machine_run.ts";
+import type { Recording, Step } from "./recording.ts";
+import type { RehearsalReport, RehearsedVersion } from "./rehearsal_report.ts";
+import { shown } from "./shown_bytes.ts";
+import { checkSpeed } from "./speed_check.ts";
+
+/** What is rehearsed. */
+export interface Cast {
+  readonly recording: Recording;
+  readonly code: MachineCode;
+  /** The code in force; null where it is not known. */
+  readonly oldCode: MachineCode | null;
+  readonly heartbeatMs: number;
+}
+
+const THROWS: Subject = {
+  check: "throws",
+  who: "The new code",
+  fix: "return an error result for an invalid command, or reject it in refusal(); an exception " +
+    "would leave every node stuck at this entry",
+};
+const OLD_SNAPSHOT: Subject = {
+  check: "old_snapshot",
+  who: "Given a snapshot from the old code, the new code",
+  fix: "restoreSnapshot must be able to read every snapshot written at the version passed to it",
+};
+const WAY_BACK: Subject = {
+  check: "way_back",
+  who: "Given a snapshot from the new code, the old code",
+  fix: "takeSnapshot must write the format of the version passed to it; a new format needs a new " +
+    "version",
+};
+const ROUND_TRIP: Subject = {
+  check: "round_trip",
+  who: "After restoring its own snapshot, the new code",
+  fix: "a snapshot must contain all state that later results depend on, including key order. It " +
+    "must not include commands applied while it is being written. restoreSnapshot must replace " +
+    "the whole state. If equal states can produce different bytes, implement stateHash to " +
+    "compare them",
+};
+const MENDED =
+  "this change is safe only if no node has applied this entry; the alarm of a stuck node reports " +
+  "whether any has";
+
+export class Rehearsal {
+  readonly findings: Findings;
+  readonly #stage: Stage;
+  readonly #cast: Cast;
+  /** The version in force at the last entry. */
+  readonly version: MachineVersion;
+  next: RehearsedVersion | null = null;
+  applyMs: RehearsalReport["applyMs"] = { old: null, new: null };
+
+  /** Runs nothing yet. */
+  constructor(stage: Stage, cast: Cast) {
+    const { steps } = cast.recording;
+    this.#stage = stage;
+    this.#cast = cast;
+    this.findings = new Findings(stage);
+    this.version = this.findings.behind(steps, steps.length).version;
+  }
+
+  /** How many runs it takes as a rule. */
+  get runCount(): number {
+    const { code, oldCode } = this.#cast;
+    return 3 + (oldCode === null ? 0 : 1) + (code.versions.newest > this.version ? 4.5 : 0);
+  }
+
+  /**
+   * Makes every check that can be made.
+   *
+   * @throws {InvalidRequestError} If the code in force cannot be that.
+   */
+  async run(): Promise<void> {
+    const { findings } = this;
+    const { code, oldCode, recording: { steps, snapshot }, heartbeatMs } = this.#cast;
+    const old = oldCode && await this.#runOld(oldCode);
+    const hasNext = code.versions.newest > this.version;
+    const stops = this.#stops(0, steps.length);
+    const saves = hasNext ? [stops[stops.length >> 1]!, steps.length] : [];
+    const run = await this.#run({ code, steps, saves, asksRefusal: true });
+    if (snapshot !== null && old === null) findings.checks.add("old_snapshot");
+    if (!this.#checkThrows(run)) return;
+    if (run.refused !== null) {
+      const message = "The new code would reject a command that the cluster accepted";
+      const { position, reason } = run.refused;
+      const place = findings.at(steps, position);
+      findings.warn({ check: "throws", message, ...place, found: shown(reason) });
+    }
+    const isSame = old !== null && await this.#checkSameRules(old, run);
+    const { runs, isSound } = await this.#checkAlone(run);
+    if (isSame && isSound) await this.#checkHandovers(old, run);
+    const before = old && ((at: number): number => at < old.position ? old.timesMs[at]! : NaN);
+    checkSpeed(findings, { runs, before, heartbeatMs });
+    const sum = ({ timesMs }: MachineRun): number => timesMs.reduce((all, ms) => all + ms, 0);
+    this.applyMs = { old: old && sum(old), new: sum(run) };
+    if (isSound && hasNext) await this.#checkNextVersion(run);
+  }
+
+  #run(plan: Pick<RunPlan, "code" | "steps"> & Partial<RunPlan>): Promise<MachineRun> {
+    const stops = this.#stops(plan.from?.position ?? 0, plan.steps.length);
+    return MachineRun.of(this.#stage, { stops, moment: "now", ...plan });
+  }
+
+  #stops(from: number, to: number): number[] {
+    const { stateBytes, steps } = this.#cast.recording;
+    const fitting = Math.floor(REHEARSAL_SNAPSHOT_BYTES_MAX / stateBytes);
+    const parts = Math.min(REHEARSAL_STOPS_MAX, fitting) * (to - from) / (steps.length || 1);
+    return spread({ from, to }, Math.max(2, Math.min(REHEARSAL_STOPS_MAX, Math.round(parts))));
+  }
+
+  async #runOld(code: MachineCode): Promise<MachineRun> {
+    const { recording } = this.#cast;
+    const cannot = `The code given as the old code does not match ${recording.origin}`;
+    const fix = ["pass the release that the nodes currently run as the old code"];
+    const { oldest, newest } = code.versions;
+    if (this.version > newest || (this.version < oldest && recording.snapshot !== null)) {
+      const own = describeVersions(code.versions);
+      throw new InvalidRequestError(
+        `${cannot}: it supports ${own}, but the active version is ` +
+          `${this.version}`,
+        { fix },
+      );
+    }
+    const run = await this.#run({ code, steps: recording.steps });
+    if (run.failure === null || run.failure.during === "step") return run;
+    const { message, found } = this.findings.thrown(run, { ...THROWS, who: "it" });
+    throw new InvalidRequestError(`${cannot}: ${message}: ${found}`, {
+      fix,
+      cause: run.failure.error,
+    });
+  }
+
+  /** False where the run did not even begin, or lacks a version: then nothing more can be said. */
+  #checkThrows(run: MachineRun): boolean {
+    const { findings } = this;
+    if (run.failure?.during !== "start") findings.checks.add("throws");
+    if (run.failure === null) return true;
+    const isReading = run.failure.during === "start" && this.#stage.snapshot !== null;
+    const fault = findings.thrown(run, isReading ? OLD_SNAPSHOT : THROWS);
+    const { oldest, newest } = run.plan.code.versions;
+    if (fault.version >= oldest && fault.version <= newest) {
+      findings.fail(fault);
+      return run.failure.during !== "start";
+    }
+    const message = `The new code supports ${describeVersions({ oldest, newest })}, but not ` +
+      `version ${fault.version}`;
+    const fix = "keep supporting every version from the oldest that a member still needs to the " +
+      "active one";
+    findings.fail({
+      check: fault.check,
+      message,
+      index: fault.index,
+      version: fault.version,
+      fix,
+    });
+    return false;
+  }
+
+  async #checkSameRules(old: MachineRun, run: MachineRun): Promise<boolean> {
+    const { findings } = this;
+    const { code, steps } = run.plan;
+    const later = this.version + 1;
+    const fix = code.versions.newest >= later
+      ? `replicas would diverge: use the new behavior only if context.version is ${later} or more`
+      : "replicas would diverge: if the change is intended, declare machineVersions { oldest: " +
+        `${code.versions.oldest}, newest: ${later} }, and use the new behavior only if ` +
+        `context.version is ${later} or more`;
+    const subject = { check: "same_rules", who: "The new code", fix, ofUnread: WAY_BACK } as const;
+    const isAlike = await findings.compare([old, run], subject);
+    // Behind its throw nothing was compared.
+    if (isAlike && run.failure !== null) findings.checks.delete("same_rules");
+    if (old.failure !== null && run.position > old.position) {
+      const mended = { ...subject, who: "The old code", fix: MENDED };
+      const { found: expected = "", ...thrown } = findings.thrown(old, mended);
+      const message = `${thrown.message}, but the new code does not`;
+      const found = shown(run.answerAt(old.position));
+      findings.fail({ ...thrown, message, expected, found });
+    }
+    return !findings.hasFailed("same_rules") && run.position === steps.length;
+  }
+
+  /** Whether the code does again what it did in this run; `runs` are all that it made. */
+  async #checkAlone(run: MachineRun): Promise<{ runs: MachineRun[]; isSound: boolean }> {
+    const { findings } = this;
+    const { code, steps, from } = run.plan;
+    const { hasReadClock, hasReadChance } = run.surroundings;
+    const read = [hasReadClock ? ["the clock"] : [], hasReadChance ? ["Math.random"] : []].flat();
+    const reads = read.length === 0 ? "" : `, which reads ${read.join(" and ")},`;
+    const subject: Subject = {
+      check: "deterministic",
+      who: `On a second run, the new code${reads}`,
+      fix: "replicas would diverge: use context.logTimeMs for the time, pass random values in " +
+        "the command, and do not change state in a query or a snapshot",
+    };
+    const runs = [run];
+    // At fewer stops, in case that it is the looking which changes a state.
+    const stops = run.plan.stops.filter((stop, at) => at % 2 === 0 || stop === steps.length);
+    for (const moment of hasReadClock ? ["later", "earlier"] as const : ["later"] as const) {
+      runs.push(await this.#run({ code, steps, from, stops, moment }));
+      if (!await findings.compare([run, runs.at(-1)!], subject)) return { runs, isSound: false };
+    }
+    if (read.length > 0) {
+      const message = `The new code reads ${read.join(" and ")}, but this did not affect the ` +
+        "results of this rehearsal";
+      findings.warn({ check: "deterministic", message, ...findings.behind(steps, run.position) });
+    }
+    // Restarts are dear, for the remembered answers; and the runs with a raise overlap.
+    const isRaised = steps !== this.#cast.recording.steps;
+    const at = isRaised ? stops.slice(1) : run.plan.stops;
+    runs.push(await this.#run({ code, steps, from, restarts: { at, code } }));
+    const isSound = await findings.compare([run, runs.at(-1)!], ROUND_TRIP);
+    return { runs, isSound: isSound && run.failure === null };
+  }
+
+  /** Each code goes on from a snapshot of the other one, half way and at the end. */
+  async #checkHandovers(old: MachineRun, run: MachineRun): Promise<void> {
+    const { findings } = this;
+    const { steps, stops } = run.plan;
+    findings.checks.add("old_snapshot").add("way_back");
+    // Then each reads what it would have written itself.
+    const isAlike = [...run.states].every(([position, { snapshot }]) =>
+      isSameBytes(snapshot.bytes, old.states.get(position)?.snapshot.bytes ?? snapshot.bytes)
+    );
+    if (isAlike) return;
+    const ways = [[old, run, OLD_SNAPSHOT], [run, old, WAY_BACK]] as const;
+    for (const [from, to, subject] of ways) {
+      if (findings.hasFailed(subject.check)) continue;
+      for (const stop of new Set([stops[stops.length >> 1]!, steps.length])) {
+        const restarts = { at: [stop], code: to.plan.code };
+        const behind = stops.filter((one) => one >= stop);
+        const mixed = await this.#run({ code: from.plan.code, steps, stops: behind, restarts });
+        if (!await findings.compare([to, mixed], subject)) break;
+      }
+    }
+  }
+
+  /**
+   * Raises before the first entry, so that every command meets the new rules; half way, so that
+   * they meet a state that was upgraded; and behind the last, as the cluster will.
+   */
+  async #checkNextVersion(present: MachineRun): Promise<void> {
+    const { findings } = this;
+    const { code, recording: { steps: recorded, snapshot }, heartbeatMs } = this.#cast;
+    const version = code.versions.newest;
+    const count = findings.faults.length;
+    for (const from of [undefined, ...present.saved.values()]) {
+      const position = from?.position ?? 0;
+      if (from?.position === 0) continue;
+      const { lastIncludedIndex = 0, lastIncludedTerm = 0, logTimeMs: startMs = 0 } =
+        snapshot?.meta ?? {};
+      const { index, term, logTimeMs } = recorded[position - 1] ??
+        { index: lastIncludedIndex, term: lastIncludedTerm, logTimeMs: startMs };
+      const raise: Step = { type: "raise", index, term, logTimeMs, version };
+      const steps = recorded.toSpliced(position, 0, raise);
+      const run = await this.#run({ code, steps, from });
+      this.next ??= this.#changes(present, run);
+      this.#checkThrows(run);
+      const { runs } = await this.#checkAlone(run);
+      const before = (at: number): number => at === position ? NaN : present.timesMs[at - 1]!;
+      checkSpeed(findings, { runs, before, heartbeatMs });
+      if (findings.faults.length > count) return;
+    }
+  }
+
+  /** The other answers of a run whose first step is the raise. */
+  #changes(present: MachineRun, raised: MachineRun): RehearsedVersion {
+    const { steps, code: { versions: { newest: version } } } = raised.plan;
+    const isChanged = (at: number): boolean => raised.digests[at + 1] !== present.digests[at];
+    const changed = Array.from({ length: raised.position - 1 }, (_, at) => at).filter(isChanged);
+    const [first] = changed;
+    if (first === undefined) return { version, changedAnswers: 0, firstChange: null };
+    const [expected, found] = [present.answerAt(first), raised.answerAt(first + 1)];
+    const firstChange = {
+      check: "same_rules",
+      message: `Version ${version} returns a different result`,
+      ...this.findings.at(steps, first + 1),
+      expected: shown(expected, found),
+      found: shown(found, expected),
+    } as const;
+    return { version, changedAnswers: changed.length, firstChange };
+  }
+}

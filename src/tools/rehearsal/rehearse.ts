@@ -1,0 +1,210 @@
+/**
+ * The trial of a new release of a state machine with what a cluster has really done, before any
+ * node runs it.
+ *
+ * @module
+ */
+import {
+  checkBytes,
+  checkList,
+  checkNumber,
+  checkOptions,
+  checkText,
+  invalid,
+} from "../../base/checks.ts";
+import { AbortedError, InvalidRequestError } from "../../base/errors.ts";
+import {
+  HEARTBEAT_MS_DEFAULT,
+  REHEARSAL_ENTRIES_MAX,
+  REHEARSAL_LOG_BYTES_MAX,
+} from "../../base/limits.ts";
+import { detectRuntime } from "../../base/runtime/detect.ts";
+import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
+import type { MachineVersion } from "../../base/types.ts";
+import { recordCluster, type RehearsedCluster } from "./cluster_recording.ts";
+import { MachineCode, type MachineMaker } from "./machine_code.ts";
+import type { Recording } from "./recording.ts";
+import { type Cast, Rehearsal } from "./rehearsal.ts";
+import type { RehearsalReport } from "./rehearsal_report.ts";
+import { recordBackup, recordDirectory } from "./stored_recording.ts";
+
+/** What {@linkcode rehearse} is given: the code, and one of `dataPath`, `backupPath`, `cluster`. */
+export interface RehearsalOptions {
+  /** Makes a machine of the new code in its first state; called many times. */
+  readonly createMachine: MachineMaker;
+  /** The same of the code in force. Without it the new code is only compared with itself. */
+  readonly createOldMachine?: MachineMaker | undefined;
+  /** The data directory of a node, which may be running. */
+  readonly dataPath?: string;
+  /** A backup. It holds no commands, so snapshots and `upgrade` are all that is tried. */
+  readonly backupPath?: string;
+  /** A running cluster. */
+  readonly cluster?: RehearsedCluster;
+  /** Queries whose answers show the state; no log holds any. */
+  readonly queries?: readonly Uint8Array[];
+  /** That of the cluster, in milliseconds: an entry must take less. 100 unless given. */
+  readonly heartbeatMs?: number;
+  /** Hears how many entries are done of all runs together, and about how many there are. */
+  readonly onProgress?: (done: number, total: number) => void;
+  /** Ends the runs, with an `AbortedError`. */
+  readonly signal?: AbortSignal | undefined;
+  /** Times the entries; that of the runtime unless given. With one that stands none is slow. */
+  readonly clock?: Pick<Clock, "nowMs">;
+  /** Files and network; those of this process unless given. */
+  readonly runtime?: Runtime;
+  /**
+   * Whether nothing else goes on in this process: then the rehearsal's clock stays while a machine
+   * is waited for, so that it holds for a module that is imported too.
+   *
+   * @ignore
+   */
+  readonly isAlone?: boolean;
+}
+
+const SOURCES = ["dataPath", "backupPath", "cluster"] as const;
+const NAMES = [
+  ...["createMachine", "createOldMachine", ...SOURCES, "queries", "heartbeatMs", "onProgress"],
+  ...["signal", "clock", "runtime", "isAlone"],
+];
+
+/**
+ * Sends what a cluster has done through the code in force and the new one, and says where they
+ * differ: in an answer, a throw, a state, a snapshot or their speed. It changes nothing anywhere,
+ * unless the machines do. While one of them runs, `Date` and `Math.random` are the rehearsal's.
+ *
+ * @returns What was tried and found; faults are in it, and not thrown.
+ * @throws {RaftError} If there is nothing to be read, or the old code cannot be that in force.
+ *
+ * @example
+ * ```ts
+ * import type { StateMachine } from "raft";
+ * import { rehearse } from "raft/testing";
+ *
+ * export async function check(next: () => StateMachine, released: () => StateMachine) {
+ *   const { faults } = await rehearse({
+ *     createMachine: next,
+ *     createOldMachine: released,
+ *     dataPath: "copy-of-production",
+ *   });
+ *   if (faults.length > 0) throw new Error(JSON.stringify(faults, null, 2));
+ * }
+ * ```
+ */
+export async function rehearse(options: RehearsalOptions): Promise<RehearsalReport> {
+  checkRehearsal(options);
+  const { createMachine, createOldMachine, queries = [], onProgress, signal } = options;
+  const { isAlone = false } = options;
+  const runtime = options.runtime ?? await detectRuntime();
+  const code = await MachineCode.of("createMachine", { make: createMachine, isAlone });
+  const oldCode = createOldMachine === undefined
+    ? null
+    : await MachineCode.of("createOldMachine", { make: createOldMachine, isAlone });
+  const oldest = Math.max(code.versions.oldest, oldCode?.versions.oldest ?? 0);
+  const recording = await record(runtime, options, oldest);
+  const cast = {
+    recording,
+    code,
+    oldCode,
+    heartbeatMs: options.heartbeatMs ?? HEARTBEAT_MS_DEFAULT,
+  };
+  const { length } = recording.steps;
+  let done = 0;
+  const rehearsal: Rehearsal = new Rehearsal({
+    snapshot: recording.snapshot,
+    queries,
+    turns: runtime.clock,
+    clock: options.clock ?? runtime.clock,
+    advanced: (count) => {
+      if (signal?.aborted === true) throw new AbortedError(signal, "no");
+      done += count;
+      onProgress?.(done, Math.max(done, Math.ceil(rehearsal.runCount * length)));
+    },
+  }, cast);
+  await rehearsal.run();
+  return reportOf(rehearsal, cast);
+}
+
+function checkRehearsal(options: RehearsalOptions): void {
+  checkOptions(options, {
+    call: "rehearse",
+    names: new Set(NAMES),
+    tell: (name) => {
+      throw new InvalidRequestError(
+        `Unknown option "${name}" for rehearse: expected one of ` +
+          `${NAMES.join(", ")}`,
+      );
+    },
+  });
+  for (const name of ["createMachine", "createOldMachine", "onProgress"] as const) {
+    const isLeftOut = options[name] === undefined && name !== "createMachine";
+    if (!isLeftOut && typeof options[name] !== "function") {
+      throw invalid(name, options[name], "a function");
+    }
+  }
+  const given = SOURCES.filter((name) => options[name] !== undefined);
+  if (given.length !== 1) {
+    const found = given.join(" and ") || "no data source";
+    throw new InvalidRequestError(
+      `Cannot rehearse with ${found}: expected exactly one of ${SOURCES.join(", ")}`,
+    );
+  }
+  const { queries = [], heartbeatMs = HEARTBEAT_MS_DEFAULT, cluster } = options;
+  if (cluster === undefined) checkText(given[0]!, options[given[0]!]);
+  else checkList("cluster.endpoints", cluster?.endpoints);
+  if (!Array.isArray(queries)) throw invalid("queries", queries, "an array");
+  for (const query of queries) checkBytes("a query", query);
+  checkNumber("heartbeatMs", heartbeatMs, { min: 1 });
+}
+
+function record(
+  runtime: Runtime,
+  { dataPath: path, backupPath, cluster }: RehearsalOptions,
+  version: MachineVersion,
+): Promise<Recording> {
+  if (path !== undefined) return recordDirectory(runtime, { path, version });
+  if (backupPath !== undefined) return recordBackup(runtime, backupPath);
+  return recordCluster(runtime, cluster!, version);
+}
+
+function reportOf(rehearsal: Rehearsal, { recording, oldCode }: Cast): RehearsalReport {
+  const { findings: { faults, warnings, checks }, version, next, applyMs } = rehearsal;
+  const { origin, steps, snapshot, lastIndex, birthWallMs } = recording;
+  const commands = steps.filter(({ type }) => type === "command");
+  const logTime = commands.length === 0
+    ? null
+    : { firstMs: commands[0]!.logTimeMs, lastMs: commands.at(-1)!.logTimeMs };
+  const dateOf = (logTimeMs: number): string => new Date(birthWallMs! + logTimeMs).toISOString();
+  const notes: string[] = [];
+  if (commands.length === 0) {
+    const why = recording.isBackup ? "a backup contains none" : "the node has retained none";
+    notes.push(`No commands were replayed because ${why}, so apply was not tested`);
+  }
+  if (oldCode === null) {
+    notes.push("The old code was not given, so the new code was not compared with it");
+  }
+  if (recording.isCut) {
+    notes.push(
+      `Entries after index ${lastIndex} were not checked, because a rehearsal reads at most ` +
+        `${REHEARSAL_ENTRIES_MAX} entries or ${REHEARSAL_LOG_BYTES_MAX / 2 ** 20} MiB of the log`,
+    );
+  }
+  return {
+    ok: faults.length === 0,
+    faults,
+    warnings,
+    checks: [...checks],
+    notes,
+    origin,
+    snapshotIndex: snapshot?.meta.lastIncludedIndex ?? 0,
+    lastIndex,
+    commands: commands.length,
+    ticks: steps.filter(({ type }) => type === "tick").length,
+    logTime,
+    sentBy: logTime === null || birthWallMs === null
+      ? null
+      : { first: dateOf(logTime.firstMs), last: dateOf(logTime.lastMs) },
+    version,
+    next,
+    applyMs,
+  };
+}

@@ -1,0 +1,44 @@
+/**
+ * Commands, answers and snapshots as a report shows them: one short line each.
+ *
+ * @module
+ */
+import { toText } from "../../base/runtime/escaped_text.ts";
+import type { Answer } from "./machine_run.ts";
+
+/** How many bytes are shown, and how many of them before the first that differs. */
+const SHOWN_BYTES = 160;
+const BEFORE_BYTES = 40;
+
+/** Text as it is, else hexadecimal; of what is long, the part where `other` begins to differ. */
+export function shown(answer: Answer, other: Answer = ""): string {
+  if (typeof answer === "string") return `(${escaped(answer)})`;
+  if (answer.length === 0) return "(no bytes)";
+  let start = 0;
+  if (typeof other !== "string" && Math.max(answer.length, other.length) > SHOWN_BYTES) {
+    while (start < answer.length && answer[start] === other[start]) start += 1;
+    start = Math.max(0, start - BEFORE_BYTES);
+  }
+  const end = characterAt(answer, Math.min(answer.length, start + SHOWN_BYTES));
+  const part = answer.subarray(characterAt(answer, start), end);
+  const text = toText(part);
+  const hex = Array.from(part, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  const line = text === null ? `hex:${hex}` : escaped(text);
+  if (part.length === answer.length) return line;
+  return `${start > 0 ? "…" : ""}${line}${end < answer.length ? "…" : ""} (${answer.length} bytes)`;
+}
+
+/** Where the character of UTF-8 begins that this byte would belong to. */
+function characterAt(bytes: Uint8Array, offset: number): number {
+  let at = offset;
+  while (at > Math.max(0, offset - 3) && ((bytes[at] ?? 0) & 0xc0) === 0x80) at -= 1;
+  return at;
+}
+
+/** The same without control characters, which would play with a terminal. */
+export function escaped(text: string): string {
+  return text.replace(
+    /\p{Cc}/gu,
+    (sign) => `\\x${sign.charCodeAt(0).toString(16).padStart(2, "0")}`,
+  );
+}

@@ -1,0 +1,118 @@
+/**
+ * The recording in a data directory or a backup, read without the lock and without a change.
+ *
+ * A directory does not say how far its log is committed: the last few entries may be of commands
+ * that never took effect. They are commands of real clients all the same.
+ *
+ * @module
+ */
+import { DAMAGED_DIRECTORY_FIX } from "../../base/advice.ts";
+import { BadDataError, StorageError } from "../../base/errors.ts";
+import { REHEARSAL_READS_MAX } from "../../base/limits.ts";
+import type { Runtime } from "../../base/runtime/runtime.ts";
+import { refuseBase, refuseWitness } from "../../core/storage/directory/witness_files.ts";
+import { findSnapshots, readOwner } from "../../core/storage/inspection/directory_contents.ts";
+import { LogView } from "../../core/storage/inspection/log_view.ts";
+import { readEntries } from "../../core/storage/inspection/log_walk.ts";
+import { earliestStart } from "../../core/storage/snapshots/older_snapshots.ts";
+import {
+  readBackup,
+  readBackupEnds,
+  readSnapshotState,
+} from "../../core/storage/snapshots/snapshot_file.ts";
+import { snapshotPath } from "../../core/storage/snapshots/snapshot_format.ts";
+import type { StoredSnapshot } from "../../core/storage/snapshots/snapshot_store.ts";
+import { gapOf } from "../../core/storage/stores.ts";
+import { openIfThere } from "../../core/storage/sync_file.ts";
+import type { MachineVersion } from "../../base/types.ts";
+import { type RecordedSnapshot, Recording } from "./recording.ts";
+
+/** The snapshot of a backup; it has no entries. */
+export async function recordBackup(
+  runtime: Runtime,
+  path: string,
+): Promise<Recording> {
+  const { meta } = await readBackupEnds(runtime, path);
+  refuseBase(path, meta);
+  const recording = new Recording(`the backup ${path}`, meta.lastIncludedIndex);
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of readBackup(runtime, path)) chunks.push(chunk);
+  recording.snapshot = { meta, chunks };
+  recording.isBackup = true;
+  return recording;
+}
+
+/** Which directory is read, and the oldest version that its reader can act as. */
+interface WantedDirectory {
+  readonly path: string;
+  readonly version: MachineVersion;
+}
+
+/**
+ * As much as a data directory has, also beside its running node.
+ *
+ * @throws {BadDataError} If it is none, or damaged.
+ */
+export async function recordDirectory(
+  runtime: Runtime,
+  wanted: WantedDirectory,
+): Promise<Recording> {
+  refuseWitness(wanted.path, await readOwner(runtime, wanted.path));
+  for (let count = 0; count < REHEARSAL_READS_MAX; count += 1) {
+    const view = await LogView.open(runtime, wanted.path);
+    const recording = await recordView(view, wanted).finally(() => view.close());
+    if (recording !== null) return recording;
+  }
+  throw new StorageError(
+    `Cannot read "${wanted.path}": the node deletes snapshots and entries faster than they can ` +
+      "be read",
+    { fix: ["use a copy of the directory, or try again under lower load"] },
+  );
+}
+
+/** Null where the node has removed meanwhile what was to be read. */
+async function recordView(
+  view: LogView,
+  { path, version }: WantedDirectory,
+): Promise<Recording | null> {
+  const found = await findSnapshots(view.runtime, path);
+  const newest = found.findLast(({ name }) => name.state === "snapshot");
+  if (newest?.error) throw newest.error;
+  const snapshots = found.flatMap(({ snapshot }) => snapshot ?? []);
+  const firstIndex = view.segments[0]?.firstIndex ?? 1;
+  const gap = gapOf({ firstIndex }, newest?.snapshot?.meta ?? null);
+  if (gap !== null) {
+    throw new BadDataError(`Cannot use the log of "${path}": it ${gap}`, DAMAGED_DIRECTORY_FIX);
+  }
+  const start = earliestStart(snapshots, { firstIndex, version });
+  const from = start?.meta.lastIncludedIndex ?? 0;
+  const recording = new Recording(`the data directory ${path}`, from);
+  if (start !== null) {
+    recording.snapshot = await readSnapshot(view.runtime, path, start);
+    if (recording.snapshot === null) return null;
+  }
+  for await (const entry of readEntries(view, { from, to: Infinity })) {
+    if (entry.index === from) {
+      // A snapshot from a leader has replaced this log.
+      if (entry.term !== start?.meta.lastIncludedTerm) break;
+    } else if (entry.index !== recording.lastIndex + 1) return null;
+    else if (!recording.add(entry, entry.payload)) break;
+  }
+  return recording;
+}
+
+async function readSnapshot(
+  runtime: Runtime,
+  path: string,
+  { meta, totalBytes }: StoredSnapshot,
+): Promise<RecordedSnapshot | null> {
+  const file = await openIfThere(runtime, snapshotPath(path, meta, "snapshot"));
+  if (file === null) return null;
+  try {
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of readSnapshotState(file, totalBytes)) chunks.push(chunk);
+    return { meta, chunks };
+  } finally {
+    await file.close();
+  }
+}

@@ -1,0 +1,362 @@
+/**
+ * The key-value store as a model that forgets nothing: all changes that the log has made, and so
+ * what each key held at each revision. What watches tell, what is read as of an older revision and
+ * what transactions answer is compared with it.
+ *
+ * It shares no rule with the store itself, and is slow: it looks at every key where only some are
+ * concerned.
+ *
+ * @module
+ */
+import { isSameBytes } from "../../../base/bytes.ts";
+import { HISTORY_CHANGES_DEFAULT } from "../../../base/limits.ts";
+import { comesBefore, toByteString } from "../../../core/state_machine/byte_string.ts";
+import type { ApplyContext } from "../../../core/state_machine/state_machine.ts";
+import type { Bytes, Index, LogTimeMs } from "../../../base/types.ts";
+import { decodeKvResult, encodeKvResult } from "../../../core/wire/messages/kv_codec.ts";
+import type {
+  KvChange,
+  KvCommand,
+  KvCompacted,
+  KvCompare,
+  KvCondition,
+  KvEntry,
+  KvIncrement,
+  KvKeys,
+  KvLeaseGrantAs,
+  KvLifetime,
+  KvOperation,
+  KvOperationResult,
+  KvPut,
+  KvResult,
+  KvTransaction,
+  KvTransactionResult,
+} from "../../../core/wire/messages/kv_messages.ts";
+import { decodeKvCommand } from "../../../core/wire/messages/kv_request_decoder.ts";
+import { PropertyViolation } from "./raft_properties.ts";
+
+const NO_BYTES: Bytes = new Uint8Array(0);
+const INTEGER = /^(?:0|-?[1-9][0-9]{0,15})$/;
+
+/** What a key holds while it does not exist. */
+const NOTHING = { value: NO_BYTES, createRevision: 0, version: 0, leaseId: 0 };
+
+interface Lease {
+  readonly ttlMs: number;
+  readonly deadlineMs: LogTimeMs;
+  /** The id by which clients of etcd's API know it, where they have chosen one; else 0. */
+  readonly etcdId: bigint;
+}
+
+export class KeyValueChronicle {
+  /** In the order in which watches have to tell them. */
+  readonly changes: KvChange[] = [];
+  /** The last command or tick that was applied. */
+  lastIndex: Index = 0;
+  /** Changes from this revision on have a place in the history of nodes; null before any has. */
+  historyFrom: Index | null = null;
+  /** How a node came to look at an entry that was applied in part; null where none did. */
+  seenHalf: string | null = null;
+  /** The changes of each key. */
+  readonly #keys = new Map<string, KvChange[]>();
+  readonly #leases = new Map<Index, Lease>();
+  /** Of the keys that live for a time of their own. */
+  readonly #deadlines = new Map<string, LogTimeMs>();
+  readonly #answers = new Map<Index, KvResult>();
+  #nowMs: LogTimeMs = 0;
+  #changesMax = HISTORY_CHANGES_DEFAULT;
+
+  /** The revision of the last change that nodes knew of at an entry. */
+  lastRevisionAt(index: Index): Index {
+    const last = this.changes.findLast(({ revision }) => revision <= index);
+    return Math.max(last?.revision ?? 0, (this.historyFrom ?? 1) - 1);
+  }
+
+  /** Throws where a node need not have forgotten what it was asked for. */
+  checkForgotten(revision: Index, { keptFrom }: Pick<KvCompacted, "keptFrom">): void {
+    const forgotten = this.changes.findLast((change) => change.revision < keptFrom);
+    const kept = this.changes.filter((change) => change.revision >= (forgotten?.revision ?? 0));
+    const isBounded = kept.length > this.#changesMax || keptFrom === this.historyFrom;
+    if (revision < keptFrom && isBounded) return;
+    throw new PropertyViolation(
+      "Older revisions",
+      `revision ${revision} was reported as compacted (history starts at ${keptFrom}), but only ` +
+        `${kept.length} changes followed and ${this.#changesMax} must be retained`,
+    );
+  }
+
+  /** What a transaction had to be answered. */
+  answerAt(index: Index): KvResult | undefined {
+    return this.#answers.get(index);
+  }
+
+  /** Applies a command, null for a tick; whichever node comes to an entry first tells of it. */
+  apply(bytes: Uint8Array | null, { index, logTimeMs }: ApplyContext): void {
+    if (index <= this.lastIndex) return;
+    this.lastIndex = index;
+    this.#nowMs = Math.max(this.#nowMs, logTimeMs);
+    this.#expire();
+    if (bytes !== null) this.#carryOut(decodeKvCommand(bytes.slice()));
+  }
+
+  /** What became of a key. */
+  changesOf(key: Uint8Array): readonly KvChange[] {
+    return this.#keys.get(toByteString(key)) ?? [];
+  }
+
+  /** What a key held as of a revision, or null. */
+  entryAt(key: Uint8Array, revision: Index): KvEntry | null {
+    return entryAmong(this.changesOf(key), revision);
+  }
+
+  /** What some keys held as of a revision, ascending. */
+  rangeAt(keys: KvKeys, revision: Index): KvEntry[] {
+    const entries: KvEntry[] = [];
+    for (const changes of this.#keys.values()) {
+      const { key } = changes[0]!;
+      const entry = holds(keys, key) ? entryAmong(changes, revision) : null;
+      if (entry !== null) entries.push(entry);
+    }
+    return entries.sort((a, b) => (comesBefore(a.key, b.key) ? -1 : 1));
+  }
+
+  #present(key: Uint8Array): KvEntry | null {
+    return this.entryAt(key, Infinity);
+  }
+
+  /** Leases go by the order of their ids, then keys by that of their deadlines. */
+  #expire(): void {
+    for (const [id, { deadlineMs }] of this.#leases) {
+      if (deadlineMs <= this.#nowMs) this.#endLease(id, "expire");
+    }
+    const due = [...this.#deadlines].filter(([, deadlineMs]) => deadlineMs <= this.#nowMs);
+    due.sort(([key, atMs], [other, otherMs]) => atMs - otherMs || (key < other ? -1 : 1));
+    for (const [key] of due) this.#remove(this.#keys.get(key)!.at(-1)!.key, "expire");
+  }
+
+  #endLease(id: Index, op: "delete" | "expire"): void {
+    this.#leases.delete(id);
+    for (const { key, leaseId } of this.rangeAt(ALL, Infinity)) {
+      if (leaseId === id) this.#remove(key, op);
+    }
+  }
+
+  #carryOut(command: KvCommand): void {
+    switch (command.type) {
+      case "put":
+        if (!this.#isRefused(command)) this.#put(command.key, command.value, command.lifetime);
+        return;
+      case "delete":
+        if (fits(this.#present(command.key), command.condition)) this.#remove(command.key);
+        return;
+      case "increment":
+        return this.#increment(command);
+      case "leaseGrant":
+        return this.#grant({ ...command, etcdId: 0n });
+      case "leaseGrantAs":
+        return this.#grant(command);
+      case "leaseKeepAlive":
+        return this.#renew(command.leaseId);
+      case "leaseRevoke":
+        return this.#endLease(command.leaseId, "delete");
+      case "transaction": {
+        const ways = this.#choose(command);
+        if (this.#isImpossible(command, ways)) return;
+        const result = this.#transact(command, ways);
+        const revision = this.lastRevisionAt(this.lastIndex);
+        // On the wire all its steps have the revision of the whole.
+        const answer = decodeKvResult(encodeKvResult({ ...result, revision }));
+        this.#answers.set(this.lastIndex, answer);
+        return;
+      }
+      case "keepHistory":
+        this.#changesMax = command.changesMax;
+        return;
+      case "setQuota":
+        // It changes what enters the log, and nothing that is in it.
+        return;
+      default:
+        throw new TypeError(`No client sends a ${command.type}`);
+    }
+  }
+
+  /** A number names one lease at most. */
+  #grant({ ttlMs, etcdId, remainingSeconds }: Omit<KvLeaseGrantAs, "type">): void {
+    const numbers = [BigInt(this.lastIndex), etcdId];
+    const isTaken = [...this.#leases].some(([id, lease]) =>
+      numbers.includes(BigInt(id)) || (lease.etcdId !== 0n && numbers.includes(lease.etcdId))
+    );
+    if (isTaken) return;
+    const remainingMs = remainingSeconds ? Math.min(1000 * remainingSeconds, ttlMs) : ttlMs;
+    this.#leases.set(this.lastIndex, { ttlMs, deadlineMs: this.#nowMs + remainingMs, etcdId });
+  }
+
+  #renew(id: Index): void {
+    const lease = this.#leases.get(id);
+    if (lease === undefined) return;
+    this.#leases.set(id, { ...lease, deadlineMs: this.#nowMs + lease.ttlMs });
+  }
+
+  #isRefused({ key, condition, lifetime }: KvPut): boolean {
+    if (lifetime?.type === "lease" && !this.#leases.has(lifetime.leaseId)) return true;
+    return !fits(this.#present(key), condition);
+  }
+
+  #increment({ key, amount }: KvIncrement): void {
+    const before = this.#present(key);
+    const text = before === null ? "0" : toByteString(before.value);
+    const sum = Number(text) + amount;
+    if (!INTEGER.test(text) || !Number.isSafeInteger(sum)) return;
+    // It goes on to belong to its lease, or to live as long as it was to.
+    const deadlineMs = this.#deadlines.get(toByteString(key));
+    const leaseId = before?.leaseId ?? 0;
+    const lifetime = leaseId > 0 ? { type: "lease", leaseId } as const : undefined;
+    this.#put(key, encoder.encode(String(sum)), lifetime);
+    if (deadlineMs !== undefined) this.#deadlines.set(toByteString(key), deadlineMs);
+  }
+
+  #put(key: Uint8Array, value: Uint8Array, lifetime?: KvLifetime): void {
+    const name = toByteString(key);
+    const before = this.#present(key);
+    this.#deadlines.delete(name);
+    if (lifetime?.type === "ttl") this.#deadlines.set(name, this.#nowMs + lifetime.ttlMs);
+    this.#add({
+      op: "put",
+      key: new Uint8Array(key),
+      value: new Uint8Array(value),
+      revision: this.lastIndex,
+      createRevision: before?.createRevision ?? this.lastIndex,
+      version: (before?.version ?? 0) + 1,
+      leaseId: lifetime?.type === "lease" ? lifetime.leaseId : 0,
+      previous: before,
+    });
+  }
+
+  #remove(key: Uint8Array, op: "delete" | "expire" = "delete"): void {
+    const previous = this.#present(key);
+    this.#deadlines.delete(toByteString(key));
+    if (previous === null) return;
+    this.#add({ op, ...NOTHING, key: previous.key, revision: this.lastIndex, previous });
+  }
+
+  /** A key changes once at a revision: where the same entry had it expire, this is in its place. */
+  #add(change: KvChange): void {
+    const name = toByteString(change.key);
+    const changes = this.#keys.get(name) ?? [];
+    this.#keys.set(name, changes);
+    const last = changes.at(-1);
+    if (last?.revision !== change.revision) {
+      changes.push(change);
+      this.changes.push(change);
+      return;
+    }
+    const whole = { ...change, previous: last.previous };
+    changes[changes.length - 1] = whole;
+    this.changes[this.changes.lastIndexOf(last)] = whole;
+  }
+
+  /** Which way each transaction goes, by the state before the outermost. */
+  #choose(transaction: KvTransaction): Map<KvTransaction, boolean> {
+    const isTrue = transaction.compares.every((compare) => this.#isTrue(compare));
+    const chosen = new Map([[transaction, isTrue]]);
+    for (const step of isTrue ? transaction.then : transaction.else) {
+      if (step.type !== "transaction") continue;
+      for (const [inner, way] of this.#choose(step)) chosen.set(inner, way);
+    }
+    return chosen;
+  }
+
+  /** Whether a step is to keep what a key holds that is not there: then nothing is done. */
+  #isImpossible(transaction: KvTransaction, ways: Map<KvTransaction, boolean>): boolean {
+    const steps = ways.get(transaction)! ? transaction.then : transaction.else;
+    return steps.some((step) => {
+      if (step.type === "transaction") return this.#isImpossible(step, ways);
+      return step.type === "put" && step.keepValue && this.#present(step.key) === null;
+    });
+  }
+
+  #transact(transaction: KvTransaction, ways: Map<KvTransaction, boolean>): KvTransactionResult {
+    const succeeded = ways.get(transaction)!;
+    const results = (succeeded ? transaction.then : transaction.else).map((step) =>
+      this.#step(step, ways)
+    );
+    return { type: "transaction", revision: this.lastIndex, succeeded, results };
+  }
+
+  #step(step: KvOperation, ways: Map<KvTransaction, boolean>): KvOperationResult {
+    const revision = this.lastIndex;
+    switch (step.type) {
+      case "transaction":
+        return this.#transact(step, ways);
+      case "range": {
+        const entries = this.rangeAt(step.keys, step.revision === 0 ? Infinity : step.revision);
+        const revision = this.lastRevisionAt(this.lastIndex);
+        return { type: "range", revision, entries, count: 0, more: false };
+      }
+      case "put": {
+        const before = this.#present(step.key);
+        this.#put(step.key, step.keepValue ? before!.value : step.value, step.lifetime);
+        const previous = step.returnPrevious ? before : null;
+        return { type: "put", revision, created: before === null, previous };
+      }
+      case "delete": {
+        const previous = this.rangeAt(step.keys, Infinity);
+        for (const { key } of previous) this.#remove(key);
+        const shown = step.returnPrevious ? previous : [];
+        return { type: "delete", revision, count: previous.length, previous: shown };
+      }
+      default:
+        throw new TypeError("No client takes such a step");
+    }
+  }
+
+  #isTrue({ keys, target, relation, operand }: KvCompare): boolean {
+    const found = this.rangeAt(keys, Infinity);
+    if (found.length === 0 && target === "value") return false;
+    return (found.length === 0 ? [NOTHING_THERE] : found).every((entry) => {
+      const one = target === "value"
+        ? toByteString(entry.value)
+        : entry[target === "lease" ? "leaseId" : target];
+      const other = target === "value" ? toByteString(operand) : operand;
+      return { "=": one === other, "!=": one !== other, "<": one < other, ">": one > other }[
+        relation
+      ];
+    });
+  }
+}
+
+const encoder = new TextEncoder();
+const ALL: KvKeys = { key: NO_BYTES, end: new Uint8Array(1) };
+const NOTHING_THERE: KvEntry = { key: NO_BYTES, revision: 0, ...NOTHING };
+
+/** Whether a key is in a range. */
+export function holds({ key: first, end }: KvKeys, key: Uint8Array): boolean {
+  if (end.length === 0) return isSameBytes(key, first);
+  const isOpen = end.length === 1 && end[0] === 0;
+  return !comesBefore(key, first) && (isOpen || comesBefore(key, end));
+}
+
+/** What the changes of one key have left as of a revision. */
+function entryAmong(changes: readonly KvChange[], revision: Index): KvEntry | null {
+  const change = changes.findLast((one) => one.revision <= revision);
+  return change?.op === "put" ? entryOf(change) : null;
+}
+
+function entryOf({ key, value, revision, createRevision, version, leaseId }: KvChange): KvEntry {
+  return { key, value, revision, createRevision, version, leaseId };
+}
+
+function fits(entry: KvEntry | null, condition: KvCondition): boolean {
+  switch (condition.type) {
+    case "none":
+      return true;
+    case "absent":
+      return entry === null;
+    case "present":
+      return entry !== null;
+    case "revision":
+      return (entry?.revision ?? 0) === condition.revision;
+    case "value":
+      return entry !== null && toByteString(entry.value) === toByteString(condition.value);
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * A client of etcd's API, as small as one can be: a connection that carries one call, over HTTP/2.
+ * Like a program that is busy it may stop to read, and then nothing more is sent than it allowed.
+ *
+ * @module
+ */
+import { putUint32BigEndian } from "../../../base/bytes.ts";
+import {
+  Flag,
+  FRAME_HEADER_BYTES,
+  FrameReader,
+  FrameType,
+  PREFACE,
+} from "../../../server/gateways/http/http2/frames.ts";
+import { HeaderReader } from "../../../server/gateways/http/http2/header_reader.ts";
+import {
+  MESSAGE_HEADER_BYTES,
+  MessageReader,
+} from "../../../server/gateways/http/http2/message_reader.ts";
+import type { ByteStream, ByteStreamHandler } from "../../../base/runtime/runtime.ts";
+import { fromByteString } from "../../../core/state_machine/byte_string.ts";
+import { decodeMessage, encodeMessage } from "../../../core/wire/protobuf/binary.ts";
+import type { MessageType, Sendable } from "../../../core/wire/protobuf/message_type.ts";
+
+const STREAM = 1;
+const NO_BYTES = new Uint8Array(0);
+
+/** What is called, and who hears the answers. */
+export interface EtcdCallOptions<Request, Response> {
+  /** Such as `etcdserverpb.Watch/Watch`. */
+  readonly path: string;
+  readonly request: MessageType<Request>;
+  readonly response: MessageType<Response>;
+  /** What may be sent to it before it has read; what HTTP/2 allows by itself unless given. */
+  readonly windowBytes?: number;
+  readonly answered: (response: Response) => void;
+  /** Called once, and nothing follows: with a status of gRPC, or null where the line is cut. */
+  readonly ended: (status: number | null) => void;
+}
+
+export class EtcdCall<Request, Response> implements ByteStreamHandler {
+  readonly #stream: ByteStream;
+  readonly #options: EtcdCallOptions<Request, Response>;
+  readonly #frames = new FrameReader();
+  readonly #headers = new HeaderReader();
+  readonly #messages = new MessageReader();
+  #unreadBytes = 0;
+  #isReading = true;
+  #isOver = false;
+
+  /** Calls on a connection that carries nothing else. */
+  constructor(stream: ByteStream, options: EtcdCallOptions<Request, Response>) {
+    this.#stream = stream;
+    this.#options = options;
+    stream.start(this);
+    stream.write(PREFACE.slice());
+    const { path, windowBytes } = options;
+    this.#send(FrameType.settings, 0, windowBytes === undefined ? NO_BYTES : window(windowBytes));
+    const headers = {
+      ":method": "POST",
+      ":scheme": "http",
+      ":path": `/${path}`,
+      ":authority": "node",
+      "content-type": "application/grpc",
+      te: "trailers",
+    };
+    // Each field is written out, with lengths below 127.
+    const block = Object.entries(headers).map(([name, value]) =>
+      `\0${String.fromCharCode(name.length)}${name}${String.fromCharCode(value.length)}${value}`
+    );
+    this.#send(FrameType.headers, STREAM, fromByteString(block.join("")), Flag.endHeaders);
+  }
+
+  /** Sends a message, which fits into a frame. */
+  send(request: Sendable<Request>, { isLast = false }: { readonly isLast?: boolean } = {}): void {
+    const message = encodeMessage(this.#options.request, request);
+    const bytes = new Uint8Array(MESSAGE_HEADER_BYTES + message.length);
+    putUint32BigEndian(bytes, 1, message.length);
+    bytes.set(message, MESSAGE_HEADER_BYTES);
+    this.#send(FrameType.data, STREAM, bytes, isLast ? Flag.endStream : 0);
+  }
+
+  /** Whether more may be sent to it than it has allowed already. */
+  set isReading(isReading: boolean) {
+    this.#isReading = isReading;
+    if (isReading) this.#allowMore();
+  }
+
+  /** Cuts the connection; `ended` is called. */
+  cut(): void {
+    this.#stream.destroy();
+    this.#end(null);
+  }
+
+  /** Takes what the node sends. */
+  data(chunk: Uint8Array): void {
+    this.#frames.push(chunk);
+    for (let frame = this.#frames.next(); frame !== null; frame = this.#frames.next()) {
+      const { type, flags, streamId, bytes, start, end } = frame;
+      const isEnd = streamId === STREAM && (flags & Flag.endStream) !== 0;
+      if (type === FrameType.data) this.#read(bytes, start, end);
+      else if (type === FrameType.headers) {
+        const { fields } = this.#headers.read(bytes, start, end);
+        const status = fields.find(({ name }) => name === "grpc-status");
+        if (isEnd) return this.#end(Number(status?.value));
+      } else if (type === FrameType.resetStream) return this.#end(null);
+      else if (type === FrameType.ping && (flags & Flag.ack) === 0) {
+        this.#send(FrameType.ping, 0, bytes.slice(start, end), Flag.ack);
+      } else if (type === FrameType.settings && (flags & Flag.ack) === 0) {
+        this.#send(FrameType.settings, 0, NO_BYTES, Flag.ack);
+      }
+      if (this.#isOver) return;
+    }
+  }
+
+  /** The connection has ended. */
+  closed(): void {
+    this.#end(null);
+  }
+
+  #read(bytes: Uint8Array, start: number, end: number): void {
+    this.#unreadBytes += end - start;
+    this.#messages.push(bytes, start, end);
+    for (let next = this.#messages.next(); next !== null; next = this.#messages.next()) {
+      this.#options.answered(decodeMessage(this.#options.response, next));
+      if (this.#isOver) return;
+    }
+    if (this.#isReading) this.#allowMore();
+  }
+
+  #allowMore(): void {
+    if (this.#unreadBytes === 0 || this.#isOver) return;
+    const count = new Uint8Array(4);
+    putUint32BigEndian(count, 0, this.#unreadBytes);
+    this.#unreadBytes = 0;
+    for (const streamId of [0, STREAM]) this.#send(FrameType.windowUpdate, streamId, count);
+  }
+
+  #send(type: number, streamId: number, payload: Uint8Array, flags = 0): void {
+    const frame = new Uint8Array(FRAME_HEADER_BYTES + payload.length);
+    putUint32BigEndian(frame, 0, payload.length * 256 + type);
+    frame[4] = flags;
+    putUint32BigEndian(frame, 5, streamId);
+    frame.set(payload, FRAME_HEADER_BYTES);
+    this.#stream.write(frame);
+  }
+
+  #end(status: number | null): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#stream.close();
+    this.#options.ended(status);
+  }
+}
+
+/** The setting SETTINGS_INITIAL_WINDOW_SIZE. */
+function window(bytes: number): Uint8Array {
+  const setting = new Uint8Array(6);
+  setting[1] = 4;
+  putUint32BigEndian(setting, 2, bytes);
+  return setting;
+}

@@ -1,0 +1,194 @@
+/**
+ * The parties of a run in which clients also watch keys, change several at once and read what was:
+ * nodes have the same store as otherwise, and a model hears what is applied to it.
+ *
+ * @module
+ */
+import type { HeldLock } from "../../../client/recipes/lock.ts";
+import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import type { SnapshotParts } from "../../../core/state_machine/hooked_state_machine.ts";
+import type { SnapshotFrameMemory } from "../../../core/state_machine/snapshot_frames.ts";
+import type {
+  ApplyContext,
+  QueryContext,
+  StateHash,
+} from "../../../core/state_machine/state_machine.ts";
+import type { Format, Index } from "../../../base/types.ts";
+import { checkFencing } from "../checkers/fencing_rule.ts";
+import { KeyValueChronicle } from "../checkers/key_value_chronicle.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import { describeChange } from "../checkers/watch_rule.ts";
+import { SimulatedClients } from "./simulated_clients.ts";
+import { GUARDED, LOCKS, SimulatedHolder } from "./simulated_holders.ts";
+import { SimulatedEtcdWatcher } from "./simulated_etcd_watchers.ts";
+import { SimulatedTransactions } from "./simulated_transactions.ts";
+import { SimulatedWatcher } from "./simulated_watchers.ts";
+import type { PartyPlan } from "../simulation_plan.ts";
+import type { PartyOptions, SimulationSubject, Workload, WorkloadOptions } from "./workload.ts";
+
+const CHANGES_SHOWN = 30;
+/** What they find, and the other clients do not. */
+const OF_PARTIES = /^(?:Watch|Transaction|Older revisions|Lock|Fencing):/;
+
+/** What a run is about in which there are such clients. */
+export function keyValueParties(
+  plan: PartyPlan & Pick<PartyOptions, "clocksAgree">,
+): SimulationSubject {
+  const chronicle = new KeyValueChronicle();
+  return {
+    createMachine: () => new ToldStore(chronicle),
+    hire: (options) => new Parties(options, plan, chronicle),
+  };
+}
+
+/** The store of a node, which tells what it applies. */
+class ToldStore extends KeyValueStore {
+  /** Whatever looks at two keys is applied in parts. */
+  override stepsAtOnce = 1;
+  override dropsState = true;
+  readonly #chronicle: KeyValueChronicle;
+  #toldTo: Index = 0;
+  #isWithin = false;
+
+  constructor(chronicle: KeyValueChronicle) {
+    super();
+    this.#chronicle = chronicle;
+  }
+
+  override applyPart(
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+    context: ApplyContext,
+  ): Uint8Array | null {
+    const isBegun = context.index === this.#toldTo;
+    this.#toldTo = context.index;
+    if (!isBegun) this.#chronicle.apply(bytes.subarray(start, end), context);
+    const answer = super.applyPart(bytes, start, end, context);
+    this.#isWithin = answer === null;
+    return answer;
+  }
+
+  override beginQuery(
+    bytes: Uint8Array,
+    context: QueryContext,
+  ): ReturnType<KeyValueStore["beginQuery"]> {
+    this.#asked("a query");
+    return super.beginQuery(bytes, context);
+  }
+
+  override stateHash(): StateHash {
+    this.#asked("a hash");
+    return super.stateHash();
+  }
+
+  override takeSnapshotInParts(memory?: SnapshotFrameMemory): SnapshotParts | null {
+    this.#asked("a snapshot");
+    return super.takeSnapshotInParts(memory);
+  }
+
+  override async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    await super.restoreSnapshot(chunks);
+    this.#isWithin = false;
+  }
+
+  /** What is told of a state that is between two may be what never was. */
+  #asked(what: string): void {
+    if (!this.#isWithin) return;
+    this.#chronicle.seenHalf ??= `${what} was requested while entry ${this.#toldTo} was applied`;
+  }
+
+  override tick(context: ApplyContext): void {
+    this.#chronicle.apply(null, context);
+    super.tick(context);
+  }
+
+  override useFormat(format: Format): void {
+    super.useFormat(format);
+    if (this.history.isOn) this.#chronicle.historyFrom ??= this.history.keptFrom;
+  }
+}
+
+/** The clients of all kinds. */
+class Parties implements Workload {
+  readonly #chronicle: KeyValueChronicle;
+  readonly #watchers: readonly (SimulatedWatcher | SimulatedEtcdWatcher)[];
+  /** Those who write, and stop. */
+  readonly #clients: SimulatedClients;
+  readonly #others: readonly (SimulatedTransactions | SimulatedHolder)[];
+
+  constructor(
+    workload: WorkloadOptions,
+    plan: PartyPlan & Pick<PartyOptions, "clocksAgree">,
+    chronicle: KeyValueChronicle,
+  ) {
+    const options = { ...workload, ...plan, chronicle };
+    const holders = new Map<string, HeldLock>();
+    const create = <Party>(name: string, count: number, make: (name: string) => Party): Party[] =>
+      Array.from({ length: count }, (_, at) => make(`${name}-${at + 1}`));
+    this.#chronicle = chronicle;
+    this.#clients = new SimulatedClients(workload);
+    this.#watchers = [
+      ...create("watcher", plan.watcherCount, (name) => new SimulatedWatcher(name, options)),
+      ...create(
+        "etcd-watcher",
+        plan.etcdWatcherCount,
+        (name) => new SimulatedEtcdWatcher(name, options),
+      ),
+    ];
+    this.#others = [
+      ...create(
+        "transactions",
+        plan.transactionCount,
+        (name) => new SimulatedTransactions(name, options),
+      ),
+      ...create("holder", plan.holderCount, (name) => new SimulatedHolder(name, options, holders)),
+    ];
+  }
+
+  get calledCount(): number {
+    return this.#sum(({ calledCount }) => calledCount);
+  }
+
+  get answeredCount(): number {
+    return this.#sum(({ answeredCount }) => answeredCount);
+  }
+
+  get stopping(): boolean {
+    return this.#clients.stopping;
+  }
+
+  set stopping(stopping: boolean) {
+    for (const party of [this.#clients, ...this.#others]) party.stopping = stopping;
+  }
+
+  /** Who writes has stopped, and who watches knows everything. */
+  get idle(): boolean {
+    return [this.#clients, ...this.#others, ...this.#watchers].every(({ idle }) => idle);
+  }
+
+  get unfinished(): string {
+    return this.#watchers.map(({ unfinished }) => unfinished).join("");
+  }
+
+  probe(served: () => void): void {
+    this.#clients.probe(served);
+  }
+
+  check(): number {
+    const { seenHalf } = this.#chronicle;
+    if (seenHalf !== null) throw new PropertyViolation("Whole entries", seenHalf);
+    for (const lock of LOCKS) checkFencing(this.#chronicle, lock, GUARDED + lock);
+    return this.#clients.check();
+  }
+
+  lastOperations(violation: string): string[] {
+    if (!OF_PARTIES.test(violation)) return this.#clients.lastOperations(violation);
+    return this.#chronicle.changes.slice(-CHANGES_SHOWN).map(describeChange);
+  }
+
+  #sum(countOf: (party: Pick<Workload, "calledCount" | "answeredCount">) => number): number {
+    const all = [this.#clients, ...this.#others, ...this.#watchers];
+    return all.reduce((sum, party) => sum + countOf(party), 0);
+  }
+}

@@ -1,0 +1,417 @@
+/**
+ * Clients that work against a simulated cluster, each on a machine of its own, and write down what
+ * they asked and what they were told.
+ *
+ * A client sees the three outcomes of a command and nothing else. After an unknown outcome it may
+ * retry with the same id. It records the outcome of the last attempt as that of the command.
+ *
+ * Key names change with time, so that the history of each stays short enough to be checked.
+ *
+ * @module
+ */
+import { crc32 } from "../../../base/runtime/checksum.ts";
+import {
+  decodeKvResult,
+  encodeKvCommand,
+  encodeKvQuery,
+} from "../../../core/wire/messages/kv_codec.ts";
+import {
+  type KvCommand,
+  type KvCondition,
+  type KvResult,
+  NO_CONDITION,
+} from "../../../core/wire/messages/kv_messages.ts";
+import {
+  type KeyValueCondition,
+  type KeyValueInput,
+  keyValueModel,
+  type KeyValueOutput,
+} from "../checkers/key_value_model.ts";
+import {
+  checkLinearizability,
+  History,
+  type PendingOperation,
+} from "../checkers/linearizability.ts";
+import { RevisionAgreement } from "../checkers/read_rules.ts";
+import { machineName } from "../cluster/simulated_cluster.ts";
+import { isExpected } from "../expected_error.ts";
+import type { Prng } from "../prng.ts";
+import type { WorkloadFeature } from "../simulation_plan.ts";
+import { SimulatedTransfers } from "./simulated_transfers.ts";
+import {
+  hire,
+  pause,
+  proposeUntilKnown,
+  type Worker,
+  type Workload,
+  type WorkloadOptions,
+} from "./workload.ts";
+
+/** The names of keys change so often, in milliseconds. */
+const ROTATION_MS = 3_000;
+const HOT_CHANCE = 0.6;
+const TRANSFER_CHANCE = 0.2;
+const BURST_CHANCE = 0.1;
+const BURST_MAX = 12;
+const RETRIES_MAX = 3;
+const OPERATIONS_SHOWN = 20;
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+/** One client, and what it knows of keys. */
+interface KeyValueWorker extends Worker {
+  readonly lastSeen: Map<string, LastSeen>;
+}
+
+/** One operation of a client. */
+interface Call {
+  readonly key: string;
+  readonly input: KeyValueInput;
+  readonly pending: PendingOperation<KeyValueOutput>;
+}
+
+/** A few clients and their common history. */
+export class SimulatedClients implements Workload {
+  readonly history: History<KeyValueInput, KeyValueOutput>;
+  /** Operations that were called, stale reads included. */
+  calledCount = 0;
+  /** Operations that were answered, applied or read. */
+  answeredCount = 0;
+  /** Set to have every client stop after what it is doing. */
+  stopping = false;
+  readonly #options: WorkloadOptions;
+  readonly #features: ReadonlySet<WorkloadFeature>;
+  readonly #revisions = new RevisionAgreement();
+  readonly #transfers: SimulatedTransfers;
+  #working = 0;
+  #probeCount = 0;
+
+  /** Creates clients and sets them to work. */
+  constructor(options: WorkloadOptions) {
+    const { world } = options;
+    this.#options = options;
+    this.#features = new Set(options.features);
+    this.#transfers = new SimulatedTransfers(options);
+    this.history = new History(() => world.scheduler.nowMs);
+    for (let i = 1; i <= options.clientCount; i += 1) {
+      const worker = this.#hire(`client-${i}`);
+      this.#working += 1;
+      this.#work(worker).catch(options.found);
+    }
+  }
+
+  /** Whether every client has stopped. */
+  get idle(): boolean {
+    return this.#working === 0;
+  }
+
+  /** Writes until one write is done, and calls `served` then: for the check of liveness. */
+  probe(served: () => void): void {
+    this.#probeCount += 1;
+    const worker = this.#hire(`client-probe${this.#probeCount > 1 ? `-${this.#probeCount}` : ""}`);
+    const write = async (): Promise<void> => {
+      // A store that is full takes this as well.
+      const input: KeyValueInput = { kind: "delete" };
+      while (!await this.#write(worker, this.#call(worker, "probe", input)));
+      served();
+      worker.client.close();
+    };
+    write().catch(this.#options.found);
+  }
+
+  /** Reads every key that was used once more, and is not idle until then: a lost write shows. */
+  readAll(): void {
+    const worker = this.#hire("client-reader");
+    const keys = new Set(this.history.operations.map(({ key }) => key));
+    const read = async (): Promise<void> => {
+      for (const key of keys) {
+        while (!await this.#read(worker, this.#call(worker, key, { kind: "get" })));
+      }
+      worker.client.close();
+      this.#working -= 1;
+    };
+    this.#working += 1;
+    read().catch(this.#options.found);
+  }
+
+  /** Whether what was seen is linearizable. */
+  check(): number {
+    const { operations } = this.history;
+    return checkLinearizability({ model: keyValueModel, operations }).undecidedKeys.length;
+  }
+
+  /** The last operations on the key that a violation names, or on any. */
+  lastOperations(violation: string): string[] {
+    const key = /key-\d+-\d+/.exec(violation)?.[0];
+    const { operations } = this.history;
+    const concerned = operations.filter((operation) => key === undefined || operation.key === key);
+    return concerned.slice(-OPERATIONS_SHOWN).map((operation) => {
+      const returned = operation.output === null ? "?" : operation.returnMs.toFixed(1);
+      return `${operation.callMs.toFixed(1)} – ${returned} ms  ${operation.client} ` +
+        `${operation.key}  ${keyValueModel.describe(operation)}`;
+    });
+  }
+
+  #hire(name: string): KeyValueWorker {
+    return { ...hire(name, this.#options), lastSeen: new Map() };
+  }
+
+  async #work(worker: KeyValueWorker): Promise<void> {
+    const { prng } = worker;
+    while (!this.stopping) {
+      const isBurst = this.#features.has("bursts") && prng.chance(BURST_CHANCE);
+      const count = isBurst ? prng.range(2, BURST_MAX) : 1;
+      await Promise.all(Array.from({ length: count }, () => this.#operate(worker)));
+      await pause(worker, this.#options.pauseMs);
+    }
+    worker.client.close();
+    this.#working -= 1;
+  }
+
+  async #operate(worker: KeyValueWorker): Promise<void> {
+    const { prng, lastSeen } = worker;
+    if (this.#features.has("transfers") && prng.chance(TRANSFER_CHANCE)) {
+      return await this.#transfer(worker);
+    }
+    const key = this.#drawKey(prng);
+    const input = drawInput(prng, this.#features, lastSeen.get(key));
+    if (input.kind !== "get") await this.#write(worker, this.#call(worker, key, input));
+    else if (this.#features.has("stale_reads") && prng.chance(0.2)) {
+      await this.#readStale(worker, key);
+    } else await this.#read(worker, this.#call(worker, key, input));
+  }
+
+  async #transfer(worker: KeyValueWorker): Promise<void> {
+    this.calledCount += 1;
+    try {
+      await this.#transfers.transfer(worker);
+      this.answeredCount += 1;
+    } catch (error) {
+      if (!isExpected(error)) throw error;
+    }
+  }
+
+  #drawKey(prng: Prng): string {
+    const { world, keyCount } = this.#options;
+    const isHot = this.#features.has("hot_keys") && prng.chance(HOT_CHANCE);
+    const number = isHot ? 1 : prng.range(1, keyCount);
+    return `key-${Math.floor(world.scheduler.nowMs / ROTATION_MS)}-${number}`;
+  }
+
+  #call(worker: KeyValueWorker, key: string, input: KeyValueInput): Call {
+    this.calledCount += 1;
+    return { key, input, pending: this.history.call({ client: worker.name, key, input }) };
+  }
+
+  /** True where the query was answered. */
+  async #read(worker: KeyValueWorker, { key, pending, input }: Call): Promise<boolean> {
+    const { prng, client } = worker;
+    const query = encodeKvQuery({ type: "get", key: encoder.encode(key) });
+    // Followers serve linearizable reads too.
+    const endpoint = prng.pick(this.#options.endpoints);
+    const isPinned = this.#features.has("follower_reads") && prng.chance(0.7);
+    try {
+      const isLease = this.#options.leaseReads === true && prng.chance(0.6);
+      const { committedIndex } = this.#options.observations.quorumRule;
+      const { result, index, servedBy } = await client.query(query, {
+        ...(isPinned ? { endpoint } : {}),
+        ...(isLease ? { consistency: "lease" } : {}),
+      });
+      const label = `${isLease ? "lease read" : "read"} of ${key}`;
+      this.#options.observations.onRead({ committedIndex, index, servedBy, label });
+      this.#answered(worker, { key, input, pending }, outputOf(decodeKvResult(result)));
+      return true;
+    } catch (error) {
+      if (!isExpected(error)) throw error;
+      pending.notApplied();
+      return false;
+    }
+  }
+
+  /** A stale read may be of any time, but no older than it says, and what it shows was there. */
+  async #readStale(worker: KeyValueWorker, key: string): Promise<void> {
+    const { prng, client } = worker;
+    this.calledCount += 1;
+    const query = encodeKvQuery({ type: "get", key: encoder.encode(key) });
+    const endpoint = prng.pick(this.#options.endpoints);
+    const { world, observations } = this.#options;
+    const askedAtMs = world.scheduler.nowMs;
+    try {
+      const answer = await client.query(query, { endpoint, consistency: "stale" });
+      const { result, index, ageMs, servedBy } = answer;
+      const name = machineName(servedBy);
+      const rate = world.machines.find((machine) => machine.name === name)!.clock.slowestRate;
+      observations.staleAge.onStaleRead({ askedAtMs, ageMs, rate, index, servedBy });
+      const output = outputOf(decodeKvResult(result));
+      const seen = seenIn({ kind: "get" }, output);
+      if (seen !== undefined) this.#revisions.onSeen({ key, ...seen });
+      this.answeredCount += 1;
+    } catch (error) {
+      if (!isExpected(error)) throw error;
+    }
+  }
+
+  /** True where the command was answered. */
+  async #write(worker: KeyValueWorker, call: Call): Promise<boolean> {
+    const command = encodeKvCommand(commandOf(call.key, call.input));
+    const retries = this.#features.has("retries") ? worker.prng.range(0, RETRIES_MAX) : 0;
+    const { observations } = this.#options;
+    const label = `${call.input.kind} ${call.key}`;
+    const outcome = await proposeUntilKnown(worker, command, { retries, label, observations });
+    if (outcome === "notApplied") call.pending.notApplied();
+    // An unknown outcome stays open in the history: it may take effect at any time, or never.
+    if (typeof outcome === "string") return false;
+    this.#answered(worker, call, outputOf(decodeKvResult(outcome.result)));
+    return true;
+  }
+
+  #answered(worker: KeyValueWorker, call: Call, output: KeyValueOutput): void {
+    call.pending.returned(output);
+    this.answeredCount += 1;
+    const seen = seenIn(call.input, output);
+    if (seen === undefined) return;
+    worker.lastSeen.set(call.key, seen);
+    this.#revisions.onSeen({ key: call.key, ...seen });
+  }
+}
+
+const LARGE_NAME = /^B\d+:(\d+)$/;
+const LARGE_BYTES_MIN = 8_000;
+const LARGE_BYTES_MAX = 60_000;
+const LARGE_CHANCE = 0.02;
+
+/** What a client knows of a key from its last answer. */
+export interface LastSeen {
+  readonly revision: number;
+  readonly value: string | null;
+}
+
+/**
+ * Draws an operation, among those that are enabled.
+ *
+ * A large value is written in a history as its name, `B7:40000`; its bytes follow from the name,
+ * and are checked when they come back.
+ */
+function drawInput(
+  prng: Prng,
+  features: ReadonlySet<WorkloadFeature>,
+  lastSeen: LastSeen | undefined,
+): KeyValueInput {
+  const roll = prng.range(1, 100);
+  const value = drawValue(prng, features);
+  const condition = drawCondition(prng, lastSeen);
+  if (roll <= 35) return { kind: "get" };
+  if (roll <= 55 && features.has("increments")) {
+    return { kind: "increment", by: prng.range(1, 9) };
+  }
+  if (roll <= 70 && features.has("conditional_puts")) return { kind: "put", value, condition };
+  if (roll <= 80 && features.has("deletes")) {
+    return prng.chance(0.3) ? { kind: "delete", condition } : { kind: "delete" };
+  }
+  return { kind: "put", value };
+}
+
+function drawValue(prng: Prng, features: ReadonlySet<WorkloadFeature>): string {
+  const number = prng.range(1, 999_999);
+  const isLarge = prng.chance(LARGE_CHANCE);
+  const bytes = prng.range(LARGE_BYTES_MIN, LARGE_BYTES_MAX);
+  return isLarge && features.has("big_values") ? `B${number}:${bytes}` : String(number);
+}
+
+function drawCondition(prng: Prng, lastSeen: LastSeen | undefined): KeyValueCondition {
+  const kind = prng.pick(["absent", "present", "revision", "value"] as const);
+  if (kind === "absent" || kind === "present") return { kind };
+  if (kind === "value") return { kind, value: lastSeen?.value ?? "1" };
+  return { kind, revision: lastSeen?.revision ?? 0 };
+}
+
+/** The command of a write. */
+function commandOf(key: string, input: KeyValueInput): KvCommand {
+  const bytes = encoder.encode(key);
+  switch (input.kind) {
+    case "increment":
+      return { type: "increment", key: bytes, amount: input.by };
+    case "delete":
+      return { type: "delete", key: bytes, condition: conditionOf(input.condition) };
+    case "put":
+      return {
+        type: "put",
+        key: bytes,
+        value: valueBytes(input.value),
+        condition: conditionOf(input.condition),
+        returnPrevious: false,
+      };
+    case "get":
+      throw new TypeError("A get is no command");
+  }
+}
+
+function conditionOf(condition: KeyValueCondition | undefined): KvCondition {
+  switch (condition?.kind) {
+    case undefined:
+      return NO_CONDITION;
+    case "value":
+      return { type: "value", value: valueBytes(condition.value) };
+    case "revision":
+      return { type: "revision", revision: condition.revision };
+    default:
+      return { type: condition!.kind as "absent" | "present" };
+  }
+}
+
+/** An answer as a history has it. */
+function outputOf(result: KvResult): KeyValueOutput {
+  switch (result.type) {
+    case "put":
+      return { kind: "written", revision: result.revision, created: result.created };
+    case "delete":
+      if (result.count === 0) return { kind: "absent" };
+      return { kind: "deleted", revision: result.revision };
+    case "increment":
+      return { kind: "incremented", value: result.value, revision: result.revision };
+    case "get":
+      if (!result.found) return { kind: "absent" };
+      return { kind: "found", value: valueText(result.value), revision: result.revision };
+    case "conditionFailed":
+    case "invalid":
+      return { kind: "refused" };
+    default:
+      throw new TypeError(`No client asked for a ${result.type}`);
+  }
+}
+
+/** What an answer says of the key: its value and revision after the operation. */
+function seenIn(input: KeyValueInput, output: KeyValueOutput): LastSeen | undefined {
+  if (output.kind === "absent") return { revision: 0, value: null };
+  if (output.kind === "refused" || output.revision === undefined) return undefined;
+  const { revision } = output;
+  switch (output.kind) {
+    case "found":
+      return { revision, value: output.value };
+    case "incremented":
+      return { revision, value: String(output.value) };
+    case "written":
+      return { revision, value: input.kind === "put" ? input.value : null };
+    default:
+      return undefined;
+  }
+}
+
+function valueBytes(name: string): Uint8Array {
+  const text = encoder.encode(name);
+  const size = LARGE_NAME.exec(name)?.[1];
+  if (size === undefined) return text;
+  const bytes = new Uint8Array(Number(size));
+  bytes.set(text);
+  for (let at = text.length + 1; at < bytes.length; at += 1) {
+    bytes[at] = (at * 31 + text[1]!) & 0xff;
+  }
+  return bytes;
+}
+
+function valueText(bytes: Uint8Array): string {
+  if (bytes.length < LARGE_BYTES_MIN) return decoder.decode(bytes);
+  const name = decoder.decode(bytes.subarray(0, bytes.indexOf(0)));
+  const isWhole = LARGE_NAME.test(name) && crc32(valueBytes(name)) === crc32(bytes);
+  return isWhole ? name : `${bytes.length} bytes that no client wrote`;
+}

@@ -1,0 +1,118 @@
+/**
+ * Clients that take locks in turn, write under their fencing tokens, and let the locks go or lose
+ * them: now and then one is cut off for longer than its lock lives, and what it has sent arrives
+ * late.
+ *
+ * @module
+ */
+import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
+import { acquireLock, type HeldLock, tryLock } from "../../../client/recipes/lock.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import { isExpected } from "../expected_error.ts";
+import { hire, type PartyOptions, pause, type Worker } from "./workload.ts";
+
+/** Below them are the places of those who want the lock. */
+export const LOCKS = ["lock/1", "lock/2"] as const;
+/** What is written under a lock has its name behind this, and says the token and who wrote. */
+export const GUARDED = "guarded/";
+
+const TTLS_MS = [600, 1_500, 3_000] as const;
+const PATIENCE_MS = 5_000;
+const WRITES_MAX = 8;
+const WORK_MS_MAX = 300;
+const CUT_CHANCE = 0.2;
+
+/** One client. */
+export class SimulatedHolder {
+  /** How many locks it wanted, and how often it wrote under one. */
+  calledCount = 0;
+  answeredCount = 0;
+  idle = false;
+  /** Set to have it stop after what it is doing. */
+  stopping = false;
+  readonly #options: PartyOptions;
+  readonly #worker: Worker;
+  readonly #store: KeyValueClient;
+  /** Who takes itself for the holder of which lock; common to all. */
+  readonly #holders: Map<string, HeldLock>;
+
+  /** Creates the client and sets it to work. */
+  constructor(name: string, options: PartyOptions, holders: Map<string, HeldLock>) {
+    this.#options = options;
+    this.#holders = holders;
+    this.#worker = hire(name, options);
+    this.#store = new KeyValueClient(this.#worker.client);
+    this.#work().catch(options.found);
+  }
+
+  async #work(): Promise<void> {
+    const { prng, client } = this.#worker;
+    while (!this.stopping) {
+      try {
+        const lock = await this.#take(prng.pick(LOCKS));
+        if (lock !== null) await this.#hold(lock);
+      } catch (error) {
+        if (!isExpected(error)) throw error;
+      }
+      await pause(this.#worker, WORK_MS_MAX);
+    }
+    client.close();
+    this.idle = true;
+  }
+
+  async #take(name: string): Promise<HeldLock | null> {
+    const { prng, runtime } = this.#worker;
+    this.calledCount += 1;
+    const patience = new AbortController();
+    const timer = runtime.clock.setTimer(() => patience.abort(), PATIENCE_MS);
+    const options = { ttlMs: prng.pick(TTLS_MS), runtime, signal: patience.signal };
+    try {
+      return await (prng.chance(0.3) ? tryLock : acquireLock)(this.#store, name, options);
+    } finally {
+      runtime.clock.clearTimer(timer);
+    }
+  }
+
+  async #hold(lock: HeldLock): Promise<void> {
+    const { prng } = this.#worker;
+    const before = this.#holders.get(lock.name);
+    if (before?.lost.aborted === false && this.#options.clocksAgree) {
+      throw new PropertyViolation(
+        "Lock",
+        `${this.#worker.name} holds ${lock.name} with token ${lock.token}, but the holder with ` +
+          `token ${before.token} was not notified that it lost the lock`,
+      );
+    }
+    this.#holders.set(lock.name, lock);
+    if (prng.chance(CUT_CHANCE)) this.#cutOff(2 * lock.lease.ttlMs);
+    for (let left = prng.range(1, WRITES_MAX); left > 0 && !this.stopping; left -= 1) {
+      // Some go on for a while: what they write must come to nothing.
+      if (lock.lost.aborted && prng.chance(0.5)) break;
+      await this.#write(lock);
+      await pause(this.#worker, WORK_MS_MAX);
+    }
+    if (this.#holders.get(lock.name) === lock) this.#holders.delete(lock.name);
+    await lock.release();
+  }
+
+  async #write(lock: HeldLock): Promise<void> {
+    try {
+      const { succeeded } = await this.#store.transaction({
+        compare: [lock.isHeld],
+        then: [{ put: GUARDED + lock.name, value: `${lock.token} ${this.#worker.name}` }],
+      });
+      if (succeeded) this.answeredCount += 1;
+    } catch (error) {
+      if (!isExpected(error)) throw error;
+    }
+  }
+
+  #cutOff(lastsMs: number): void {
+    const { world } = this.#options;
+    const { name } = this.#worker;
+    const to = world.machines.filter((machine) => machine.name !== name).map(({ name }) => name);
+    const selection = { from: [name], to, bothWays: true };
+    world.network.cut(selection);
+    world.scheduler.schedule(() => world.network.mend(selection), lastsMs);
+  }
+}

@@ -1,0 +1,206 @@
+/**
+ * Clients that read and change several keys at once, and read them as they were before.
+ *
+ * @module
+ */
+import { prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
+import type { Index } from "../../../base/types.ts";
+import {
+  decodeKvResult,
+  encodeKvCommand,
+  encodeKvQuery,
+} from "../../../core/wire/messages/kv_codec.ts";
+import {
+  type KvCommand,
+  type KvCompare,
+  type KvKeys,
+  type KvOperation,
+  type KvRange,
+  type KvTransaction,
+  PLAIN_RANGE,
+} from "../../../core/wire/messages/kv_messages.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import { isSameMessage, textOf } from "../checkers/watch_rule.ts";
+import { isExpected } from "../expected_error.ts";
+import type { Prng } from "../prng.ts";
+import { hire, type PartyOptions, pause, proposeUntilKnown, type Worker } from "./workload.ts";
+
+const KEYS = ["t/1", "t/2", "t/3", "t/4"] as const;
+const PREFIXES = ["t/", "t/", "t/1", ""] as const;
+const READ_CHANCE = 0.5;
+const RETRIES_MAX = 2;
+const QUOTA_CHANCE = 0.1;
+const LEASE_CHANCE = 0.1;
+/** How far in the past keys are read. */
+const PAST_MAX = 80;
+/** Transactions within transactions, at most so deep. */
+const DEPTH_MAX = 2;
+/** Two such values do not fit into one watch message, so the node splits their revision. */
+const LARGE_BYTES = 40_000;
+const LARGE_CHANCE = 0.15;
+
+const encoder = new TextEncoder();
+
+/** One client. */
+export class SimulatedTransactions {
+  calledCount = 0;
+  answeredCount = 0;
+  /** Set to have it stop after what it is doing. */
+  stopping = false;
+  idle = false;
+  readonly #options: PartyOptions;
+  readonly #worker: Worker;
+
+  /** Creates the client and sets it to work. */
+  constructor(name: string, options: PartyOptions) {
+    this.#options = options;
+    this.#worker = hire(name, options);
+    this.#work().catch(options.found);
+  }
+
+  async #work(): Promise<void> {
+    const worker = this.#worker;
+    const { historyMax, quotaBytes, pauseMs } = this.#options;
+    let isBounded = historyMax === null;
+    while (!this.stopping) {
+      if (quotaBytes !== null && worker.prng.chance(QUOTA_CHANCE)) {
+        // One that is full refuses everybody: so the quota goes away again.
+        await this.#propose({ type: "setQuota", quotaBytes: worker.prng.pick([0, quotaBytes]) });
+      }
+      if (worker.prng.chance(LEASE_CHANCE)) await this.#grantLease();
+      if (worker.prng.chance(READ_CHANCE)) await this.#read();
+      else if (isBounded) await this.#transact();
+      else {
+        const bounds = { changesMax: historyMax!, bytesMax: Number.MAX_SAFE_INTEGER };
+        isBounded = await this.#propose({ type: "keepHistory", ...bounds }) !== null;
+      }
+      await pause(worker, pauseMs);
+    }
+    worker.client.close();
+    this.idle = true;
+  }
+
+  async #transact(): Promise<void> {
+    const answer = await this.#propose(drawTransaction(this.#worker.prng, [...KEYS], 0));
+    if (answer === null) return;
+    const wanted = this.#options.chronicle.answerAt(answer.index);
+    if (isSameMessage(answer.result, wanted)) return;
+    throw new PropertyViolation(
+      "Transaction",
+      `the transaction at entry ${answer.index} returned ${textOf(answer.result)}, expected ` +
+        textOf(wanted!),
+    );
+  }
+
+  /** By a number that may name another lease, or is the index of one that others want next. */
+  async #grantLease(): Promise<void> {
+    const { prng } = this.#worker;
+    const etcdId = BigInt(this.#options.chronicle.lastIndex + prng.range(-20, 20)) || -1n;
+    await this.#propose({ type: "leaseGrantAs", ttlMs: prng.range(1, 20_000), etcdId });
+  }
+
+  async #propose(command: KvCommand): Promise<{ index: Index; result: object } | null> {
+    this.calledCount += 1;
+    const outcome = await proposeUntilKnown(this.#worker, encodeKvCommand(command), {
+      retries: this.#worker.prng.range(0, RETRIES_MAX),
+      label: command.type,
+      observations: this.#options.observations,
+    });
+    if (typeof outcome === "string") return null;
+    this.answeredCount += 1;
+    return { index: outcome.index, result: decodeKvResult(outcome.result) };
+  }
+
+  async #read(): Promise<void> {
+    const { prng, client } = this.#worker;
+    const { observations, endpoints } = this.#options;
+    const { committedIndex } = observations.quorumRule;
+    const keys = prefixRange(encoder.encode(prng.pick(PREFIXES)));
+    const isPast = prng.chance(0.7) && this.#options.chronicle.lastIndex > 0;
+    const { lastIndex } = this.#options.chronicle;
+    const revision = isPast ? Math.max(1, lastIndex - prng.range(0, PAST_MAX)) : 0;
+    const endpoint = prng.pick(endpoints);
+    this.calledCount += 1;
+    try {
+      const { index, servedBy, result } = await client.query(
+        encodeKvQuery({ ...PLAIN_RANGE, keys, revision }),
+        prng.chance(0.7) ? { endpoint } : {},
+      );
+      const label = `range of revision ${revision}`;
+      observations.onRead({ committedIndex, index, servedBy, label });
+      this.answeredCount += 1;
+      this.#checkRange({ keys, revision, index, servedBy }, decodeKvResult(result));
+    } catch (error) {
+      if (!isExpected(error)) throw error;
+    }
+  }
+
+  #checkRange(
+    asked: { keys: KvKeys; revision: Index; index: Index; servedBy: number },
+    result: ReturnType<typeof decodeKvResult>,
+  ): void {
+    const { keys, revision, index, servedBy } = asked;
+    const { historyFrom } = this.#options.chronicle;
+    // A cluster of an older format has no history.
+    if (result.type === "invalid" && (historyFrom === null || index < historyFrom)) return;
+    if (result.type === "compacted") {
+      return this.#options.chronicle.checkForgotten(revision, result);
+    }
+    const entries = this.#options.chronicle.rangeAt(keys, revision === 0 ? index : revision);
+    const wanted = { entries, revision: this.#options.chronicle.lastRevisionAt(index) };
+    const found = result.type === "range"
+      ? { entries: result.entries, revision: result.revision }
+      : result;
+    if (isSameMessage(found, wanted)) return;
+    throw new PropertyViolation(
+      "Older revisions",
+      `node ${servedBy} returned ${textOf(found)} for revision ${revision} at index ${index}, ` +
+        `expected ${textOf(wanted)}`,
+    );
+  }
+}
+
+/** One that writes each of these keys at most once, whichever way it goes. */
+function drawTransaction(prng: Prng, keys: string[], depth: number): KvTransaction {
+  const draw = (): KvOperation[] => {
+    const left = keys.filter(() => prng.chance(0.7));
+    // The same value in several keys: whoever sees some of it must see all.
+    const value = prng.chance(LARGE_CHANCE)
+      ? new Uint8Array(LARGE_BYTES).fill(prng.range(0, 255))
+      : encoder.encode(String(prng.range(1, 999_999)));
+    const steps = left.map((key) => drawWrite(prng, key, value));
+    if (prng.chance(0.3)) steps.splice(prng.range(0, steps.length), 0, drawRange(prng));
+    if (depth < DEPTH_MAX && prng.chance(0.2)) {
+      steps.push(drawTransaction(prng, keys.filter((key) => !left.includes(key)), depth + 1));
+    }
+    return steps;
+  };
+  const compares = Array.from({ length: prng.range(0, 2) }, () => drawCompare(prng));
+  return { type: "transaction", compares, then: draw(), else: draw() };
+}
+
+function drawWrite(prng: Prng, key: string, value: Uint8Array): KvOperation {
+  const name = encoder.encode(key);
+  const returnPrevious = prng.chance(0.3);
+  if (prng.chance(0.25)) {
+    return { type: "delete", keys: { key: name, end: new Uint8Array(0) }, returnPrevious };
+  }
+  return { type: "put", key: name, value, returnPrevious, keepValue: false, keepLease: false };
+}
+
+function drawRange(prng: Prng): KvRange {
+  return { ...PLAIN_RANGE, keys: prefixRange(encoder.encode(prng.pick(PREFIXES))), revision: 0 };
+}
+
+function drawCompare(prng: Prng): KvCompare {
+  const key = encoder.encode(prng.pick(KEYS));
+  const keys = prng.chance(0.2)
+    ? prefixRange(encoder.encode("t/"))
+    : { key, end: new Uint8Array(0) };
+  const relation = prng.pick(["=", "!=", "<", ">"] as const);
+  if (prng.chance(0.2)) {
+    return { keys, relation, target: "value", operand: encoder.encode(String(prng.range(1, 9))) };
+  }
+  const target = prng.pick(["version", "createRevision", "revision", "lease"] as const);
+  return { keys, relation, target, operand: target === "version" ? prng.range(0, 3) : 0 };
+}

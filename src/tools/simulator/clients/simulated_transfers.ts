@@ -1,0 +1,143 @@
+/**
+ * Transfers between accounts, which always hold the same sum together: they show that transactions
+ * are done whole or not at all, and compare with a state that there was.
+ *
+ * What all accounts held at a revision is remembered, and read again later, as of then.
+ *
+ * @module
+ */
+import { keyRange, prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
+import type { Index } from "../../../base/types.ts";
+import {
+  decodeKvResult,
+  encodeKvCommand,
+  encodeKvQuery,
+} from "../../../core/wire/messages/kv_codec.ts";
+import {
+  type KvCompare,
+  type KvEntry,
+  type KvOperation,
+  type KvRange,
+  type KvResult,
+  PLAIN_RANGE,
+} from "../../../core/wire/messages/kv_messages.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import { proposeUntilKnown, type Worker, type WorkloadOptions } from "./workload.ts";
+
+const ACCOUNTS = 4;
+const SUM = 1_000;
+const RETRIES = 2;
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+const ALL: KvRange = { ...PLAIN_RANGE, keys: prefixRange(encoder.encode("account-")) };
+
+/** The transfers of all clients of a run. */
+export class SimulatedTransfers {
+  readonly #observations: WorkloadOptions["observations"];
+  /** What all accounts held, by the revision of the last change of any key. */
+  readonly #contents = new Map<Index, string>();
+
+  /** Begins without accounts. */
+  constructor({ observations }: Pick<WorkloadOptions, "observations">) {
+    this.#observations = observations;
+  }
+
+  /** Has a client look at the accounts, and move something. */
+  async transfer(worker: Worker): Promise<void> {
+    const { prng } = worker;
+    const past = prng.chance(0.3) ? prng.pick([0, ...this.#contents.keys()]) : 0;
+    const { result } = await worker.client.query(encodeKvQuery({ ...ALL, revision: past }));
+    const found = this.#see(decodeKvResult(result), past);
+    if (found === null || past !== 0) return;
+    const steps = found.length === 0 ? opening() : moving(worker, found);
+    const command = encodeKvCommand({ type: "transaction", ...steps });
+    const options = { retries: RETRIES, label: "transfer", observations: this.#observations };
+    const outcome = await proposeUntilKnown(worker, command, options);
+    if (typeof outcome === "string") return;
+    const answer = decodeKvResult(outcome.result);
+    if (answer.type !== "transaction") return;
+    const last = answer.results.at(-1);
+    if (last?.type === "range") this.#see(last, 0);
+  }
+
+  /** Checks what an answer shows of the accounts; null where it shows nothing. */
+  #see(result: KvResult, past: Index): readonly KvEntry[] | null {
+    if (result.type === "futureRevision") {
+      throw new PropertyViolation(
+        "Past revisions",
+        `revision ${past} was read earlier but is now missing`,
+      );
+    }
+    // The cluster may still have to learn of transactions, or have forgotten what was.
+    if (result.type !== "range") return null;
+    const { entries } = result;
+    const revision = past === 0 ? result.revision : past;
+    const content = entries.map(({ key, value }) => `${decoder.decode(key)}: ${amountOf(value)}`)
+      .join(", ");
+    const sum = entries.reduce((total, { value }) => total + amountOf(value), 0);
+    if (entries.length > 0 && sum !== SUM) {
+      throw new PropertyViolation(
+        "Transactions",
+        `the accounts hold ${sum}, expected ${SUM}: ${content}`,
+      );
+    }
+    const known = this.#contents.get(revision);
+    if (known !== undefined && known !== content) {
+      throw new PropertyViolation(
+        "Past revisions",
+        `at revision ${revision} the accounts held ${known}, but another client read ${content}`,
+      );
+    }
+    this.#contents.set(revision, content);
+    return entries;
+  }
+}
+
+/** The parts of a transaction. */
+interface Steps {
+  readonly compares: readonly KvCompare[];
+  readonly then: readonly KvOperation[];
+  readonly else: readonly KvOperation[];
+}
+
+function opening(): Steps {
+  const names = Array.from({ length: ACCOUNTS }, (_, i) => encoder.encode(`account-${i}`));
+  const puts = names.map((name) => put(name, SUM / ACCOUNTS));
+  const compare = { keys: ALL.keys, target: "createRevision", relation: "=", operand: 0 } as const;
+  return { compares: [compare], then: [...puts, ALL], else: [ALL] };
+}
+
+/** Moves something from one account to another, unless somebody else has written one of them. */
+function moving({ prng }: Worker, accounts: readonly KvEntry[]): Steps {
+  const from = prng.pick(accounts);
+  const to = prng.pick(accounts.filter((account) => account !== from));
+  const amount = prng.range(1, 50);
+  const compares = [from, to].map(({ key, revision }) => {
+    return { keys: keyRange(key), target: "revision", relation: "=", operand: revision } as const;
+  });
+  const [first, second] = [
+    put(from.key, amountOf(from.value) - amount),
+    put(to.key, amountOf(to.value) + amount),
+  ];
+  // It compares with what was before the first put.
+  const inner = { type: "transaction", compares: compares.slice(0, 1), then: [second], else: [] };
+  const isImpossible = prng.chance(0.1);
+  const missing = {
+    ...put(encoder.encode("account"), 0),
+    value: new Uint8Array(),
+    keepValue: true,
+  };
+  const then = [first, inner as KvOperation, ...(isImpossible ? [missing] : []), ALL];
+  return { compares, then, else: [ALL] };
+}
+
+function put(key: Uint8Array, amount: number) {
+  const value = encoder.encode(String(amount));
+  const flags = { returnPrevious: false, keepValue: false, keepLease: false };
+  return { type: "put", key, value, ...flags } as const;
+}
+
+function amountOf(value: Uint8Array): number {
+  return Number(decoder.decode(value));
+}

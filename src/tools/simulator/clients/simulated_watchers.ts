@@ -1,0 +1,159 @@
+/**
+ * Clients that watch the keys of a simulated cluster, as programs do: some begin with what there
+ * is, some with what is past, some go on where they ended before, and some are slow.
+ *
+ * @module
+ */
+import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
+import type { KeyValueWatch, WatchOptions } from "../../../client/key_value/key_value_watch.ts";
+import { RevisionCompactedError } from "../../../base/errors.ts";
+import { keyRange, prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
+import type { Index } from "../../../base/types.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import { describeChange, WatchRule } from "../checkers/watch_rule.ts";
+import { isExpected } from "../expected_error.ts";
+import type { Prng } from "../prng.ts";
+import type { KvChange } from "../../../core/wire/messages/kv_messages.ts";
+import { hire, type PartyOptions, pause, type Worker } from "./workload.ts";
+
+/** What is watched: all, a prefix that many write below, one that few do, a key. */
+const PREFIXES = ["", "", "key-", "t/", "t/1", "lock/"] as const;
+const KEY = "t/2";
+const CHANGES_MAX = 60;
+const SLOW_PAUSE_MS_MAX = 800;
+const RETRY_PAUSE_MS_MAX = 1_000;
+const LASTS_MS_MAX = 10_000;
+/** How far in the past a watch begins. */
+const PAST_MAX = 80;
+
+const encoder = new TextEncoder();
+
+/** Where a watch begins. */
+type Beginning = "now" | "initial" | "past" | "onward";
+const BEGINNINGS: readonly Beginning[] = ["now", "initial", "past", "onward", "onward"];
+
+/** One client: it watches until the run ends, one watch after the other. */
+export class SimulatedWatcher {
+  /** How many watches it began, and how many changes it was told. */
+  calledCount = 0;
+  answeredCount = 0;
+  readonly #options: PartyOptions;
+  readonly #worker: Worker;
+  readonly #store: KeyValueClient;
+  readonly #isSlow: boolean;
+  #rule: WatchRule | null = null;
+  /** Up to where it was told everything, if it ever was: of which keys, and the revision. */
+  #last: { readonly prefix: string | null; readonly revision: Index } | null = null;
+
+  /** Creates the client and sets it to work. */
+  constructor(name: string, options: PartyOptions) {
+    this.#options = options;
+    this.#worker = hire(name, options);
+    this.#store = new KeyValueClient(this.#worker.client);
+    this.#isSlow = this.#worker.prng.chance(0.3);
+    this.#work().catch(options.found);
+  }
+
+  /** Whether it knows everything that it is to know: nothing before all nodes keep a history. */
+  get idle(): boolean {
+    if (this.#options.chronicle.historyFrom === null) return true;
+    return this.#rule !== null && this.#rule.next === null;
+  }
+
+  /** What it was not told; empty where nothing is missing. */
+  get unfinished(): string {
+    if (this.idle) return "";
+    const next = this.#rule?.next;
+    const what = next ? `"${describeChange(next)}"` : "confirmation of its watch";
+    return `${this.#worker.name} is waiting for ${what}; `;
+  }
+
+  async #work(): Promise<void> {
+    for (;;) {
+      const { prng } = this.#worker;
+      const beginning = prng.pick(BEGINNINGS);
+      const isOnward = beginning === "onward" && this.#last !== null;
+      const prefix = isOnward ? this.#last!.prefix : prng.chance(0.2) ? null : prng.pick(PREFIXES);
+      const from = isOnward ? this.#last!.revision + 1 : this.#drawFrom(beginning, prng);
+      const options = {
+        ...(beginning === "initial" ? { initial: true } : from === null ? {} : { from }),
+        withPrevious: prng.chance(0.5),
+      };
+      this.calledCount += 1;
+      const watch = prefix === null
+        ? this.#store.watch(KEY, options)
+        : this.#store.watchPrefix(prefix, options);
+      try {
+        await this.#follow(watch, prefix, options);
+      } catch (error) {
+        if (!isExpected(error)) throw error;
+        if (error instanceof RevisionCompactedError) this.#last = null;
+      }
+      watch.close();
+      this.#rule = null;
+      await pause(this.#worker, RETRY_PAUSE_MS_MAX);
+    }
+  }
+
+  #drawFrom(beginning: Beginning, prng: Prng): Index | null {
+    const { lastIndex, historyFrom } = this.#options.chronicle;
+    if (beginning !== "past" || historyFrom === null) return null;
+    return Math.max(historyFrom, lastIndex - prng.range(0, PAST_MAX));
+  }
+
+  /** Hears some changes, and closes the watch in the middle of what it tells. */
+  async #follow(
+    watch: KeyValueWatch,
+    prefix: string | null,
+    options: WatchOptions,
+  ): Promise<void> {
+    const { chronicle, observations } = this.#options;
+    const { committedIndex } = observations.quorumRule;
+    const { name, prng, runtime } = this.#worker;
+    const { initial = false, withPrevious = false } = options;
+    const keys = prefix === null
+      ? keyRange(encoder.encode(KEY))
+      : prefixRange(encoder.encode(prefix));
+    await watch.ready();
+    // Where little changes somebody has enough after a while.
+    runtime.clock.setTimer(() => watch.close(), prng.range(1, LASTS_MS_MAX));
+    const present = initial ? await takePresent(watch) : [];
+    if (present === null) return;
+    const from = options.from ?? watch.revision + 1;
+    if (options.from === undefined) this.#checkBeginning(from, committedIndex);
+    this.#rule = new WatchRule(chronicle, { name, keys, from, initial, withPrevious });
+    for (const change of present) this.#rule.told(change);
+    for (let left = prng.range(1, CHANGES_MAX); left > 0; left -= 1) {
+      const { value: change } = await watch.next();
+      if (change === undefined) break;
+      this.#rule.told(change);
+      this.answeredCount += 1;
+      if (this.#isSlow && prng.chance(0.3)) await pause(this.#worker, SLOW_PAUSE_MS_MAX);
+    }
+    watch.close();
+    this.#last = { prefix, revision: watch.revision };
+  }
+
+  /** One that begins now tells nothing that was known to be written, and all that follows. */
+  #checkBeginning(from: Index, committedIndex: Index): void {
+    const { changes, lastIndex } = this.#options.chronicle;
+    const early = changes.findLast(({ revision }) => revision <= committedIndex);
+    if (from <= lastIndex + 1 && from > (early?.revision ?? 0)) return;
+    throw new PropertyViolation(
+      "Watch",
+      `${this.#worker.name} began at ${from}, but should have begun after ${early?.revision} and ` +
+        `no later than ${lastIndex + 1}`,
+    );
+  }
+}
+
+/** What there is when a watch begins; null where it was closed before that was told. */
+async function takePresent(watch: KeyValueWatch): Promise<KvChange[] | null> {
+  const present: KvChange[] = [];
+  while (watch.revision === 0) {
+    const { value: change } = await watch.next();
+    if (change === undefined) return null;
+    present.push(change);
+  }
+  return present;
+}

@@ -1,0 +1,124 @@
+/**
+ * A fleet that can hold several clusters, and the ground truth about them: which data directory
+ * belongs to which cluster, what each cluster acknowledged, and which machines reach each other.
+ *
+ * @module
+ */
+import { allMembers } from "../../../core/consensus/quorum.ts";
+import type { Address, ClusterId, Index, InstanceId } from "../../../base/types.ts";
+import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
+import { FleetRules } from "../checkers/fleet_rules.ts";
+import { SafetyCheckers } from "../checkers/safety_checkers.ts";
+import type { ClusterCheckers, FleetMachine } from "../fleet/fleet_machine.ts";
+import { SimulatedFleet } from "../fleet/simulated_fleet.ts";
+import type { SimulatedName } from "../fleet/simulated_name.ts";
+
+/** One cluster from its creation on. Two clusters created by the same `--peers` share an id. */
+export class History implements ClusterCheckers {
+  readonly checkers: SafetyCheckers = new SafetyCheckers();
+  readonly rules: FleetRules = new FleetRules();
+  readonly clusterId: ClusterId;
+  /** The DNS name of the installation that created it. */
+  readonly installation: SimulatedName;
+  readonly instances: Set<InstanceId> = new Set();
+  /** The keys that it must hold, with the index of each write; 0 for a restored key. */
+  readonly keys: Map<string, Index> = new Map();
+  /** True if it began empty while the store held backups that its creator could not see. */
+  isAccidental = false;
+  /** The cluster that an operator's `recover apply` made of it. */
+  successor: History | null = null;
+
+  constructor(clusterId: ClusterId, installation: SimulatedName) {
+    this.clusterId = clusterId;
+    this.installation = installation;
+  }
+
+  get name(): string {
+    return `cluster ${this.clusterId.slice(0, 6)}`;
+  }
+
+  /** The addresses in its committed configuration. */
+  get addresses(): Address[] {
+    const { committed } = this.rules;
+    return committed === null ? [] : allMembers(committed.configuration).map((one) => one.address);
+  }
+}
+
+export class DisasterFleet extends SimulatedFleet {
+  readonly histories: History[] = [];
+  /** Machines that were started from a copy of a running member's disk. */
+  readonly clones: Set<FleetMachine> = new Set();
+  /** Called when the first node of a cluster appears. */
+  onCreated: (history: History, creator: FleetMachine) => void = () => {};
+  /** Called when a data directory becomes part of an existing cluster. */
+  onJoined: (history: History, machine: FleetMachine) => void = () => {};
+  readonly #memberships = new Map<FleetMachine, History>();
+
+  override checkersOf(identity: Identity, machine: FleetMachine): History | null {
+    const { clusterId, instanceId, born, isAgreed, joinIndex, members } = identity;
+    if (clusterId === "" || !(born || isAgreed || joinIndex > 0)) return null;
+    const instances = [instanceId, ...members.map((one) => one.instanceId)].filter(Boolean);
+    const known = this.histories.findLast((one) =>
+      one.clusterId === clusterId &&
+      (joinIndex > 0 || instances.some((instance) => one.instances.has(instance)))
+    );
+    const history = known ?? new History(clusterId, machine.dns);
+    const isNewMember = !history.instances.has(instanceId);
+    for (const instance of known === undefined ? instances : [instanceId]) {
+      history.instances.add(instance);
+    }
+    this.#memberships.set(machine, history);
+    if (known === undefined) {
+      this.timeline.add(`${machine.name} creates ${history.name}`);
+      this.histories.push(history);
+      this.onCreated(history, machine);
+    } else if (isNewMember) this.onJoined(history, machine);
+    // A clone is not watched: the quorum rule fails if a leader counts its acknowledgements.
+    return this.clones.has(machine) ? null : history;
+  }
+
+  override checkersOfId(clusterId: string): History | undefined {
+    return this.histories.findLast((one) => one.clusterId === clusterId);
+  }
+
+  /** The cluster whose data a machine last ran with. */
+  historyOf(machine: FleetMachine): History | undefined {
+    return this.#memberships.get(machine);
+  }
+
+  /** The machines that run a node of a cluster, and are not paused. */
+  nodesOf(history: History): FleetMachine[] {
+    return this.machines.filter((one) =>
+      one.node !== null && isRunning(one) && this.historyOf(one) === history
+    );
+  }
+
+  leaderOf(history: History): FleetMachine | undefined {
+    return this.nodesOf(history).find(({ node }) => node!.isLeader);
+  }
+
+  /** The clusters that have a leader. */
+  get live(): History[] {
+    return this.histories.filter((one) => this.leaderOf(one) !== undefined);
+  }
+
+  /** The running machine that `from` reaches at an address. */
+  reached(from: FleetMachine, address: Address): FleetMachine | undefined {
+    const target = this.machines.find((one) => one.address === address && isRunning(one));
+    return target && !this.world.network.link(from.host, target.host).isCut ? target : undefined;
+  }
+
+  /** The addresses that the flags of a machine lead to now, without its own. */
+  configuredOf({ command: { named }, resolver, address }: FleetMachine): Address[] {
+    const formation = named?.formation;
+    const found = formation !== undefined || resolver.fails ? [] : resolver.addresses;
+    const peers = formation?.kind === "peers" ? formation.peers.map((one) => one.address) : [];
+    const endpoints = formation?.kind === "join" ? formation.endpoints : [];
+    return [...found, ...peers, ...endpoints].filter((one) => one !== address);
+  }
+}
+
+/** True if a machine has a process that is not paused. */
+export function isRunning({ machine: { runtime } }: FleetMachine): boolean {
+  return runtime !== null && !runtime.process.paused;
+}

@@ -1,0 +1,95 @@
+/**
+ * The combination of flags that one seed of the disaster simulation draws.
+ *
+ * @module
+ */
+import type { ClusterFormation } from "../../../server/node/raft_options.ts";
+import type { Address } from "../../../base/types.ts";
+import type { FleetCommand } from "../fleet/fleet_machine.ts";
+import { Prng } from "../prng.ts";
+
+/** Slow heartbeats make a seed cheap. */
+const TIMING = { heartbeatMs: 500, electionTimeoutMs: 1_500 } as const;
+
+/** The shortest `--replace-after` for this election timeout. */
+export const REPLACE_AFTER_MS = 3 * TIMING.electionTimeoutMs;
+
+/** `--backup-every`, in milliseconds. */
+export const BACKUP_EVERY_MS = 5_000;
+
+/** `--restore-after`, in milliseconds. It is well above the time that a bootstrap takes. */
+export const RESTORE_AFTER_MS = 12_000;
+
+/** What a machine is for. */
+export type Role = "server" | "witness" | "learner";
+
+/** What a seed decides before the run. */
+export interface DisasterPlan {
+  readonly formation: "name" | "list" | "peers" | "bootstrap";
+  /** The flags beside `--backup`; null without backups. */
+  readonly restore: "--restore latest --new" | "--restore latest" | "neither flag" | null;
+  /** How many servers vote. */
+  readonly voters: number;
+  /** One entry for each machine. Servers beyond `voters` are spares. */
+  readonly roles: readonly Role[];
+  readonly hasRetention: boolean;
+  readonly hasFaults: boolean;
+}
+
+/** Draws the plan of a seed. */
+export function drawDisasterPlan(seed: number): DisasterPlan {
+  const prng = new Prng(seed).fork("disasters");
+  const formation = prng.pick(["name", "name", "name", "list", "peers", "bootstrap"] as const);
+  const voters = prng.pick([2, 2, 3, 3, 3, 3, 4, 5]);
+  const spares = isFinding({ formation }) && voters <= 3 ? prng.pick([0, 0, 1, 2]) : 0;
+  const roles: Role[] = Array.from({ length: voters + spares }, () => "server");
+  if (voters % 2 === 0 && prng.chance(0.8)) roles.push("witness");
+  if (prng.chance(0.3)) roles.push("learner");
+  const restore = prng.chance(0.7)
+    ? "--restore latest --new"
+    : prng.pick(["--restore latest", "neither flag", null] as const);
+  const hasRetention = prng.chance(0.3);
+  return { formation, restore, voters, roles, hasRetention, hasFaults: prng.chance(0.5) };
+}
+
+/** True if the nodes are started with `--find`. */
+export function isFinding({ formation }: Pick<DisasterPlan, "formation">): boolean {
+  return formation === "name" || formation === "list";
+}
+
+/** The command of the machine at position `at` of a site whose machines have these addresses. */
+export function commandOf(
+  plan: DisasterPlan,
+  { at, addresses }: { readonly at: number; readonly addresses: readonly Address[] },
+): FleetCommand {
+  const { voters, restore } = plan;
+  const role = plan.roles[at]!;
+  const servers = addresses.slice(0, voters);
+  const isListed = plan.formation === "peers" && role === "server";
+  const formation: ClusterFormation = isListed
+    ? { kind: "peers", peers: servers.map((address, index) => ({ id: index + 1, address })) }
+    : at === 0
+    ? { kind: "bootstrap" }
+    : {
+      kind: "join",
+      endpoints: servers.filter((_, index) => index !== at),
+      learner: role === "learner",
+    };
+  const joinsAs = { server: "addSpare", witness: "addWitness", learner: "addLearner" } as const;
+  const finding = { expect: voters, voters, replaceAfterMs: REPLACE_AFTER_MS };
+  const mayCreate = isFinding(plan) || formation.kind !== "join";
+  const backups = {
+    everyMs: BACKUP_EVERY_MS,
+    keep: plan.hasRetention ? [{ count: 15, unitMs: 1_000 }] : null,
+    wantsLatest: mayCreate && restore !== "neither flag",
+    mayBeNew: mayCreate && restore === "--restore latest --new",
+    restoreAfterMs: RESTORE_AFTER_MS,
+  };
+  return {
+    finding: isFinding(plan) ? { ...finding, joinsAs: joinsAs[role] } : null,
+    repairs: false,
+    node: { ...TIMING, blackBoxBytes: 0, witness: role === "witness" },
+    ...(!isFinding(plan) && { named: { nodeId: at + 1, formation } }),
+    ...(restore !== null && role !== "witness" && { backups }),
+  };
+}

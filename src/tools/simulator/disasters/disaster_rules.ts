@@ -1,0 +1,286 @@
+/**
+ * The invariants about startup, backups, forks and clones. They hold in every seed, and use the
+ * simulator's ground truth instead of what the nodes believe.
+ *
+ * A node acts on what it saw a moment ago. So most rules apply only to a fact that has been true
+ * without interruption for some time.
+ *
+ * @module
+ */
+import { parseBackupName } from "../../../server/backup/backup_names.ts";
+import { DeniedError, RaftError } from "../../../base/errors.ts";
+import type { Address, Index } from "../../../base/types.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import type { FleetMachine } from "../fleet/fleet_machine.ts";
+import type { SimulatedBackupStore } from "../fleet/simulated_backup_store.ts";
+import { type DisasterFleet, type History, isRunning } from "./disaster_fleet.ts";
+import { BACKUP_EVERY_MS, RESTORE_AFTER_MS } from "./disaster_plan.ts";
+
+const SAMPLE_MS = 250;
+
+/** A starting node has probed every address, and listed the store, within this time. */
+const PROBE_MS = 6_000;
+
+/** An alarm is raised or cleared, and a node that must exit has exited, within this time. */
+export const REACTION_MS = 20_000 + 4 * BACKUP_EVERY_MS;
+
+/** A snapshot that was written to the store. */
+interface StoredBackup {
+  readonly history: History;
+  readonly index: Index;
+  readonly atMs: number;
+}
+
+export class DisasterRules {
+  readonly #fleet: DisasterFleet;
+  /** Since when each fact has been true. */
+  #sinceMs = new Map<string, number>();
+  #sampled = new Map<string, number>();
+  readonly #firstSeenMs = new Map<FleetMachine, number>();
+  readonly #sawUnmounted = new Set<FleetMachine>();
+  readonly #backups = new Map<SimulatedBackupStore, Map<string, StoredBackup>>();
+  /** The members that the destination must have on record, for each cluster. */
+  readonly #recorded = new Map<History, readonly Address[]>();
+  /** The clusters that were at some time the only one at a machine's configured addresses. */
+  readonly #pointedAt = new Map<FleetMachine, Set<History>>();
+
+  constructor(fleet: DisasterFleet) {
+    this.#fleet = fleet;
+    fleet.onCreated = (history, creator) => this.#onCreated(history, creator);
+    fleet.onJoined = (history, machine) => this.#onJoined(history, machine);
+    this.#sample();
+  }
+
+  /** Watches what is written to a store, and what is removed from it. */
+  watchStore(store: SimulatedBackupStore): void {
+    const fleet = this.#fleet;
+    const backups = new Map<string, StoredBackup>();
+    this.#backups.set(store, backups);
+    store.onWrite = (name, writer) => {
+      const machine = fleet.machines.find((one) => one.machine.runtime === writer);
+      const history = machine && fleet.historyOf(machine);
+      const index = parseBackupName(name)?.index;
+      if (history === undefined || index === undefined || !name.endsWith(".verified")) return;
+      backups.set(name.replace(/verified$/, "snapshot"), { history, index, atMs: fleet.nowMs });
+    };
+    store.onRemove = (name, remover) => {
+      const backup = backups.get(name);
+      const machine = fleet.machines.find((one) => one.machine.runtime === remover);
+      if (backup === undefined || machine === undefined) return;
+      if (machine.command.backups?.keep && fleet.historyOf(machine) === backup.history) return;
+      this.#fail("Backups kept", `${machine.name} deletes ${name} outside the retention policy`);
+    };
+  }
+
+  /** True if a store has a verified backup of a cluster with some of its writes. */
+  isBackedUp(history: History): boolean {
+    const first = Math.min(...history.keys.values());
+    return [...this.#backups.values()].some((backups) =>
+      [...backups.values()].some((one) => one.history === history && one.index >= first)
+    );
+  }
+
+  /** A machine was started. It may decide before the next sample. */
+  onStart(machine: FleetMachine): void {
+    this.#sampleMachine(machine);
+  }
+
+  /** A process exited by itself. A node with data needs a reason that is in the ground truth. */
+  onExit(machine: FleetMachine): void {
+    const { outcome, name } = machine;
+    const history = this.#fleet.historyOf(machine);
+    const hasData = history !== undefined && machine.storedIdentity?.born === true;
+    const mayExit = hasData
+      ? outcome instanceof DeniedError &&
+        (this.#fleet.clones.has(machine) || history.successor !== null ||
+          machine.isOrphanedWitness ||
+          (history.addresses.length <= 1 && history.keys.size === 0))
+      : outcome instanceof RaftError;
+    if (!mayExit) this.#fail("No needless exit", `${name} exits: ${String(outcome)}`);
+  }
+
+  #onCreated(history: History, creator: FleetMachine): void {
+    const fleet = this.#fleet;
+    const formerId = creator.storedIdentity?.formerClusterIds.at(-1);
+    const recovered = fleet.checkersOfId(creator.identity?.clusterId ?? "");
+    if (recovered !== undefined && recovered.clusterId === formerId) {
+      recovered.successor = history;
+      return;
+    }
+    // Only a process that ran without interruption can be judged by the current facts.
+    const ranMs = this.#heldMs(`runs ${creator.name}`);
+    const waitedMs = fleet.nowMs - (this.#firstSeenMs.get(creator) ?? fleet.nowMs);
+    for (const address of this.#probedBy(creator)) {
+      const what = `${creator.name} creates ${history.name}`;
+      const dataMs = this.#heldMs(`data ${creator.name} ${address}`);
+      if (dataMs > 0 && dataMs >= Math.min(ranMs, PROBE_MS)) {
+        this.#fail("No second cluster", `${what}, and ${address} responds with data`);
+      }
+      const downMs = this.#heldMs(`unreachable ${creator.name} ${address}`);
+      const wasDown = downMs > 0 && downMs >= waitedMs && !fleet.reached(creator, address);
+      if (wasDown && waitedMs < RESTORE_AFTER_MS - 4 * SAMPLE_MS) {
+        this.#fail("Restore delay", `${what} after ${waitedMs} ms; ${address} is unreachable`);
+      }
+    }
+    const expected = this.#latestFor(creator);
+    if (expected === undefined) return;
+    if (formerId !== undefined && this.#isInterleaved(creator.mount!.store)) {
+      this.#fail("Interleaved histories", `${creator.name} restores one side of a fork`);
+    }
+    if (formerId === undefined && this.#sawUnmounted.has(creator)) history.isAccidental = true;
+    else if (formerId === undefined) {
+      this.#fail(
+        "Never empty",
+        `${history.name} starts empty although backups of another ` +
+          "cluster exist",
+      );
+    } else {
+      for (const [key, index] of expected.history.keys) {
+        if (index <= expected.index) history.keys.set(key, 0);
+      }
+    }
+  }
+
+  #onJoined(history: History, machine: FleetMachine): void {
+    const waitedMs = this.#fleet.nowMs - (this.#firstSeenMs.get(machine) ?? this.#fleet.nowMs);
+    if (waitedMs > 0 && this.#heldMs(`two clusters ${machine.name}`) >= waitedMs) {
+      this.#fail(
+        "Two clusters",
+        `${machine.name} joins ${history.name} while another cluster ` +
+          "responds",
+      );
+    }
+    if (history.installation === machine.dns || this.#pointedAt.get(machine)?.has(history)) return;
+    this.#fail("Own installation", `${machine.name} joins ${history.name} of another installation`);
+  }
+
+  /** The backup that a restore by this machine must contain. */
+  #latestFor(machine: FleetMachine): StoredBackup | undefined {
+    if (machine.command.backups === undefined) return undefined;
+    const startMs = this.#firstSeenMs.get(machine) ?? this.#fleet.nowMs;
+    const all = [...this.#backups.get(machine.mount!.store)!.values()];
+    return all.findLast((one) => !one.history.isAccidental && one.atMs < startMs);
+  }
+
+  /** True if a cluster wrote a backup both before and after another cluster did. */
+  #isInterleaved(store: SimulatedBackupStore): boolean {
+    const writers = [...this.#backups.get(store)!.values()].map(({ history }) => history)
+      .filter(({ isAccidental }) => !isAccidental);
+    const turns = writers.filter((one, at) => one !== writers[at - 1]);
+    return new Set(turns).size < turns.length;
+  }
+
+  /** The addresses that a machine must probe before it creates a cluster. */
+  #probedBy(machine: FleetMachine): Address[] {
+    const latest = machine.mount?.state === "mounted" ? this.#latestFor(machine) : undefined;
+    const recorded = (latest && this.#recorded.get(latest.history)) ?? [];
+    return [...this.#fleet.configuredOf(machine), ...recorded]
+      .filter((one) => one !== machine.address);
+  }
+
+  #sample(): void {
+    const fleet = this.#fleet;
+    this.#sampled = new Map();
+    for (const machine of fleet.machines) if (isRunning(machine)) this.#sampleMachine(machine);
+    const running = fleet.histories.filter((one) => fleet.nodesOf(one).length > 0);
+    for (const history of running) {
+      this.#sampleCluster(history, running);
+    }
+    this.#sinceMs = this.#sampled;
+    fleet.world.scheduler.schedule(() => this.#sample(), SAMPLE_MS);
+  }
+
+  #sampleMachine(machine: FleetMachine): void {
+    const fleet = this.#fleet;
+    const { name } = machine;
+    if (!this.#firstSeenMs.has(machine)) this.#firstSeenMs.set(machine, fleet.nowMs);
+    const history = fleet.historyOf(machine);
+    if (history !== undefined) return this.#sampleMember(machine, history);
+    this.#holds(`runs ${name}`);
+    if (machine.mount?.state === "unmounted") this.#sawUnmounted.add(machine);
+    const answering = new Set<History>();
+    for (const address of this.#probedBy(machine)) {
+      const other = fleet.reached(machine, address);
+      const theirs = other?.node && fleet.historyOf(other);
+      if (other === undefined) this.#holds(`unreachable ${name} ${address}`);
+      if (!theirs) continue;
+      if (other.identity?.isWitness !== true) this.#holds(`data ${name} ${address}`);
+      answering.add(theirs);
+    }
+    if (this.#leadersFoundBy(machine) > 1) this.#holds(`two clusters ${name}`);
+    if (answering.size !== 1) return;
+    this.#pointedAt.set(machine, new Set([...this.#pointedAt.get(machine) ?? [], ...answering]));
+  }
+
+  /** A clone, and a member of a cluster that an operator recovered, must exit. */
+  #sampleMember(machine: FleetMachine, history: History): void {
+    const fleet = this.#fleet;
+    const isClone = fleet.clones.has(machine);
+    const witnessed = isClone ? history : history.successor;
+    if (witnessed === null || machine.node === null) return;
+    const isSeen = fleet.nodesOf(witnessed).some((other) =>
+      other !== machine && history.addresses.includes(other.address) &&
+      fleet.reached(machine, other.address) !== undefined
+    );
+    if (!isSeen || this.#holds(`obsolete ${machine.name}`) < REACTION_MS) return;
+    this.#fail(isClone ? "One process" : "Old members exit", `${machine.name} still runs`);
+  }
+
+  #sampleCluster(history: History, running: readonly History[]): void {
+    const fleet = this.#fleet;
+    const leader = fleet.leaderOf(history);
+    const { name, addresses } = history;
+    const recorded = this.#recorded.get(history) ?? [];
+    this.#recorded.set(history, recorded.filter((one) => addresses.includes(one)));
+    if (leader === undefined) return;
+    const isMounted = (one: FleetMachine): boolean => one.mount?.state === "mounted";
+    const stable = `stable ${name} ${leader.name} ${history.rules.committed?.index}`;
+    if (isMounted(leader) && this.#holds(stable) >= PROBE_MS) {
+      this.#recorded.set(history, addresses);
+    }
+    const { forkedClusterIds: forked = [], notes, warnings = [] } = leader.node!.status();
+    const isQuiet = history.isAccidental && isMounted(leader) && notes.length === warnings.length;
+    if (isQuiet && this.#holds(`quiet ${name}`) >= REACTION_MS) {
+      this.#fail("Empty cluster alarm", `${name} sees the real backups, and reports healthy`);
+    }
+    for (const other of running.filter((one) => one !== history)) {
+      const theirs = fleet.leaderOf(other);
+      if (theirs === undefined || forked.includes(other.clusterId)) continue;
+      const sharesStore = isMounted(leader) && isMounted(theirs) &&
+        leader.mount!.store === theirs.mount!.store;
+      const isSeen = sharesStore || this.#finds(leader, theirs) || this.#finds(theirs, leader);
+      if (!isSeen || this.#holds(`unreported ${name} ${other.name}`) < REACTION_MS) continue;
+      this.#fail("Fork alarm", `${name} sees ${other.name}, and raises no alarm`);
+    }
+    if (forked.length === 0 || running.length > 1 || history.isAccidental) return;
+    if (this.#holds(`needless ${name}`) >= REACTION_MS) {
+      this.#fail("Fork alarm", `${name} keeps its alarm, although no other cluster runs`);
+    }
+  }
+
+  /** The number of clusters whose leader a machine reaches through discovery. */
+  #leadersFoundBy(machine: FleetMachine): number {
+    const fleet = this.#fleet;
+    return fleet.live.filter((one) => this.#finds(machine, fleet.leaderOf(one)!)).length;
+  }
+
+  #finds(from: FleetMachine, to: FleetMachine): boolean {
+    const fleet = this.#fleet;
+    return from.command.finding !== null && fleet.configuredOf(from).includes(to.address) &&
+      fleet.reached(from, to.address) === to;
+  }
+
+  /** Notes that a fact is true in this sample; returns for how long it has been true. */
+  #holds(fact: string): number {
+    this.#sampled.set(fact, this.#sinceMs.get(fact) ?? this.#fleet.nowMs);
+    return this.#heldMs(fact);
+  }
+
+  #heldMs(fact: string): number {
+    return this.#fleet.nowMs - (this.#sinceMs.get(fact) ?? this.#fleet.nowMs);
+  }
+
+  #fail(property: string, message: string): void {
+    this.#fleet.found(new PropertyViolation(property, message));
+  }
+}

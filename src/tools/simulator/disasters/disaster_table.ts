@@ -1,0 +1,265 @@
+/**
+ * The disasters. Each one begins with a healthy cluster. They only cause events and wait for
+ * progress; the invariants are in disaster_rules.ts.
+ *
+ * @module
+ */
+import { recoverDirectory } from "../../../core/storage/repair/recover_directory.ts";
+import { FLEET_DATA_PATH, type FleetMachine } from "../fleet/fleet_machine.ts";
+import { StoreMount } from "../fleet/simulated_backup_store.ts";
+import type { History } from "./disaster_fleet.ts";
+import { type DisasterPlan, isFinding, RESTORE_AFTER_MS } from "./disaster_plan.ts";
+import { REACTION_MS } from "./disaster_rules.ts";
+import { checkForkedName } from "./forked_name.ts";
+import { NAME_LATE_MS_MAX, Site } from "./site.ts";
+
+/** Long enough for empty nodes to create a cluster, if they were going to. */
+const TEMPTATION_MS = RESTORE_AFTER_MS + 8_000;
+
+/** Long enough for an empty node to join a cluster, if it were going to. */
+const JOIN_MS = 3_000;
+
+/** One kind of disaster. */
+export interface Disaster {
+  /** The name under which it is counted. */
+  readonly name: string;
+  readonly fits: (plan: DisasterPlan) => boolean;
+  /** Resolves with the cluster if that is healthy again, so that another disaster can follow. */
+  readonly strike: (site: Site, history: History) => Promise<History | null>;
+}
+
+const restores = ({ restore }: DisasterPlan): boolean => restore?.startsWith("--restore") === true;
+const mayBeNew = ({ restore }: DisasterPlan): boolean => restore === "--restore latest --new";
+
+/** The disasters that a seed draws from. */
+export const disasters: readonly Disaster[] = [
+  {
+    name: "one_disk_lost",
+    fits: ({ roles, voters }) => voters > 2 || roles.includes("witness"),
+    strike: loseOne,
+  },
+  { name: "majority_lost", fits: () => true, strike: loseMajority },
+  { name: "all_disks_lost", fits: () => true, strike: loseAll },
+  { name: "store_unmounted", fits: mayBeNew, strike: unmountStore },
+  { name: "snapshots_unmarked", fits: restores, strike: unmarkSnapshots },
+  { name: "site_cut_off", fits: (plan) => isFinding(plan) && restores(plan), strike: cutSiteOff },
+  { name: "second_installation", fits: isFinding, strike: installSecond },
+  {
+    name: "machine_cloned",
+    fits: (plan) => isFinding(plan) && plan.voters > 2,
+    strike: cloneMachine,
+  },
+  { name: "zone_lost", fits: (plan) => isFinding(plan) && plan.voters === 5, strike: loseZone },
+  { name: "recover_apply", fits: ({ voters }) => voters > 2, strike: recover },
+];
+
+/** The disaster that can end a seed whose cluster has survived the drawn ones. */
+export const finalDisaster: Disaster = {
+  name: "addresses_taken_over",
+  fits: (plan) => isFinding(plan) && restores(plan) && plan.voters > 2,
+  strike: takeOverAddresses,
+};
+
+function votersOf(site: Site, history: History): FleetMachine[] {
+  const { voters } = history.rules.committed!.configuration;
+  return site.machines.filter(({ identity }) =>
+    !identity?.isWitness && voters.some(({ instanceId }) => instanceId === identity?.instanceId)
+  );
+}
+
+/** A node with an id is refused on an empty disk. A total loss may follow that refusal. */
+async function loseOne(site: Site, history: History): Promise<History | null> {
+  const { fleet, plan, prng } = site.scene;
+  const voters = votersOf(site, history);
+  const emptied = site.wipe([prng.chance(0.5) ? voters[0]! : prng.pick(voters)]);
+  await site.start(emptied);
+  if (isFinding(plan)) return await site.settle();
+  await fleet.pass(TEMPTATION_MS);
+  await site.calm();
+  await site.verify(history);
+  if (!restores(plan)) return null;
+  emptied[0]!.crash("kill");
+  site.wipe(site.machines.filter((one) => one !== emptied[0]));
+  await site.start(site.machines);
+  await fleet.pass(TEMPTATION_MS);
+  await site.calm();
+  for (const one of site.live) await site.verify(one);
+  return null;
+}
+
+/** The survivors stay up, or return later. Spares among them may hold votes outside a list. */
+async function loseMajority(site: Site, history: History): Promise<null> {
+  const { fleet, plan, prng } = site.scene;
+  const count = prng.range((plan.voters >> 1) + 1, plan.voters);
+  const lost = votersOf(site, history).slice(0, count);
+  const away = prng.chance(0.6) ? site.machines.filter((one) => !lost.includes(one)) : [];
+  site.powerOff(away);
+  await site.start(site.wipe(lost));
+  await fleet.pass(prng.range(0, TEMPTATION_MS));
+  await site.powerOn(away);
+  await site.calm();
+  await fleet.pass(TEMPTATION_MS);
+  for (const one of site.live) await site.verify(one);
+  return null;
+}
+
+async function loseAll(site: Site): Promise<History | null> {
+  const { fleet, plan, prng } = site.scene;
+  const mounts = site.wipe(site.machines).flatMap(({ mount }) => mount ?? []);
+  const isUnreachable = prng.chance(0.3);
+  for (const mount of mounts) {
+    mount.latencyMs = prng.pick([5, 5, 100]);
+    if (isUnreachable) mount.state = "unreachable";
+  }
+  // A node with an id may exit if it cannot read the store, so the exited ones are started again.
+  await site.start(site.machines);
+  if (isUnreachable) await fleet.pass(prng.range(0, TEMPTATION_MS));
+  for (const mount of mounts) mount.state = "mounted";
+  if (isUnreachable) await site.start(site.machines.filter(({ outcome }) => outcome !== null));
+  if (plan.restore !== "neither flag") return await site.settle();
+  await fleet.pass(TEMPTATION_MS);
+  return null;
+}
+
+/** An empty cluster may start. After a second total loss the real backups must be restored. */
+async function unmountStore(site: Site): Promise<null> {
+  const { fleet } = site.scene;
+  const mounts = site.wipe(site.machines).flatMap(({ mount }) => mount ?? []);
+  for (const mount of mounts) mount.state = "unmounted";
+  await site.start(site.machines);
+  await site.write(await site.settle());
+  for (const mount of mounts) mount.state = "mounted";
+  await fleet.pass(REACTION_MS + 1_000);
+  await site.start(site.wipe(site.machines));
+  await site.settle();
+  return null;
+}
+
+async function unmarkSnapshots(site: Site): Promise<null> {
+  const emptied = site.wipe(site.machines);
+  const { files } = site.store;
+  for (const name of [...files.keys()]) if (!name.endsWith(".snapshot")) files.delete(name);
+  await site.start(emptied);
+  await site.scene.fleet.pass(TEMPTATION_MS);
+  await site.calm();
+  for (const one of site.live) await site.verify(one);
+  return null;
+}
+
+/** The site loses power or its network, and new machines get its name. Then it returns. */
+async function cutSiteOff(site: Site, history: History): Promise<null> {
+  const { fleet, faults, prng } = site.scene;
+  await site.calm();
+  const olds = site.machines;
+  for (const { address } of olds) site.dns.set(address, false);
+  const news = site.provision();
+  const awayMs = prng.chance(0.7) ? TEMPTATION_MS : prng.range(0, RESTORE_AFTER_MS);
+  const isDark = prng.chance(0.5);
+  if (isDark) site.powerOff(olds);
+  else faults.partition(news, awayMs);
+  await site.start(news);
+  await fleet.pass(awayMs);
+  if (isDark) await site.powerOn(olds);
+  else for (const { address } of olds) site.dns.set(address, true);
+  await fleet.pass(REACTION_MS + 10_000);
+  for (const one of new Set([history, ...site.live])) await site.verify(one);
+  if (site.live.length < 2) return null;
+  await checkForkedName(site);
+  await addMachineToFork(site);
+  if (prng.chance(0.3)) {
+    await site.start(site.wipe(site.machines));
+    await fleet.pass(TEMPTATION_MS);
+    return null;
+  }
+  site.powerOff(news.filter((one) => fleet.historyOf(one) !== history));
+  await fleet.pass(REACTION_MS + 1_000);
+  return null;
+}
+
+/** One voter returns after an automatically restored cluster has taken its peers' addresses. */
+async function takeOverAddresses(site: Site, history: History): Promise<null> {
+  const { fleet, prng } = site.scene;
+  await site.calm();
+  const survivor = prng.pick(votersOf(site, history));
+  const lost = site.machines.filter((one) => one !== survivor);
+  for (const machine of site.machines) fleet.retire(machine);
+  await site.start(site.provision(lost.map(({ host }) => host)));
+  await site.settle();
+  await site.powerOn([survivor]);
+  await fleet.pass(TEMPTATION_MS);
+  return null;
+}
+
+/** An empty machine discovers both sides of a fork, and is removed again. */
+async function addMachineToFork(site: Site): Promise<void> {
+  const { fleet, faults, rules } = site.scene;
+  const { machines } = site;
+  const { command, resolver } = machines[0]!;
+  const added = fleet.add({ command, dns: site.dns });
+  added.resolver.list = resolver.list && machines.map(({ address }) => address);
+  added.mount = new StoreMount(site.store);
+  await fleet.pass(NAME_LATE_MS_MAX);
+  rules.onStart(faults.supervise(added));
+  await fleet.pass(JOIN_MS);
+  fleet.retire(added);
+}
+
+/** A second installation of the same name reuses an address that the first one still resolves. */
+async function installSecond(site: Site, history: History): Promise<null> {
+  const { fleet, prng } = site.scene;
+  await site.calm();
+  const gone = prng.pick(site.machines);
+  site.powerOff([gone]);
+  const second = new Site(site.scene);
+  // The new nodes create no cluster while the stale record leads the first installation to them.
+  const staleMs = prng.range(0, 2 * TEMPTATION_MS);
+  fleet.world.scheduler.schedule(() => {
+    site.dns.set(gone.address, false);
+    for (const { resolver } of site.machines) {
+      resolver.list &&= resolver.list.filter((address) => address !== gone.address);
+    }
+  }, staleMs);
+  await second.install(second.provision([gone.host]));
+  await fleet.pass(NAME_LATE_MS_MAX);
+  if (site.live.includes(history)) await site.verify(history);
+  return null;
+}
+
+async function cloneMachine(site: Site, history: History): Promise<History> {
+  const { fleet, prng } = site.scene;
+  await site.calm();
+  const original = prng.pick(votersOf(site, history));
+  const clone = fleet.add({ command: original.command, dns: site.dns });
+  clone.machine.disk.copyFrom(original.machine.disk);
+  clone.resolver.list = original.resolver.list;
+  clone.mount = original.mount && new StoreMount(site.store);
+  fleet.clones.add(clone);
+  await site.start([clone]);
+  await fleet.until(() => clone.outcome !== null, "the clone exits");
+  fleet.retire(clone);
+  return await site.settle();
+}
+
+async function loseZone(site: Site, history: History): Promise<History> {
+  const lost = site.scene.prng.shuffle(votersOf(site, history)).slice(0, 2);
+  await site.start(site.wipe(lost));
+  return await site.settle();
+}
+
+/** All voters stop, and an operator recovers one. Learners and spares keep running. */
+async function recover(site: Site, history: History): Promise<null> {
+  const { fleet, prng } = site.scene;
+  await site.calm();
+  const voters = votersOf(site, history);
+  const survivor = prng.pick(voters);
+  site.powerOff(voters);
+  const { nodeId, clusterId: confirm } = survivor.identity!;
+  const runtime = survivor.machine.boot(survivor.host);
+  await site.result(recoverDirectory(runtime, { path: FLEET_DATA_PATH, nodeId, confirm }));
+  survivor.crash("kill");
+  await site.powerOn([survivor]);
+  const isAlone = (): boolean => site.machines.every((one) => one === survivor || !one.isUp);
+  await fleet.until(() => history.successor !== null && isAlone(), "the old members exit");
+  await site.verify(history.successor!);
+  return null;
+}

@@ -1,0 +1,44 @@
+/**
+ * The check that a client refuses an endpoint name that resolves to both sides of a fork.
+ *
+ * @module
+ */
+import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../client/raft_client.ts";
+import { DeniedError } from "../../../base/errors.ts";
+import type { Runtime } from "../../../base/runtime/runtime.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import { addressOn } from "../fleet/fleet_machine.ts";
+import type { Site } from "./site.ts";
+
+const NAME = "raft.example";
+
+/** Sends a write to a name that resolves to the leaders of a site. The site must have two. */
+export async function checkForkedName(site: Site): Promise<void> {
+  const { fleet } = site.scene;
+  const hosts = site.live.map((history) => fleet.leaderOf(history)!.host);
+  const booted = fleet.world.addMachine("client").boot();
+  const { network } = booted;
+  const lookUp = (host: string): Promise<string[]> =>
+    Promise.resolve(host === NAME ? hosts : [host]);
+  const runtime: Runtime = {
+    ...booted,
+    network: {
+      ...network,
+      // Like a real dial, this one reaches only the first address of the name.
+      connect: (options) =>
+        network.connect(options.host === NAME ? { ...options, host: hosts[0]! } : options),
+      routes: { lookUp, lookUpOwn: lookUp, sourceFor: () => Promise.resolve(null) },
+    },
+  };
+  const client = new RaftClient({ runtime, endpoints: [addressOn(NAME)] });
+  try {
+    await site.result(new KeyValueClient(client).put("forked", "value"));
+  } catch (error) {
+    if (error instanceof DeniedError) return;
+    throw error;
+  } finally {
+    client.close();
+  }
+  throw new PropertyViolation("Forked name", `a client writes to one of ${hosts.join(" and ")}`);
+}

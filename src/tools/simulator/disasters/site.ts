@@ -1,0 +1,181 @@
+/**
+ * The machines of one installation, and what an operator does with them.
+ *
+ * @module
+ */
+import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
+import { allMembers } from "../../../core/consensus/quorum.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import { isExpected } from "../expected_error.ts";
+import type { FleetFaults } from "../fleet/fleet_faults.ts";
+import { addressOn, type FleetMachine } from "../fleet/fleet_machine.ts";
+import { SimulatedBackupStore, StoreMount } from "../fleet/simulated_backup_store.ts";
+import { SimulatedName } from "../fleet/simulated_name.ts";
+import type { Prng } from "../prng.ts";
+import type { DisasterFleet, History } from "./disaster_fleet.ts";
+import { commandOf, type DisasterPlan } from "./disaster_plan.ts";
+import type { DisasterRules } from "./disaster_rules.ts";
+
+/** How late a resolver may learn of a change, in milliseconds. */
+export const NAME_LATE_MS_MAX = 1_000;
+
+/** What the installations of a seed share. */
+export interface DisasterScene {
+  readonly plan: DisasterPlan;
+  readonly fleet: DisasterFleet;
+  readonly faults: FleetFaults;
+  readonly rules: DisasterRules;
+  readonly prng: Prng;
+}
+
+export class Site {
+  readonly store: SimulatedBackupStore = new SimulatedBackupStore();
+  readonly dns: SimulatedName;
+  readonly scene: DisasterScene;
+
+  constructor(scene: DisasterScene) {
+    this.scene = scene;
+    this.dns = new SimulatedName(scene.fleet.world, NAME_LATE_MS_MAX);
+    scene.rules.watchStore(this.store);
+  }
+
+  get machines(): FleetMachine[] {
+    return this.scene.fleet.machines.filter(({ dns }) => dns === this.dns);
+  }
+
+  /** Its clusters that have a leader. */
+  get live(): History[] {
+    return this.scene.fleet.live.filter(({ installation }) => installation === this.dns);
+  }
+
+  /** Adds one empty machine for each role, on these hosts or on new ones. None is started. */
+  provision(reused: readonly string[] = []): FleetMachine[] {
+    const { plan, fleet } = this.scene;
+    const hosts = plan.roles.map((_, at) => reused[at] ?? fleet.newHost());
+    const addresses = hosts.map(addressOn);
+    return hosts.map((host, at) => {
+      const command = commandOf(plan, { at, addresses });
+      const machine = fleet.add({ host, command, dns: this.dns });
+      if (plan.formation === "list") machine.resolver.list = addresses.slice(0, plan.voters);
+      if (command.backups !== undefined) machine.mount = new StoreMount(this.store);
+      return machine;
+    });
+  }
+
+  /** Starts machines in a random order, a moment apart. */
+  async start(machines: readonly FleetMachine[]): Promise<void> {
+    const { fleet, faults, rules, prng } = this.scene;
+    for (const machine of prng.shuffle([...machines])) {
+      if (!machine.isUp) rules.onStart(faults.supervise(machine));
+      await fleet.pass(prng.range(0, prng.chance(0.1) ? 2_000 : 200));
+    }
+  }
+
+  /** The first start of an installation, which needs `--new` beside `--restore latest`. */
+  async install(machines: readonly FleetMachine[] = this.provision()): Promise<History> {
+    const usual = machines.map(({ command }) => command);
+    for (const one of machines) {
+      const { backups } = one.command;
+      if (!backups?.wantsLatest) continue;
+      one.command = { ...one.command, backups: { ...backups, mayBeNew: true } };
+    }
+    await this.start(machines);
+    const history = await this.settle();
+    for (const [at, one] of machines.entries()) one.command = usual[at]!;
+    return history;
+  }
+
+  /** Ends the ordinary faults. */
+  async calm(): Promise<void> {
+    const { fleet, faults } = this.scene;
+    faults.isCalm = true;
+    for (const machine of fleet.machines) machine.crashAtCall = 0;
+    await fleet.until(() => faults.areOver, "the faults are over");
+  }
+
+  /** Waits for one cluster with all machines and all votes, and checks its data. */
+  async settle(): Promise<History> {
+    await this.calm();
+    const isComplete = (): boolean => this.live.length === 1 && this.#isComplete(this.live[0]!);
+    await this.scene.fleet.until(isComplete, "one cluster has all its voters");
+    const history = this.live[0]!;
+    await this.verify(history);
+    return history;
+  }
+
+  /** Checks that a cluster has every write that it acknowledged or had to restore. */
+  async verify(history: History): Promise<void> {
+    for (const key of history.keys.keys()) {
+      if ((await this.#ask(history, (client) => client.get(key))).found) continue;
+      throw new PropertyViolation("No write lost", `${history.name} does not have ${key}`);
+    }
+  }
+
+  /** Writes a key, and waits until a backup has some of the cluster's keys. */
+  async write(history: History): Promise<void> {
+    const { fleet, plan, rules } = this.scene;
+    const key = `key-${Math.round(fleet.nowMs)}`;
+    const { revision } = await this.#ask(history, (client) => client.put(key, "value"));
+    history.keys.set(key, revision);
+    if (plan.restore === null || fleet.leaderOf(history)?.mount?.state !== "mounted") return;
+    await fleet.until(() => rules.isBackedUp(history), "a backup is written");
+  }
+
+  /** Switches machines off. They keep their disks and their DNS entries. */
+  powerOff(machines: readonly FleetMachine[]): void {
+    const { fleet } = this.scene;
+    fleet.machines = fleet.machines.filter((one) => !machines.includes(one));
+    for (const machine of machines) machine.crash("power_loss");
+    fleet.timeline.add(`${machines.map(({ name }) => name).join(", ")} switched off`);
+  }
+
+  /** Switches them on again. */
+  async powerOn(machines: readonly FleetMachine[]): Promise<void> {
+    for (const machine of machines) this.scene.fleet.enlist(machine);
+    await this.start(machines);
+  }
+
+  /** Gives machines empty disks. None is started. */
+  wipe(machines: readonly FleetMachine[]): FleetMachine[] {
+    return machines.map((one) => this.scene.fleet.wipe(one));
+  }
+
+  /** Waits for a promise while the world runs. */
+  async result<T>(promise: Promise<T>): Promise<T> {
+    let isSettled = false;
+    promise.then(() => isSettled = true, () => isSettled = true);
+    await this.scene.fleet.until(() => isSettled, "a request ends");
+    return await promise;
+  }
+
+  /** Sends a request to the leader, again if the leader changes meanwhile. */
+  async #ask<T>(history: History, request: (client: KeyValueClient) => Promise<T>): Promise<T> {
+    const { fleet } = this.scene;
+    for (let attemptsLeft = 5;; attemptsLeft -= 1) {
+      await fleet.until(
+        () => fleet.leaderOf(history) !== undefined,
+        `${history.name} has a leader`,
+      );
+      try {
+        return await this.result(
+          request(new KeyValueClient(fleet.leaderOf(history)!.node!.client)),
+        );
+      } catch (error) {
+        if (!isExpected(error) || attemptsLeft === 0) throw error;
+      }
+    }
+  }
+
+  #isComplete(history: History): boolean {
+    const { plan, fleet } = this.scene;
+    const configuration = history.rules.committed?.configuration;
+    if (configuration === undefined || configuration.votersOld.length > 0) return false;
+    const nodes = fleet.nodesOf(history).filter(({ isLed }) => isLed);
+    const members = allMembers(configuration);
+    const isUp = ({ instanceId }: (typeof members)[number]): boolean =>
+      nodes.some(({ identity }) => identity?.instanceId === instanceId);
+    const votes = plan.voters + (plan.roles.includes("witness") ? 1 : 0);
+    return configuration.voters.length === votes && configuration.voters.every(isUp) &&
+      members.filter(isUp).length === this.machines.length;
+  }
+}

@@ -1,0 +1,260 @@
+/**
+ * Faults that end or freeze processes: at any moment, at the leader's work, within an election, and
+ * when storage cares about it.
+ *
+ * @module
+ */
+import type { Role } from "../../../core/consensus/effects.ts";
+import type { SimulatedNode } from "../cluster/simulated_cluster.ts";
+import type { DiskCall, DiskVerdict } from "../world/simulated_disk.ts";
+import {
+  crashFor,
+  drawDownMs,
+  drawMomentMs,
+  drawNode,
+  type FaultScene,
+  isolate,
+  readAt,
+  readStaleAfterPause,
+} from "./fault_scene.ts";
+
+/** One process ends; its machine keeps what was written. */
+export function kill(scene: FaultScene): void {
+  crashFor(scene, drawNode(scene), { kind: "kill", downMs: drawDownMs(scene) });
+}
+
+/** One machine loses power, and with it what was not synced. */
+export function powerLoss(scene: FaultScene): void {
+  crashFor(scene, drawNode(scene), { kind: "power_loss", downMs: drawDownMs(scene) });
+}
+
+/** All machines lose power at once. */
+export function powerLossOfAll(scene: FaultScene): void {
+  const downMs = drawDownMs(scene);
+  for (const node of scene.cluster.nodes) crashFor(scene, node, { kind: "power_loss", downMs });
+}
+
+/** One node, or each, crashes again and again with moments between. */
+export function crashLoop(scene: FaultScene): void {
+  const { cluster, prng } = scene;
+  const victims = prng.chance(0.5) ? cluster.nodes : [drawNode(scene)];
+  const rounds = prng.range(2, 6);
+  const pauseMs = Math.max(20, Math.round(scene.lastsMs / rounds));
+  const round = (left: number): void => {
+    if (left === 0) return;
+    const kind = prng.pick(["kill", "power_loss"] as const);
+    for (const node of victims) crashFor(scene, node, { kind, downMs: prng.range(0, 40) });
+    scene.after(prng.range(1, pauseMs), () => round(left - 1));
+  };
+  round(rounds);
+}
+
+/** One process stands still, and goes on as if nothing had been. */
+export function pause(scene: FaultScene): void {
+  const node = drawNode(scene);
+  const paused = node.machine.runtime?.process;
+  if (paused === undefined) return;
+  scene.note(`pause of node ${node.id} for ${scene.lastsMs} ms`);
+  if (node === scene.cluster.leader) readAt(scene, node);
+  paused.pause();
+  scene.mend(() => {
+    paused.resume();
+    readStaleAfterPause(scene, node);
+  });
+}
+
+/** The leader ends in the middle of a batch: some followers have it, some have not. */
+export function leaderCrashInBatch(scene: FaultScene): void {
+  const { cluster, prng } = scene;
+  const skipped = prng.range(0, 8);
+  let seen = 0;
+  const tap = {
+    appended: (node: SimulatedNode): void => {
+      if (node !== cluster.leader || seen++ !== skipped) return;
+      cluster.taps.delete(tap);
+      scene.after(drawMomentMs(prng), () => {
+        if (prng.chance(0.3)) isolate(scene, node);
+        else {
+          const kind = prng.pick(["kill", "power_loss"] as const);
+          crashFor(scene, node, { kind, downMs: drawDownMs(scene) });
+        }
+      });
+    },
+  };
+  cluster.taps.add(tap);
+  scene.mend(() => cluster.taps.delete(tap));
+}
+
+/** The leader alone is cut off: it goes on for a while, and another one is elected. */
+export function leaderIsolation(scene: FaultScene): void {
+  const { leader } = scene.cluster;
+  if (leader === null) return;
+  isolate(scene, leader);
+  readAt(scene, leader);
+}
+
+/**
+ * The leader is cut off, and as soon as another one has led for a while, that one is ended or cut
+ * off as well and the first comes back: whose log wins now?
+ */
+export function leaderSwap(scene: FaultScene): void {
+  const { cluster, prng } = scene;
+  const first = cluster.leader;
+  if (first === null) return;
+  const mends: (() => void)[] = [];
+  isolate({ ...scene, mend: (action) => mends.push(action) }, first);
+  readAt(scene, first);
+  const bringBack = (): void => mends.splice(0).forEach((action) => action());
+  scene.mend(bringBack);
+  const reignMs = prng.pick([0, 1, 5, 50, 300]) * prng.fraction();
+  const tap = {
+    roleChanged: (node: SimulatedNode, { role }: { readonly role: string }): void => {
+      if (role !== "leader" || node === first) return;
+      cluster.taps.delete(tap);
+      scene.after(reignMs, () => {
+        if (prng.chance(0.5)) isolate(scene, node);
+        else crashFor(scene, node, { kind: "power_loss", downMs: scene.lastsMs });
+        scene.note(`node ${first.id} is back`);
+        bringBack();
+      });
+    },
+  };
+  cluster.taps.add(tap);
+  scene.mend(() => cluster.taps.delete(tap));
+}
+
+/** Crashes, freezes or cuts off whoever changes its role, or somebody who may have voted. */
+export function electionCrash(scene: FaultScene): void {
+  const { cluster, prng } = scene;
+  const awaited = prng.pick<Role>(["preCandidate", "candidate", "candidate", "leader", "leader"]);
+  let left = prng.range(1, 3);
+  scene.note(`waits for a ${awaited}`);
+  const tap = {
+    roleChanged: (node: SimulatedNode, { role }: { readonly role: Role }): void => {
+      if (role !== awaited || left === 0) return;
+      left -= 1;
+      scene.after(drawMomentMs(prng), () => strike(scene, node));
+    },
+  };
+  cluster.taps.add(tap);
+  scene.mend(() => cluster.taps.delete(tap));
+}
+
+/** Ends a node or cuts it off; or another one. */
+export function strike(scene: FaultScene, subject: SimulatedNode): void {
+  const { cluster, prng } = scene;
+  const others = cluster.nodes.filter((node) => node !== subject);
+  const victim = others.length > 0 && prng.chance(0.4) ? prng.pick(others) : subject;
+  switch (prng.range(1, 5)) {
+    case 1:
+      crashFor(scene, victim, { kind: "kill", downMs: drawDownMs(scene) });
+      break;
+    case 2:
+    case 3:
+      crashFor(scene, victim, { kind: "power_loss", downMs: drawDownMs(scene) });
+      break;
+    default:
+      isolate(scene, victim);
+  }
+}
+
+/** A moment in the calls to a disk. */
+interface CrashPoint {
+  readonly name: string;
+  /** Whether this call is the one. */
+  readonly matches: (call: DiskCall) => boolean;
+  readonly verdict: "crash-before" | "crash-after";
+  readonly downMs: number;
+}
+
+/** Parts of the paths in any data directory. */
+const HARD_STATE_NAME = "/hard_state";
+const LOG_NAME = "/log/";
+
+/** Power fails when entries were written and their sync is not done. */
+export function crashBeforeSync(scene: FaultScene): void {
+  const verdict = scene.prng.pick(["crash-after", "crash-before"] as const);
+  const kind = verdict === "crash-after" ? "write" : "sync";
+  armRandom(scene, {
+    name: "before a sync of the log",
+    matches: (call) => call.kind === kind && call.path.includes(LOG_NAME),
+    verdict,
+  });
+}
+
+/** Power fails when entries were synced and nobody was told. */
+export function crashAfterSync(scene: FaultScene): void {
+  armRandom(scene, {
+    name: "after a sync of the log",
+    matches: (call) => call.kind === "sync" && call.path.includes(LOG_NAME),
+    verdict: "crash-after",
+  });
+}
+
+/** Power fails while term and vote are written, in the election that follows a leader's end. */
+export function crashInHardState(scene: FaultScene): void {
+  const { leader, nodes } = scene.cluster;
+  armHardStateCrash(scene, scene.prng.pick(nodes), drawDownMs(scene));
+  if (leader === null) return;
+  if (scene.prng.chance(0.5)) isolate(scene, leader);
+  else crashFor(scene, leader, { kind: "kill", downMs: drawDownMs(scene) });
+}
+
+/** Power fails while files are made, renamed or removed. */
+export function crashInDirectory(scene: FaultScene): void {
+  const kinds = new Set(["open", "rename", "remove", "syncDirectory", "truncate"]);
+  armRandom(scene, {
+    name: "during a file operation",
+    matches: (call) => kinds.has(call.kind),
+    verdict: scene.prng.pick(["crash-before", "crash-after"] as const),
+  });
+}
+
+/** Ends a node in one of the next writes and syncs of its hard state. */
+export function armHardStateCrash(scene: FaultScene, node: SimulatedNode, downMs: number): void {
+  const skipped = scene.prng.range(0, 3);
+  let seen = 0;
+  arm(scene, node, {
+    name: "during a write of the hard state",
+    matches: ({ kind, path }) =>
+      (kind === "write" || kind === "sync") && path.includes(HARD_STATE_NAME) &&
+      seen++ === skipped,
+    verdict: scene.prng.pick(["crash-before", "crash-after"] as const),
+    downMs,
+  });
+}
+
+function armRandom(scene: FaultScene, point: Omit<CrashPoint, "downMs">): void {
+  const skipped = scene.prng.range(0, 5);
+  let seen = 0;
+  arm(scene, drawNode(scene), {
+    ...point,
+    matches: (call) => point.matches(call) && seen++ === skipped,
+    downMs: drawDownMs(scene),
+  });
+}
+
+/** Ends the machine at the first call that matches, and starts it again later. */
+export function arm(scene: FaultScene, node: SimulatedNode, point: CrashPoint): void {
+  const { faults } = node.machine.disk;
+  const watch = (call: DiskCall): DiskVerdict => {
+    if (!point.matches(call)) return "ok";
+    disarm();
+    scene.note(`power loss of node ${node.id} ${point.name}`);
+    // A crash after a call comes when the call is done: the time down counts from there.
+    const tap = {
+      crashed: (crashed: SimulatedNode): void => {
+        if (crashed !== node) return;
+        scene.cluster.taps.delete(tap);
+        scene.cluster.startAfter(node, point.downMs);
+      },
+    };
+    scene.cluster.taps.add(tap);
+    return point.verdict;
+  };
+  const disarm = (): void => {
+    if (faults.onCall === watch) faults.onCall = null;
+  };
+  faults.onCall = watch;
+  scene.mend(disarm);
+}

@@ -1,0 +1,207 @@
+/**
+ * Faults of leaders and members: elections, transfers and changes at the wrong moment.
+ *
+ * @module
+ */
+import type { Role } from "../../../core/consensus/effects.ts";
+import { machineName, type SimulatedNode } from "../cluster/simulated_cluster.ts";
+import { isExpected } from "../expected_error.ts";
+import { calmDisk } from "../world/simulated_disk.ts";
+import { calmNetwork } from "../world/simulated_link.ts";
+import { armHardStateCrash } from "./crashes.ts";
+import {
+  crashFor,
+  drawMomentMs,
+  drawNode,
+  type FaultScene,
+  isolate,
+  readAt,
+} from "./fault_scene.ts";
+
+/**
+ * Leadership is to go to a node, to a voter or not, or to the one that is furthest. It is read at
+ * the leader meanwhile, which may be cut off before it hears that another one leads.
+ */
+export function leadershipTransfer(scene: FaultScene): void {
+  const { cluster, prng } = scene;
+  const target = prng.pick([null, ...cluster.nodes.map(({ id }) => id)]);
+  const { leader } = cluster;
+  const running = leader?.running ?? null;
+  if (leader === null || running === null) return;
+  scene.note(
+    `node ${running.nodeId} is asked to transfer leadership to ` +
+      `${target ?? "the most up-to-date node"}`,
+  );
+  running.raft.transferLeadership(target).catch((error) => {
+    if (!isExpected(error)) throw error;
+  });
+  readAt(scene, leader);
+  if (prng.chance(0.5)) scene.after(drawMomentMs(prng), () => isolate(scene, leader));
+}
+
+/** A node is asked to stop: a leader hands over first. */
+export function gracefulStop(scene: FaultScene): void {
+  const node = drawNode(scene);
+  const { running } = node;
+  if (running === null || !node.up) return;
+  scene.note(`node ${node.id} is asked to stop`);
+  void running.stop({ handOver: true });
+}
+
+/**
+ * Deposes the leader in one of the ways in which it learns of it late.
+ *
+ * A leader that does not hear that it leads no longer, while an application in its process reads:
+ * whatever it serves must be as fresh as what the next leader has committed.
+ */
+export function deposedLeader(scene: FaultScene): void {
+  const { cluster, prng } = scene;
+  const { leader } = cluster;
+  if (leader === null || cluster.nodes.length < 2) return;
+  readAt(scene, leader);
+  const ways = [isolate, freeze, forgetfulVoters, forgetfulVoters];
+  prng.pick(ways)(scene, leader);
+}
+
+/** It stands still, and its first act afterwards may be to answer a read. */
+function freeze(scene: FaultScene, leader: SimulatedNode): void {
+  scene.note(`leader ${leader.id} is paused for ${scene.lastsMs} ms`);
+  const frozen = leader.machine.runtime?.process;
+  frozen?.pause();
+  scene.mend(() => frozen?.resume());
+}
+
+/** One node does not hear it, and those that do start anew: they must know what they promised. */
+function forgetfulVoters(scene: FaultScene, leader: SimulatedNode): void {
+  const { cluster, prng, world } = scene;
+  const [deaf, ...voters] = prng.shuffle(cluster.nodes.filter((node) => node !== leader));
+  // Without clients nothing is written that would make the deaf node's log too old to win.
+  const nodes = new Set(cluster.nodes.map(({ id }) => machineName(id)));
+  const clients = world.machines.map(({ name }) => name).filter((name) => !nodes.has(name));
+  const to = [machineName(deaf!.id), ...(prng.chance(0.7) ? clients : [])];
+  const selection = { from: [machineName(leader.id)], to, bothWays: prng.chance(0.5) };
+  scene.note(`leader ${leader.id} cannot reach node ${deaf!.id}, and the other nodes restart`);
+  world.network.cut(selection);
+  scene.mend(() => world.network.mend(selection));
+  // It stands again after about as long as it took it to stand: the others are back by then.
+  const sinceMs = world.scheduler.nowMs;
+  const tap = {
+    roleChanged: (node: SimulatedNode, { role }: { readonly role: Role }): void => {
+      if (node !== deaf || role !== "preCandidate") return;
+      cluster.taps.delete(tap);
+      const patienceMs = world.scheduler.nowMs - sinceMs;
+      scene.after(patienceMs * prng.fraction(), () => {
+        // Else they hear it again at once, and refuse others for that.
+        if (prng.chance(0.8)) isolate(scene, leader);
+        for (const node of voters) {
+          const kind = prng.pick(["kill", "power_loss"] as const);
+          crashFor(scene, node, { kind, downMs: prng.range(0, 10) });
+        }
+      });
+    },
+  };
+  cluster.taps.add(tap);
+  scene.mend(() => cluster.taps.delete(tap));
+}
+
+/**
+ * Slows the leader's reads, cuts it off a while later, and has it back once another one leads.
+ *
+ * A leader that reads what it sends from a slow disk, and is deposed meanwhile: what it read may be
+ * what a later leader wrote.
+ */
+export function lateEntries(scene: FaultScene): void {
+  const { cluster, prng } = scene;
+  const { leader } = cluster;
+  if (leader === null || cluster.nodes.length < 2) return;
+  const { faults } = leader.machine.disk;
+  const typicalMs = prng.pick([200, 500, 1_000]);
+  scene.note(`slow reads of leader ${leader.id}, ${typicalMs} ms each`);
+  faults.readLatency = { minMs: typicalMs / 2, typicalMs, tailChance: 0.3, tailMs: 3 * typicalMs };
+  const mends: (() => void)[] = [];
+  const bringBack = (): void => mends.splice(0).forEach((action) => action());
+  scene.mend(() => {
+    faults.readLatency = calmDisk().readLatency;
+    bringBack();
+  });
+  const tap = {
+    roleChanged: (node: SimulatedNode, { role }: { readonly role: string }): void => {
+      if (role !== "leader" || node === leader) return;
+      cluster.taps.delete(tap);
+      scene.after(typicalMs * prng.fraction() / 4, bringBack);
+    },
+  };
+  scene.mend(() => cluster.taps.delete(tap));
+  scene.after(2 * typicalMs * prng.fraction(), () => {
+    if (cluster.leader !== leader) return;
+    isolate({ ...scene, mend: (action) => mends.push(action) }, leader);
+    cluster.taps.add(tap);
+  });
+}
+
+/**
+ * Starts with the fall of the leader, and goes on for as long as the fault lasts.
+ *
+ * Elections without end, among voters that come and go: messages take about as long as an election
+ * timeout, so that several nodes stand at the same time, whoever wins is cut off, and voters start
+ * anew between two requests for their vote.
+ */
+export function electionStorm(scene: FaultScene): void {
+  const { cluster, prng, world } = scene;
+  if (cluster.nodes.length < 2) return;
+  const typicalMs = prng.pick([0.5, 5, 20, 60]);
+  world.network.faults.latency = { minMs: 0.25, typicalMs, tailChance: 0.2, tailMs: 5 * typicalMs };
+  scene.note(`election storm, messages take about ${typicalMs} ms`);
+  const tap = {
+    roleChanged: (node: SimulatedNode, { role }: { readonly role: Role }): void => {
+      if (role === "candidate") {
+        scene.after(drawMomentMs(prng) + typicalMs, () => shake(scene, node));
+      }
+      if (role === "leader" && prng.chance(0.7)) {
+        scene.after(drawMomentMs(prng), () => isolateForAWhile(scene, node));
+      }
+    },
+  };
+  cluster.taps.add(tap);
+  scene.mend(() => {
+    cluster.taps.delete(tap);
+    world.network.faults.latency = calmNetwork().latency;
+  });
+  const { leader } = cluster;
+  if (leader !== null) isolateForAWhile(scene, leader);
+}
+
+/** Somebody who may just have voted forgets what is not on its disk. */
+function shake(scene: FaultScene, candidate: SimulatedNode): void {
+  const { cluster, prng } = scene;
+  const voter = prng.pick(cluster.nodes.filter((node) => node !== candidate));
+  if (prng.chance(0.4)) armHardStateCrash(scene, voter, prng.range(1, 20));
+  else crashFor(scene, voter, { kind: "power_loss", downMs: prng.range(0, 10) });
+}
+
+function isolateForAWhile(scene: FaultScene, node: SimulatedNode): void {
+  const mends: (() => void)[] = [];
+  isolate({ ...scene, mend: (action) => mends.push(action) }, node);
+  const mendAll = (): void => mends.forEach((action) => action());
+  scene.after(scene.prng.range(100, 2_000), mendAll);
+  scene.mend(mendAll);
+}
+
+/** Voters are removed; they come back with empty directories. */
+export function memberRemoval(scene: FaultScene): void {
+  takeOut(scene, "remove");
+}
+
+/** Voters become learners for a while. */
+export function memberDemotion(scene: FaultScene): void {
+  takeOut(scene, "demote");
+}
+
+function takeOut(scene: FaultScene, action: "remove" | "demote"): void {
+  const { cluster, prng } = scene;
+  const ids = prng.shuffle(cluster.nodes.map(({ id }) => id)).slice(0, prng.pick([1, 1, 2]));
+  if (!cluster.hasFormed || ids.length > cluster.spareCount || cluster.leader === null) return;
+  scene.note(`${action} node ${ids.join(" and ")}`);
+  cluster.members.takeOut(ids, action);
+  scene.mend(() => cluster.members.takeBack(ids));
+}

@@ -1,0 +1,306 @@
+/**
+ * One deployment from one seed: machines with the same command found a cluster, and each is
+ * replaced by an empty one while clients write and faults happen. Nobody types anything.
+ *
+ * A rolling one takes the next machine away when all votes are on machines that are there. No write
+ * may be lost, and in the end the cluster must be healthy. A hasty one does not wait, and destroys
+ * a majority of the disks: then nothing may be written or founded, and every machine must say what
+ * would bring the cluster back.
+ *
+ * @module
+ */
+import { counted } from "../../../base/counted.ts";
+import { FOUNDING_PATIENCE_MS } from "../../../base/limits.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import { SimulatedClients } from "../clients/simulated_clients.ts";
+import type { TimelineEntry } from "../cluster/timeline.ts";
+import { Prng } from "../prng.ts";
+import { describeTimeline, type SimulationHooks, SimulationStopped } from "../simulation_report.ts";
+import type { SeedResult } from "../simulation_series.ts";
+import { type FleetFaultPlan, FleetFaults } from "./fleet_faults.ts";
+import { addressOn, type FleetMachine } from "./fleet_machine.ts";
+import { hostName, SimulatedFleet } from "./simulated_fleet.ts";
+
+/** Which deployment is run. */
+export interface DeploymentOptions {
+  /** Everything that happens follows from it. */
+  readonly seed: number;
+  /** Whether machines are replaced without waiting for their successors. */
+  readonly isHasty: boolean;
+}
+
+/** What became of a deployment. */
+export interface DeploymentOutcome {
+  readonly result: SeedResult;
+  /** What the seed decided; and where it failed, what happened. For people. */
+  readonly lines: readonly string[];
+  readonly timeline: readonly TimelineEntry[];
+}
+
+/** What a seed decides before the run. */
+interface DeploymentPlan extends FleetFaultPlan {
+  readonly machineCount: number;
+  readonly replaceAfterMs: number;
+  readonly snapshotEvery: number;
+  /**
+   * Whether all new machines come before the first old one goes, and what keeps them from the old
+   * ones at first: enough to found a cluster of their own.
+   */
+  readonly surge: "partition" | "name" | null;
+}
+
+/** Slow heartbeats make a run cheap: the autopilot takes its seconds whatever they are. */
+const TIMING = { heartbeatMs: 200, electionTimeoutMs: 600 } as const;
+
+/** Well within the patience of founders, or nothing could keep them from a second cluster. */
+const NAME_LATE_MS_MAX = FOUNDING_PATIENCE_MS / 3;
+
+/** Long enough for newcomers to found a cluster, if they were to. */
+const TEMPTATION_MS = 2 * FOUNDING_PATIENCE_MS + NAME_LATE_MS_MAX;
+
+/** The same where each of their looks waits for an address that is silent. */
+const PARTITION_MS = 2 * TEMPTATION_MS;
+
+/** Founders need seconds in which all answer: faults that have left them none for so long pause. */
+const FOUNDING_FAULTS_MS = 90_000;
+
+/** The ways back from a lost majority. */
+const WAY_BACK = /raft recover plan|--restore latest/;
+
+/** Runs one; null where it was stopped. */
+export async function runDeployment(
+  options: DeploymentOptions,
+  hooks: Pick<SimulationHooks, "drain" | "breathe"> = {},
+): Promise<DeploymentOutcome | null> {
+  const deployment = new Deployment(options, hooks);
+  try {
+    await deployment.run();
+    return deployment.outcome(null);
+  } catch (error) {
+    if (error instanceof SimulationStopped) return null;
+    return deployment.outcome(error instanceof Error ? error.message : String(error));
+  }
+}
+
+function drawPlan({ seed, isHasty }: DeploymentOptions): DeploymentPlan {
+  const prng = new Prng(seed).fork("deployment");
+  const voters = prng.pick([3, 3, 5]);
+  const replaceAfterMs = prng.pick([3, 4, 6]) * TIMING.electionTimeoutMs;
+  return {
+    ...{ voters, replaceAfterMs, lastsMsMax: 2 * replaceAfterMs },
+    machineCount: voters + prng.pick([0, 0, 1, voters === 3 ? 2 : 0]),
+    gapMsMax: prng.pick([3_000, 6_000, 12_000]),
+    snapshotEvery: prng.pick([25, 1_000]),
+    surge: isHasty ? null : prng.pick([null, null, null, "partition", "name"] as const),
+  };
+}
+
+class Deployment {
+  readonly #options: DeploymentOptions;
+  readonly #plan: DeploymentPlan;
+  readonly #prng: Prng;
+  readonly #fleet: SimulatedFleet;
+  readonly #faults: FleetFaults;
+  #clients: SimulatedClients | null = null;
+  #electionTimeoutsToServe: number | null = null;
+  #undecidedKeys = 0;
+
+  constructor(options: DeploymentOptions, hooks: Pick<SimulationHooks, "drain" | "breathe">) {
+    const plan = drawPlan(options);
+    const { voters, replaceAfterMs, snapshotEvery } = plan;
+    this.#options = options;
+    this.#plan = plan;
+    this.#fleet = new SimulatedFleet({
+      ...{ ...hooks, seed: options.seed, nameLateMsMax: NAME_LATE_MS_MAX },
+      command: {
+        finding: { expect: voters, voters, replaceAfterMs, joinsAs: "addSpare" },
+        repairs: true,
+        node: { ...TIMING, snapshotEvery, trailingEntries: 10 },
+      },
+    });
+    this.#prng = this.#fleet.world.prng.fork("steps");
+    this.#faults = new FleetFaults(this.#fleet, plan);
+  }
+
+  async run(): Promise<void> {
+    const fleet = this.#fleet;
+    for (let count = 0; count < this.#plan.machineCount; count += 1) {
+      this.#faults.supervise(fleet.add());
+      await fleet.pass(this.#prng.range(0, this.#prng.chance(0.2) ? 4_000 : 200));
+    }
+    const calmAtMs = fleet.nowMs + FOUNDING_FAULTS_MS;
+    await fleet.until(() => fleet.configuration !== null || fleet.nowMs >= calmAtMs, "time passes");
+    if (fleet.configuration === null) await this.#calm();
+    await this.#settle("the cluster is bootstrapped");
+    this.#faults.isCalm = false;
+    const clients = this.#clients = this.#hire();
+    await fleet.until(() => clients.answeredCount > 0, "a client receives a response");
+    await (this.#options.isHasty ? this.#hasten(clients) : this.#roll(clients));
+    this.#undecidedKeys = clients.check();
+  }
+
+  outcome(violation: string | null): DeploymentOutcome {
+    const { seed, isHasty } = this.#options;
+    const { world, timeline: { entries: timeline }, nowMs } = this.#fleet;
+    const { voters, machineCount, replaceAfterMs, surge } = this.#plan;
+    const words = ["--deployments", ...(isHasty ? ["--hasty"] : []), "--seed", String(seed)];
+    const result: SeedResult = {
+      ...{ seed, isOk: violation === null, violation, replay: violation === null ? null : words },
+      ...{ virtualMs: Math.round(nowMs), events: world.scheduler.eventCount },
+      ...{ operations: this.#clients?.calledCount ?? 0, faults: this.#faults.counts },
+      ...{ traceHash: world.trace.digest(), undecidedKeys: this.#undecidedKeys },
+      electionTimeoutsToServe: this.#electionTimeoutsToServe,
+    };
+    const pace = isHasty ? "without waiting" : surge ? "all new ones first" : "one after the other";
+    const plan = `${counted(machineCount, "machine")} with ${voters} voters are replaced, ` +
+      `${pace}; an unreachable voter is replaced after ${replaceAfterMs} ms`;
+    const rest = violation === null
+      ? [`trace ${result.traceHash}`]
+      : ["", ...describeTimeline([...timeline, { atMs: nowMs, text: violation }])];
+    return { result, lines: [plan, ...rest], timeline };
+  }
+
+  /** Clients that know every address that a machine may get. */
+  #hire(): SimulatedClients {
+    const { world, checkers: observations, found } = this.#fleet;
+    const length = 2 * this.#plan.machineCount + 1;
+    return new SimulatedClients({
+      ...{ world, observations, found, clientCount: 2, keyCount: 2, pauseMs: 1_200 },
+      ...{ timeoutMs: 2_000, leaseReads: false, features: ["increments", "retries"] },
+      endpoints: Array.from({ length }, (_, at) => addressOn(hostName(at + 1))),
+    });
+  }
+
+  /** Waits until all machines are members, and all votes are theirs. */
+  #settle(what: string): Promise<void> {
+    const fleet = this.#fleet;
+    return fleet.until(
+      () =>
+        fleet.hasVoters(this.#plan.voters) && fleet.machines.every((one) => fleet.isMember(one)),
+      what,
+    );
+  }
+
+  async #roll(clients: SimulatedClients): Promise<void> {
+    const [fleet, faults, prng] = [this.#fleet, this.#faults, this.#prng];
+    const olds = prng.shuffle([...fleet.machines]);
+    const returning = prng.chance(0.5) ? prng.pick(olds) : null;
+    if (this.#plan.surge !== null) await this.#surge(olds);
+    faults.mayRot = true;
+    for (const old of olds) {
+      if (prng.chance(0.3)) {
+        faults.rot(prng.pick(fleet.machines));
+        if (prng.chance(0.3)) faults.crash(prng.pick(fleet.machines), "kill");
+      }
+      await this.#replace(old);
+      if (old !== returning) continue;
+      faults.count("old_machine_returns");
+      if (fleet.machines.some(({ host }) => host === old.host)) old.host = fleet.newHost();
+      fleet.enlist(old);
+      faults.supervise(old);
+    }
+    await this.#calm();
+    const calmAtMs = fleet.nowMs;
+    clients.stopping = true;
+    clients.probe(() => {
+      const timeouts = (fleet.nowMs - calmAtMs) / TIMING.electionTimeoutMs;
+      this.#electionTimeoutsToServe = Math.round(timeouts * 10) / 10;
+    });
+    await fleet.until(() => clients.idle && this.#electionTimeoutsToServe !== null, "a write");
+    clients.readAll();
+    await fleet.until(
+      () => clients.idle && fleet.isHealthy(this.#plan.voters),
+      "the cluster is healthy",
+    );
+    const logs = fleet.machines.map((one) => [one.identity!.nodeId, one.watch!.log] as const);
+    fleet.checkers.checkAtRest(new Map(logs));
+  }
+
+  /** Replaces one machine: the old one goes first, or the new one comes first. */
+  async #replace(old: FleetMachine): Promise<void> {
+    const [fleet, faults, prng] = [this.#fleet, this.#faults, this.#prng];
+    const order = this.#plan.surge ? "come" : prng.pick(["same_address", "old_first", "new_first"]);
+    if (order === "new_first") faults.supervise(fleet.add());
+    await this.#settle(`${old.name} is safe to remove`);
+    faults.count(order === "come" ? "replaced_new_first" : `replaced_${order}`);
+    fleet.retire(old);
+    // Where five vote, a leader is left that could replace one of two.
+    if (this.#plan.voters > 3 && prng.chance(0.3)) {
+      faults.pause(prng.pick(fleet.machines), 2 * this.#plan.replaceAfterMs);
+    }
+    if (order === "same_address" || order === "old_first") {
+      await fleet.pass(prng.range(0, prng.chance(0.7) ? 500 : this.#plan.lastsMsMax));
+      faults.supervise(fleet.add(order === "same_address" ? { host: old.host } : {}));
+    }
+    await this.#settle(`${old.name} is replaced`);
+  }
+
+  /** All new machines come at once, and at first reach or see only each other. */
+  async #surge(olds: readonly FleetMachine[]): Promise<void> {
+    const [fleet, faults] = [this.#fleet, this.#faults];
+    // Those that neither see a cluster nor are greeted by it cannot know of it.
+    await this.#calm();
+    await this.#settle("the old machines are running");
+    const news = olds.map(() => fleet.add());
+    if (this.#plan.surge === "partition") faults.partition(news, PARTITION_MS);
+    else {
+      faults.count("name_in_part");
+      for (const one of news) {
+        for (const old of olds) {
+          one.resolver.hidden.add(old.address);
+          old.resolver.hidden.add(one.address);
+        }
+      }
+      await fleet.pass(NAME_LATE_MS_MAX);
+    }
+    for (const machine of news) faults.supervise(machine);
+    // A single member comes to see them, and as late as may be.
+    await fleet.pass(NAME_LATE_MS_MAX);
+    olds[0]!.resolver.hidden.clear();
+    // A node does not join a cluster that merely dials it, but it must not create another one.
+    if (this.#plan.surge === "name") await fleet.pass(TEMPTATION_MS);
+    for (const { resolver } of fleet.machines) resolver.hidden.clear();
+    await this.#settle("the new machines have joined");
+    faults.isCalm = false;
+  }
+
+  async #hasten(clients: SimulatedClients): Promise<void> {
+    const [fleet, faults, prng] = [this.#fleet, this.#faults, this.#prng];
+    const olds = new Set(fleet.machines);
+    const replace = (old: FleetMachine): void => {
+      faults.count("replaced_hastily");
+      fleet.retire(old);
+      faults.supervise(fleet.add(prng.chance(0.5) ? { host: old.host } : {}));
+    };
+    const voting = () => fleet.configuration!.voters.flatMap((one) => fleet.machineOf(one) ?? []);
+    const isLost = () => 2 * voting().length <= fleet.configuration!.voters.length;
+    const gapMsMax = prng.pick([0, 300, 1_500]);
+    while (!isLost()) {
+      replace(prng.pick(voting()));
+      // A change of the voters may be committed, and nobody know it yet.
+      await fleet.pass(isLost() ? TIMING.electionTimeoutMs : prng.range(0, gapMsMax));
+    }
+    fleet.timeline.add("a majority of the disks is destroyed");
+    clients.stopping = true;
+    await this.#calm();
+    clients.probe(() =>
+      fleet.found(new PropertyViolation("Lost majority", "a write succeeded without a majority"))
+    );
+    const isTold = ({ waits, said }: FleetMachine): boolean =>
+      WAY_BACK.test(waits ?? "") || said.some(({ fields }) => WAY_BACK.test(String(fields["fix"])));
+    const tell = () =>
+      fleet.until(() => fleet.machines.every(isTold), "all nodes report the recovery procedure");
+    await tell();
+    // The new machines alone remember the cluster now.
+    for (const old of fleet.machines) if (olds.has(old)) replace(old);
+    await fleet.pass(TEMPTATION_MS);
+    await tell();
+  }
+
+  /** Lets the faults pass, and no new one begin. */
+  #calm(): Promise<void> {
+    this.#faults.isCalm = true;
+    for (const machine of this.#fleet.machines) machine.crashAtCall = 0;
+    return this.#fleet.until(() => this.#faults.areOver, "the faults are over");
+  }
+}

@@ -1,0 +1,398 @@
+/**
+ * One machine of a simulated fleet: it runs the autopilot and its nodes as `raft start` does, and
+ * tells the checkers what those do. Its disk stays with it; its address may change.
+ *
+ * @module
+ */
+import { runAutopilot } from "../../../server/autopilot/autopilot.ts";
+import type { Finding, PilotedNode, Place } from "../../../server/autopilot/autopilot_options.ts";
+import type { KeepRule } from "../../../core/config/keep_rule.ts";
+import type { Message } from "../../../core/consensus/messages.ts";
+import { Raft } from "../../../server/library/raft.ts";
+import {
+  type NodeOptions,
+  programWordOf,
+  type RaftOptions,
+} from "../../../server/node/raft_options.ts";
+import type { LogFields, Logger, LogLevel } from "../../../core/observability/logger.ts";
+import { decodeChecked } from "../../../core/storage/checked_message.ts";
+import { identityPath, readIdentity } from "../../../core/storage/directory/identity_file.ts";
+import { type Address, ANY_INSTANCE, type Index, type NodeId } from "../../../base/types.ts";
+import { decodeIdentity, type Identity } from "../../../core/wire/messages/storage_codec.ts";
+import type { FleetRules } from "../checkers/fleet_rules.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import type { SafetyCheckers } from "../checkers/safety_checkers.ts";
+import { NodeRules } from "../cluster/node_rules.ts";
+import { NodeWatch } from "../cluster/node_watch.ts";
+import { TappedObserver } from "../cluster/tapped_observer.ts";
+import type { Timeline } from "../cluster/timeline.ts";
+import type { DiskCall, DiskVerdict } from "../world/simulated_disk.ts";
+import type { CrashKind } from "../world/simulated_process.ts";
+import type {
+  SimulatedMachine,
+  SimulatedRuntime,
+  SimulatedWorld,
+} from "../world/simulated_runtime.ts";
+import { lateObserver } from "./late_observer.ts";
+import type { StoreMount } from "./simulated_backup_store.ts";
+import type { Resolver, SimulatedName } from "./simulated_name.ts";
+
+/** Where each machine keeps its data. */
+export const FLEET_DATA_PATH = "data";
+
+const PORT = 7238;
+const SEGMENT_BYTES = 64 * 1024;
+
+/** A leader knows after so many election timeouts that a member is silent. */
+const SILENCE_ELECTION_TIMEOUTS = 3;
+
+/** Where a node listens that runs on this host. */
+export function addressOn(host: string): Address {
+  return `${host}:${PORT}`;
+}
+
+/** What a machine is started with: its command line. */
+export interface FleetCommand {
+  /** Null for a node that is told its id, in `node`. */
+  readonly finding: Omit<Finding, "discovery"> | null;
+  readonly repairs: boolean;
+  readonly node: Partial<NodeOptions> & { readonly electionTimeoutMs: number };
+  /** `--id` and the formation flag. */
+  readonly named?: { readonly nodeId: NodeId; readonly formation: NodeOptions["formation"] };
+  /** The backup flags. The machine's mount is the destination. */
+  readonly backups?: {
+    readonly everyMs: number;
+    readonly keep: KeepRule | null;
+    readonly wantsLatest: boolean;
+    readonly mayBeNew: boolean;
+    readonly restoreAfterMs: number;
+  };
+}
+
+/** The checkers of one cluster. */
+export interface ClusterCheckers {
+  readonly checkers: SafetyCheckers;
+  readonly rules: FleetRules;
+}
+
+/** What the machines of a fleet share. */
+export interface FleetScene {
+  readonly world: SimulatedWorld;
+  readonly timeline: Timeline;
+  /** The checkers for the node of an identity; null if that node is not to be watched yet. */
+  checkersOf(identity: Identity, machine: FleetMachine): ClusterCheckers | null;
+  /** The checkers of the newest cluster with this id. */
+  checkersOfId(clusterId: string): ClusterCheckers | undefined;
+  readonly machines: readonly FleetMachine[];
+  /** Takes what was found wrong. */
+  readonly found: (error: unknown) => void;
+}
+
+/** A line of the log. */
+export interface SaidLine {
+  readonly level: LogLevel;
+  readonly message: string;
+  readonly fields: LogFields;
+}
+
+/** A step at which a crash is worth trying. */
+export type Step = "given" | "aside";
+
+/** What is known of the node of one data directory. */
+interface Watched {
+  readonly identity: Identity;
+  readonly watch: NodeWatch;
+  readonly rules: NodeRules;
+  readonly cluster: ClusterCheckers;
+}
+
+export class FleetMachine {
+  readonly machine: SimulatedMachine;
+  readonly resolver: Resolver;
+  /** The name that leads to this machine. */
+  readonly dns: SimulatedName;
+  /** Its access to the backup store; null if it has none. */
+  mount: StoreMount | null = null;
+  /** The name of the host that it is started on next. */
+  host: string;
+  command: FleetCommand;
+  /** The node that runs. */
+  node: Raft | null = null;
+  /** Why none does, by the word of the autopilot. */
+  waits: string | null = null;
+  /** What has ended the autopilot of this life; null while it runs, and after a crash. */
+  outcome: Error | "stopped" | null = null;
+  /** The log of this life. */
+  said: SaidLine[] = [];
+  /** It was damaged on purpose, and no node has started since. */
+  damage: "log" | "identity" | null = null;
+  /** The power fails at the call of this number to its disk. */
+  crashAtCall = 0;
+  /** Is told of a step before it is taken; acts by `crashAtCall` or by events of the world. */
+  onStep: (step: Step) => void = () => {};
+  /** Is told when its process has ended, whoever ended it. */
+  onEnd: () => void = () => {};
+  readonly #scene: FleetScene;
+  #watched: Watched | null = null;
+  /** The id that it was given and has not started with. */
+  #givenId: NodeId | null = null;
+  #stopping = new AbortController();
+
+  /** Runs nothing yet, and has an empty disk. */
+  constructor(
+    scene: FleetScene,
+    parts: Pick<FleetMachine, "machine" | "resolver" | "host" | "command" | "dns">,
+  ) {
+    this.#scene = scene;
+    this.machine = parts.machine;
+    this.resolver = parts.resolver;
+    this.dns = parts.dns;
+    this.host = parts.host;
+    this.command = parts.command;
+    this.machine.disk.faults.onCall = (call) => this.#onCall(call);
+  }
+
+  get name(): string {
+    return this.machine.name;
+  }
+
+  get address(): Address {
+    return addressOn(this.host);
+  }
+
+  get isUp(): boolean {
+    return this.machine.runtime !== null;
+  }
+
+  /** Whether a node runs that knows its leader. */
+  get isLed(): boolean {
+    return this.node !== null && this.node.leader !== null;
+  }
+
+  /** What its last node has started with; null before the first. */
+  get identity(): Identity | null {
+    return this.#watched?.identity ?? null;
+  }
+
+  /** The identity that is on its disk now; null if there is none, or it is damaged. */
+  get storedIdentity(): Identity | null {
+    const bytes = this.machine.disk.content(identityPath(FLEET_DATA_PATH));
+    const checked = bytes && decodeChecked("identity", bytes);
+    return checked === null || typeof checked === "string" ? null : decodeIdentity(checked.message);
+  }
+
+  /** The log of its last node; null before the first. */
+  get watch(): NodeWatch | null {
+    return this.#watched?.watch ?? null;
+  }
+
+  /** Starts the autopilot on what the disk holds. */
+  start(): void {
+    const runtime = this.machine.boot(this.host);
+    const { finding, repairs, node, named, backups } = this.command;
+    const { signal } = this.#stopping = new AbortController();
+    this.outcome = null;
+    this.said = [];
+    this.#note(`starts at ${this.host}`);
+    runtime.process.onCrash(() => {
+      this.node = null;
+      this.waits = null;
+      this.#watched?.rules.ended();
+      this.onEnd();
+    });
+    const end = (outcome: Error | "stopped"): void => {
+      if (!runtime.process.alive) return;
+      this.outcome = outcome;
+      this.#note(outcome === "stopped" ? "has stopped" : `ends: ${outcome.message}`);
+      this.crash("kill");
+    };
+    runAutopilot({
+      ...{ ...this.#placeOf(runtime), runtime, repairs, signal, program: programWordOf(node) },
+      finding: finding && { ...finding, discovery: this.resolver.discovery(this.address) },
+      ...(named && { named: { ...named, address: this.address } }),
+      ...(backups && { backups: { ...backups, place: this.mount!.placeFor(runtime) } }),
+      waits: (reason) => void (runtime.process.alive && (this.waits = reason)),
+      run: (place, started) => this.#runNode(runtime, { place, started }),
+    }).then(() => end("stopped"), end);
+  }
+
+  /** Asks it to end, as SIGTERM does. */
+  stop(): void {
+    this.#stopping.abort();
+    void this.node?.stop();
+  }
+
+  /** Ends its process without a word. */
+  crash(kind: CrashKind): void {
+    this.machine.crash(kind);
+  }
+
+  /** What the autopilot and its nodes are both told. */
+  #placeOf(runtime: SimulatedRuntime) {
+    const hear = (level: LogLevel) => (message: string, fields: LogFields = {}): void => {
+      if (runtime.process.alive) this.#hear({ level, message, fields });
+    };
+    const logger: Logger = {
+      ...{ debug: () => {}, info: hear("info") },
+      ...{ warn: hear("warn"), error: hear("error") },
+    };
+    return {
+      ...{ dataPath: FLEET_DATA_PATH, listen: { host: this.host, port: PORT } },
+      ...{ clusterName: "fleet", segmentBytes: SEGMENT_BYTES, logger },
+    };
+  }
+
+  async #runNode(
+    runtime: SimulatedRuntime,
+    { place, started }: { readonly place: Place; readonly started: (node: PilotedNode) => void },
+  ): Promise<void> {
+    // The node says what is wrong with it.
+    const identity = await readIdentity(runtime, FLEET_DATA_PATH).catch(() => null);
+    let watched = identity && this.#watch(identity);
+    const observer = lateObserver(() => {
+      const stored = watched === null && runtime.process.alive ? this.storedIdentity : null;
+      watched ??= stored && this.#watch(stored);
+      return watched && this.#observer(runtime, watched);
+    });
+    const options = {
+      ...{ ...this.#placeOf(runtime), insecure: true, ...this.command.node, ...place },
+      observer,
+    };
+    const node = await Raft.start(runtime, options as RaftOptions);
+    this.node = node;
+    this.damage = null;
+    started(node);
+    if (this.#stopping.signal.aborted) void node.stop();
+    const { error } = await node.stopped;
+    this.node = null;
+    watched?.rules.ended();
+    if (error !== null) throw error;
+  }
+
+  #watch(identity: Identity): Watched | null {
+    const { scheduler } = this.#scene.world;
+    const cluster = this.#scene.checkersOf(identity, this);
+    if (cluster === null) return null;
+    const { checkers } = cluster;
+    const { nodeId, instanceId } = identity;
+    // One that had forgotten its id must have taken its own again.
+    const replaces = identity.replaces.map((one) =>
+      one === ANY_INSTANCE ? this.identity?.instanceId ?? "" : one
+    );
+    this.#check((rules) => rules.onStart({ ...identity, replaces }), cluster);
+    this.#givenId = null;
+    if (this.#watched?.identity.instanceId === instanceId) {
+      return this.#watched = { ...this.#watched, identity };
+    }
+    const eventCount = () => scheduler.eventCount;
+    const watch = new NodeWatch(nodeId, checkers, eventCount);
+    const { logTimeRule } = checkers;
+    watch.witnessFacts = { witnessId: identity.isWitness ? nodeId : 0, logTimeRule };
+    const rules = new NodeRules({
+      ...{ nodeId, checkers, watch, eventCount, nowMs: () => scheduler.nowMs },
+      configurationIndex: () => this.node?.status().configurationIndex ?? null,
+      commitIndex: () => this.node?.status().commitIndex ?? null,
+    });
+    return this.#watched = { identity, watch, rules, cluster };
+  }
+
+  #observer(runtime: SimulatedRuntime, watched: Watched): TappedObserver {
+    const { world: { scheduler }, found } = this.#scene;
+    const { identity: { nodeId, deviatesSince }, watch, rules } = watched;
+    const silenceMs = SILENCE_ELECTION_TIMEOUTS * this.command.node.electionTimeoutMs;
+    return new TappedObserver(watched, {
+      ...{ alive: () => runtime.process.alive, found, isWhole: () => true },
+      installed: (index) => rules.installed(index),
+      appended: () => {
+        rules.appended();
+        if (watch.leadingTerm === 0 || watch.configurationIndex !== watch.lastIndex) return;
+        const facts = { leaderId: nodeId, sinceMs: scheduler.nowMs - silenceMs };
+        this.#check((fleet) => fleet.onJoint(watch.configuration!, facts));
+      },
+      alarmed: ({ message }) => {
+        if (deviatesSince === 0) found(new PropertyViolation("State comparison", message));
+      },
+      roleChanged: (state) => {
+        if (state.role === "leader") {
+          this.#note(
+            `becomes leader as node ${nodeId} in term ` +
+              `${state.term}`,
+          );
+        }
+        rules.roleChanged(state);
+      },
+      committed: (index) => this.#tellCommitted(index),
+      said: ({ type }: Message) => {
+        const isAnswer = type === "appendEntriesResponse" || type === "installSnapshotResponse";
+        if (isAnswer) watched.cluster.rules.onAnswer(nodeId, scheduler.nowMs);
+      },
+    });
+  }
+
+  #tellCommitted(index: Index): void {
+    for (const one of this.watch?.configurations ?? []) {
+      if (one.index <= index) this.#check((rules) => rules.onCommitted(one));
+    }
+  }
+
+  #hear(line: SaidLine): void {
+    const { level, message, fields } = line;
+    this.said.push(line);
+    const { reason, nodeId } = fields;
+    const isGiven = fields["code"] === "id_assigned";
+    // Of a node, only what it does about the members: `nodes` are those that it changes.
+    if (level === "error" || this.node === null || "nodes" in fields) {
+      this.#note(`says: ${[message, reason ?? nodeId].filter(Boolean).join(": ")}`);
+    }
+    if (!isGiven) return;
+    const before = this.#givenId;
+    const id = this.#givenId = nodeId as NodeId;
+    if (before !== null) {
+      const cluster = this.#scene.checkersOfId(String(fields["clusterId"]));
+      this.#check((rules) => rules.onGivenAgain(before, id), cluster);
+    }
+    this.onStep("given");
+  }
+
+  #onCall({ kind, path, number }: DiskCall): DiskVerdict {
+    const isAside = kind === "makeDirectory" && /^[^/]+\/replaced-[^/]+$/.test(path);
+    if (isAside) {
+      // A leader answers before an observer hears of the commit, which waits for its own disk.
+      for (const one of this.#scene.machines) {
+        one.#tellCommitted(one.node?.status().commitIndex ?? 0);
+      }
+      const instanceId = this.identity?.instanceId ?? "";
+      if (!this.isOrphanedWitness) this.#check((rules) => rules.onAside(instanceId));
+      this.onStep("aside");
+    }
+    if (number !== this.crashAtCall) return "ok";
+    this.#note(`loses power during ${kind} of ${path}`);
+    return number % 2 === 0 ? "crash-before" : "crash-after";
+  }
+
+  /** True for a witness whose voting servers' addresses have all passed to another cluster. */
+  get isOrphanedWitness(): boolean {
+    const { identity } = this;
+    const configuration = this.#watched?.cluster.rules.committed?.configuration;
+    if (identity?.isWitness !== true || configuration === undefined) return false;
+    return configuration.voters.every(({ id, address }) =>
+      id === identity.nodeId ||
+      this.#scene.machines.some((other) =>
+        other.address === address && other.identity !== null &&
+        other.identity.clusterId !== identity.clusterId
+      )
+    );
+  }
+
+  #check(check: (rules: FleetRules) => void, cluster = this.#watched?.cluster): void {
+    try {
+      if (cluster !== undefined) check(cluster.rules);
+    } catch (error) {
+      this.#scene.found(error);
+    }
+  }
+
+  #note(text: string): void {
+    this.#scene.timeline.add(`${this.name} ${text}`);
+  }
+}

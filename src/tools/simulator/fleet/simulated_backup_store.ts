@@ -1,0 +1,77 @@
+/**
+ * A backup destination in memory, shared by the machines of a simulated fleet.
+ *
+ * Model: a file appears completely or not at all. Each call takes time in the calling process, so a
+ * crash can separate any two calls. Each machine has its own mount of the store.
+ *
+ * @module
+ */
+import { type BackupPlace, checkWanted } from "../../../server/backup/backup_place.ts";
+import { FileError } from "../../../base/runtime/runtime.ts";
+import type { SimulatedRuntime } from "../world/simulated_runtime.ts";
+
+const STORE_NAME = "/backups";
+
+/** The files of a store, and its observers. */
+export class SimulatedBackupStore {
+  readonly files: Map<string, Uint8Array> = new Map();
+  /** Called after a file was written. */
+  onWrite: (name: string, writer: SimulatedRuntime) => void = () => {};
+  /** Called before a file is removed. */
+  onRemove: (name: string, remover: SimulatedRuntime) => void = () => {};
+}
+
+/** How one machine reaches a store. */
+export class StoreMount {
+  /** An unmounted store appears as a local folder, which the mount hides again. */
+  state: "mounted" | "unmounted" | "unreachable" = "mounted";
+  /** How long each call takes, in milliseconds. */
+  latencyMs = 5;
+  readonly store: SimulatedBackupStore;
+  readonly #mountPoint = new SimulatedBackupStore();
+
+  constructor(store: SimulatedBackupStore) {
+    this.store = store;
+  }
+
+  /** The destination as one process sees it. */
+  placeFor(runtime: SimulatedRuntime): BackupPlace {
+    const visit: BackupPlace["visit"] = (signal) => ({
+      list: async (prefix) =>
+        [...(await this.#reach(runtime, signal)).files]
+          .filter(([name]) => name.startsWith(prefix))
+          .map(([name, { length }]) => ({ name, bytes: length })),
+      listUnfinished: () => Promise.resolve([]),
+      write: async (name, { totalBytes, chunks }) => {
+        const bytes = new Uint8Array(totalBytes);
+        let offset = 0;
+        for await (const chunk of chunks) {
+          bytes.set(chunk, offset);
+          offset += chunk.length;
+        }
+        const store = await this.#reach(runtime, signal);
+        store.files.set(name, bytes);
+        store.onWrite(name, runtime);
+      },
+      read: async (name, { offset, bytes }) => {
+        const content = (await this.#reach(runtime, signal)).files.get(name);
+        if (content !== undefined) return content.slice(offset, offset + bytes);
+        throw new FileError("ENOENT", name, `Cannot read "${name}": there is no such file`);
+      },
+      remove: async (name) => {
+        const store = await this.#reach(runtime, signal);
+        if (store.files.has(name)) store.onRemove(name, runtime);
+        store.files.delete(name);
+      },
+    });
+    return { name: STORE_NAME, visit };
+  }
+
+  async #reach(runtime: SimulatedRuntime, signal: AbortSignal): Promise<SimulatedBackupStore> {
+    checkWanted(signal);
+    await new Promise<void>((resolve) => runtime.clock.setTimer(resolve, this.latencyMs));
+    if (this.state === "mounted") return this.store;
+    if (this.state === "unmounted") return this.#mountPoint;
+    throw new FileError("ETIMEDOUT", STORE_NAME, `"${STORE_NAME}" is unreachable`);
+  }
+}

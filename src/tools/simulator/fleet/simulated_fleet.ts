@@ -1,0 +1,233 @@
+/**
+ * A fleet of machines in a simulated world, which are all started with the same command, find each
+ * other by a name, and come and go. Nobody tells any of them an id.
+ *
+ * @module
+ */
+import { allMembers } from "../../../core/consensus/quorum.ts";
+import type { Configuration, Member } from "../../../base/types.ts";
+import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
+import { FleetRules } from "../checkers/fleet_rules.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import { SafetyCheckers } from "../checkers/safety_checkers.ts";
+import { Timeline } from "../cluster/timeline.ts";
+import { type SimulationHooks, SimulationStopped } from "../simulation_report.ts";
+import { SimulatedCrashError } from "../world/simulated_process.ts";
+import { SimulatedWorld } from "../world/simulated_runtime.ts";
+import {
+  type ClusterCheckers,
+  FLEET_DATA_PATH,
+  type FleetCommand,
+  FleetMachine,
+} from "./fleet_machine.ts";
+import { SimulatedName } from "./simulated_name.ts";
+
+/** How much virtual time passes between two looks at what is waited for, in milliseconds. */
+const LOOK_EVERY_MS = 100;
+
+/** After so many of those the real world gets its turn. */
+const LOOKS_PER_BREATH = 50;
+
+/** How long anything may take that is waited for, in milliseconds. */
+const PATIENCE_MS = 120_000;
+
+/** Promise chains in a fleet can be longer than the default allows: 231 hops were measured. */
+const QUIET_HOPS = 1_024;
+
+/** What a fleet is made of. */
+export interface FleetOptions extends Pick<SimulationHooks, "drain" | "breathe"> {
+  readonly seed: number | string;
+  readonly command: FleetCommand;
+  /** How late a machine may learn that the name has changed, in milliseconds. */
+  readonly nameLateMsMax: number;
+}
+
+/** The name of the host with this number, from 1 on. */
+export function hostName(number: number): string {
+  return `host-${number}`;
+}
+
+export class SimulatedFleet {
+  readonly world: SimulatedWorld;
+  readonly timeline: Timeline;
+  readonly name: SimulatedName;
+  readonly checkers: SafetyCheckers = new SafetyCheckers();
+  readonly rules: FleetRules = new FleetRules();
+  /** Those that belong to it now, whether they are up or not. */
+  machines: FleetMachine[] = [];
+  /** What was found wrong. */
+  readonly defects: unknown[] = [];
+  /** Takes what is found wrong. */
+  readonly found = (error: unknown): void => {
+    if (!(error instanceof SimulatedCrashError)) this.defects.push(error);
+  };
+  readonly #options: FleetOptions;
+  #machineCount = 0;
+  #hostCount = 0;
+  #lookCount = 0;
+
+  /** Has no machine yet. */
+  constructor(options: FleetOptions) {
+    const { seed, drain, nameLateMsMax } = options;
+    this.#options = options;
+    this.world = new SimulatedWorld({ seed, drain, quietHops: QUIET_HOPS, onError: this.found });
+    this.timeline = new Timeline(() => this.nowMs);
+    this.name = new SimulatedName(this.world, nameLateMsMax);
+  }
+
+  get nowMs(): number {
+    return this.world.scheduler.nowMs;
+  }
+
+  /** The members, as far as that is committed; null before the cluster is founded. */
+  get configuration(): Configuration | null {
+    return this.rules.committed?.configuration ?? null;
+  }
+
+  /** A host on which no machine has been. */
+  newHost(): string {
+    return hostName(this.#hostCount += 1);
+  }
+
+  /** Makes a machine with an empty disk, to which the name leads; it is not started. */
+  add(
+    { host = this.newHost(), command = this.#options.command, dns = this.name }: Partial<
+      Pick<FleetMachine, "host" | "command" | "dns">
+    > = {},
+  ): FleetMachine {
+    const machine = this.world.addMachine(`machine-${this.#machineCount += 1}`);
+    const resolver = dns.addResolver();
+    const added = new FleetMachine(this, { machine, resolver, host, command, dns });
+    this.enlist(added);
+    return added;
+  }
+
+  /** A machine belongs to the fleet from now on, at its host. */
+  enlist(machine: FleetMachine): void {
+    this.machines = [...this.machines, machine];
+    machine.dns.set(machine.address, true);
+  }
+
+  /** Switches a machine off, and takes it out of the fleet and the name. */
+  retire(machine: FleetMachine): void {
+    this.timeline.add(`${machine.name} is removed`);
+    this.machines = this.machines.filter((other) => other !== machine);
+    machine.crash("power_loss");
+    machine.dns.set(machine.address, false);
+  }
+
+  /** Replaces a machine with one that has the same address and command, and an empty disk. */
+  wipe(machine: FleetMachine): FleetMachine {
+    this.retire(machine);
+    const empty = this.add({ host: machine.host, command: machine.command, dns: machine.dns });
+    empty.resolver.list = machine.resolver.list;
+    empty.mount = machine.mount;
+    return empty;
+  }
+
+  /** This fleet has one cluster, so all nodes share the checkers. */
+  checkersOf(_identity: Identity, _machine: FleetMachine): ClusterCheckers | null {
+    return this;
+  }
+
+  /** The same, by the cluster id. */
+  checkersOfId(_clusterId: string): ClusterCheckers | undefined {
+    return this;
+  }
+
+  /** Changes a byte that a machine has stored, while that is down. */
+  damage(machine: FleetMachine, what: "log" | "identity"): void {
+    const { disk } = machine.machine;
+    const folder = `${FLEET_DATA_PATH}/log`;
+    const path = what === "log"
+      ? `${folder}/${disk.list(folder).sort((a, b) => a < b ? -1 : 1).at(0)}`
+      : `${FLEET_DATA_PATH}/identity`;
+    const content = disk.content(path)!;
+    // What is last in a log may be taken for a write that was cut short.
+    const half = content.findLastIndex((byte) => byte !== 0) >> 1;
+    const offset = this.world.prng.fork(`damage ${this.nowMs}`).range(half >> 1, half);
+    this.timeline.add(`a byte on the disk of ${machine.name} is corrupted: ${path} at ${offset}`);
+    disk.corrupt({ path, offset, mask: content[offset] === 1 ? 2 : 1 });
+    machine.damage = what;
+  }
+
+  /** The machine of the fleet whose sound data directory is this member. */
+  machineOf({ instanceId }: Member): FleetMachine | undefined {
+    return this.machines.find(({ identity, damage }) =>
+      damage === null && identity?.instanceId === instanceId
+    );
+  }
+
+  /** Whether the committed configuration has the sound data directory of a machine. */
+  isMember(machine: FleetMachine): boolean {
+    const { configuration } = this;
+    return configuration !== null &&
+      allMembers(configuration).some((member) => this.machineOf(member) === machine);
+  }
+
+  /** Whether so many voters are committed, each on a machine of the fleet. */
+  hasVoters(count: number): boolean {
+    const { voters = [], votersOld = [] } = this.configuration ?? {};
+    return voters.length === count && votersOld.length === 0 &&
+      voters.every((voter) => this.machineOf(voter) !== undefined);
+  }
+
+  /** Whether it has so many voters, its members are its machines, and all have applied all. */
+  isHealthy(voterCount: number): boolean {
+    if (!this.hasVoters(voterCount)) return false;
+    const members = allMembers(this.configuration!);
+    const lastIndex = this.machines[0]!.watch?.lastIndex;
+    return members.length === this.machines.length && members.every((member) => {
+      const machine = this.machineOf(member);
+      return machine?.isLed === true && machine.address === member.address &&
+        machine.watch!.lastIndex === lastIndex && machine.watch!.lastApplied === lastIndex;
+    });
+  }
+
+  /** Lets time pass; throws what is found meanwhile. */
+  async pass(durationMs: number): Promise<void> {
+    const untilMs = this.nowMs + durationMs;
+    do await this.#run(Math.min(untilMs, this.nowMs + LOOK_EVERY_MS)); while (this.nowMs < untilMs);
+  }
+
+  /**
+   * Lets time pass until something holds.
+   *
+   * @param what That, as in "the cluster is founded".
+   * @throws {PropertyViolation} Where it does not come to be.
+   */
+  async until(
+    holds: () => boolean,
+    what: string,
+    { everyMs = LOOK_EVERY_MS }: { readonly everyMs?: number } = {},
+  ): Promise<void> {
+    const untilMs = this.nowMs + PATIENCE_MS;
+    while (!holds()) {
+      if (this.nowMs >= untilMs) {
+        const message = `timed out after ${PATIENCE_MS} ms waiting until ${what}; ` +
+          `${this.#describe()}`;
+        throw new PropertyViolation("Liveness", message);
+      }
+      await this.#run(this.nowMs + everyMs);
+    }
+  }
+
+  async #run(untilMs: number): Promise<void> {
+    await this.world.scheduler.run({ untilMs, until: () => this.defects.length > 0 });
+    if (this.defects.length > 0) throw this.defects[0];
+    const isDue = (this.#lookCount += 1) % LOOKS_PER_BREATH === 0;
+    if (isDue && await this.#options.breathe?.() === true) throw new SimulationStopped();
+  }
+
+  #describe(): string {
+    const machines = this.machines.map(({ name, host, isUp, node, waits }) => {
+      const status = node?.status();
+      const notes = status?.notes.map((note) => `, ${note}`).join("");
+      const state = status ? `node ${status.nodeId}, ${status.role}${notes}` : waits;
+      return `${name} at ${host}: ${isUp ? state : "down"}`;
+    });
+    const { voters = [], learners = [] } = this.configuration ?? {};
+    const [voting, others] = [voters, learners].map((list) => list.map(({ id }) => id).join(", "));
+    return [`voters ${voting || "none"}`, `learners ${others || "none"}`, ...machines].join("; ");
+  }
+}

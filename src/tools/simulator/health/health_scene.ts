@@ -1,0 +1,147 @@
+/**
+ * The cluster of one run of the health simulation, and the ground truth about it. Nothing here
+ * uses the verdict, and no stopped node restarts by itself.
+ *
+ * @module
+ */
+import { allMembers } from "../../../core/consensus/quorum.ts";
+import type { Member } from "../../../base/types.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import { isRunning } from "../disasters/disaster_fleet.ts";
+import { commandOf, type Role } from "../disasters/disaster_plan.ts";
+import { addressOn, type FleetMachine } from "../fleet/fleet_machine.ts";
+import { hostName, SimulatedFleet } from "../fleet/simulated_fleet.ts";
+import type { Prng } from "../prng.ts";
+import type { SimulationHooks } from "../simulation_report.ts";
+import type { CrashKind } from "../world/simulated_process.ts";
+import { drawHealthPlan, type HealthPlan } from "./health_plan.ts";
+import { SteadyWriter } from "./steady_writer.ts";
+
+/** The time limit for a write: 30 election timeouts, because a survivor can have a slow disk. */
+export const WRITE_MS_MAX = 45_000;
+
+const SETTLE_MS_MAX = 120_000;
+
+export class HealthScene {
+  readonly plan: HealthPlan;
+  readonly fleet: SimulatedFleet;
+  readonly prng: Prng;
+  /** The hosts on the smaller side of each partition. */
+  readonly partitions: (readonly string[])[] = [];
+  /** When a node last crashed. */
+  crashedAtMs = -Infinity;
+  writer: SteadyWriter | null = null;
+
+  /** Has no machine yet. */
+  constructor(seed: number, { drain }: Pick<SimulationHooks, "drain">) {
+    this.plan = drawHealthPlan(seed);
+    const command = commandOf(this.plan, { at: 0, addresses: [] });
+    this.fleet = new SimulatedFleet({ drain, seed, command, nameLateMsMax: 100 });
+    this.prng = this.fleet.world.prng.fork("steps");
+  }
+
+  /** The running leader with the highest term. */
+  get leader(): FleetMachine | undefined {
+    return this.fleet.machines.filter((one) => isRunning(one) && one.node?.isLeader === true)
+      .sort((a, b) => b.watch!.leadingTerm - a.watch!.leadingTerm)[0];
+  }
+
+  /** The running machines that have a vote in the committed configuration. */
+  get voters(): FleetMachine[] {
+    return this.machinesOf(this.fleet.configuration?.voters ?? []).filter(isRunning);
+  }
+
+  /** The same without the witness. */
+  get servers(): FleetMachine[] {
+    return this.voters.filter(({ identity }) => identity?.isWitness !== true);
+  }
+
+  /** The machines of these members, including destroyed machines. */
+  machinesOf(members: readonly Member[]): FleetMachine[] {
+    return this.fleet.machines.filter(({ identity }) =>
+      members.some(({ id }) => id === identity?.nodeId)
+    );
+  }
+
+  /** Starts the planned machines and the writer, and waits until the cluster has settled. */
+  async install(): Promise<void> {
+    const { plan, fleet } = this;
+    for (const role of plan.roles) this.add(role, plan.formation);
+    const votes = plan.voters + (plan.kind === "witness" ? 1 : 0);
+    await this.#require(() => fleet.configuration?.voters.length === votes, "the cluster forms");
+    await this.#require(() => fleet.machines.every((one) => one.isLed), "all nodes have joined");
+    this.writer = new SteadyWriter(fleet);
+    await this.settle();
+  }
+
+  /** Starts an empty machine. By default it joins the cluster. */
+  add(role: Role, formation: HealthPlan["formation"] = "bootstrap"): FleetMachine {
+    const { plan, fleet } = this;
+    const at = fleet.machines.length;
+    const addresses = plan.roles.map((_, index) => addressOn(hostName(index + 1)));
+    const layout: HealthPlan = {
+      ...plan,
+      formation: plan.kind === "autopilot" ? plan.formation : formation,
+      roles: [...plan.roles.slice(0, at), role],
+    };
+    const machine = fleet.add({ command: commandOf(layout, { at, addresses }) });
+    machine.start();
+    return machine;
+  }
+
+  /** Waits until no change is pending, and every member runs and follows a leader. */
+  async settle(): Promise<void> {
+    await this.#require(() => this.isSettled, "the cluster settles");
+  }
+
+  get isSettled(): boolean {
+    const { committed } = this.fleet.rules;
+    if (committed === null) return false;
+    const { configuration, index } = committed;
+    const members = allMembers(configuration);
+    const machines = this.machinesOf(members);
+    return configuration.votersOld.length === 0 && configuration.promotions.length === 0 &&
+      machines.length === members.length &&
+      machines.every(({ isLed, watch }) => isLed && watch!.configurationIndex >= index);
+  }
+
+  /** Ends the process of a machine. It stays down until a caller starts it. */
+  crash(machine: FleetMachine, kind: CrashKind): void {
+    this.note(`${machine.name} goes down: ${kind}`);
+    this.crashedAtMs = this.fleet.nowMs;
+    machine.crash(kind);
+  }
+
+  /** True if a write that is sent from now on is acknowledged within the time limit. */
+  commitsWrite(): Promise<boolean> {
+    const fromMs = this.fleet.nowMs;
+    return this.waitFor(() => this.writer!.lastSentAtMs > fromMs, WRITE_MS_MAX);
+  }
+
+  /** Runs up to the first event after which `holds` is true. Returns false after `limitMs`. */
+  async waitFor(holds: () => boolean, limitMs: number): Promise<boolean> {
+    const { world, defects, nowMs } = this.fleet;
+    if (holds()) return true;
+    const until = (): boolean => defects.length > 0 || holds();
+    const end = await world.scheduler.run({ untilMs: nowMs + limitMs, until });
+    if (defects.length > 0) throw defects[0];
+    return end === "until";
+  }
+
+  async pass(durationMs: number): Promise<void> {
+    await this.waitFor(() => false, durationMs);
+  }
+
+  note(text: string): void {
+    this.fleet.timeline.add(text);
+  }
+
+  async #require(holds: () => boolean, what: string): Promise<void> {
+    if (await this.waitFor(holds, SETTLE_MS_MAX)) return;
+    throw new PropertyViolation(
+      "Liveness",
+      `timed out after ${SETTLE_MS_MAX} ms waiting until ` +
+        `${what}`,
+    );
+  }
+}

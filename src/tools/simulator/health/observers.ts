@@ -1,0 +1,93 @@
+/**
+ * The verdicts that observers at different positions in the network get at one instant.
+ *
+ * @module
+ */
+import { isSafeToStop } from "../../../client/health/safe_to_stop.ts";
+import { type Probe, readSurvey } from "../../../client/health/survey.ts";
+import { assessCluster } from "../../../client/health/verdict.ts";
+import type { HealthVerdict } from "../../../core/wire/messages/health_verdict.ts";
+import { isRunning } from "../disasters/disaster_fleet.ts";
+import type { FleetMachine } from "../fleet/fleet_machine.ts";
+import type { HealthScene } from "./health_scene.ts";
+
+/** What one observer concludes. */
+export interface Observation {
+  /** Describes the observer. */
+  readonly observer: string;
+  readonly verdict: HealthVerdict;
+  /** The names of the machines that the observer considers safe to stop. */
+  readonly safeToStop: readonly string[];
+}
+
+/** The observations of one instant. */
+export interface Observations {
+  /** Of a client that reaches every host. */
+  readonly complete: Observation;
+  /** Of clients that reach one host, all hosts but one, or one side of a partition. */
+  readonly partial: readonly Observation[];
+  /** Of each node from its own status, as on `/health`. */
+  readonly local: readonly Observation[];
+  /** The leader's element of `local`. */
+  readonly atLeader: Observation | undefined;
+}
+
+/** Does not affect the run. */
+export function observe({ fleet: { machines }, partitions, leader }: HealthScene): Observations {
+  const probes = machines.map(probe);
+  const hosts = machines.map(({ host }) => host);
+  const without = (side: readonly string[]): string[] => hosts.filter((one) => !side.includes(one));
+  const reaching = (reached: readonly string[]): Observation =>
+    conclude(machines, {
+      observer: `a client that reaches ${reached.join(", ")}`,
+      probes: probes.map((one, at) => reached.includes(hosts[at]!) ? one : timedOut(one)),
+    });
+  const sides = [...hosts.map((host) => [host]), ...partitions];
+  const local = probes.map((one, at) =>
+    conclude(machines, { observer: `${machines[at]!.name} itself`, probes: [one] })
+  );
+  return {
+    complete: reaching(hosts),
+    partial: [...sides, ...sides.map(without)].map(reaching),
+    local,
+    atLeader: leader && local[machines.indexOf(leader)],
+  };
+}
+
+/** The observation of a client that reaches every host. */
+export function observeCompletely({ fleet: { machines } }: HealthScene): Observation {
+  return conclude(machines, { observer: "a client", probes: machines.map(probe) });
+}
+
+/** One line for a timeline or a violation. */
+export function describeObservation({ observer, verdict, safeToStop }: Observation): string {
+  const findings = verdict.findings.map(({ code, nodes }) => [code, ...nodes].join(" "));
+  return `${observer} reports ${verdict.status}, canWrite ${verdict.canWrite}, ` +
+    `failuresTolerated ${verdict.failuresTolerated}, safe to stop [${safeToStop.join(", ")}], ` +
+    `findings [${findings.join(", ")}]`;
+}
+
+function probe(machine: FleetMachine): Probe {
+  const { address, identity, isUp, node, waits } = machine;
+  const target = { address, id: identity?.nodeId ?? null, status: null, failure: null };
+  if (isUp && !isRunning(machine)) return timedOut(target);
+  if (node !== null) return { ...target, status: node.status() };
+  const code = waits === null ? "connection_refused" : "uninitialized";
+  return { ...target, failure: { code, detail: waits ?? "connection refused" } };
+}
+
+function timedOut(one: Probe): Probe {
+  return { ...one, status: null, failure: { code: "no_response", detail: "timed out" } };
+}
+
+function conclude(
+  machines: readonly FleetMachine[],
+  { observer, probes }: { readonly observer: string; readonly probes: readonly Probe[] },
+): Observation {
+  const state = readSurvey(probes);
+  const verdict = assessCluster(state);
+  const safe = machines.filter(({ identity }) =>
+    state !== null && identity !== null && isSafeToStop(state, verdict, identity.nodeId)
+  );
+  return { observer, verdict, safeToStop: safe.map(({ name }) => name) };
+}

@@ -1,0 +1,177 @@
+/**
+ * One seed of the health simulation. The first run takes the verdict at one instant. For each
+ * failure that the verdict claims to survive, a replay runs to the same instant and causes it.
+ *
+ * @module
+ */
+import { assert } from "../../../base/assert.ts";
+import type { DeploymentOutcome } from "../fleet/deployment.ts";
+import { describeTimeline, type SimulationHooks } from "../simulation_report.ts";
+import type { SeedResult } from "../simulation_series.ts";
+import { HealthScene } from "./health_scene.ts";
+import { type LastingFault, lastingFaults } from "./lasting_faults.ts";
+import { moments } from "./moments.ts";
+import { describeObservation, type Observation, type Observations, observe } from "./observers.ts";
+import {
+  checkClaim,
+  checkFullTolerance,
+  checkLostMajority,
+  checkServingQuorum,
+  type Claim,
+  claimsOf,
+} from "./verdict_rules.ts";
+
+/** The leader has seen the connections of a killed process close after this time. */
+const CLOSE_MS_MAX = 500;
+
+/** The result of one seed. */
+export interface HealthOutcome extends DeploymentOutcome {
+  /** What the seed checked. Each key has the form "group: item". */
+  readonly coverage: Readonly<Record<string, number>>;
+}
+
+/** How a run reached the instant of the verdict. */
+interface Instant {
+  readonly moment: string;
+  readonly faults: readonly LastingFault[];
+  readonly repairs: readonly ((() => void) | null)[];
+}
+
+/** Runs one seed with its replays. */
+export async function runHealth(
+  seed: number,
+  hooks: Pick<SimulationHooks, "drain"> = {},
+): Promise<HealthOutcome> {
+  const first = new HealthScene(seed, hooks);
+  const scenes = [first];
+  const coverage: Record<string, number> = {};
+  const faults: Record<string, number> = {};
+  const count = (key: string): void => void (coverage[key] = (coverage[key] ?? 0) + 1);
+  let violation: string | null = null;
+  try {
+    const instant = await reachInstant(first);
+    for (const { name } of instant.faults) faults[name] = (faults[name] ?? 0) + 1;
+    const traceHash = first.fleet.world.trace.digest();
+    const observations = observe(first);
+    first.note(describeObservation(observations.complete));
+    for (const key of coverageOf(first, { instant, observations })) count(key);
+    const claims = drawClaims(first, { instant, observations });
+    await checkServingQuorum(first, observations);
+    if (await repair(first, instant)) count("checks: full tolerance after repair");
+    if (await checkLostMajority(first)) count("checks: majority destroyed");
+    for (const claim of claims) {
+      const replay = new HealthScene(seed, hooks);
+      scenes.push(replay);
+      await reachInstant(replay);
+      assert(replay.fleet.world.trace.digest() === traceHash, "a replay reaches the same instant");
+      count(`replays: ${claim.victims.length} destroyed`);
+      await checkClaim(replay, claim);
+    }
+  } catch (error) {
+    violation = error instanceof Error ? error.message : String(error);
+  }
+  const { plan, fleet: { world, nowMs, timeline: { entries: timeline } } } = scenes.at(-1)!;
+  const total = (of: (scene: HealthScene) => number): number =>
+    scenes.reduce((sum, scene) => sum + of(scene), 0);
+  const result: SeedResult = {
+    seed,
+    isOk: violation === null,
+    violation,
+    replay: violation === null ? null : ["--health", "--seed", String(seed)],
+    virtualMs: Math.round(total(({ fleet }) => fleet.nowMs)),
+    events: total(({ fleet }) => fleet.world.scheduler.eventCount),
+    operations: total(({ writer }) => writer?.acknowledgedCount ?? 0),
+    faults,
+    traceHash: world.trace.digest(),
+    undecidedKeys: 0,
+    electionTimeoutsToServe: null,
+  };
+  const drawn = `${plan.kind} cluster; ${plan.voters} voting servers; ` +
+    `machines: ${plan.roles.join(", ")}`;
+  const rest = violation === null
+    ? [`trace ${result.traceHash}`]
+    : ["", ...describeTimeline([...timeline, { atMs: nowMs, text: violation }])];
+  return { result, lines: [drawn, ...rest], timeline, coverage };
+}
+
+/** Sums the coverage of several seeds, in one line for each group. */
+export function describeCoverage(coverages: readonly HealthOutcome["coverage"][]): string[] {
+  const groups = new Map<string, string[]>();
+  const keys = [...new Set(coverages.flatMap(Object.keys))].sort((a, b) => a < b ? -1 : 1);
+  for (const key of keys) {
+    const [group = "", item] = key.split(": ");
+    const sum = coverages.reduce((before, one) => before + (one[key] ?? 0), 0);
+    groups.set(group, [...groups.get(group) ?? [], `${item} (${sum})`]);
+  }
+  return [...groups].map(([group, items]) => `${group}: ${items.join(", ")}`);
+}
+
+/** Forms the cluster, begins up to two lasting faults, and runs to a moment. */
+async function reachInstant(scene: HealthScene): Promise<Instant> {
+  const { plan, prng } = scene;
+  await scene.install();
+  await checkFullTolerance(scene);
+  const faults: LastingFault[] = [];
+  const repairs: Instant["repairs"][number][] = [];
+  for (
+    let left = prng.pick(plan.voters > 3 ? [0, 1, 1, 2] : [0, 0, 1, 1, 1, 2]);
+    left > 0;
+    left--
+  ) {
+    const fault = prng.pick(lastingFaults.filter(({ fits }) => fits(scene)));
+    faults.push(fault);
+    repairs.push(await fault.begin(scene));
+  }
+  if (scene.servers.length === 0) return { moment: "no_server", faults, repairs };
+  const moment = prng.pick(moments.filter(({ fits }) => fits(plan)));
+  scene.note(`moment: ${moment.name}`);
+  await moment.reach(scene);
+  const delayMs = prng.range(0, prng.pick([0, 3, 30, 300, 3_000]));
+  if (delayMs > 0) await scene.pass(delayMs);
+  scene.note("the verdict is taken");
+  return { moment: moment.name, faults, repairs };
+}
+
+interface Observed {
+  readonly instant: Instant;
+  readonly observations: Observations;
+}
+
+/** The claims of all clients. The leader's own verdict counts if its status can show the faults. */
+function drawClaims(scene: HealthScene, { instant, observations }: Observed): Claim[] {
+  const { complete, partial, atLeader } = observations;
+  const { fleet, leader, prng } = scene;
+  const isLeaderInformed = fleet.nowMs >= scene.crashedAtMs + CLOSE_MS_MAX &&
+    !instant.faults.some(({ isHiddenFromLeader }) => isHiddenFromLeader);
+  const claimants: Observation[] = [complete, ...partial];
+  if (atLeader !== undefined && isLeaderInformed) claimants.push(atLeader);
+  const followers = prng.shuffle(scene.voters.filter((one) => one !== leader));
+  const pairs = [[leader, followers[0]], followers.slice(1, 3)]
+    .map((pair) => pair.flatMap((one) => one?.name ?? []))
+    .filter(({ length }) => length === 2);
+  return claimsOf(claimants, { names: fleet.machines.map(({ name }) => name), pairs });
+}
+
+/** In half of the seeds, ends all faults and checks the settled cluster. */
+async function repair(scene: HealthScene, { repairs }: Instant): Promise<boolean> {
+  if (repairs.includes(null) || scene.prng.chance(0.5)) return false;
+  scene.note("all faults end");
+  for (const undo of repairs) undo!();
+  for (const machine of scene.fleet.machines) if (!machine.isUp) machine.start();
+  await scene.settle();
+  await checkFullTolerance(scene);
+  return true;
+}
+
+function coverageOf(scene: HealthScene, { instant, observations }: Observed): string[] {
+  const { status, failuresTolerated } = observations.complete.verdict;
+  const leader = scene.leader?.node?.status();
+  const change = leader?.joint ? "joint" : leader?.outgoingVoters ? "final entry pending" : "none";
+  return [
+    `clusters: ${scene.plan.kind}`,
+    `moments: ${instant.moment}`,
+    `membership change: ${change}`,
+    `verdicts: ${status}`,
+    `failures tolerated: ${failuresTolerated ?? "unknown"}`,
+  ];
+}

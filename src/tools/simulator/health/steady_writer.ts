@@ -1,0 +1,44 @@
+/**
+ * A client that reaches every machine and writes one key at a slow pace.
+ *
+ * @module
+ */
+import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../client/raft_client.ts";
+import { sleep } from "../../../base/runtime/next_turn.ts";
+import { isExpected } from "../expected_error.ts";
+import type { SimulatedFleet } from "../fleet/simulated_fleet.ts";
+
+const PAUSE_MS_MAX = 2_000;
+const TIMEOUT_MS = 4_000;
+
+export class SteadyWriter {
+  /** The size of the next values. */
+  valueBytes = 8;
+  acknowledgedCount = 0;
+  /** When the last acknowledged write was sent. */
+  lastSentAtMs = -1;
+
+  /** Writes from now on. */
+  constructor(fleet: SimulatedFleet) {
+    this.#run(fleet).catch(fleet.found);
+  }
+
+  async #run(fleet: SimulatedFleet): Promise<void> {
+    const runtime = fleet.world.addMachine("writer").boot();
+    const prng = fleet.world.prng.fork("writer");
+    const endpoints = fleet.machines.map(({ address }) => address);
+    const store = new KeyValueClient(new RaftClient({ runtime, endpoints, timeoutMs: TIMEOUT_MS }));
+    for (;;) {
+      const sentAtMs = fleet.nowMs;
+      try {
+        await store.put("key", new Uint8Array(this.valueBytes));
+        this.lastSentAtMs = sentAtMs;
+        this.acknowledgedCount += 1;
+      } catch (error) {
+        if (!isExpected(error)) throw error;
+      }
+      await sleep(runtime.clock, prng.range(1, PAUSE_MS_MAX));
+    }
+  }
+}

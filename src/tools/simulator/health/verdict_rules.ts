@@ -1,0 +1,131 @@
+/**
+ * The rules that compare health verdicts with the behavior of the simulated cluster.
+ *
+ * @module
+ */
+import { majority } from "../../../core/consensus/quorum.ts";
+import type { ActionCode } from "../../../core/wire/messages/health_verdict.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import { isRunning } from "../disasters/disaster_fleet.ts";
+import { type HealthScene, WRITE_MS_MAX } from "./health_scene.ts";
+import { DETECTION_MS } from "./lasting_faults.ts";
+import {
+  describeObservation,
+  type Observation,
+  type Observations,
+  observe,
+  observeCompletely,
+} from "./observers.ts";
+
+/** A node redials a peer within this time after a repair. */
+const RECONNECT_MS_MAX = 20_000;
+
+const POLL_MS = 500;
+
+/** A verdict's promise that a write commits after these machines are destroyed. */
+export interface Claim {
+  readonly victims: readonly string[];
+  readonly by: Observation;
+}
+
+/** One claim for each machine that any observer can spare, and one for each of the `pairs`. */
+export function claimsOf(
+  observations: readonly Observation[],
+  { names, pairs }: { readonly names: readonly string[]; readonly pairs: readonly string[][] },
+): Claim[] {
+  return [...names.map((name) => [name]), ...pairs].flatMap((victims) => {
+    const by = observations.find(({ verdict, safeToStop }) =>
+      (verdict.failuresTolerated ?? 0) >= victims.length ||
+      (victims.length === 1 && safeToStop.includes(victims[0]!))
+    );
+    return by === undefined ? [] : [{ victims, by }];
+  });
+}
+
+/** Destroys the victims of a claim. A write must commit, and no observer may advise recovery. */
+export async function checkClaim(scene: HealthScene, { victims, by }: Claim): Promise<void> {
+  for (const machine of scene.fleet.machines) {
+    if (!victims.includes(machine.name)) continue;
+    scene.crash(machine, scene.prng.fork(machine.name).pick(["kill", "power_loss"] as const));
+  }
+  if (await scene.commitsWrite()) return checkNoRecoveryAdvice(observe(scene));
+  throw new PropertyViolation(
+    "Tolerance",
+    `no write commits within ${WRITE_MS_MAX} ms without ${victims.join(" and ")}, but ` +
+      describeObservation(by),
+  );
+}
+
+/** If a write commits after the instant of the observations, none of them may advise recovery. */
+export async function checkServingQuorum(
+  scene: HealthScene,
+  observations: Observations,
+): Promise<void> {
+  // A node that is starting refuses connections, and can complete a quorum a moment later.
+  const isStarting = scene.fleet.machines.some(({ isUp, node }) => isUp && node === null);
+  if (isStarting || recoveryAdviser(observations) === undefined) return;
+  if (await scene.commitsWrite()) checkNoRecoveryAdvice(observations);
+}
+
+/** A settled cluster must be healthy, and must report the tolerance of its number of voters. */
+export async function checkFullTolerance(scene: HealthScene): Promise<void> {
+  const deadlineMs = scene.fleet.nowMs + RECONNECT_MS_MAX;
+  for (;;) {
+    const { length } = scene.fleet.configuration!.voters;
+    const expected = length - majority(length);
+    const observation = observeCompletely(scene);
+    const { status, failuresTolerated } = observation.verdict;
+    if (scene.isSettled && status === "healthy" && failuresTolerated === expected) return;
+    if (scene.fleet.nowMs >= deadlineMs) {
+      const message = `a settled cluster of ${length} voters tolerates ${expected}, but `;
+      throw new PropertyViolation("Full tolerance", message + describeObservation(observation));
+    }
+    await scene.pass(POLL_MS);
+  }
+}
+
+/**
+ * Destroys machines until no configuration that a node holds has a quorum. The verdict must then
+ * advise recovery, but only after the advice to start the nodes. Returns false if no member is
+ * left to report a status.
+ */
+export async function checkLostMajority(scene: HealthScene): Promise<boolean> {
+  const { fleet, prng } = scene;
+  const held = [fleet.configuration, ...fleet.machines.map(({ watch }) => watch?.configuration)];
+  const voterSets = held.flatMap((one) => one ? [one.voters, one.votersOld] : []);
+  for (const machine of prng.shuffle([...fleet.machines])) {
+    const isInQuorum = voterSets.some((voters) => {
+      const up = scene.machinesOf(voters).filter(({ isUp }) => isUp);
+      return up.includes(machine) && up.length >= majority(voters.length);
+    });
+    if (isInQuorum) scene.crash(machine, prng.pick(["kill", "power_loss"] as const));
+  }
+  await scene.pass(DETECTION_MS);
+  const hasSurvivor = fleet.machines.some((one) =>
+    isRunning(one) && (one.node?.status().configurationIndex ?? 0) > 0
+  );
+  if (!hasSurvivor) return false;
+  const observation = observeCompletely(scene);
+  const actions = actionsOf(observation);
+  const isConditional = actions.slice(0, actions.indexOf("recover_cluster")).includes("start_node");
+  if (actions.includes("recover_cluster") && isConditional) return true;
+  throw new PropertyViolation(
+    "Recovery advice",
+    `a majority is destroyed, but ${describeObservation(observation)}, actions [${actions}]`,
+  );
+}
+
+function checkNoRecoveryAdvice(observations: Observations): void {
+  const adviser = recoveryAdviser(observations);
+  if (adviser === undefined) return;
+  const message = `a quorum is serving, but ${describeObservation(adviser)} and advises recovery`;
+  throw new PropertyViolation("Recovery advice", message);
+}
+
+function recoveryAdviser({ complete, partial, local }: Observations): Observation | undefined {
+  return [complete, ...partial, ...local].find((one) => actionsOf(one).includes("recover_cluster"));
+}
+
+function actionsOf({ verdict }: Observation): ActionCode[] {
+  return verdict.findings.flatMap(({ actions }) => actions.map(({ code }) => code));
+}

@@ -1,0 +1,199 @@
+/**
+ * The subject of one run with a state machine of a user's: machines that are watched, an operator
+ * who deploys their releases, and clients that know nothing of what they send.
+ *
+ * @module
+ */
+import { checkBytes } from "../../base/checks.ts";
+import { StateMachineError } from "../../base/errors.ts";
+import { MACHINE_VERSION_MIN, machineVersionOf } from "../../base/types.ts";
+import {
+  hire,
+  pause,
+  proposeUntilKnown,
+  type SimulationSubject,
+  type SubjectScene,
+  type Worker,
+  type Workload,
+  type WorkloadOptions,
+} from "./clients/workload.ts";
+import { Rollout } from "./cluster/rollout.ts";
+import type { SimulatedNode } from "./cluster/simulated_cluster.ts";
+import { isExpected } from "./expected_error.ts";
+import { MachineWatch, type MachineWatchOptions } from "./machine_watch.ts";
+import type { Prng } from "./prng.ts";
+
+/** How many lines of what happened a failure shows. */
+export const LINES_SHOWN = 20;
+
+const PAUSE_MS_MAX = 100;
+const RETRIES_MAX = 2;
+const QUERY_CHANCE = 0.2;
+
+/** What is tried. */
+export interface MachineTrial extends Omit<MachineWatchOptions, "threw" | "versionAt" | "found"> {
+  readonly createCommand: (prng: Prng) => Uint8Array;
+  /** Is told what happens on the way through the releases. */
+  readonly count: (what: string) => void;
+}
+
+/** The parts of a run that has begun. */
+interface Run extends SubjectScene {
+  readonly trial: MachineTrial;
+  readonly watch: MachineWatch;
+  /** Null where there is one release. */
+  readonly rollout: Rollout | null;
+}
+
+export function machineSubject(
+  trial: MachineTrial,
+  found: (error: unknown) => void,
+): SimulationSubject {
+  const { releases, count } = trial;
+  const first = releases[0]!;
+  let run: Run;
+  let hasThrown = false;
+  const watch = new MachineWatch({
+    ...trial,
+    found,
+    threw: (id) => {
+      hasThrown = true;
+      askStuck(run.cluster.nodes[id - 1]!);
+    },
+    versionAt: (id, index) => {
+      const { configurations } = run.cluster.nodes[id - 1]!.watch;
+      const last = configurations.findLast((one) => one.index <= index);
+      return last === undefined ? null : machineVersionOf(last.configuration);
+    },
+  });
+  return {
+    // Older programs know no versions.
+    ...(first.newest > MACHINE_VERSION_MIN ? { olderChance: 0 } : {}),
+    begin: (scene) => {
+      const rollout = releases.length > 1 ? new Rollout(scene, trial) : null;
+      run = { ...scene, trial, watch, rollout };
+    },
+    unfinished: () => run.rollout?.unfinished ?? null,
+    createMachine: (id) => watch.create(id, run.rollout?.start(id).release ?? first),
+    holdsVersion: (id) => run.rollout?.programAt(id)?.holdVersion ?? false,
+    explains: (id, what) => {
+      if (what !== "stuck" && !(what instanceof StateMachineError)) {
+        return run.rollout?.explains(id, what) ?? false;
+      }
+      // The watch has found every other throw.
+      if (hasThrown) count(what === "stuck" ? "stuck_alarms" : "stuck_alone");
+      return hasThrown;
+    },
+    hire: (options) => new MachineClients(run, options),
+  };
+}
+
+/** Asks a node that has just thrown for its state: the watch finds it out where it tells. */
+function askStuck(node: SimulatedNode): void {
+  node.machine.runtime?.process.schedule(() => {
+    const raft = node.running?.raft;
+    raft?.query(new Uint8Array(0), { consistency: "stale", maxAgeMs: 0 }).catch(() => {});
+    raft?.triggerSnapshot().catch(() => {});
+  }, 1);
+}
+
+/** Clients that send commands and queries. What they are answered the nodes are watched for. */
+class MachineClients implements Workload {
+  calledCount = 0;
+  answeredCount = 0;
+  stopping = false;
+  readonly #run: Run;
+  readonly #options: WorkloadOptions;
+  #working: number;
+
+  constructor(run: Run, options: WorkloadOptions) {
+    this.#run = run;
+    this.#options = options;
+    this.#working = options.clientCount;
+    for (let number = 1; number <= options.clientCount; number += 1) {
+      this.#work(hire(`client-${number}`, options)).catch(options.found);
+    }
+  }
+
+  get idle(): boolean {
+    return this.#working === 0;
+  }
+
+  probe(served: () => void): void {
+    const worker = hire("client-probe", this.#options);
+    const write = async (): Promise<void> => {
+      while (!await this.#propose(worker, this.#draw(worker)));
+      served();
+      worker.client.close();
+    };
+    write().catch(this.#options.found);
+  }
+
+  check(): number {
+    return 0;
+  }
+
+  lastOperations(): string[] {
+    return this.#run.watch.lines.slice(-LINES_SHOWN);
+  }
+
+  async #work(worker: Worker): Promise<void> {
+    while (!this.stopping) {
+      if (worker.prng.chance(QUERY_CHANCE)) await this.#query(worker);
+      else await this.#send(worker, this.#draw(worker));
+      await pause(worker, PAUSE_MS_MAX);
+    }
+    worker.client.close();
+    this.#working -= 1;
+  }
+
+  #draw({ prng }: Worker): Uint8Array {
+    const command = this.#run.trial.createCommand(prng);
+    checkBytes("a command from createCommand", command);
+    return command;
+  }
+
+  /** A command that is too early goes only where an application may send it. */
+  #send(worker: Worker, command: Uint8Array): Promise<unknown> | void {
+    const { trial: { releases, count }, watch, rollout, cluster } = this.#run;
+    const needed = releases.at(-1)!.neededBy(command);
+    if (rollout === null || needed <= watch.version) return this.#propose(worker, command);
+    const isRefused = releases.every((one) => one.newest >= needed || one.refuses(command));
+    if (isRefused && worker.prng.chance(0.5)) {
+      count("early_commands_from_outside");
+      return this.#propose(worker, command);
+    }
+    const { id, running, machine: { runtime } } = worker.prng.pick(cluster.nodes);
+    if (running === null || !runtime || rollout.programAt(id)!.release.newest < needed) return;
+    count("early_commands_at_nodes");
+    // Nobody waits for it: it ends with the process of its node.
+    runtime.process.schedule(() => {
+      const inside = { ...worker, runtime, client: running.raft.client };
+      this.#propose(inside, command).catch(this.#options.found);
+    }, 0);
+  }
+
+  async #propose(worker: Worker, command: Uint8Array): Promise<boolean> {
+    this.calledCount += 1;
+    const retries = worker.prng.range(0, RETRIES_MAX);
+    const { observations } = this.#options;
+    const outcome = await proposeUntilKnown(worker, command, {
+      ...{ retries, observations, label: "a command" },
+    });
+    if (typeof outcome === "string") return false;
+    this.answeredCount += 1;
+    return true;
+  }
+
+  async #query({ prng, client }: Worker): Promise<void> {
+    const { queries } = this.#run.trial;
+    if (queries.length === 0) return;
+    this.calledCount += 1;
+    try {
+      await client.query(prng.pick(queries));
+      this.answeredCount += 1;
+    } catch (error) {
+      if (!isExpected(error)) throw error;
+    }
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * The releases of an application's state machine that a simulated cluster goes through.
+ *
+ * @module
+ */
+import { checkMethods, invalid } from "../../base/checks.ts";
+import { InvalidRequestError } from "../../base/errors.ts";
+import type { ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
+import type { StateMachine } from "../../core/state_machine/state_machine.ts";
+import { VersionInForce } from "../../core/state_machine/version_in_force.ts";
+import { describeVersions } from "../../core/state_machine/versioned_state_machine.ts";
+import type { MachineVersion, MachineVersions } from "../../base/types.ts";
+import { MACHINE_METHODS } from "./machine_checks.ts";
+
+/** One release. */
+export class Release implements MachineVersions {
+  /** What messages call it: the option that it comes from. */
+  readonly name: string;
+  readonly create: () => StateMachine;
+  readonly oldest: MachineVersion;
+  readonly newest: MachineVersion;
+  /** A machine that applies nothing: it is asked about commands. */
+  readonly #machine: ToldMachine;
+  readonly #inForce: VersionInForce;
+
+  /** Makes one machine, to learn what it has. */
+  constructor(name: string, create: () => StateMachine) {
+    if (typeof create !== "function") {
+      throw invalid(name, create, "a function that creates a state machine");
+    }
+    this.name = name;
+    this.create = create;
+    this.#machine = create();
+    checkMethods(`what ${name} returned`, this.#machine, MACHINE_METHODS);
+    this.#inForce = new VersionInForce(this.#machine);
+    this.oldest = this.#inForce.versions.oldest;
+    this.newest = this.#inForce.versions.newest;
+  }
+
+  /** The version that it says a command needs. */
+  neededBy(command: Uint8Array): MachineVersion {
+    return this.#inForce.neededBy(command);
+  }
+
+  /** Whether it keeps a command out of the log where it leads. */
+  refuses(command: Uint8Array): boolean {
+    if (this.neededBy(command) > this.newest) return true;
+    const told = this.#inForce.isTold ? [{ version: this.newest }] : [];
+    try {
+      return (this.#machine.refusal?.(command, ...told) ?? null) !== null;
+    } catch {
+      return true;
+    }
+  }
+}
+
+/**
+ * All releases, oldest first.
+ *
+ * @throws {InvalidRequestError} If one cannot follow the one before it in any cluster.
+ */
+export function releasesOf(
+  { createMachine, earlierReleases = [] }: {
+    readonly createMachine: () => StateMachine;
+    readonly earlierReleases?: readonly (() => StateMachine)[];
+  },
+): Release[] {
+  if (!Array.isArray(earlierReleases)) {
+    throw new InvalidRequestError(
+      "earlierReleases must be an array, such as [() => new FirstMachine()]",
+    );
+  }
+  const releases = [
+    ...earlierReleases.map((create, at) => new Release(`earlierReleases[${at}]`, create)),
+    new Release("createMachine", createMachine),
+  ];
+  for (const [at, next] of releases.slice(1).entries()) {
+    const before = releases[at]!;
+    if (next.oldest <= before.newest && before.newest <= next.newest) continue;
+    throw new InvalidRequestError(
+      `Cannot deploy ${next.name} after ${before.name}, which leaves version ${before.newest} ` +
+        `active: it supports ${describeVersions(next)}, but must also support the active ` +
+        "version; list the releases oldest first, and drop old versions in a separate release",
+    );
+  }
+  return releases;
+}

@@ -1,0 +1,322 @@
+/**
+ * One run of a simulated cluster from one seed: nodes, clients and faults together, then the faults
+ * end and everything must come to rest, with every property of the paper's Figure 3, the durability
+ * of every acknowledged write and the linearizability of what clients saw.
+ *
+ * @module
+ */
+import { checkNumber, checkWord } from "../../base/checks.ts";
+import { counted } from "../../base/counted.ts";
+import { InvalidRequestError } from "../../base/errors.ts";
+import { MEMBERS_MAX } from "../../base/limits.ts";
+import { preloadEtcdPort } from "../../server/library/gateways.ts";
+import { PropertyViolation } from "./checkers/raft_properties.ts";
+import { keyValueParties } from "./clients/key_value_parties.ts";
+import { SimulatedClients } from "./clients/simulated_clients.ts";
+import type { SubjectScene, Workload } from "./clients/workload.ts";
+import { isRefusing, SimulatedCluster, type SimulatedNode } from "./cluster/simulated_cluster.ts";
+import { Timeline } from "./cluster/timeline.ts";
+import { allFaultKinds } from "./faults/fault_table.ts";
+import { SimulatedFaults } from "./faults/simulated_faults.ts";
+import { drawMissed } from "./faults/witness.ts";
+import { drawPlan, type SimulationPlan } from "./simulation_plan.ts";
+import {
+  SimulationFailure,
+  type SimulationHooks,
+  type SimulationOptions,
+  type SimulationReport,
+  SimulationStopped,
+} from "./simulation_report.ts";
+import { SimulatedCrashError } from "./world/simulated_process.ts";
+import { SimulatedWorld } from "./world/simulated_runtime.ts";
+
+/** How much virtual time passes between two breaths. */
+const SLICE_MS = 2_000;
+
+/** A cluster without faults must do a write within so many election timeouts, */
+const SERVE_ELECTION_TIMEOUTS_MAX = 20;
+/** and what dials anew and what TCP sends again: neither goes by the election timeout. */
+const RECONNECT_MS_MAX = 4_000;
+/** How long a cluster without faults may take until every node has applied everything. */
+const REST_MS_MAX = 60_000;
+/** How long the rest of a change of releases may take then: a failed snapshot costs a minute. */
+const FINISH_MS_MAX = 300_000;
+
+/**
+ * Runs one seed.
+ *
+ * @throws {InvalidRequestError} Where an option cannot be meant.
+ *
+ * @example
+ * ```ts
+ * import { simulate } from "raft/testing";
+ *
+ * const { operationCount, faults } = await simulate({ seed: 7, durationMs: 5_000 });
+ * console.log(`${operationCount} operations stayed linearizable through ${faults.length} faults`);
+ * ```
+ */
+export async function simulate(
+  options: SimulationOptions,
+  hooks: SimulationHooks = {},
+): Promise<SimulationReport> {
+  checkSimulationOptions(options);
+  await preloadEtcdPort();
+  return await new Simulation(options, hooks).run();
+}
+
+/** Refuses what would have a run try less than it was asked for, or never end. */
+function checkSimulationOptions(options: SimulationOptions): void {
+  const { durationMs, nodeCount = 1, clientCount = 1, kinds = [] } = options;
+  checkNumber("durationMs", durationMs, { min: 0 });
+  checkNumber("nodeCount", nodeCount, { min: 1, max: MEMBERS_MAX, isInteger: true });
+  checkNumber("clientCount", clientCount, { min: 1, isInteger: true });
+  for (const kind of kinds) checkWord("the kind of fault", kind, allFaultKinds);
+  const isPaired = options.nodeCount === undefined || (nodeCount >= 3 && nodeCount % 2 === 1);
+  if (options.witness !== true || isPaired) return;
+  throw new InvalidRequestError(
+    `Cannot simulate a witness with ${counted(nodeCount, "node")}: use 3, 5 or another odd ` +
+      "number, because a witness votes only with an even number of servers",
+  );
+}
+
+/** One run. */
+class Simulation {
+  readonly #options: SimulationOptions;
+  readonly #hooks: SimulationHooks;
+  readonly #plan: SimulationPlan;
+  readonly #world: SimulatedWorld;
+  readonly #timeline: Timeline;
+  readonly #cluster: SimulatedCluster;
+  readonly #clients: Workload;
+  readonly #faults: SimulatedFaults;
+  readonly #unfinished: () => string | null;
+  #servedAtMs: number | null = null;
+  /** The node that was destroyed in the end. */
+  #destroyed: SimulatedNode | null = null;
+
+  constructor(options: SimulationOptions, hooks: SimulationHooks) {
+    this.#options = options;
+    this.#hooks = hooks;
+    const plan = drawPlan(options.seed, options);
+    this.#plan = plan;
+    const world = new SimulatedWorld({
+      seed: options.seed,
+      onError: (error) => this.#found(error),
+      drain: hooks.drain,
+    });
+    this.#world = world;
+    this.#timeline = new Timeline(() => world.scheduler.nowMs);
+    const timeline = this.#timeline;
+    const { tracer } = hooks;
+    const clocksAgree = plan.leaseReads || !plan.faults.kinds.includes("clock_drift");
+    const subject = hooks.subject?.((error) => this.#found(error)) ??
+      (plan.parties === null ? undefined : keyValueParties({ ...plan.parties, clocksAgree }));
+    const own = subject === undefined ? {} : { ...subject, mustAgree: true };
+    // Only the key-value store answers etcd's API.
+    const answersEtcd = hooks.subject === undefined && (plan.parties?.etcdWatcherCount ?? 0) > 0;
+    const cluster = new SimulatedCluster({
+      ...plan,
+      ...own,
+      ...{ answersEtcd, world, timeline, tracer, blackBoxBytes: hooks.blackBoxes?.bytes },
+    });
+    this.#cluster = cluster;
+    const only = options.faults === undefined ? null : new Set(options.faults);
+    this.#faults = new SimulatedFaults({ ...plan.faults, world, cluster, timeline, only });
+    this.#unfinished = subject?.unfinished ?? (() => null);
+    subject?.begin?.(this.#scene);
+    cluster.startAll();
+    const workload = {
+      ...plan.workload,
+      world,
+      endpoints: cluster.addresses,
+      observations: cluster.checkers,
+      found: (error: unknown) => this.#found(error),
+    };
+    this.#clients = subject?.hire(workload) ?? new SimulatedClients(workload);
+  }
+
+  async run(): Promise<SimulationReport> {
+    try {
+      await this.#pass({ untilMs: this.#options.durationMs, until: () => false });
+      this.#faults.stop();
+      if (this.#unfinished() !== null) await this.#finish();
+      this.#clients.stopping = true;
+      const stoppedAtMs = this.#world.scheduler.nowMs;
+      this.#servedAtMs = await this.#serve("the faults ended");
+      await this.#rest("the faults ended", stoppedAtMs);
+      this.#check();
+      if (this.#cluster.witness !== null) await this.#destroyOne();
+      this.#hooks.blackBoxes?.take(this.#scene);
+      return this.#report(stoppedAtMs);
+    } catch (error) {
+      if (error instanceof SimulationStopped) throw error;
+      const violation = error instanceof Error ? error.message : String(error);
+      throw new SimulationFailure({
+        options: this.#options,
+        plan: this.#plan,
+        faults: this.#faults.events,
+        timeline: this.#timeline.entries,
+        atMs: this.#world.scheduler.nowMs,
+        operations: this.#clients.lastOperations(violation),
+        cause: error,
+      });
+    }
+  }
+
+  get #scene(): SubjectScene {
+    const isCalm = (): boolean => this.#faults.isStopped;
+    return { world: this.#world, cluster: this.#cluster, timeline: this.#timeline, isCalm };
+  }
+
+  #found(error: unknown): void {
+    if (!(error instanceof SimulatedCrashError)) this.#cluster.defects.push(error);
+  }
+
+  /** Lets time pass until something is found, or as said. */
+  async #pass(end: { readonly untilMs: number; readonly until: () => boolean }): Promise<void> {
+    const { scheduler } = this.#world;
+    const { defects } = this.#cluster;
+    const until = () => defects.length > 0 || end.until();
+    for (;;) {
+      const sliceMs = Math.min(end.untilMs, scheduler.nowMs + SLICE_MS);
+      const why = await scheduler.run({ untilMs: sliceMs, until });
+      if (defects.length > 0) throw defects[0];
+      if (why === "until" || scheduler.nowMs >= end.untilMs) return;
+      if (await this.#hooks.breathe?.() === true) throw new SimulationStopped();
+    }
+  }
+
+  /** Clients go on while the subject does what is left. */
+  async #finish(): Promise<void> {
+    const untilMs = this.#world.scheduler.nowMs + FINISH_MS_MAX;
+    await this.#pass({ untilMs, until: () => this.#unfinished() === null });
+    if (this.#unfinished() === null) return;
+    throw new PropertyViolation(
+      "Liveness",
+      `${FINISH_MS_MAX} ms after the faults ended ${this.#unfinished()}; ${this.#describeNodes()}`,
+    );
+  }
+
+  /**
+   * One node is destroyed with its disk, and the others must go on with all that was acknowledged.
+   * In some runs that is just as servers come back that have missed a write.
+   */
+  async #destroyOne(): Promise<void> {
+    const cluster = this.#cluster;
+    const prng = this.#world.prng.fork("destruction");
+    // Those whose data have rotted may be gone at any time: the cluster bears no loss besides.
+    const rotten = cluster.nodes.filter(({ rot }) => rot !== null);
+    const mayMiss = rotten.length === 0 && !cluster.mayBeOnlyCopy(cluster.servers[0]!);
+    const missed = mayMiss && prng.chance(0.5) ? drawMissed(cluster, prng) : [];
+    for (const node of missed) {
+      this.#timeline.add(`node ${node.id} is taken offline`);
+      node.inRepair = true;
+      cluster.crash(node, "power_loss");
+    }
+    if (missed.length > 0) await this.#serve("servers were taken offline");
+    const node = prng.pick(rotten.length > 0 ? rotten : cluster.nodes);
+    const what = `node ${node.id} was destroyed`;
+    this.#timeline.add(`node ${node.id} is destroyed with its disk`);
+    this.#destroyed = node;
+    for (const one of cluster.nodes) one.inRepair = one === node;
+    cluster.crash(node, "power_loss");
+    cluster.startAll();
+    await this.#serve(what);
+    await this.#rest(what, this.#world.scheduler.nowMs);
+    this.#check();
+  }
+
+  /** A write must be done soon after what has just happened; returns when it was. */
+  async #serve(what: string): Promise<number> {
+    const fromMs = this.#world.scheduler.nowMs;
+    let servedAtMs: number | null = null;
+    this.#clients.probe(() => {
+      servedAtMs = this.#world.scheduler.nowMs;
+    });
+    const { electionTimeoutMs } = this.#plan;
+    const boundMs = RECONNECT_MS_MAX + SERVE_ELECTION_TIMEOUTS_MAX * electionTimeoutMs;
+    await this.#pass({ untilMs: fromMs + boundMs, until: () => servedAtMs !== null });
+    if (servedAtMs !== null) return servedAtMs;
+    throw new PropertyViolation(
+      "Liveness",
+      `no write succeeded within ${SERVE_ELECTION_TIMEOUTS_MAX} election timeouts of ` +
+        `${electionTimeoutMs} ms and ${RECONNECT_MS_MAX} ms after ${what}; ` +
+        this.#describeNodes(),
+    );
+  }
+
+  /** Every node must catch up, and who has lost everything must vote again. */
+  async #rest(what: string, fromMs: number): Promise<void> {
+    const atRest = () =>
+      this.#clients.idle && this.#cluster.leader !== null && isCaughtUp(this.#nodesAtRest()) &&
+      !this.#cluster.nodes.some(({ lost }) => lost) && this.#isWitnessAtRest();
+    await this.#pass({ untilMs: fromMs + REST_MS_MAX, until: atRest });
+    if (atRest()) return;
+    throw new PropertyViolation(
+      "Liveness",
+      `the cluster did not settle within ${REST_MS_MAX} ms after ${what}; ` +
+        (this.#clients.unfinished ?? "") + this.#describeNodes(),
+    );
+  }
+
+  /** Where all nodes are there, all must have their votes, and a witness must store nothing. */
+  #isWitnessAtRest(): boolean {
+    const { witness, nodes } = this.#cluster;
+    if (witness === null || this.#destroyed !== null || nodes.some(isRefusing)) return true;
+    return witness.watch.log.entries.length === 0 &&
+      nodes.every(({ running, watch: { configuration } }) =>
+        running !== null && configuration?.voters.length === nodes.length &&
+        configuration.votersOld.length === 0
+      );
+  }
+
+  #check(): void {
+    this.#cluster.checkers.checkAtRest(this.#cluster.logs(this.#nodesAtRest()));
+  }
+
+  /** All servers but those that are destroyed, or whose data have rotted and are not mended. */
+  #nodesAtRest(): SimulatedNode[] {
+    return this.#cluster.servers.filter((node) =>
+      node !== this.#destroyed && (node.lost || !isRefusing(node))
+    );
+  }
+
+  #describeNodes(): string {
+    return this.#cluster.nodes.map(({ id, up, running, lastError, watch }) => {
+      const status = running?.status();
+      const role = status === undefined ? "starting" : `${status.role} of term ${status.term}`;
+      const state = up ? role : `down${lastError === null ? "" : ` (${lastError.message})`}`;
+      return `node ${id}: ${state}, applied ${watch.lastApplied} of ${watch.lastIndex}`;
+    }).join("; ");
+  }
+
+  #report(stoppedAtMs: number): SimulationReport {
+    const undecidedKeys = this.#clients.check();
+    const { lastIndex, log } = this.#nodesAtRest()[0]!.watch;
+    const servedMs = (this.#servedAtMs ?? stoppedAtMs) - stoppedAtMs;
+    return {
+      seed: this.#world.prng.seed,
+      plan: this.#plan,
+      traceHash: this.#world.trace.digest(),
+      virtualMs: Math.round(this.#world.scheduler.nowMs),
+      eventCount: this.#world.scheduler.eventCount,
+      operationCount: this.#clients.calledCount,
+      answeredCount: this.#clients.answeredCount,
+      lastIndex,
+      lastTerm: log.entries.at(-1)?.term ?? log.lastIncludedTerm,
+      installations: this.#cluster.nodes.reduce((sum, { watch }) => sum + watch.installations, 0),
+      faults: this.#faults.events,
+      timeline: this.#timeline.entries,
+      electionTimeoutsToServe: servedMs / this.#plan.electionTimeoutMs,
+      refusingNodes: this.#cluster.nodes.filter(isRefusing).length,
+      undecidedKeys,
+    };
+  }
+}
+
+function isCaughtUp(nodes: readonly SimulatedNode[]): boolean {
+  const { lastIndex } = nodes[0]!.watch;
+  return nodes.every(({ running, watch }) =>
+    running !== null && watch.lastIndex === lastIndex && watch.lastApplied === lastIndex
+  );
+}

@@ -1,0 +1,109 @@
+/**
+ * The tests of the contract in hard_state_store.ts, each sentence of which has one.
+ *
+ * @module
+ */
+import assert from "node:assert/strict";
+import { StorageError } from "../../base/errors.ts";
+import type { HardState, HardStateStore } from "../../core/storage/directory/hard_state_store.ts";
+import { INTEGER_MAX } from "../../base/types.ts";
+import { passTurns, type StoreTest, type StoreWorld } from "./_store_world.ts";
+
+/** A place for one hard state, fresh for each test. */
+export interface HardStateWorld extends StoreWorld<HardStateStore> {
+  /** Makes the next save of the store fail. */
+  failNextSave(store: HardStateStore): void;
+}
+
+/** What a node saves in its life: elections, votes, terms heard of, and the largest numbers. */
+const LIFE: readonly HardState[] = [
+  { currentTerm: 1, votedFor: 0 },
+  { currentTerm: 1, votedFor: 3 },
+  { currentTerm: 2, votedFor: 0 },
+  { currentTerm: 9, votedFor: 1 },
+  { currentTerm: 10, votedFor: 2 },
+  { currentTerm: 2 ** 31, votedFor: 2 ** 31 },
+  { currentTerm: 2 ** 32, votedFor: 2 ** 32 + 1 },
+  { currentTerm: INTEGER_MAX, votedFor: 0 },
+  { currentTerm: INTEGER_MAX, votedFor: INTEGER_MAX },
+];
+
+/** Fails unless the store says `expected`. */
+function verify({ state }: HardStateStore, expected: HardState, when: string): void {
+  const { currentTerm, votedFor } = state;
+  assert.deepEqual({ currentTerm, votedFor }, expected, when);
+}
+
+/** The tests. */
+export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
+  ["open() gives term 0 and no vote at first", async (world) => {
+    const store = await world.open();
+    verify(store, { currentTerm: 0, votedFor: 0 }, "a new store");
+    verify(await world.restart(store), { currentTerm: 0, votedFor: 0 }, "opened again");
+  }],
+  ["save() has term and vote survive a kill from the moment when it resolves", async (world) => {
+    let store = await world.open();
+    for (const state of LIFE) {
+      await store.save(state);
+      verify(store, state, "after save()");
+      store = await world.restart(store);
+      verify(store, state, "after a kill");
+    }
+    await store.close();
+  }],
+  ["save() replaces what was saved before, however often", async (world) => {
+    let store = await world.open();
+    for (let currentTerm = 1; currentTerm <= 12; currentTerm += 1) {
+      await store.save({ currentTerm, votedFor: currentTerm % 4 });
+    }
+    store = await world.restart(store);
+    verify(store, { currentTerm: 12, votedFor: 0 }, "the last one");
+    await store.close();
+  }],
+  ["save() changes term and vote together, or neither", async (world) => {
+    for (let round = 0; round < 16; round += 1) {
+      let store = await world.open();
+      const before = { currentTerm: 2 * round + 1, votedFor: 3 };
+      const after = { currentTerm: 2 * round + 2, votedFor: 0 };
+      await store.save(before);
+      // The process is killed at another moment of this save in each round.
+      store.save(after).catch(() => {});
+      await passTurns(round);
+      const said = store.state.currentTerm;
+      store = await world.restart(store);
+      const { currentTerm } = store.state;
+      verify(store, currentTerm === after.currentTerm ? after : before, "after a kill");
+      assert.ok(currentTerm >= said, "the state changed before it was durable");
+      await store.close();
+    }
+  }],
+  ["save() that fails rejects with a StorageError, as all after it", async (world) => {
+    let store = await world.open();
+    const saved = { currentTerm: 4, votedFor: 2 };
+    const lost = { currentTerm: 5, votedFor: 1 };
+    await store.save(saved);
+    world.failNextSave(store);
+    await assert.rejects(store.save(lost), StorageError);
+    verify(store, saved, "after a save that failed");
+    await assert.rejects(store.save(lost), StorageError);
+    verify(store, saved, "after a save that was refused");
+    await store.close();
+    store = await world.open();
+    // It is not known how far the save came.
+    verify(store, store.state.currentTerm === 4 ? saved : lost, "opened again");
+    await store.close();
+  }],
+  ["close() waits for the save under way", async (world) => {
+    let store = await world.open();
+    const events: string[] = [];
+    const state = { currentTerm: 1, votedFor: 1 };
+    const saved = store.save(state).then(() => events.push("saved"));
+    await store.close();
+    events.push("closed");
+    await saved;
+    assert.deepEqual(events, ["saved", "closed"]);
+    store = await world.open();
+    verify(store, state, "opened again");
+    await store.close();
+  }],
+];

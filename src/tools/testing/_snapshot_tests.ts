@@ -1,0 +1,272 @@
+/**
+ * The tests of the contract in object_store.ts, each sentence of which has one. Then snapshots are
+ * kept in the store, as a node does it.
+ *
+ * @module
+ */
+import assert from "node:assert/strict";
+import type { Clock } from "../../base/runtime/runtime.ts";
+import { openSnapshotObjects } from "../../core/storage/snapshots/object_files.ts";
+import type { ObjectStore } from "../../core/storage/snapshots/object_store.ts";
+import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
+import type {
+  SnapshotReceiver,
+  SnapshotStore,
+} from "../../core/storage/snapshots/snapshot_store.ts";
+import { type Bytes, configurationOf, type Index } from "../../base/types.ts";
+import { passTurns, type StoreTest, type StoreWorld } from "./_store_world.ts";
+import { Prng } from "../simulator/prng.ts";
+
+/** A place for one store of objects, fresh for each test. */
+export interface SnapshotWorld extends StoreWorld<ObjectStore> {
+  /** Makes the next `put` of the store fail. */
+  failNextPut(store: ObjectStore): void;
+}
+
+const MIB = 1024 * 1024;
+
+/** Bytes that look random and follow from `seed`, in a view that begins within its buffer. */
+function bytesOf(seed: string | number, length: number): Bytes {
+  const words = new Uint32Array(Math.ceil(length / 4) + 2);
+  let word = new Prng(seed).uint32() | 1;
+  for (let at = 0; at < words.length; at += 1) {
+    word ^= word << 13;
+    word ^= word >>> 17;
+    word ^= word << 5;
+    words[at] = word;
+  }
+  return new Uint8Array(words.buffer, 8, length);
+}
+
+/** Fails unless the store has exactly these objects. */
+async function verify(
+  store: ObjectStore,
+  expected: ReadonlyMap<string, Uint8Array>,
+): Promise<void> {
+  const names = await store.list();
+  assert.deepEqual(new Set(names), new Set(expected.keys()), "the names");
+  assert.equal(names.length, expected.size, "each name once");
+  for (const [name, bytes] of expected) {
+    const found = await store.get(name);
+    assert.ok(found !== null, `"${name}" is missing`);
+    verifyBytes(found, bytes, name);
+  }
+}
+
+function verifyBytes(found: Uint8Array, expected: Uint8Array, name: string): void {
+  assert.equal(found.length, expected.length, `the length of "${name}"`);
+  let at = 0;
+  while (at < found.length && found[at] === expected[at]) at += 1;
+  assert.equal(at, found.length, `"${name}" differs at ${at}`);
+}
+
+/** The part of the contract that is about objects. */
+const objectTests: readonly StoreTest<SnapshotWorld>[] = [
+  ["open() gives a store without objects", async (world) => {
+    const store = await world.open();
+    await verify(store, new Map());
+    assert.equal(await store.get("7-1"), null);
+    await store.remove("7-1");
+    await store.close();
+  }],
+  ["put() has an object survive a kill from the moment when it resolves", async (world) => {
+    let store = await world.open();
+    const objects = new Map<string, Bytes>();
+    // Names that begin alike, the longest one, and no bytes, one, all values, and the most.
+    const names = ["7-1", "7-10", "7", "71", "files", "a".repeat(40)];
+    for (const [at, name] of names.entries()) {
+      const length = [0, 1, 70_000, MIB][at % 4]!;
+      const bytes = bytesOf(name, length);
+      objects.set(name, bytes);
+      await store.put(name, bytes);
+      store = await world.restart(store);
+      await verify(store, objects);
+    }
+    await store.close();
+  }],
+  ["put() replaces all of an object", async (world) => {
+    let store = await world.open();
+    const objects = new Map([["other", bytesOf("other", 100)]]);
+    await store.put("other", objects.get("other")!);
+    for (const length of [1000, 10, 0, 2000]) {
+      objects.set("files", bytesOf(length, length));
+      await store.put("files", objects.get("files")!);
+      await verify(store, objects);
+    }
+    store = await world.restart(store);
+    await verify(store, objects);
+    await store.close();
+  }],
+  [
+    "put() that is cut short by a kill leaves the object of before or the new one",
+    async (world) => {
+      let store = await world.open();
+      for (let round = 0; round < 24; round += 1) {
+        const before = bytesOf(round, 5000);
+        const after = bytesOf(-round - 1, 9000);
+        await store.put("files", before);
+        store.put("files", after).catch(() => {});
+        await passTurns(round);
+        store = await world.restart(store);
+        const found = await store.get("files");
+        assert.ok(found !== null, "the object is gone");
+        verifyBytes(found, found.length === before.length ? before : after, "files");
+      }
+      await store.close();
+    },
+  ],
+  ["put() that fails rejects, and harms nothing", async (world) => {
+    let store = await world.open();
+    const objects = new Map([["7-0", bytesOf(0, 100)]]);
+    await store.put("7-0", objects.get("7-0")!);
+    world.failNextPut(store);
+    await assert.rejects(async () => store.put("7-1", bytesOf(1, 100)));
+    await verify(store, objects);
+    objects.set("7-1", bytesOf(2, 100));
+    await store.put("7-1", objects.get("7-1")!);
+    store = await world.restart(store);
+    await verify(store, objects);
+    await store.close();
+  }],
+  ["remove() takes one object away", async (world) => {
+    const store = await world.open();
+    const objects = new Map<string, Bytes>();
+    for (const name of ["7-1", "7-10", "7-11", "17-1"]) {
+      objects.set(name, bytesOf(name, 10));
+      await store.put(name, objects.get(name)!);
+    }
+    await store.remove("7-1");
+    objects.delete("7-1");
+    await verify(store, objects);
+    await store.close();
+  }],
+  ["get() gives bytes that nothing changes afterwards", async (world) => {
+    const store = await world.open();
+    await store.put("a", bytesOf("a", 5000));
+    await store.put("b", bytesOf("b", 5000));
+    const [a, b] = await Promise.all([store.get("a"), store.get("b")]);
+    await store.put("a", bytesOf("c", 5000));
+    await store.get("a");
+    await store.remove("b");
+    verifyBytes(a!, bytesOf("a", 5000), "a");
+    verifyBytes(b!, bytesOf("b", 5000), "b");
+    await store.close();
+  }],
+  ["get() may be called while objects are put and removed", async (world) => {
+    const store = await world.open();
+    await store.put("stays", bytesOf("stays", 3000));
+    for (let round = 0; round < 20; round += 1) {
+      const change = round % 2 === 0
+        ? store.put("other", bytesOf(round, 3000))
+        : store.remove("other");
+      const found = await Promise.all([1, 2, 3].map(() => store.get("stays")));
+      for (const bytes of found) verifyBytes(bytes!, bytesOf("stays", 3000), "stays");
+      await change;
+    }
+    await store.close();
+  }],
+];
+
+/** A clock on which nobody waits. */
+const clock: Clock = {
+  nowMs: () => 0,
+  wallMs: () => 0,
+  setTimer: (callback) => queueMicrotask(callback),
+  clearTimer: () => {},
+  defer: (callback) => queueMicrotask(callback),
+};
+
+/** What the snapshot of `index` covers. */
+function metaOf(index: Index): SnapshotMeta {
+  const member = { id: 1, address: "one:7238", instanceId: "ab".repeat(16) };
+  return {
+    snapshotId: index.toString(16).padStart(32, "0"),
+    clusterId: "c".repeat(32),
+    lastIncludedIndex: index,
+    lastIncludedTerm: 1,
+    logTimeMs: index,
+    configurationIndex: 1,
+    configuration: configurationOf([member], 1),
+  };
+}
+
+const CHUNKS = 5;
+const CHUNK_BYTES = 1_000_001;
+
+/** The state that the snapshot of `index` carries: some MiB, in uneven chunks. */
+function* stateOf(index: Index): Generator<Uint8Array, void> {
+  for (let i = 0; i < CHUNKS; i += 1) yield bytesOf(`${index} ${i}`, CHUNK_BYTES);
+}
+
+/** Fails unless the newest snapshot is that of `index`, and whole. */
+async function verifyNewest(snapshots: SnapshotStore, index: Index): Promise<void> {
+  assert.equal(snapshots.latest?.meta.lastIncludedIndex, index);
+  const state = new Uint8Array(CHUNKS * CHUNK_BYTES);
+  let length = 0;
+  for await (const chunk of snapshots.state(snapshots.latest!)) {
+    state.set(chunk, length);
+    length += chunk.length;
+  }
+  assert.equal(length, state.length);
+  let at = 0;
+  for (const chunk of stateOf(index)) {
+    verifyBytes(state.subarray(at, at + chunk.length), chunk, `the state of ${index}`);
+    at += chunk.length;
+  }
+}
+
+/** Sends the rest of `bytes`. */
+async function send(receiver: SnapshotReceiver, bytes: Uint8Array): Promise<void> {
+  while (receiver.storedBytes < bytes.length) {
+    const at = receiver.storedBytes;
+    await receiver.append(at, bytes.slice(at, at + MIB / 4));
+  }
+}
+
+/** The part that does what a node does. */
+const nodeTests: readonly StoreTest<SnapshotWorld>[] = [
+  ["keeps the newest snapshot of a node, and nothing of older ones", async (world) => {
+    let store = await world.open();
+    let count = 0;
+    for (const index of [10, 20, 30]) {
+      const snapshots = await openSnapshotObjects(clock, store);
+      await snapshots.write(metaOf(index), stateOf(index));
+      await verifyNewest(snapshots, index);
+      store = await world.restart(store);
+      const { length } = await store.list();
+      count ||= length;
+      assert.equal(length, count, "each is as many objects");
+    }
+    const snapshots = await openSnapshotObjects(clock, store);
+    await verifyNewest(snapshots, 30);
+    await snapshots.close();
+  }],
+  ["goes on with a snapshot from another node after a kill", async (world) => {
+    let store = await world.open();
+    let snapshots = await openSnapshotObjects(clock, store);
+    const sent = await snapshots.write(metaOf(10), stateOf(10));
+    const reader = await snapshots.openReader(sent);
+    const bytes = await reader.read(0, sent.totalBytes);
+    await reader.close();
+    for (const name of await store.list()) await store.remove(name);
+    store = await world.restart(store);
+
+    // The same bytes come to a node that has nothing yet, and is killed before the last ones.
+    snapshots = await openSnapshotObjects(clock, store);
+    const reception = { ...metaOf(10), totalBytes: bytes.length };
+    await send(await snapshots.receive(reception), bytes.subarray(0, bytes.length - 10));
+    store = await world.restart(store);
+    snapshots = await openSnapshotObjects(clock, store);
+    assert.equal(snapshots.latest, null);
+    const receiver = await snapshots.receive(reception);
+    assert.ok(receiver.storedBytes >= 3 * MIB, `only ${receiver.storedBytes} bytes are left`);
+    await send(receiver, bytes);
+    await receiver.finish();
+    snapshots = await openSnapshotObjects(clock, await world.restart(store));
+    await verifyNewest(snapshots, 10);
+    await snapshots.close();
+  }],
+];
+
+/** The tests. */
+export const snapshotTests: readonly StoreTest<SnapshotWorld>[] = [...objectTests, ...nodeTests];

@@ -1,0 +1,60 @@
+/**
+ * The contract of every {@linkcode HardStateStore}, as tests. A test that fails says why a node
+ * needs what it asks for.
+ *
+ * @module
+ */
+import type { HardStateStore } from "../../core/storage/directory/hard_state_store.ts";
+import { hardStateTests, type HardStateWorld } from "./_hard_state_tests.ts";
+import { type Reasons, registerTests, type StoreWorld } from "./_store_world.ts";
+
+export type { HardStateStore, HardStateWorld, StoreWorld };
+
+const reasons: Reasons = {
+  "open()": "a new node must start with no term and no vote, and learns the term from its peers",
+  "save()":
+    "a node that forgets its term or its vote can vote twice in one term: this can elect two " +
+    "leaders, and acknowledged writes can be lost",
+  "close()": "a node can be stopped at any time, even while it is saving a vote",
+};
+
+/** The options of {@linkcode hardStateContract}. */
+export interface HardStateContractOptions {
+  /** Starts the names of the tests. */
+  readonly name: string;
+  /** Makes a fresh world. */
+  readonly createWorld: () => Promise<HardStateWorld>;
+}
+
+/**
+ * Registers the tests of the contract with `node:test`.
+ *
+ * @example The whole test file of a store that keeps a file
+ * ```ts ignore
+ * import { copyFileSync, existsSync } from "node:fs";
+ * import { hardStateContract } from "raft/testing/hard_state_contract";
+ * import { MyHardState } from "./my_hard_state.ts";
+ *
+ * hardStateContract({
+ *   name: "my hard state",
+ *   createWorld: async () => {
+ *     let path = `/tmp/${crypto.randomUUID()}`;
+ *     let store: MyHardState;
+ *     const open = async () => store = await MyHardState.open(path);
+ *     return {
+ *       open,
+ *       // What a killed process would leave: a copy, of a store that was not closed.
+ *       restart: () => {
+ *         if (existsSync(path)) copyFileSync(path, `${path}+`);
+ *         path += "+";
+ *         return open();
+ *       },
+ *       failNextSave: () => store.failNextWrite(),
+ *     };
+ *   },
+ * });
+ * ```
+ */
+export function hardStateContract(options: HardStateContractOptions): void {
+  registerTests(options, { tests: hardStateTests, reasons });
+}

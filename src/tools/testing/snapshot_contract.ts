@@ -1,0 +1,38 @@
+/**
+ * The contract of every {@linkcode ObjectStore} in which a node keeps its snapshots, as tests. A
+ * test that fails says why a node needs what it asks for. The suite is used as that of the hard
+ * state, `raft/testing/hard_state_contract`.
+ *
+ * @module
+ */
+import type { ObjectStore } from "../../core/storage/snapshots/object_store.ts";
+import { snapshotTests, type SnapshotWorld } from "./_snapshot_tests.ts";
+import { type Reasons, registerTests, type StoreWorld } from "./_store_world.ts";
+
+export type { ObjectStore, SnapshotWorld, StoreWorld };
+
+const reasons: Reasons = {
+  "put()": "after a snapshot is stored, the log entries that it covers are deleted, so it may be " +
+    "the only copy",
+  "get()": "the state is restored from these bytes, and they are sent to followers",
+  "remove()": "the objects of an older snapshot are deleted, but those of the newest must be kept",
+  "open()": "a new node has no snapshot",
+  "keeps": "a node uses the store in this way for every snapshot",
+  "goes on": "a node can restart while it receives a large snapshot over a slow network",
+};
+
+/** The options of {@linkcode snapshotContract}. */
+export interface SnapshotContractOptions {
+  /** Starts the names of the tests. */
+  readonly name: string;
+  /** Makes a fresh world. */
+  readonly createWorld: () => Promise<SnapshotWorld>;
+}
+
+/**
+ * Registers the tests of the contract with `node:test`. An example stands at `hardStateContract`,
+ * which is used alike.
+ */
+export function snapshotContract(options: SnapshotContractOptions): void {
+  registerTests(options, { tests: snapshotTests, reasons });
+}

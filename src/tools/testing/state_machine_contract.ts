@@ -1,0 +1,682 @@
+/**
+ * The contract of every {@linkcode StateMachine}, as tests: run it on your own machine, with a
+ * function that makes commands from a seed and queries that together show the state. A test that
+ * fails says what is wrong, why a cluster needs it, and what to do about it.
+ *
+ * @module
+ */
+import { AssertionError } from "node:assert/strict";
+import { describe, it } from "node:test";
+import { isSameBytes, joinBytes } from "../../base/bytes.ts";
+import { checkBytes, describeValue } from "../../base/checks.ts";
+import { COMMANDS_AHEAD_MAX } from "../../core/state_machine/hooked_state_machine.ts";
+import { beginSnapshot } from "../../core/state_machine/machine_snapshot.ts";
+import type {
+  ApplyContext,
+  CommandsAhead,
+  QueryContext,
+  StateMachine,
+} from "../../core/state_machine/state_machine.ts";
+import { versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
+import { describeBytes } from "../simulator/describe_bytes.ts";
+import { answerBytes, checkTrial } from "../simulator/machine_checks.ts";
+import { Prng } from "../simulator/prng.ts";
+import type { MachineVersion } from "../../base/types.ts";
+import { asVersion, type MachineAsVersion } from "./_as_version.ts";
+
+export type { Prng };
+
+const COMMAND_COUNT = 300;
+const GARBAGE_COUNT = 200;
+/** After how many bytes snapshots are cut, one after the other; then not at all. */
+const CUTS = [1, 7, 1, 4096];
+/** So many ticks at one moment mean that there is no end to them. */
+const TICKS_MAX = 10_000;
+/** Queries are asked at no time of their own: at that of the last command. */
+const AT_START: QueryContext = { logTimeMs: 0 };
+
+/** The options of {@linkcode stateMachineContract}. */
+export interface StateMachineContractOptions {
+  /** Starts the names of the tests. */
+  readonly name: string;
+  /** Makes a machine in its first state. One that says its versions is tested as each of them. */
+  readonly createMachine: () => StateMachine;
+  /**
+   * Makes a command that the machine understands, by what it draws from `prng` and nothing else.
+   * Under a version those are left out that need a later one.
+   */
+  readonly createCommand: (prng: Prng) => Uint8Array;
+  /** Queries whose answers together show the state. */
+  readonly queries: readonly Uint8Array[];
+}
+
+/**
+ * Registers the tests of the contract with `node:test`, which Deno and Bun run too.
+ *
+ * @example The whole test file of a machine that counts bytes
+ * ```ts ignore
+ * import { stateMachineContract } from "raft/testing/state_machine_contract";
+ * import { Tally } from "./tally.ts";
+ *
+ * stateMachineContract({
+ *   name: "tally",
+ *   createMachine: () => new Tally(),
+ *   createCommand: (prng) => new Uint8Array(prng.range(0, 20)),
+ *   queries: [new Uint8Array(0)],
+ * });
+ * ```
+ */
+export function stateMachineContract(options: StateMachineContractOptions): void {
+  describe(`${options.name} state machine`, () => {
+    for (const { name, run } of stateMachineChecks(options)) it(name, run);
+  });
+}
+
+/** One test of the contract. */
+export interface StateMachineCheck {
+  /** What the machine does where the test passes. */
+  readonly name: string;
+  /** Rejects with what is wrong. */
+  readonly run: () => Promise<void>;
+}
+
+/** The tests themselves, for another test runner than `node:test`. */
+export function stateMachineChecks(options: StateMachineContractOptions): StateMachineCheck[] {
+  return versionsToTest(options).flatMap((version, at) => {
+    const world = new World(options, version);
+    return [...checks, ...at === 0 ? [] : upgradeChecks].map(([name, body]) => ({
+      name: version === null ? name : `as version ${version} ${name}`,
+      run: async () => {
+        checkTrial(options);
+        await body(world);
+      },
+    }));
+  });
+}
+
+/** The versions that a machine says; null alone where it says none. */
+function versionsToTest(options: StateMachineContractOptions): (MachineVersion | null)[] {
+  try {
+    const versions = versionsOf(options.createMachine());
+    if (versions === null) return [null];
+    const { oldest, newest } = versions;
+    return Array.from({ length: newest - oldest + 1 }, (_, at) => oldest + at);
+  } catch {
+    // Each test tells what is wrong, unless its file has made something ready by then.
+    return [null];
+  }
+}
+
+/** A machine and where it stands in its log. */
+interface Replica {
+  readonly machine: MachineAsVersion;
+  index: number;
+}
+
+/** What the tests do with machines. */
+class World {
+  readonly options: StateMachineContractOptions;
+
+  /** The version in force; null for the newest, or where the machine says none. */
+  readonly version: MachineVersion | null;
+
+  constructor(options: StateMachineContractOptions, version: MachineVersion | null) {
+    this.options = options;
+    this.version = version;
+  }
+
+  /** The same under the version before. */
+  get before(): World {
+    return new World(this.options, this.version! - 1);
+  }
+
+  /** A fresh replica. */
+  create(): Replica {
+    return { machine: asVersion(this.options.createMachine(), this.version), index: 0 };
+  }
+
+  /** Gives a replica of the version before this one, by an entry. */
+  upgrade(replica: Replica): Replica {
+    replica.index += 1;
+    try {
+      replica.machine.raise!(this.version!, contextAt(replica.index));
+    } catch (error) {
+      fail(
+        `upgrade threw ${error}: every node would be stuck at the entry that upgrades the version`,
+        error,
+      );
+    }
+    return replica;
+  }
+
+  /** `count` commands, but for those that are too early: the same for the same seed. */
+  commands(seed: string, count = COMMAND_COUNT): Uint8Array[] {
+    const prng = new Prng(seed);
+    const { machine } = this.create();
+    return Array.from({ length: count }, () => {
+      const command = this.options.createCommand(prng);
+      checkBytes("a command from createCommand", command);
+      return command;
+    }).filter((command) => machine.isTooEarly?.(command) !== true);
+  }
+
+  /** Applies a command at the next index and returns its answer. */
+  apply(replica: Replica, command: Uint8Array): Uint8Array {
+    replica.index += 1;
+    const context = contextAt(replica.index);
+    return answered("apply", command, () => replica.machine.apply(command, context));
+  }
+
+  /** The same for a command that lies among others, as the gate does it. */
+  applyAt(replica: Replica, { bytes, starts, ends }: CommandsAhead, place: number): Uint8Array {
+    const { machine } = replica;
+    const [start, end] = [starts[place]!, ends[place]!];
+    if (machine.applyAt === undefined) return this.apply(replica, bytes.subarray(start, end));
+    replica.index += 1;
+    return machine.applyAt(bytes, start, end, contextAt(replica.index));
+  }
+
+  /** A replica that has applied these commands. */
+  replay(commands: readonly Uint8Array[]): Replica {
+    const replica = this.create();
+    for (const command of commands) this.apply(replica, command);
+    return replica;
+  }
+
+  /** A replica with the state that a snapshot carries, at the index where it was taken. */
+  async restore(chunks: readonly Uint8Array[], index: number): Promise<Replica> {
+    const replica = this.create();
+    await restoreInto(replica, chunks);
+    replica.index = index;
+    return replica;
+  }
+
+  /** The answers to the queries. */
+  answers({ machine }: Replica): Uint8Array[] {
+    return this.options.queries.map((query) => ask(machine, query));
+  }
+
+  /** Finds two replicas different, which `why` explains. */
+  compare(found: Replica, wanted: Replica, why: string): void {
+    const answers = this.answers(found);
+    for (const [place, answer] of this.answers(wanted).entries()) {
+      const query = this.options.queries[place]!;
+      same(answers[place]!, answer, () => `${why}; the query ${describeBytes(query)} shows it`);
+    }
+    same(snapshotOf(found), snapshotOf(wanted), `${why}; their snapshots show it: ${ORDER}`);
+  }
+}
+
+const DETERMINISM = "A state machine must depend only on its arguments: use context.logTimeMs " +
+  "for the time, and pass random values in the command";
+const UNCHECKED = "Check every field of a command before you change the state, or in " +
+  "refusal(command)";
+const ORDER = "equal states must produce equal bytes, so sort unordered data before you write it";
+
+function contextAt(index: number): ApplyContext {
+  return { index, term: 1 + Math.floor(index / 50), logTimeMs: index * 7 };
+}
+
+/** Throws what is wrong, with what was found beside what was wanted. */
+function same(found: Uint8Array, wanted: Uint8Array, why: string | (() => string)): void {
+  if (isSameBytes(found, wanted)) return;
+  const reason = typeof why === "string" ? why : why();
+  fail(`${reason}\n  found  ${describeBytes(found)}\n  wanted ${describeBytes(wanted)}`);
+}
+
+function fail(message: string, cause?: unknown): never {
+  throw Object.assign(new AssertionError({ message }), cause === undefined ? {} : { cause });
+}
+
+/** What the machine answers: bytes, at once. */
+function answered(name: "apply" | "query", input: Uint8Array, call: () => unknown): Uint8Array {
+  let answer: unknown;
+  try {
+    answer = call();
+  } catch (error) {
+    fail(
+      `${name} threw ${error} on ${describeBytes(input)}. ` +
+        (name === "apply"
+          ? "A node would be stuck at this entry, even after a restart, because the command is " +
+            "in the log: return an error result for an invalid command, or reject it in " +
+            "refusal(command)"
+          : "Return an error result for an invalid query"),
+      error,
+    );
+  }
+  return answerBytes(name, answer).slice();
+}
+
+function ask(machine: StateMachine, query: Uint8Array): Uint8Array {
+  return answered("query", query, () => machine.query(query, AT_START));
+}
+
+async function restoreInto(replica: Replica, chunks: readonly Uint8Array[]): Promise<void> {
+  try {
+    await replica.machine.restoreSnapshot(asyncChunks(chunks));
+  } catch (error) {
+    fail(
+      `restoreSnapshot threw ${error} on the machine's own snapshot, split into ${chunks.length} ` +
+        "chunks: a chunk can end at any byte, even inside a character; use joinChunks to " +
+        "combine them",
+      error,
+    );
+  }
+}
+
+/** Commands in one array, with other bytes between them. */
+function layOut(commands: readonly Uint8Array[]): CommandsAhead {
+  const bytes = joinBytes(
+    commands.flatMap((command) => [Uint8Array.of(0xee, 0xee, 0xee), command]),
+  );
+  const starts = new Int32Array(COMMANDS_AHEAD_MAX);
+  const ends = new Int32Array(COMMANDS_AHEAD_MAX);
+  let end = 0;
+  commands.forEach((command, place) => {
+    starts[place] = end + 3;
+    ends[place] = end = end + 3 + command.length;
+  });
+  return { bytes, count: commands.length, starts, ends };
+}
+
+/** Draws a snapshot to its end. */
+function drawAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
+  const drawn: Uint8Array[] = [];
+  for (let next = chunks.next(); next.done !== true; next = chunks.next()) {
+    // It may be written before the next one is drawn: a machine may use its memory again.
+    drawn.push(next.value.slice());
+  }
+  return drawn;
+}
+
+function snapshotOf({ machine }: Replica): Uint8Array {
+  return joinBytes(drawAll(beginSnapshot(machine)));
+}
+
+async function* asyncChunks(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
+  for (const chunk of chunks) yield chunk.slice();
+}
+
+/** The same bytes, cut after every `length` of them. */
+function cutEvery(bytes: Uint8Array, length: number): Uint8Array[] {
+  const chunks: Uint8Array[] = [];
+  for (let start = 0; start < bytes.length; start += length) {
+    chunks.push(bytes.slice(start, start + length));
+  }
+  return chunks;
+}
+
+/** What stands in a field of a command whose sender made a mistake; undefined leaves it out. */
+const MISTAKEN_VALUES = [undefined, null, -1, "", "?", [], {}];
+
+/** The same command with one wrong field, where it is JSON; else nothing. */
+function mistake(command: Uint8Array, prng: Prng): Uint8Array[] {
+  try {
+    const fields = JSON.parse(new TextDecoder().decode(command));
+    fields[prng.pick(Object.keys(fields))] = prng.pick(MISTAKEN_VALUES);
+    return [new TextEncoder().encode(JSON.stringify(fields))];
+  } catch {
+    return [];
+  }
+}
+
+/** Bytes that are no command, and commands that are wrong or were damaged. */
+function garbage(world: World): Uint8Array[] {
+  const prng = new Prng("garbage");
+  const commands = world.commands("damaged", GARBAGE_COUNT);
+  const damaged = commands.map((command) => {
+    const copy = command.slice(0, prng.range(0, command.length));
+    for (let flips = prng.range(0, 3); flips > 0 && copy.length > 0; flips -= 1) {
+      copy[prng.range(0, copy.length - 1)] = prng.range(0, 255);
+    }
+    return copy;
+  });
+  const random = Array.from(
+    { length: GARBAGE_COUNT },
+    () => prng.fill(new Uint8Array(prng.range(0, 80))),
+  );
+  const mistaken = commands.flatMap((command) => mistake(command, prng));
+  return [new Uint8Array(0), ...damaged, ...random, ...mistaken];
+}
+
+/** A machine's next deadline: a time, or null for none. */
+function checkDeadline(machine: StateMachine, command: Uint8Array): void {
+  const deadlineMs = machine.nextDeadlineMs?.() ?? null;
+  if (deadlineMs === null || deadlineMs >= 0) return;
+  fail(
+    `nextDeadlineMs returned ${describeValue(deadlineMs)} after ${describeBytes(command)}, ` +
+      "expected a time or null. A node would stop at this entry, and again after every restart. " +
+      `${UNCHECKED}`,
+  );
+}
+
+/** Whether a leader keeps a command out of the log: also where the machine throws. */
+function isRefused(machine: MachineAsVersion, command: Uint8Array): boolean {
+  if (machine.isTooEarly?.(command) === true) return true;
+  try {
+    return (machine.refusal?.(command) ?? null) !== null;
+  } catch {
+    return true;
+  }
+}
+
+/** Calls a function that ends at once as if it were called some months later. */
+function laterOn<Result>(call: () => Result): Result {
+  const { Date: Present } = globalThis;
+  const shiftMs = 1e10;
+  const now = () => Present.now() + shiftMs;
+  const Later = new Proxy(Present, {
+    construct: (_, values) => Reflect.construct(Present, values.length === 0 ? [now()] : values),
+    get: (_, name) => name === "now" ? now : Reflect.get(Present, name),
+  });
+  globalThis.Date = Later;
+  try {
+    return call();
+  } finally {
+    globalThis.Date = Present;
+  }
+}
+
+type Check = readonly [name: string, body: (world: World) => void | Promise<void>];
+
+const checks: readonly Check[] = [
+  ["shows its state in the answers to the queries", (world) => {
+    const replica = world.create();
+    const first = world.answers(replica).map(describeBytes).join();
+    for (const command of world.commands("shown")) {
+      world.apply(replica, command);
+      if (world.answers(replica).map(describeBytes).join() !== first) return;
+    }
+    fail(
+      `${COMMAND_COUNT} commands from createCommand did not change the query results (${first}), ` +
+        "so the tests cannot detect anything; provide commands that change the state and " +
+        "queries that read it",
+    );
+  }],
+  ["gives the same answers and the same snapshot on every replica", (world) => {
+    const one = world.create();
+    const other = world.create();
+    for (const [at, command] of world.commands("determinism").entries()) {
+      const answer = laterOn(() => world.apply(other, command));
+      same(world.apply(one, command), answer, () => {
+        const which = `command ${at + 1}, ${describeBytes(command)},`;
+        return `Replicas returned different results for ${which}. ${DETERMINISM}`;
+      });
+    }
+    world.compare(one, other, `Replicas differ after the same commands. ${DETERMINISM}`);
+  }],
+  ["keeps no view of a command", (world) => {
+    const commands = world.commands("views");
+    const replica = world.create();
+    const batch = new Uint8Array(commands.reduce((most, { length }) => Math.max(most, length), 0));
+    for (const command of commands) {
+      batch.set(command);
+      world.apply(replica, batch.subarray(0, command.length));
+      batch.fill(0xee);
+    }
+    const why = "The state changed when the command's buffer was reused: store a copy, made with " +
+      "command.slice()";
+    world.compare(replica, world.replay(commands), why);
+  }],
+  ["does the same with commands that lie together in one array and are told ahead", (world) => {
+    const wanted = world.create();
+    const replica = world.create();
+    // Only a machine that has these hooks of the built-in store gets its commands so.
+    if (replica.machine.applyAt === undefined && replica.machine.prepare === undefined) return;
+    const commands = [...world.commands("together"), ...garbage(world)];
+    for (let at = 0; at < commands.length; at += COMMANDS_AHEAD_MAX) {
+      const together = commands.slice(at, at + COMMANDS_AHEAD_MAX);
+      const ahead = layOut(together);
+      replica.machine.prepare?.(ahead);
+      together.forEach((command, place) => {
+        const found = world.applyAt(replica, ahead, place);
+        same(found, world.apply(wanted, command), "applyAt returned a different result than apply");
+      });
+    }
+    world.compare(replica, wanted, "applyAt and prepare produced a different state than apply");
+  }],
+  ["restores a snapshot that is cut at any place", async (world) => {
+    const original = world.create();
+    const restored: Replica[] = [];
+    const why = "A replica that restored a snapshot diverged from the replica that took it: " +
+      "state that later commands depend on is missing from the snapshot, or is restored in a " +
+      "different order";
+    for (const [number, command] of world.commands("restored").entries()) {
+      const answer = world.apply(original, command);
+      for (const replica of restored) same(world.apply(replica, command), answer, why);
+      if (number % 40 !== 39) continue;
+      const bytes = snapshotOf(original);
+      const cuts = [cutEvery(bytes, CUTS[restored.length] ?? bytes.length), [new Uint8Array(0)]];
+      const replica = await world.restore(cuts.flat(), original.index);
+      const chunks = cuts.flat().length;
+      world.compare(
+        replica,
+        original,
+        "The restored state differs if the snapshot is split into " +
+          `${chunks} chunks`,
+      );
+      restored.push(replica);
+    }
+    for (const replica of restored) world.compare(replica, original, why);
+  }],
+  ["replaces what it held when it restores", async (world) => {
+    const why =
+      "restoreSnapshot did not replace all of the previous state: a node that has fallen behind " +
+      "restores the leader's snapshot into a machine that has applied commands";
+    for (const source of [world.replay(world.commands("source")), world.create()]) {
+      const other = world.replay(world.commands("other"));
+      await restoreInto(other, [snapshotOf(source)]);
+      world.compare(other, source, why);
+    }
+  }],
+  ["hides later commands from a snapshot under way", (world) => {
+    const replica = world.create();
+    const views: { chunks: Uint8Array[]; rest: Iterator<Uint8Array, void>; want: Uint8Array }[] =
+      [];
+    for (const [number, command] of world.commands("isolation").entries()) {
+      if (number % 30 === 0) {
+        const want = snapshotOf(replica);
+        views.push({ chunks: [], rest: beginSnapshot(replica.machine), want });
+      }
+      world.apply(replica, command);
+      if (number % 30 !== 29) continue;
+      for (const view of views) {
+        const next = view.rest.next();
+        if (next.done !== true) view.chunks.push(next.value.slice());
+      }
+    }
+    const why = "The snapshot includes commands that were applied while it was being written, so " +
+      "they would be applied twice: create all chunks from a copy of the state, or return a " +
+      "single chunk";
+    for (const { chunks, rest, want } of views) {
+      same(joinBytes([...chunks, ...drawAll(rest)]), want, why);
+    }
+  }],
+  ["allows a snapshot to be given up", (world) => {
+    const replica = world.replay(world.commands("abandoned"));
+    const want = snapshotOf(replica);
+    const started = beginSnapshot(replica.machine);
+    started.next();
+    started.return?.();
+    beginSnapshot(replica.machine).return?.();
+    same(
+      snapshotOf(replica),
+      want,
+      "The state changed after a snapshot was abandoned before its " +
+        "last chunk",
+    );
+  }],
+  ["answers garbage, the same on every replica", async (world) => {
+    const sane = world.commands("sane");
+    const one = world.replay(sane);
+    const other = world.replay(sane);
+    for (const command of garbage(world)) {
+      if (isRefused(one.machine, command)) continue;
+      const why = () =>
+        `Replicas returned different results for ${describeBytes(command)}. ` +
+        `${DETERMINISM}`;
+      same(world.apply(other, command), world.apply(one, command), why);
+      checkDeadline(one.machine, command);
+    }
+    for (const query of garbage(world)) ask(other.machine, query);
+    world.compare(other, one, `Replicas differ after invalid commands. ${DETERMINISM}`);
+    const restored = await world.restore([snapshotOf(one)], one.index);
+    for (const command of sane) {
+      same(
+        world.apply(restored, command),
+        world.apply(one, command),
+        () =>
+          "An invalid command left state that a snapshot does not restore: afterwards, replicas " +
+          `return different results for ${describeBytes(command)}. ${UNCHECKED}`,
+      );
+    }
+  }],
+  ["changes nothing in a query", (world) => {
+    const commands = world.commands("queries");
+    const replica = world.create();
+    const queries = [...world.options.queries, ...garbage(world).slice(0, 20)];
+    for (const [number, command] of commands.entries()) {
+      if (number % 10 === 0) { for (const query of queries) ask(replica.machine, query); }
+      world.apply(replica, command);
+    }
+    const why = "A query changed the state: a query runs on only one replica, so that replica " +
+      "would diverge";
+    world.compare(replica, world.replay(commands), why);
+  }],
+  ["has no end of ticks, and the same deadline where a snapshot was restored", async (world) => {
+    const replica = world.create();
+    const { machine } = replica;
+    if (machine.nextDeadlineMs === undefined) {
+      if (machine.tick === undefined) return;
+      fail("The machine has tick, but no nextDeadlineMs: it will never receive a tick");
+    }
+    for (const [number, command] of world.commands("deadlines").entries()) {
+      world.apply(replica, command);
+      if (number % 50 !== 0) continue;
+      const deadlineMs = machine.nextDeadlineMs();
+      const restored = await world.restore([snapshotOf(replica)], replica.index);
+      const found = restored.machine.nextDeadlineMs!();
+      if (found !== deadlineMs) {
+        fail(`nextDeadlineMs is ${found} after restoring a snapshot, but was ${deadlineMs} before`);
+      }
+    }
+    const last = contextAt(replica.index + 1_000_000);
+    for (let ticks = 0; (machine.nextDeadlineMs() ?? Infinity) <= last.logTimeMs; ticks += 1) {
+      if (ticks < TICKS_MAX) machine.tick?.(last);
+      else {
+        fail(
+          `nextDeadlineMs is still ${machine.nextDeadlineMs()} after ${TICKS_MAX} ticks at ` +
+            `${last.logTimeMs}: the leader would append ticks forever; tick(context) must ` +
+            "remove everything that is due by context.logTimeMs",
+        );
+      }
+    }
+  }],
+  ["has one hash for one state, also where a snapshot was restored", async (world) => {
+    const one = world.create();
+    if (one.machine.stateHash === undefined) return;
+    const other = world.create();
+    const seen = new Set<string>();
+    const hashOf = ({ machine }: Replica): string => {
+      const { version, value } = machine.stateHash!();
+      const isGood = [version, value].every((part) => part >>> 0 === part);
+      if (!isGood) {
+        fail(
+          `stateHash returned version ${version} and value ${value}, expected ` +
+            "32-bit integers",
+        );
+      }
+      return `${value} of version ${version}`;
+    };
+    const compare = (replica: Replica, hash: string, which: string): void => {
+      const found = hashOf(replica);
+      if (found === hash) return;
+      fail(
+        `Equal states have different hashes, ${hash} and ${found} (${which}): nodes would report ` +
+          "a false divergence and stop serving",
+      );
+    };
+    const commands = world.commands("hash");
+    for (const [number, command] of commands.entries()) {
+      world.apply(one, command);
+      world.apply(other, command);
+      const hash = hashOf(one);
+      compare(other, hash, "on another replica");
+      seen.add(hash);
+      if (number % 50 !== 0) continue;
+      compare(
+        await world.restore([snapshotOf(one)], one.index),
+        hash,
+        "after restoring a snapshot",
+      );
+    }
+    const changed = world.replay([...world.commands("other"), ...commands]);
+    if (seen.size > 1 && hashOf(changed) !== hashOf(one)) return;
+    fail(
+      `stateHash is the same for different states, ${hashOf(one)}: diverged replicas would not ` +
+        "be detected",
+    );
+  }],
+  ["refuses what is no snapshot of it", async (world) => {
+    const bytes = snapshotOf(world.replay(world.commands("refused")));
+    const prng = new Prng("no snapshot");
+    const wrong = [
+      ...[0, 1, Math.floor(bytes.length / 2), bytes.length - 1].map((end) => bytes.slice(0, end)),
+      joinBytes([bytes, new Uint8Array(1)]),
+      ...[1, 8, 100, 5_000].map((length) => prng.fill(new Uint8Array(length))),
+    ];
+    for (const snapshot of wrong) {
+      const replica = world.create();
+      try {
+        await replica.machine.restoreSnapshot(asyncChunks([snapshot]));
+      } catch {
+        continue;
+      }
+      // Bytes that give the same snapshot again are the snapshot of another state.
+      const why = "restoreSnapshot accepted bytes that are not a snapshot of this state machine: " +
+        "throw on invalid input, as JSON.parse does, so that a node cannot run on the data of a " +
+        "different state machine";
+      same(snapshotOf(replica), snapshot, why);
+    }
+  }],
+];
+
+/** For each version but the oldest. */
+const upgradeChecks: readonly Check[] = [
+  ["upgrades every replica alike, also one that restored a snapshot", async (world) => {
+    const { before } = world;
+    const one = before.replay(before.commands("before"));
+    const other = before.replay(before.commands("before"));
+    const restored = await before.restore([snapshotOf(one)], one.index);
+    world.upgrade(one);
+    laterOn(() => world.upgrade(other));
+    world.upgrade(restored);
+    world.compare(other, one, `Replicas differ after upgrade. ${DETERMINISM}`);
+    const why = "upgrade produces a different state after restoring a snapshot: it must use only " +
+      "state that snapshots of the previous version contain";
+    for (const command of world.commands("after")) {
+      same(world.apply(restored, command), world.apply(one, command), why);
+    }
+    world.compare(restored, one, why);
+    const lost = "The changes made by upgrade are missing from the snapshot";
+    world.compare(await world.restore([snapshotOf(one)], one.index), one, lost);
+  }],
+  ["hides an upgrade from a snapshot under way", (world) => {
+    const replica = world.before.replay(world.before.commands("before"));
+    const want = snapshotOf(replica);
+    const chunks = beginSnapshot(replica.machine);
+    world.upgrade(replica);
+    const why = "upgrade changed a snapshot that was started before the upgrade: create all " +
+      "chunks from a copy of the state";
+    same(joinBytes(drawAll(chunks)), want, why);
+  }],
+  ["restores a snapshot over a state of the version before", async (world) => {
+    const source = world.replay(world.commands("source"));
+    const { machine, index } = world.before.replay(world.before.commands("other"));
+    machine.skipTo!(world.version!);
+    await restoreInto({ machine, index }, [snapshotOf(source)]);
+    const why = "restoreSnapshot kept state from the previous version: a node that has fallen " +
+      "behind restores the leader's snapshot, and upgrade is not called then";
+    world.compare({ machine, index }, source, why);
+  }],
+];

@@ -1,0 +1,98 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { ConnectionRequest } from "../../../src/client/connections/client_connection.ts";
+import { RequestWindow } from "../../../src/base/collections/request_window.ts";
+
+/** A request that is only looked for. */
+function request(): ConnectionRequest {
+  return {
+    message: { type: "status", requestId: 0 },
+    deadlineMs: 0,
+    answered: () => {},
+    failed: () => {},
+  };
+}
+
+describe("RequestWindow", () => {
+  it("numbers requests from 1 and gives each out once", () => {
+    const window = new RequestWindow<ConnectionRequest>();
+    const [first, second] = [request(), request()];
+    assert.equal(window.next, 1);
+    window.add(first);
+    window.add(second);
+    assert.equal(window.next, 3);
+    assert.equal(window.get(2), second);
+    assert.equal(window.take(2), second);
+    assert.equal(window.take(2), null);
+    assert.equal(window.get(1), first);
+    assert.equal(window.size, 1);
+    assert.deepEqual(window.requestIds(), [1]);
+  });
+
+  it("has nothing at numbers that were not given yet", () => {
+    const window = new RequestWindow<ConnectionRequest>();
+    window.add(request());
+    for (const requestId of [0, 2, 65, 129]) assert.equal(window.take(requestId), null);
+    assert.equal(window.size, 1);
+  });
+
+  it("finds every request among many, in whatever order they are taken out", () => {
+    const window = new RequestWindow<ConnectionRequest>();
+    const requests = Array.from({ length: 1_000 }, request);
+    for (const each of requests) window.add(each);
+    assert.deepEqual(window.requestIds(), requests.map((_, i) => i + 1));
+    for (const step of [7, 3, 2, 1]) {
+      for (let i = 0; i < requests.length; i += step) {
+        const taken = window.take(i + 1);
+        assert.ok(taken === null || taken === requests[i], `request ${i + 1}`);
+      }
+    }
+    assert.equal(window.size, 0);
+    assert.deepEqual(window.requestIds(), []);
+  });
+
+  it("keeps what waits for long beside what is answered at once", () => {
+    const window = new RequestWindow<ConnectionRequest>();
+    const slow = [request(), request()];
+    window.add(slow[0]!);
+    for (let i = 0; i < 10_000; i += 1) {
+      if (i === 5_000) window.add(slow[1]!);
+      const quick = request();
+      window.add(quick);
+      assert.equal(window.take(window.next - 1), quick);
+    }
+    const slowIds = [1, 5_002];
+    assert.deepEqual(window.requestIds(), slowIds);
+    assert.equal(window.size, 2);
+    assert.deepEqual(slowIds.map((requestId) => window.get(requestId)), slow);
+    assert.deepEqual(slowIds.map((requestId) => window.take(requestId)), slow);
+    assert.deepEqual(slowIds.map((requestId) => window.take(requestId)), [null, null]);
+    assert.equal(window.size, 0);
+  });
+
+  it("agrees with a Map, whatever comes and goes", () => {
+    const window = new RequestWindow<ConnectionRequest>();
+    const model = new Map<number, ConnectionRequest>();
+    let state = 1;
+    const draw = (below: number): number => {
+      state = (Math.imul(state, 1_103_515_245) + 12_345) >>> 0;
+      return (state >>> 8) % below;
+    };
+    for (let step = 0; step < 20_000; step += 1) {
+      if (draw(100) < (step % 2_000 < 1_000 ? 60 : 45)) {
+        const added = request();
+        if (draw(50) === 0) window.skipTo(window.next + draw(1_000_000));
+        model.set(window.next, added);
+        window.add(added);
+      } else {
+        // Mostly the oldest, sometimes any.
+        const [oldest = 1] = model.keys();
+        const requestId = draw(10) < 7 ? oldest + draw(3) : 1 + draw(window.next);
+        assert.equal(window.take(requestId), model.get(requestId) ?? null);
+        model.delete(requestId);
+      }
+      assert.equal(window.size, model.size);
+    }
+    assert.deepEqual(window.requestIds(), [...model.keys()]);
+  });
+});

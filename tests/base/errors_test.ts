@@ -1,0 +1,235 @@
+/** Every error of the library says what it is, what became of the request, and what can be done. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { commandWords, programWords, type Words } from "../../src/base/advice.ts";
+import * as library from "../../mod.ts";
+import * as advice from "../../src/base/advice.ts";
+import { commandFixOf, ofCommand } from "../../src/base/errors.ts";
+
+const commandId = new Uint8Array(16).fill(7);
+const report = new library.RequestReport({
+  observations: [],
+  commandId,
+  attempts: 1,
+  elapsedMs: 5,
+});
+const options = { cause: report };
+
+/** Every exported error: its code, and what became of the request. */
+const errors: readonly (readonly [library.RaftError, string, library.Applied])[] = [
+  [new library.AbortedError(AbortSignal.abort(), "unknown", options), "aborted", "unknown"],
+  [new library.AnswerForgottenError("x", options), "answer_forgotten", "yes"],
+  [new library.BadDataError("x", ["mend it"]), "bad_data", "no"],
+  [new library.ChangeInProgressError("x"), "change_in_progress", "no"],
+  [new library.ConditionFailedError(7, null), "condition_failed", "no"],
+  [new library.DeniedError("x"), "denied", "no"],
+  [new library.FileError("ENOSPC", "/data", "x"), "ENOSPC", "no"],
+  [new library.InternalError("x", "unknown"), "internal", "unknown"],
+  [new library.InvalidRequestError("x"), "invalid_request", "no"],
+  [new library.LeadershipLostError("x", options), "leadership_lost", "unknown"],
+  [new library.LeaseNotFoundError(7), "lease_not_found", "no"],
+  [new library.LockedError("/data/lock", 42), "locked", "no"],
+  [new library.NetworkError("EADDRINUSE", "x"), "EADDRINUSE", "no"],
+  [new library.NoQuorumError("x"), "no_quorum", "no"],
+  [new library.NotFoundError("x"), "not_found", "no"],
+  [new library.NotLeaderError(2, "a:1"), "not_leader", "no"],
+  [new library.OverloadedError("x"), "overloaded", "no"],
+  [new library.ProtocolError("x"), "protocol", "no"],
+  [new library.RefusedError("x", ["because"], { fix: ["mend it"] }), "refused", "no"],
+  [new library.RequestExpiredError("x"), "request_expired", "unknown"],
+  [new library.RevisionCompactedError(7, options), "compacted", "no"],
+  [new library.SessionExpiredError("x", "unknown"), "session_expired", "unknown"],
+  [new library.ShutdownError("x"), "shutdown", "no"],
+  [new library.StaleReadError("x"), "too_stale", "no"],
+  [new library.StateMachineError(9, "x"), "state_machine_failed", "unknown"],
+  [new library.StorageError("x"), "storage_failed", "no"],
+  [new library.TooLargeError("x"), "too_large", "no"],
+  [new library.TransferUnderWayError("x"), "transfer_under_way", "no"],
+  [new library.UnknownOutcomeError("x", options), "unknown_outcome", "unknown"],
+  [new library.UnreachableError("x"), "unreachable", "no"],
+];
+
+/** What is said at the command line alone, or in the status and the log lines of a node. */
+type InCommandsOnly =
+  | "ADVERTISE_FIX"
+  | "AUTHORITY_RENEWAL_FIX"
+  | "freeId"
+  | "certificateRenewalFix"
+  | "commandWords"
+  | "confirmRecovery"
+  | "confirmRecoveryFix"
+  | "deviationMessage"
+  | "ETCD_DATABASE_FIX"
+  | "ETCD_LEFT_OUT"
+  | "ETCD_WAY_IN"
+  | "HOLDS_FORMAT"
+  | "HOLDS_VERSION"
+  | "movedFix"
+  | "NEWCOMER_FIX"
+  | "NO_DIRECTORY_FIX"
+  | "NO_NODE_FIX"
+  | "NO_QUORUM_FIX"
+  | "FORGOTTEN_ID_FIX"
+  | "forgottenNameFix"
+  | "forgottenPartFix"
+  | "NO_REVISIONS_FIX"
+  | "NO_TLS"
+  | "NO_TOKEN"
+  | "operatorWanted"
+  | "OTHER_SOURCE_FIX"
+  | "PLAIN_FIX"
+  | "PLAIN_TOKEN_FIX"
+  | "programWords"
+  | "PUT_IT_BACK"
+  | "quotaNote"
+  | "quotaUse"
+  | "RECOVERING_FIX"
+  | "REJOIN_ROOM_FIX"
+  | "REPAIR_FIX"
+  | "REJOIN_UNNEEDED_FIX"
+  | "renewalCommand"
+  | "startAsItIsFix"
+  | "shellText"
+  | "SILENT_ADDRESS_FIX"
+  | "silentVotersFix"
+  | "TLS_ONLY"
+  | "TOKEN_WANTED"
+  | "UNDECIDED_DEVIATION_FIX"
+  | "UNKNOWN_MEMBER_FIX";
+
+const named = { clusterId: "c", clusterName: "blue" };
+const start: advice.NewStart = {
+  ...{ id: 4, data: "d", clusterName: "blue", address: "b:1", listen: "b:1" },
+  ...{ flags: [], needsCertificate: true },
+};
+const holders = ["b:1", "c:1"].flatMap((address) =>
+  [true, false].map((isUp) => ({ id: 3, address, isUp }))
+);
+
+/** Everything else, as an error of the library may say it: a new sentence has to be added. */
+const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly Words[]> = {
+  allowFix: [advice.allowFix({ name: "ann", may: "read" })],
+  allowMoreFix: [advice.allowMoreFix("leasesPerClient")],
+  BAD_SNAPSHOT_FIX: [advice.BAD_SNAPSHOT_FIX],
+  CUSTOM_MACHINE_FIX: [advice.CUSTOM_MACHINE_FIX],
+  certificateDatesFix: advice.certificateDatesFix(3, {
+    hasExpired: true,
+    isOfAuthority: false,
+    nowMs: 0,
+  }),
+  certificateFix: [advice.certificateFix(3), advice.certificateFix(0)],
+  clockFix: [advice.clockFix(0)],
+  DAMAGED_DIRECTORY_FIX: advice.DAMAGED_DIRECTORY_FIX,
+  DAMAGED_IDENTITY_FIX: advice.DAMAGED_IDENTITY_FIX,
+  deviatingRead: [advice.deviatingRead(3, 9)],
+  directoryGoneFix: advice.directoryGoneFix(1),
+  diskFullFix: advice.diskFullFix(3),
+  ETCD_DIRECTORY_FIX: advice.ETCD_DIRECTORY_FIX,
+  EXPIRED_AUTHORITY_FIX: [advice.EXPIRED_AUTHORITY_FIX],
+  findMembersFix: [advice.findMembersFix(3, "its own cluster")],
+  foreignFilesFix: advice.foreignFilesFix({
+    ...{ path: "/d", user: { userId: 7, groupId: 7 }, owner: "root" },
+    ...{ closedAbove: ["/"], linked: ["/e"], hasHardLinks: true },
+  }),
+  foreignLinksFix: advice.foreignLinksFix(7),
+  FORMATION_FIX: advice.FORMATION_FIX,
+  holdsFormatFix: [advice.holdsFormatFix(3)],
+  UNREACHED: [advice.UNREACHED],
+  NEWER_MACHINE_FIX: advice.NEWER_MACHINE_FIX,
+  olderRulesFix: advice.olderRulesFix("every node"),
+  REPAIR_OR_REPLACE_FIX: [advice.REPAIR_OR_REPLACE_FIX],
+  stuckAdvice: [[[], []], [[], [2]], [[2], [2]]].map(([passed, unknown]) =>
+    advice.stuckAdvice({ passed: passed!, unknown: unknown! })
+  ),
+  stuckMessage: [advice.stuckMessage([1, 2], { reason: "Why", passed: [], unknown: [] })],
+  OTHER_CODE_FIX: [advice.OTHER_CODE_FIX],
+  endNeedFix: [advice.endNeedFix([1, 2])],
+  FORMER_CLUSTER_FIX: [advice.FORMER_CLUSTER_FIX],
+  idInUse: holders.map((holder) => advice.idInUse(holder)),
+  idInUseFix: holders.flatMap((holder) => advice.idInUseFix(holder, { member: "a:1", start })),
+  otherClusterMeantFix: [null, ...holders].flatMap((holder) =>
+    advice.otherClusterMeantFix({ start, how: ["join", "a:1"], holder }, {
+      clusterId: "c",
+      isAlone: true,
+    })
+  ),
+  OWN_CLUSTER_FIX: [advice.OWN_CLUSTER_FIX],
+  strayMemberFix: [advice.strayMemberFix(3, "a:1")],
+  twoClusters: [
+    advice.twoClusters({ ...named, nodeId: 1, path: "d" }, { ...named, addresses: [] }),
+  ],
+  untrustedNamed: [advice.untrustedNamed(named, "why")],
+  whereItRuns: holders.map(advice.whereItRuns),
+  joinAnewFix: advice.joinAnewFix(3, "a:1"),
+  joinSuccessorFix: advice.joinSuccessorFix(3, "a:1", "it may matter"),
+  keepingKind: advice.keepingKind({ isWitness: true }, advice.joinAnewFix(3, "a:1")),
+  otherKindFix: [true, false].flatMap((isWitness) => advice.otherKindFix(3, "a:1", isWitness)),
+  LISTEN_FIX: [...advice.LISTEN_FIX.values()],
+  lostDirectoryFix: advice.lostDirectoryFix(3, "a:1"),
+  MAKE_CERTIFICATES_FIX: [advice.MAKE_CERTIFICATES_FIX],
+  mistakenFounderFix: advice.mistakenFounderFix(3, { member: "a:1", path: "d", clusterId: "c" }),
+  noFormation: [advice.noFormation(3, "data/3")],
+  NO_INCIDENT_FIX: [advice.NO_INCIDENT_FIX],
+  noInodesFix: [advice.noInodesFix(3)],
+  notCaughtUpFix: [advice.notCaughtUpFix(3)],
+  otherClusterFix: advice.otherClusterFix("blue"),
+  otherNodeFix: advice.otherNodeFix(3),
+  OTHER_MACHINE_FIX: [advice.OTHER_MACHINE_FIX],
+  ownNameFix: [advice.ownNameFix("n1")],
+  quotaFix: [...advice.quotaFix(0), ...advice.quotaFix(9)],
+  recoveryCutShort: advice.recoveryCutShort("data/3", 3, "c").flat(),
+  rejoinCutShort: advice.rejoinCutShort("data/3").flat(),
+  removedFix: [advice.removedFix(3, "a:1", "b:1")],
+  restoreCutShort: advice.restoreCutShort("data/3").flat(),
+  rootsDirectoryNote: [advice.rootsDirectoryNote("d")],
+  SHOW_CERTIFICATE_FIX: [advice.SHOW_CERTIFICATE_FIX],
+  NODES_WITHOUT_TLS_FIX: [advice.NODES_WITHOUT_TLS_FIX],
+  SECOND_START_FIX: advice.SECOND_START_FIX,
+  SEE_STATUS_FIX: [advice.SEE_STATUS_FIX],
+  setAddressFix: [advice.setAddressFix(3, "a:1")],
+  severalClustersFix: advice.severalClustersFix("a:1"),
+  WRONG_CLUSTER_FIX: [advice.WRONG_CLUSTER_FIX],
+  WRONG_JOIN_FIX: [advice.WRONG_JOIN_FIX],
+};
+
+describe("errors", () => {
+  it("are exported, each with its name, code, outcome and way out", () => {
+    const exported = Object.entries(library).filter(([, value]) =>
+      typeof value === "function" && value.prototype instanceof library.RaftError
+    );
+    const listed = errors.map(([error]) => error.constructor.name);
+    assert.deepEqual(listed, exported.map(([name]) => name).sort((a, b) => a < b ? -1 : 1));
+    for (const [error, code, applied] of errors) {
+      assert.deepEqual([error.code, error.applied], [code, applied]);
+      const isAbort = error instanceof library.AbortedError;
+      assert.equal(error.name, isAbort ? "AbortError" : error.constructor.name);
+      assert.ok(Array.isArray(error.fix), code);
+    }
+  });
+
+  it("name the command that may be repeated, where there is one", () => {
+    for (const [error] of errors) {
+      assert.equal(error.commandId, error.cause === report ? commandId : null, error.name);
+    }
+    const lost = new library.LeadershipLostError("x");
+    assert.equal(ofCommand(lost, commandId), lost);
+    assert.equal(lost.commandId, commandId);
+  });
+
+  it("speak of options to a program, and of commands to who types them", () => {
+    const fix = [advice.notCaughtUpFix(3), "free room"];
+    const error = new library.RefusedError("x", [], { fix });
+    assert.deepEqual(error.fix, [
+      "wait until node 3 has caught up, or promote it in a separate change",
+      fix[1],
+    ]);
+    assert.match(commandFixOf(error)[0]!, /raft wait member 3 caught-up/);
+    for (const [name, words] of Object.entries(sentences)) {
+      for (const one of words) {
+        const [said = ""] = programWords(one).split("with the command line: ");
+        assert.doesNotMatch(said, /--[a-z]|raft (?:start|member|status|log|wait) /, name);
+        assert.ok(commandWords(one).length > 0, name);
+      }
+    }
+  });
+});

@@ -1,0 +1,59 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import process from "node:process";
+import { describe, it } from "node:test";
+import { createBunLookUp } from "../../../../src/base/runtime/bun/bun_look_up.ts";
+import type { LookUp } from "../../../../src/base/runtime/shared/system_look_up.ts";
+import { runningRuntime } from "../real_harness.ts";
+
+/** Looks up a, b, a and c at once. Returns how many lookups ran in parallel, and their names. */
+async function lookUpTogether(version: string): Promise<[number, string[]]> {
+  const asked: string[] = [];
+  let running = 0;
+  let runningMax = 0;
+  const lookUp = createBunLookUp(version, async (host) => {
+    asked.push(host);
+    runningMax = Math.max(runningMax, running += 1);
+    await Promise.resolve();
+    running -= 1;
+    return [host];
+  });
+  const hosts = ["a", "b", "a", "c"];
+  assert.deepEqual((await Promise.all(hosts.map(lookUp))).flat(), hosts);
+  return [runningMax, asked];
+}
+
+describe("createBunLookUp", () => {
+  const skip = (runningRuntime !== "bun" || process.platform !== "linux") &&
+    "only for Bun on Linux";
+
+  it("runs one lookup at a time if lookups share threads with the log", async () => {
+    assert.deepEqual(await lookUpTogether("1.4.5"), [1, ["a", "b", "c"]]);
+  });
+
+  it("runs lookups in parallel from Bun 1.5 on", async () => {
+    assert.deepEqual(await lookUpTogether("1.5.0"), [3, ["a", "b", "c"]]);
+    assert.deepEqual(await lookUpTogether("1.10.0"), [3, ["a", "b", "c"]]);
+  });
+
+  it("prefers the system to Bun's caching resolver", async () => {
+    const lookUp = createBunLookUp("1.5.0", async () => ["10.0.0.1"]);
+    assert.deepEqual(await lookUp("localhost"), ["10.0.0.1"]);
+  });
+
+  it("uses Bun's resolver while the system hangs", { skip }, async () => {
+    const hang: LookUp = () => new Promise(() => {});
+    assert.ok((await createBunLookUp("1.5.0", hang)("localhost")).includes("127.0.0.1"));
+  });
+
+  it("can rely on separate lookup threads in this Bun release", { skip }, () => {
+    const program = `require("node:dns").lookup("localhost", () => {
+      const fs = require("node:fs");
+      for (const id of fs.readdirSync("/proc/self/task")) {
+        console.log(fs.readFileSync("/proc/self/task/" + id + "/comm", "utf8"));
+      }
+    })`;
+    const { stdout } = spawnSync(process.execPath, ["-e", program], { encoding: "utf8" });
+    assert.match(stdout, /^Bun DNS/m);
+  });
+});

@@ -1,0 +1,113 @@
+/** Connections over sockets of Bun's own: which ones are, and how they end. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import * as net from "node:net";
+import process from "node:process";
+import { describe, it } from "node:test";
+import * as tls from "node:tls";
+import { BunStream } from "../../../../src/base/runtime/bun/bun_stream.ts";
+import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
+import type { TlsOptions } from "../../../../src/base/runtime/runtime.ts";
+import { TestAuthority } from "../../../e2e/kit/certificates.ts";
+import { runningRuntime } from "../real_harness.ts";
+
+const HOST = "127.0.0.1";
+
+/** More than the kernel of a reader holds, and less than that of a writer. */
+const ANSWER_BYTES = 1 << 20;
+
+/** How much of an answer somebody gets who begins to read when the other side has given up. */
+async function readLate(own: TlsOptions | null): Promise<number> {
+  let closed = (): void => {};
+  const isClosed = new Promise<void>((resolve) => closed = resolve);
+  const { network } = await detectRuntime();
+  const listener = await network.listen({
+    ...{ host: HOST, port: 0, hearsRefused: true },
+    ...own && { tls: own },
+    onConnection(stream) {
+      const data = (): void => {
+        stream.write(new Uint8Array(ANSWER_BYTES));
+        stream.close();
+      };
+      stream.start({ data, closed });
+    },
+  });
+  const to = { host: HOST, port: listener.port };
+  const socket = own === null ? net.connect(to) : tls.connect({ ...to, ca: own.ca });
+  socket.write("?");
+  await isClosed;
+  await listener.close();
+  let bytes = 0;
+  socket.on("data", (chunk) => bytes += chunk.length);
+  await once(socket, "end");
+  return bytes;
+}
+
+/** Resolves when a connection has ended that was reset before this process could accept it. */
+async function acceptReset(own: TlsOptions | null): Promise<void> {
+  let closed = (): void => {};
+  const isClosed = new Promise<void>((resolve) => closed = resolve);
+  const listener = await (await detectRuntime()).network.listen({
+    ...{ host: HOST, port: 0, hearsRefused: true },
+    ...own && { tls: own },
+    onConnection: (stream) => stream.start({ data: () => {}, closed }),
+  });
+  const dial = `require("node:net").connect(${listener.port}, "${HOST}")`;
+  execFileSync(process.execPath, [
+    "-e",
+    `const s = ${dial}.on("connect", () => s.resetAndDestroy())`,
+  ]);
+  await isClosed;
+  await listener.close();
+}
+
+describe("BunStream", () => {
+  const skip = (runningRuntime !== "bun" || process.platform !== "linux") &&
+    "only for Bun on Linux";
+
+  it("takes what was dialed from node:net, and no other socket of it", { skip }, async () => {
+    const server = net.createServer((socket) => socket.end("early"));
+    await once(server.listen(0, HOST), "listening");
+    const to = { host: HOST, port: (server.address() as net.AddressInfo).port };
+    const stream = await (await detectRuntime()).network.connect({ ...to, timeoutMs: 60_000 });
+    assert.ok(stream instanceof BunStream, "is this version of Bun among those that were tried?");
+    const other = net.connect(to);
+    assert.equal(String(await once(other, "data")), "early");
+    other.destroy();
+    let text = "";
+    const data = (chunk: Uint8Array): void => void (text += new TextDecoder().decode(chunk));
+    assert.equal(await new Promise((closed) => stream.start({ data, closed })), null);
+    assert.equal(text, "early");
+    await once(server.close(), "close");
+  });
+
+  it("ends what was dialed without a reset, also at once", { skip }, async () => {
+    const server = net.createServer();
+    await once(server.listen(0, HOST), "listening");
+    const to = { host: HOST, port: (server.address() as net.AddressInfo).port };
+    const accepted = once(server, "connection");
+    const stream = await (await detectRuntime()).network.connect({ ...to, timeoutMs: 60_000 });
+    const [socket] = await accepted as [net.Socket];
+    const closed = new Promise((closed) => stream.start({ data: () => {}, closed }));
+    stream.write(new Uint8Array(10));
+    stream.destroy();
+    let bytes = 0;
+    await once(socket.on("data", (chunk) => bytes += chunk.length), "end");
+    assert.deepEqual([bytes, await closed], [10, null]);
+    await once(server.close(), "close");
+  });
+
+  it("takes a connection that was reset before it was accepted", { skip }, () => acceptReset(null));
+
+  it("takes such a connection where TLS is wanted", { skip }, async () => {
+    const authority = await TestAuthority.create();
+    await acceptReset(await authority.issue({ name: "node-1", isForServers: true }));
+  });
+
+  it("leaves to the kernel what a slow reader has not taken when it ends", { skip }, async () => {
+    const own = await (await TestAuthority.create()).issue({ name: "node-1", isForServers: true });
+    const received = await Promise.all([readLate(null), readLate(own)]);
+    assert.deepEqual(received, [ANSWER_BYTES, ANSWER_BYTES]);
+  });
+});

@@ -1,0 +1,56 @@
+/** The sync of Bun on macOS, with the answers of the system made up. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { fullSync } from "../../../../src/base/runtime/bun/full_sync.ts";
+import {
+  SystemFileSystem,
+  writeVectored,
+} from "../../../../src/base/runtime/shared/system_files.ts";
+import { syncFile } from "../../../../src/core/storage/sync_file.ts";
+
+/** What was called for a sync of a file, and of a directory, and the code that each failed with. */
+async function syncsWith(...answers: (string | null | Error)[]): Promise<string[]> {
+  let calls: string[] = [];
+  const answer = (call: string) => answers[calls.push(call) - 1] ?? null;
+  const control = async (_: number, command: number): Promise<string | null> => {
+    const code = answer(String(command));
+    if (code instanceof Error) throw code;
+    return code;
+  };
+  const sync = fullSync({ control }, (_, done) => {
+    const code = answer("fsync");
+    done(code === null ? null : Object.assign(new Error("fsync"), { code }));
+  });
+  const loadKernelLock = async () => null;
+  const files = new SystemFileSystem({ writeParts: writeVectored, loadKernelLock, sync });
+  const folder = mkdtempSync(join(tmpdir(), "raft-sync-"));
+  const file = await files.open(`${folder}/file`, "create");
+  const told: string[] = [];
+  for (const step of [() => syncFile(file), () => files.syncDirectory(folder)]) {
+    calls = [];
+    await step().catch(({ code }) => calls.push(code));
+    told.push(calls.join(" "));
+  }
+  await file.close();
+  rmSync(folder, { recursive: true });
+  return told;
+}
+
+describe("fullSync", () => {
+  const cases: Record<string, [answers: (string | null | Error)[], calls: string]> = {
+    "asks for F_FULLFSYNC": [[null], "51"],
+    "asks again after a signal": [["EINTR", null], "51 51"],
+    "takes a barrier where there is no more": [["ENOTSUP", null], "51 85"],
+    "takes fsync where there is neither": [["ENOTTY", "EINVAL", null], "51 85 fsync"],
+    "tries nothing else after an error of the device": [["EIO"], "51 EIO"],
+    "fails where the barrier does": [["ENOTSUP", "ENOSPC"], "51 85 ENOSPC"],
+    "fails where fsync does": [["ENOTSUP", "ENOTSUP", "EIO"], "51 85 fsync EIO"],
+    "fails where the call cannot be made": [[new Error("no thread")], "51 UNKNOWN"],
+  };
+  for (const [name, [answers, calls]] of Object.entries(cases)) {
+    it(name, async () => assert.deepEqual(await syncsWith(...answers), [calls, calls]));
+  }
+});

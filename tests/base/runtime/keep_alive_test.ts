@@ -1,0 +1,39 @@
+/** Connections at rest are probed by the kernel, on each runtime and on both sides. */
+import assert from "node:assert/strict";
+import { readFile } from "node:fs/promises";
+import process from "node:process";
+import { it } from "node:test";
+import { KEEP_ALIVE_MS } from "../../../src/base/limits.ts";
+import { withOnePair } from "../../../src/tools/testing/_runtime_harness.ts";
+import { createRealHarness } from "./real_harness.ts";
+
+/** What /proc/net/tcp says of a connection whose next timer is a probe for a sign of life. */
+const PROBE_TIMER = "02";
+
+/** When each connection of a port is probed next, in milliseconds. */
+async function probesOf(port: number): Promise<number[]> {
+  const table = await readFile("/proc/net/tcp", "utf8");
+  const hexPort = port.toString(16).toUpperCase().padStart(4, "0");
+  return table.split("\n").slice(1).flatMap((line) => {
+    const [, local, remote, state, , timer = ""] = line.trim().split(/\s+/);
+    const isOurs = local?.endsWith(`:${hexPort}`) || remote?.endsWith(`:${hexPort}`);
+    if (!isOurs || state !== "01") return [];
+    const [kind, inTicks = ""] = timer.split(":");
+    return [kind === PROBE_TIMER ? 10 * Number.parseInt(inTicks, 16) : Infinity];
+  });
+}
+
+const skip = process.platform === "linux" ? false : "needs /proc/net/tcp";
+
+it("a connection at rest is probed from both sides", { skip }, async () => {
+  const harness = await createRealHarness();
+  try {
+    await withOnePair(harness, async ({ listener }) => {
+      const probes = await probesOf(listener.port);
+      assert.equal(probes.length, 2);
+      for (const inMs of probes) assert.ok(inMs <= KEEP_ALIVE_MS, `probed in ${inMs} ms`);
+    });
+  } finally {
+    await harness.dispose();
+  }
+});

@@ -1,0 +1,5 @@
+/** The runtime contract on the runtime that executes this file. */
+import { runtimeContract } from "../../../src/tools/testing/runtime_contract.ts";
+import { createRealHarness } from "./real_harness.ts";
+
+runtimeContract({ name: "real", createHarness: createRealHarness });

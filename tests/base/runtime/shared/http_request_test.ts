@@ -1,0 +1,22 @@
+/** Requests to the HTTP server of another program: here the one of our own pages. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { servePages } from "../../../../src/server/pages/page_server.ts";
+import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
+import { requestHttp } from "../../../../src/base/runtime/shared/http_request.ts";
+
+describe("requestHttp", () => {
+  it("sends the headers that it is given", async () => {
+    const host = "127.0.0.1";
+    const server = await servePages({ host, port: 0 }, {
+      ...await detectRuntime(),
+      answer: (_, { authorization }) =>
+        Promise.resolve({ status: 200, contentType: "text/plain", body: authorization }),
+    });
+    const headers = { authorization: "token" };
+    const limits = { timeoutMs: 60_000, bytesMax: 100 };
+    const reply = await requestHttp({ host, port: server.port, path: "/", headers, ...limits })
+      .finally(() => server.close());
+    assert.deepEqual(reply, { status: 200, text: "token" });
+  });
+});

@@ -1,0 +1,44 @@
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { sumModule } from "../../../../src/base/runtime/shared/module_sum.ts";
+
+const MAIN = 'import "raft";\nimport { limit } from "./lib/rules.ts";\n' +
+  "export default class {\n  text = `a\nb` + limit;\n}\n";
+const RULES = "export const limit: number = 10;\n";
+
+/** The sum of a program in a folder of its own. */
+async function sumOf({ name = "main.ts", main = MAIN, rules = RULES } = {}): Promise<string> {
+  const folder = mkdtempSync(join(tmpdir(), "raft-sum-"));
+  try {
+    mkdirSync(join(folder, "lib"));
+    writeFileSync(join(folder, name), main);
+    writeFileSync(join(folder, "lib/rules.ts"), rules);
+    const library = () => Promise.resolve({});
+    const { way, sum } = await sumModule({
+      path: join(folder, name),
+      libraryName: "raft",
+      library,
+    });
+    return `${way} ${sum}`;
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}
+
+describe("sumModule", () => {
+  it("is that of the code with its imports, whatever folder, name and line ends", async () => {
+    const first = await sumOf();
+    const main = `\ufeff${MAIN.replaceAll("\n", "\r\n")}`;
+    assert.equal(await sumOf({ name: "my-copy.ts", main }), first);
+    assert.notEqual(await sumOf({ rules: RULES.replace("10", "11") }), first);
+  });
+
+  it("leaves out comments and white space where it is that of a bundle", async () => {
+    const first = await sumOf();
+    const other = await sumOf({ rules: `/*! licence */\n//! too\n// why\n\n   ${RULES}` });
+    assert.equal(other === first, first.startsWith("bundle"));
+  });
+});

@@ -1,0 +1,107 @@
+/** Hosts by their names, where names or some of their addresses do not answer. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  type ByteStream,
+  type ConnectOptions,
+  NetworkError,
+} from "../../../../src/base/runtime/runtime.ts";
+import { NameDialer } from "../../../../src/base/runtime/shared/name_dialer.ts";
+import type { LookUp } from "../../../../src/base/runtime/shared/system_look_up.ts";
+
+const OPTIONS = { host: "n1.test", port: 7238, timeoutMs: 60_000 };
+
+const never: LookUp = () => new Promise(() => {});
+
+/** A world in which some addresses answer, some refuse and the others take no packets. */
+class Addresses {
+  readonly dialed: string[] = [];
+  readonly givenUp: string[] = [];
+  answering: readonly string[] = [];
+  refusing: readonly string[] = [];
+
+  /** Dials one; the stream is told by its address. */
+  readonly dial = ({ host, signal }: ConnectOptions): Promise<ByteStream> => {
+    this.dialed.push(host);
+    const stream = { remoteAddress: host, destroy: () => {} };
+    if (this.answering.includes(host)) return Promise.resolve(stream as unknown as ByteStream);
+    if (this.refusing.includes(host)) {
+      const cause = Object.assign(new Error("refused"), { code: "ECONNREFUSED" });
+      return Promise.reject(new NetworkError("ECONNREFUSED", `No ${host}`, { cause }));
+    }
+    return new Promise((_, reject) =>
+      signal?.addEventListener("abort", () => {
+        this.givenUp.push(host);
+        reject(new NetworkError("ECANCELED", "given up"));
+      })
+    );
+  };
+}
+
+describe("NameDialer", () => {
+  it("tells a refusal, and not that this machine lacks the kind of a later address", async () => {
+    const dialer = new NameDialer(async () => ["127.0.0.1", "::1"], ({ host }) => {
+      const code = host === "::1" ? "EADDRNOTAVAIL" : "ECONNREFUSED";
+      return Promise.reject(new NetworkError(code, code));
+    });
+    await assert.rejects(dialer.dial(OPTIONS), { code: "ECONNREFUSED" });
+  });
+
+  it("tries the next address beside one that takes no packets", async () => {
+    const addresses = new Addresses();
+    addresses.answering = ["::3"];
+    const dialer = new NameDialer(async () => ["::1", "::2", "::3", "::4"], addresses.dial);
+    assert.equal((await dialer.dial(OPTIONS)).remoteAddress, "::3");
+    assert.deepEqual(addresses.dialed, ["::1", "::2", "::3"]);
+    assert.deepEqual(addresses.givenUp, ["::1", "::2"]);
+  });
+
+  it("gives an only address all the time that the dial has", async () => {
+    const addresses = new Addresses();
+    const dialer = new NameDialer(async () => ["::1"], addresses.dial);
+    await assert.rejects(dialer.dial({ ...OPTIONS, timeoutMs: 50 }), {
+      code: "ETIMEDOUT",
+      message: 'Cannot connect to "n1.test:7238": no response within 50 ms',
+    });
+    assert.deepEqual(addresses.givenUp, ["::1"]);
+  });
+
+  it("says that all addresses refuse, by the name", async () => {
+    const addresses = new Addresses();
+    addresses.refusing = ["::1", "::2"];
+    const dialer = new NameDialer(async () => addresses.refusing, addresses.dial);
+    await assert.rejects(dialer.dial(OPTIONS), {
+      code: "ECONNREFUSED",
+      message: 'Cannot connect to "n1.test:7238": connection refused (ECONNREFUSED)',
+    });
+    assert.deepEqual(addresses.dialed, ["::1", "::2"]);
+  });
+
+  it("dials the address that answered last where names fail", async () => {
+    const addresses = new Addresses();
+    addresses.answering = ["::2"];
+    let lookUp: LookUp = async () => ["::1", "::2"];
+    const dialer = new NameDialer((host) => lookUp(host), addresses.dial);
+    await dialer.dial(OPTIONS);
+    const failed = Object.assign(new Error("no such name"), { code: "ENOTFOUND" });
+    for (const failing of [never, () => Promise.reject(failed)]) {
+      lookUp = failing;
+      assert.equal((await dialer.dial({ ...OPTIONS, timeoutMs: 500 })).remoteAddress, "::2");
+    }
+    addresses.refusing = addresses.answering;
+    addresses.answering = [];
+    await assert.rejects(dialer.dial(OPTIONS), { code: "ENOTFOUND" });
+  });
+
+  it("ends in time where a name is not found, and where it is given up", async () => {
+    const dialer = new NameDialer(never, new Addresses().dial);
+    await assert.rejects(dialer.dial({ ...OPTIONS, timeoutMs: 20 }), {
+      code: "ETIMEDOUT",
+      message: 'Cannot connect to "n1.test:7238": the host name was not resolved within 20 ms',
+    });
+    const controller = new AbortController();
+    const dial = dialer.dial({ ...OPTIONS, signal: controller.signal });
+    controller.abort();
+    await assert.rejects(dial, { code: "ECANCELED" });
+  });
+});

@@ -1,0 +1,152 @@
+/** Accepted connections whose other side takes nothing any more are ended, others stay. */
+import assert from "node:assert/strict";
+import * as net from "node:net";
+import process from "node:process";
+import { describe, it } from "node:test";
+import { UNANSWERED_MS_MAX, UNREAD_MS_MAX } from "../../../../src/base/limits.ts";
+import {
+  type AcceptedConnection,
+  acceptedConnections,
+  readConnectionTables,
+  StalledConnections,
+} from "../../../../src/base/runtime/shared/stalled_connections.ts";
+import { createRealHarness } from "../real_harness.ts";
+
+const HEAD = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid\n";
+
+/** 127.0.0.1:7238 to 10.231.0.2:40000, as Linux shows it on the processors that we build for. */
+const IPV4 = { remoteHost: "10.231.0.2", ends: "0100007F:1C46 0200E70A:9C40" };
+/** The same two where the socket takes both kinds of addresses. */
+const MAPPED = {
+  remoteHost: "::ffff:10.231.0.2",
+  ends: "0000000000000000FFFF00000100007F:1C46 0000000000000000FFFF00000200E70A:9C40",
+};
+const IPV6 = {
+  remoteHost: "fd00::12:0:2",
+  ends: "000000FD000000000000000001000000:1C46 000000FD000000001200000002000000:9C40",
+};
+
+/** A line of the kernel's table. */
+function line(ends: string, unacknowledgedBytes: number, retransmissions: number): string {
+  const hexadecimal = (value: number): string => value.toString(16).toUpperCase().padStart(8, "0");
+  const queues = `${hexadecimal(unacknowledgedBytes)}:00000000`;
+  const rest = "    0        0 8123441 2 0000000000000000 20 4 30 10 -1";
+  return `${HEAD}   7: ${ends} 01 ${queues} 01:0000003C ${hexadecimal(retransmissions)} ${rest}\n`;
+}
+
+/** A connection, and whether it was ended. */
+function connection(
+  remoteHost: string,
+): AcceptedConnection & { writtenBytes: number; ended: boolean } {
+  return {
+    localPort: 7238,
+    remoteHost,
+    remotePort: 40000,
+    writtenBytes: 100,
+    ended: false,
+    destroy() {
+      this.ended = true;
+    },
+  };
+}
+
+describe("StalledConnections", () => {
+  for (const { remoteHost, ends } of [IPV4, MAPPED, IPV6]) {
+    it(`ends a connection to ${remoteHost} that has vanished, though more is written`, () => {
+      const one = connection(remoteHost);
+      const connections = new StalledConnections();
+      connections.add(one);
+      connections.check(line(ends, 50, 3), 0);
+      one.writtenBytes += 10;
+      connections.check(line(ends, 60, 7), UNANSWERED_MS_MAX - 1);
+      assert.equal(one.ended, false);
+      connections.check(line(ends, 60, 7), UNANSWERED_MS_MAX);
+      assert.equal(one.ended, true);
+      connections.remove(one);
+    });
+  }
+
+  it("leaves a slow connection on which something is acknowledged", () => {
+    const one = connection(IPV4.remoteHost);
+    const connections = new StalledConnections();
+    connections.add(one);
+    connections.check(line(IPV4.ends, 50, 2), 0);
+    // Sent again, but anew.
+    connections.check(line(IPV4.ends, 50, 1), UNANSWERED_MS_MAX);
+    // Less is under way; then as much, but of what was written since; then nothing for a moment.
+    connections.check(line(IPV4.ends, 50, 0), UNREAD_MS_MAX);
+    connections.check(line(IPV4.ends, 40, 0), 2 * UNREAD_MS_MAX);
+    one.writtenBytes += 10;
+    connections.check(line(IPV4.ends, 40, 0), 3 * UNREAD_MS_MAX);
+    connections.check(HEAD, 4 * UNREAD_MS_MAX - 1);
+    connections.check(line(IPV4.ends, 40, 0), 4 * UNREAD_MS_MAX);
+    assert.equal(one.ended, false);
+    connections.remove(one);
+  });
+
+  it("gives a program that is paused longer than a machine that is silent", () => {
+    const one = connection(IPV4.remoteHost);
+    const connections = new StalledConnections();
+    connections.add(one);
+    connections.check(line(IPV4.ends, 50, 0), 0);
+    connections.check(line(IPV4.ends, 50, 0), UNREAD_MS_MAX - 1);
+    assert.equal(one.ended, false);
+    connections.check(line(IPV4.ends, 50, 0), UNREAD_MS_MAX);
+    assert.equal(one.ended, true);
+    connections.remove(one);
+  });
+});
+
+describe("acceptedConnections", () => {
+  const skip = process.platform === "linux" ? false : "needs /proc/net/tcp";
+
+  /** Lets time pass until one is ended: when the kernels' buffers are full, nothing moves. */
+  async function passTime(): Promise<void> {
+    let nowMs = performance.now();
+    while (acceptedConnections.check(await readConnectionTables(), nowMs) === 0) {
+      nowMs += UNREAD_MS_MAX;
+    }
+  }
+
+  it("end where a client has stopped reading, and only there", { skip }, async () => {
+    const harness = await createRealHarness();
+    let ended = (_: string): void => {};
+    const firstEnded = new Promise<string>((resolve) => ended = resolve);
+    let acknowledged = (): void => {};
+    const isAcknowledged = new Promise<void>((resolve) => acknowledged = resolve);
+    const listener = await harness.runtime.network.listen({
+      host: "127.0.0.1",
+      port: 0,
+      onConnection(stream) {
+        stream.start({
+          data(request) {
+            const word = new TextDecoder().decode(request);
+            // More than the kernels hold, or a little, of which the next word acknowledges all.
+            if (word === "much") stream.write(new Uint8Array(32 << 20));
+            else if (word === "little") stream.write(new Uint8Array(100));
+            else acknowledged();
+          },
+          closed: () => ended(stream.remoteAddress),
+        });
+      },
+    });
+    const dial = (word: string): net.Socket => {
+      const socket = net.connect({ host: "127.0.0.1", port: listener.port });
+      socket.on("error", () => {});
+      socket.write(word);
+      return socket;
+    };
+    const reading = dial("little");
+    await new Promise((resolve) => reading.once("data", resolve));
+    reading.write("thanks");
+    await isAcknowledged;
+    const stopped = dial("much");
+    await new Promise((resolve) => stopped.once("readable", resolve));
+    const address = `127.0.0.1:${stopped.localPort}`;
+    await passTime();
+    assert.equal(await firstEnded, address);
+    for (const socket of [reading, stopped]) socket.destroy();
+    await listener.close();
+    await harness.dispose();
+  });
+});

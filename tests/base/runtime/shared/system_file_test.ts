@@ -1,0 +1,125 @@
+/** A file of the operating system, where the system does less than it was asked. */
+import assert from "node:assert/strict";
+import * as fs from "node:fs";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import { test } from "node:test";
+import { FileError } from "../../../../src/base/runtime/runtime.ts";
+import {
+  SystemFile,
+  type SystemFileCalls,
+  writeEach,
+} from "../../../../src/base/runtime/shared/system_files.ts";
+import { createRealHarness, runningRuntime } from "../real_harness.ts";
+
+/** Runs `body` with a new file whose writes go through `writeParts`. */
+async function withFile(
+  writeParts: SystemFileCalls["writeParts"],
+  body: (file: SystemFile) => Promise<void> | void,
+): Promise<void> {
+  const directory = await mkdtemp(join(tmpdir(), "raft-file-"));
+  const path = join(directory, "file");
+  const file = new SystemFile({ writeParts, loadKernelLock: async () => null }, {
+    descriptor: fs.openSync(path, "w+"),
+    path,
+  });
+  try {
+    await body(file);
+  } finally {
+    await file.close();
+    await rm(directory, { recursive: true });
+  }
+}
+
+test("write goes on where the system took a part", async () => {
+  let calls = 0;
+  const writeFew: SystemFileCalls["writeParts"] = (descriptor, parts, position) => {
+    calls += 1;
+    const first = parts[0] ?? new Uint8Array(0);
+    return fs.writeSync(descriptor, first, 0, Math.min(3, first.length), position);
+  };
+  await withFile(writeFew, async (file) => {
+    const text = ["some", "", "parts of", "various", " ", "lengths"];
+    file.write(text.map((part) => new TextEncoder().encode(part)), 5);
+    const bytes = new Uint8Array(32);
+    assert.equal(await file.read(bytes, 5), 27);
+    assert.equal(new TextDecoder().decode(bytes.subarray(0, 27)), text.join(""));
+    assert.equal(calls, 12);
+  });
+});
+
+test("write fails where the system takes nothing", async () => {
+  await withFile(() => 0, (file) => {
+    assert.throws(() => file.write([new Uint8Array(10)], 0), (error: unknown) => {
+      assert.ok(error instanceof FileError);
+      assert.equal(error.code, "EIO");
+      return true;
+    });
+  });
+});
+
+test("write says what and why where the system fails", async () => {
+  const failing: SystemFileCalls["writeParts"] = () => {
+    throw Object.assign(new Error("ENOSPC: no space left on device, write"), { code: "ENOSPC" });
+  };
+  await withFile(failing, (file) => {
+    assert.throws(() => file.write([new Uint8Array(10)], 0), {
+      name: "FileError",
+      code: "ENOSPC",
+      path: file.path,
+      message: `Cannot write "${file.path}": no space left on the device (ENOSPC)`,
+    });
+  });
+});
+
+test("writeEach puts the parts one after the other", async () => {
+  await withFile(writeEach, async (file) => {
+    file.write([new Uint8Array(3).fill(1), new Uint8Array(4).fill(2)], 0);
+    const bytes = new Uint8Array(8);
+    assert.equal(await file.read(bytes, 0), 7);
+    assert.deepEqual(bytes, Uint8Array.of(1, 1, 1, 2, 2, 2, 2, 0));
+  });
+});
+
+test("writeEach writes the part that speaks for the others last", async () => {
+  await withFile(writeEach, async (file) => {
+    // What cannot be written stands for the end of the process there.
+    const unwritable = null as unknown as Uint8Array;
+    const parts = [new Uint8Array(3).fill(1), new Uint8Array(4).fill(2), unwritable];
+    const descriptor = fs.openSync(file.path, "r+");
+    assert.throws(() => writeEach(descriptor, parts, 0));
+    fs.closeSync(descriptor);
+    const bytes = new Uint8Array(8);
+    assert.equal(await file.read(bytes, 0), 7);
+    assert.deepEqual(bytes.subarray(0, 7), Uint8Array.of(0, 0, 0, 2, 2, 2, 2));
+  });
+});
+
+test("trap 49: room that is reserved is the file's, where this runtime reaches it", async () => {
+  const bytes = 4 * 1024 * 1024;
+  const { runtime, directory, dispose } = await createRealHarness();
+  try {
+    const path = join(directory, "file");
+    const file = await runtime.files.open(path, "create");
+    const isReserved = await file.reserve(bytes);
+    await file.close();
+    assert.equal(isReserved, runningRuntime === "bun" && process.platform === "linux");
+    if (isReserved) assert.ok(fs.statSync(path).blocks * 512 >= bytes);
+  } finally {
+    await dispose();
+  }
+});
+
+const noProc = { skip: fs.existsSync("/proc/self") ? false : "there is no /proc here" };
+
+test("syncDirectory takes a directory that its file system cannot sync", noProc, async () => {
+  const { runtime, dispose } = await createRealHarness();
+  try {
+    await runtime.files.syncDirectory("/proc");
+    await assert.rejects(runtime.files.syncDirectory("/proc/none"), { code: "ENOENT" });
+  } finally {
+    await dispose();
+  }
+});

@@ -1,0 +1,498 @@
+/** The network's contract over mutual TLS, and who is kept out. */
+import "reflect-metadata";
+import {
+  BasicConstraintsExtension,
+  ExtendedKeyUsage,
+  ExtendedKeyUsageExtension,
+} from "@peculiar/x509";
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { connect } from "node:tls";
+import type { ReasonCode } from "../../../../src/base/reason_codes.ts";
+import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
+import {
+  type ByteStream,
+  type ListenOptions,
+  type Network,
+  NetworkError,
+  type TlsOptions,
+} from "../../../../src/base/runtime/runtime.ts";
+import { runtimeContract } from "../../../../src/tools/testing/runtime_contract.ts";
+import { legacyHandshakeCode } from "../../../../src/core/wire/messages/legacy_text.ts";
+import { foreignCertificates } from "../../../tools/cli/commands/tls/foreign_certificates.ts";
+import { type CertificateTexts, TestAuthority } from "../../../e2e/kit/certificates.ts";
+import { createRealHarness } from "../real_harness.ts";
+import { needsTool } from "../../../kit/tools.ts";
+import { makeCertificates } from "../test_certificates.ts";
+
+const missing = needsTool("openssl");
+const skip = { skip: missing };
+
+const NO_CERTIFICATE: TlsOptions = { ca: "", certificate: "", key: "" };
+const [server = NO_CERTIFICATE, client = NO_CERTIFICATE, second = NO_CERTIFICATE] =
+  missing === false ? makeCertificates(["server", "client", "second"]) : [];
+
+/** `network` with TLS on every connection. */
+function encrypted(network: Network): Network {
+  return {
+    listen: (options) => network.listen({ ...options, tls: server }),
+    connect: (options) => network.connect({ ...options, tls: { ...client, serverName: "server" } }),
+  };
+}
+
+runtimeContract({
+  name: "TLS",
+  networkOnly: true,
+  transferBytes: 16 * 1024 * 1024,
+  createHarness: async () => {
+    const harness = await createRealHarness();
+    const runtime = { ...harness.runtime, network: encrypted(harness.runtime.network) };
+    return { ...harness, runtime };
+  },
+  ...missing === false ? {} : { skip: missing },
+});
+
+/** What became of a dial: what each side heard, and what it was told in the end. */
+interface Outcome {
+  readonly dialer: string;
+  readonly listener: string;
+}
+
+/** The reason code of a refusal, as each place has reported it. */
+interface RefusalCodes {
+  /** Given to the refusal that is sent to the other side. */
+  sent?: ReasonCode | undefined;
+  /** What a version without reason codes derives from the text of that refusal. */
+  legacy?: ReasonCode | undefined;
+  /** On the error of the side that refuses. */
+  thrown?: ReasonCode | undefined;
+}
+
+const text = new TextDecoder();
+const bytesOf = (what: string): Uint8Array => new TextEncoder().encode(what);
+const refusal = (reason: string): Uint8Array => bytesOf(`refused: ${reason}`);
+const endOf = (error: Error | null): string =>
+  error instanceof NetworkError ? ` ${error.code}: ${error.message}` : "";
+
+/** Asserts that every place has the code, and that older versions derive it from the text. */
+function assertCode(codes: RefusalCodes, code: ReasonCode | undefined): void {
+  assert.deepEqual([codes.sent, codes.legacy, codes.thrown], [code, code, code]);
+}
+
+/** Dials a listener that answers the first words with a welcome, and both say what they heard. */
+async function dial(
+  listenTls: TlsOptions | undefined,
+  connectTls: TlsOptions | undefined,
+  { codes = {}, ...options }: Partial<ListenOptions> & { readonly codes?: RefusalCodes } = {},
+): Promise<Outcome> {
+  const recordingRefusal = (reason: string, reasonCode?: ReasonCode): Uint8Array => {
+    codes.sent = reasonCode;
+    codes.legacy = legacyHandshakeCode(reason);
+    return refusal(reason);
+  };
+  const { network } = await detectRuntime();
+  const host = "127.0.0.1";
+  let heard = "";
+  let ended = (_: string): void => {};
+  const listener = new Promise<string>((resolve) => ended = resolve);
+  const { port, close } = await network.listen({
+    host,
+    port: 0,
+    refusal: recordingRefusal,
+    ...listenTls === undefined ? {} : { tls: listenTls },
+    ...options,
+    onConnection: (stream) =>
+      stream.start({
+        data: (chunk) => {
+          heard += text.decode(chunk);
+          stream.write(bytesOf(`welcome, ${stream.certificate?.commonName ?? "whoever you are"}`));
+          stream.close();
+        },
+        closed: (error) => {
+          if (error instanceof NetworkError) codes.thrown ??= error.reasonCode;
+          ended(heard + endOf(error));
+        },
+      }),
+  });
+  try {
+    const tls = connectTls === undefined ? {} : { tls: connectTls };
+    const stream = await network.connect({
+      host,
+      port,
+      timeoutMs: 10_000,
+      refusal: recordingRefusal,
+      ...tls,
+    });
+    const dialer = await new Promise<string>((resolve) => {
+      let answer = "";
+      stream.start({
+        data: (chunk) => void (answer += text.decode(chunk)),
+        closed: (error) => resolve(answer + endOf(error)),
+      });
+      stream.write(bytesOf("hello"));
+    });
+    return { dialer, listener: await listener };
+  } catch (error) {
+    if (error instanceof NetworkError) codes.thrown ??= error.reasonCode;
+    return {
+      dialer: endOf(error as Error).replace(/ Cannot .*?": /, " "),
+      listener: await listener,
+    };
+  } finally {
+    await close();
+  }
+}
+
+test("tls lets a listener end whoever hangs in the handshake", skip, async () => {
+  const { network } = await detectRuntime();
+  const streams: ByteStream[] = [];
+  const { port, close } = await network.listen({
+    host: "127.0.0.1",
+    port: 0,
+    tls: server,
+    onConnection: (stream) => {
+      streams.push(stream);
+      stream.start({ data: () => {}, closed: () => {} });
+    },
+  });
+  const target = { host: "127.0.0.1", port, timeoutMs: 10_000 };
+  const hanging = await network.connect(target);
+  const ended = new Promise<void>((resolve) => {
+    hanging.start({ data: () => {}, closed: () => resolve() });
+  });
+  hanging.write(Uint8Array.of(0x16, 3, 1));
+  // Those bytes are read by the time a whole handshake behind them is over.
+  const whole = await network.connect({ ...target, tls: { ...client, serverName: "server" } });
+  streams[0]!.destroy();
+  await ended;
+  whole.destroy();
+  await close();
+});
+
+test("tls tells each side who the other is", skip, async () => {
+  assert.deepEqual(await dial(server, client), { dialer: "welcome, client", listener: "hello" });
+});
+
+test(
+  "tls takes chains with intermediates, RSA and ECDSA, and several authorities",
+  skip,
+  async () => {
+    const folder = mkdtempSync(join(tmpdir(), "raft-chains-"));
+    try {
+      const made = foreignCertificates(folder, [1, 2, 3]);
+      const ca = made.map(({ root }) => root).join("");
+      for (const [position, { certificate, key }] of made.entries()) {
+        const other = made[(position + 1) % made.length]!;
+        const { listener } = await dial({ ca, certificate, key }, { ...other, ca });
+        assert.equal(listener, "hello");
+      }
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
+  },
+);
+
+/** A node of an intermediate authority, which trusts that one alone. */
+async function company() {
+  const root = await TestAuthority.create({ name: "root" });
+  const servers = await root.intermediate(30, { name: "servers" });
+  const node = { ...await servers.issue(NODE), ca: servers.ca };
+  /** What is said of these, as a dialer and as a listener, by one who trusts `ca`. */
+  const meet = async (texts: CertificateTexts, ca = node.ca): Promise<string[]> => {
+    const [other, own] = [{ ...texts, ca: root.ca }, { ...node, ca }];
+    return [(await dial(own, other)).listener, (await dial(other, own)).dialer];
+  };
+  return { root, servers, node, meet };
+}
+
+const NODE = { name: "node-1", isForServers: true };
+const LET_IN = ["hello", "welcome, node-1"];
+
+/** The same with these behind its certificate. */
+function showing(texts: CertificateTexts, ...above: readonly TestAuthority[]): CertificateTexts {
+  return { ...texts, certificate: [texts.certificate, ...above.map(({ ca }) => ca)].join("\n") };
+}
+
+test("tls trusts an intermediate authority without its root", async () => {
+  const { root, servers, node, meet } = await company();
+  const alone = { ...node, certificate: node.certificate.replace(servers.ca, "") };
+  assert.deepEqual(await dial(alone, alone), { listener: LET_IN[0], dialer: LET_IN[1] });
+  const below = await servers.intermediate(30, { name: "below" });
+  for (const texts of [node, showing(node, root), showing(await below.issue(NODE), servers)]) {
+    assert.deepEqual(await meet(texts), LET_IN);
+  }
+  const { network } = await detectRuntime();
+  const { isTrusted, authority, signers } = await network.examineTls!(showing(node, root));
+  const names = [authority, ...signers!].map(({ commonName }) => commonName);
+  assert.deepEqual([isTrusted, ...names], [true, "servers", "servers"]);
+});
+
+test("tls trusts nothing beside or above an intermediate authority, and no forgery", async () => {
+  const { root, servers, node, meet } = await company();
+  const sibling = await root.intermediate(30, { name: "sibling" });
+  const falseRoot = await TestAuthority.create({ name: "root" });
+  const impostors = [
+    await root.intermediate(30, { name: "servers" }),
+    await falseRoot.intermediate(30, { name: "servers" }),
+    await TestAuthority.create({ name: "servers" }),
+  ];
+  const leaves = await Promise.all(
+    [[], [new BasicConstraintsExtension(false)]].map((extensions) =>
+      servers.intermediate(30, { name: "leaf", extensions })
+    ),
+  );
+  // At a false signature Node may end the handshake by itself.
+  const refusal = /^ (?:ETLSCERTIFICATE|ERR_SSL_\w+):/;
+  const refused = async (texts: CertificateTexts, ca = node.ca, why = refusal) => {
+    for (const said of await meet(texts, ca)) assert.match(said, why);
+  };
+  await refused(await sibling.issue(NODE), node.ca, /"sibling".*its root CA "root" is not trusted/);
+  for (const signer of [root, sibling, ...impostors, ...leaves]) {
+    const texts = await signer.issue(NODE);
+    await refused(texts);
+    await refused(showing(texts, servers, root));
+  }
+  // Nor does a leaf sign that has got among the authorities.
+  for (const leaf of leaves) {
+    const texts = showing(await leaf.issue(NODE), servers);
+    for (const ca of [leaf.ca, `${sibling.ca}\n${leaf.ca}`]) await refused(texts, ca);
+  }
+});
+
+test("tls holds an intermediate authority without its root to its dates", async () => {
+  const { root, node, meet } = await company();
+  const cases = [[-9, -1, /own certificate has expired/, "authority_expired"], [
+    1,
+    9,
+    /is not valid yet/,
+    "certificate_not_yet_valid",
+  ]] as const;
+  for (const [fromDays, toDays, why, code] of cases) {
+    const untimely = await root.intermediate(toDays, { fromDays });
+    const texts = await untimely.issue(NODE);
+    for (const ca of [untimely.ca, root.ca]) {
+      // The other side trusts this one, so that the refusal is of this side.
+      const own = { ...node, ca: `${node.ca}\n${ca}` };
+      const codes: RefusalCodes = {};
+      const { listener } = await dial(own, { ...texts, ca: node.ca }, { codes });
+      assert.match(listener, why);
+      assertCode(codes, code);
+    }
+    assert.match((await meet(texts, untimely.ca))[1]!, why);
+  }
+});
+
+test("tls holds an intermediate authority without its root to its uses", {
+  skip: "Deno" in globalThis && "Deno looks at the uses of no authority that it is given",
+}, async () => {
+  const { root, meet } = await company();
+  const extensions = [
+    new BasicConstraintsExtension(true, undefined, true),
+    new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth]),
+  ];
+  const forServers = await root.intermediate(30, { extensions });
+  const [asDialer, asListener] = await meet(await forServers.issue(NODE), forServers.ca);
+  assert.match(asDialer!, /ETLSCERTIFICATE/);
+  assert.equal(asListener, LET_IN[1]);
+});
+
+test("tls refuses whoever cannot prove who he is, and both sides hear why", async () => {
+  const [ours, theirs] = await Promise.all([TestAuthority.create(), TestAuthority.create()]);
+  const node = await ours.issue({ name: "node-1", isForServers: true });
+  const alice = await ours.issue({ name: "alice" });
+  const late = { fromDays: -9, toDays: -1 };
+  const early = { fromDays: 1, toDays: 9 };
+  const foreign = /comes from "test CA", which is none of the trusted authorities/;
+  const dialers: readonly (readonly [CertificateTexts, RegExp, ReasonCode])[] = [
+    [
+      await ours.issue({ name: "late", ...late }),
+      /the certificate of "late" expired at 2/,
+      "certificate_expired",
+    ],
+    [
+      await ours.issue({ name: "early", ...early }),
+      /of "early" is not valid before 2.*clock/,
+      "certificate_not_yet_valid",
+    ],
+    [{ ...await theirs.issue({ name: "mallory" }), ca: node.ca }, foreign, "untrusted_authority"],
+  ];
+  for (const [tls, reason, code] of dialers) {
+    const codes: RefusalCodes = {};
+    const { dialer, listener } = await dial(node, tls, { codes });
+    assert.match(dialer, reason);
+    assert.equal(listener, ` ETLSCERTIFICATE: ${dialer.replace("refused: ", "")}`);
+    assertCode(codes, code);
+  }
+  const isForServers = true;
+  const listeners: readonly (readonly [CertificateTexts, RegExp, ReasonCode?])[] = [
+    [
+      await ours.issue({ name: "node-2", isForServers, ...late }),
+      /of "node-2" expired at 2/,
+      "certificate_expired",
+    ],
+    [
+      await ours.issue({ name: "node-2", isForServers, ...early }),
+      /is not valid before 2/,
+      "certificate_not_yet_valid",
+    ],
+    [
+      { ...await theirs.issue({ name: "node-2", isForServers }), ca: node.ca },
+      foreign,
+      "untrusted_authority",
+    ],
+    [
+      await ours.issue({ name: "node-2", isForServers, hosts: ["a.b"] }),
+      /not valid for "127.*lists a.b/,
+    ],
+    [alice, /of "alice" is not valid for a listener: its extended key usage lacks serverAuth/],
+  ];
+  for (const [tls, reason, code] of listeners) {
+    const codes: RefusalCodes = {};
+    const { dialer, listener } = await dial(tls, alice, { codes });
+    assertCode(codes, code);
+    assert.match(dialer, reason);
+    assert.equal(` ETLSCERTIFICATE: ${listener.replace("refused: ", "")}`, dialer);
+  }
+});
+
+test(
+  "tls tells a plain dialer that it has to encrypt, unless it may do without",
+  skip,
+  async () => {
+    const refused = await dial(server, undefined);
+    assert.match(refused.dialer, /^refused: this node takes encrypted connections only/);
+    assert.match(refused.listener, /^ ETLSPLAIN: this node takes encrypted connections only/);
+    const options = { isTlsOptional: true };
+    const { dialer } = await dial(server, undefined, options);
+    assert.equal(dialer, "welcome, whoever you are");
+    assert.equal((await dial(server, client, options)).dialer, "welcome, client");
+  },
+);
+
+test("tls says of a listener without it that it speaks none", skip, async () => {
+  const { dialer } = await dial(undefined, client);
+  assert.match(dialer, /^ ETLSPLAIN: the other side does not use TLS/);
+});
+
+test("tls lets nobody in who shows no certificate", skip, async () => {
+  const { network } = await detectRuntime();
+  const host = "127.0.0.1";
+  let end = (_: Error | null): void => {};
+  const ended = new Promise<Error | null>((resolve) => end = resolve);
+  const onConnection = (stream: ByteStream): void => {
+    stream.start({ data: () => assert.fail("it was let in"), closed: end });
+  };
+  const listener = await network.listen({ host, port: 0, tls: server, refusal, onConnection });
+  const socket = connect({ host, port: listener.port, ca: server.ca }, () => socket.write("hello"));
+  const answer = new Promise((resolve) => socket.once("data", (data) => resolve(String(data))));
+  assert.equal(await answer, "refused: the client presented no certificate");
+  socket.destroy();
+  assert.equal((await ended as NetworkError).code, "ETLSCERTIFICATE");
+  await listener.close();
+});
+
+test("tls has a program hear whom it refuses, where it wants to", skip, async () => {
+  const { network } = await detectRuntime();
+  const host = "127.0.0.1";
+  const onConnection = (stream: ByteStream): void => {
+    const data = (chunk: Uint8Array): void => {
+      stream.write(
+        new TextEncoder().encode(`${new TextDecoder().decode(chunk)}: ${stream.refusal}`),
+      );
+      stream.close();
+    };
+    stream.start({ data, closed: () => {} });
+  };
+  const hearing = { tls: server, hearsRefused: true, onConnection };
+  const listener = await network.listen({ host, port: 0, ...hearing });
+  const heard = async (own: { readonly key?: string; readonly cert?: string }): Promise<string> => {
+    const socket = connect({ host, port: listener.port, ca: server.ca, ...own }, () => {
+      socket.write("hello");
+    });
+    const answer = await new Promise((resolve) => socket.once("data", resolve));
+    socket.destroy();
+    return String(answer);
+  };
+  assert.equal(await heard({}), "hello: the client presented no certificate");
+  assert.equal(await heard({ key: client.key, cert: client.certificate }), "hello: null");
+  await listener.close();
+});
+
+test("tls shows new dialers a new certificate, and keeps those that are there", skip, async () => {
+  const { network } = await detectRuntime();
+  const host = "127.0.0.1";
+  const listener = await network.listen({
+    host,
+    port: 0,
+    tls: server,
+    onConnection: (stream) =>
+      stream.start({ data: (chunk) => void stream.write(chunk), closed: () => {} }),
+  });
+  const open = () => network.connect({ host, port: listener.port, timeoutMs: 10_000, tls: client });
+  const before = await open();
+  assert.equal(before.certificate?.commonName, "server");
+  const key = "no key";
+  assert.throws(() => listener.setTls!({ ...server, key }), { code: "ERR_TLS_OPTIONS" });
+  listener.setTls!(second);
+  const after = await open();
+  assert.equal(after.certificate?.commonName, "second");
+  for (const stream of [before, after]) {
+    const echo = new Promise((resolve) =>
+      stream.start({ data: (chunk) => resolve(text.decode(chunk)), closed: resolve })
+    );
+    stream.write(bytesOf("still here"));
+    assert.equal(await echo, "still here");
+    stream.destroy();
+  }
+  await listener.close();
+});
+
+test("tls rejects where key and certificate cannot be used", skip, async () => {
+  const { network } = await detectRuntime();
+  const host = "127.0.0.1";
+  const unusable: readonly (readonly [TlsOptions, RegExp])[] = [
+    [{ ...server, key: "no key" }, /the private key is not valid PEM/],
+    [{ ...server, certificate: "none" }, /the certificate is not valid PEM/],
+    [{ ...server, ca: "none" }, /the certificate authority is not valid PEM/],
+    [{ ...server, key: client.key }, /the private key does not match the certificate/],
+  ];
+  for (const [tls, message] of unusable) {
+    const expected = { name: "NetworkError", code: "ERR_TLS_OPTIONS", message };
+    const listening = network.listen({ host, port: 0, tls, onConnection: () => {} });
+    await assert.rejects(listening, expected);
+    await assert.rejects(network.connect({ host, port: 1, timeoutMs: 1000, tls }), expected);
+  }
+});
+
+test("tls agrees on a protocol that both sides speak", skip, async () => {
+  const { network } = await detectRuntime();
+  let protocols = ["h2", "http/1.1"];
+  const host = "127.0.0.1";
+  const listener = await network.listen({
+    host,
+    port: 0,
+    tls: server,
+    protocols: () => protocols,
+    onConnection: (stream) => stream.start({ data: () => {}, closed: () => {} }),
+  });
+  const agreed = (ALPNProtocols: string[]) =>
+    new Promise((resolve, reject) => {
+      const { ca, certificate: cert, key } = client;
+      const { port } = listener;
+      const socket = connect({ host, port, ca, cert, key, ALPNProtocols }, () => {
+        resolve(socket.alpnProtocol);
+        socket.destroy();
+      });
+      socket.on("error", reject);
+    });
+  assert.equal(await agreed(["http/1.1", "h2"]), "h2");
+  listener.setTls!(second);
+  assert.equal(await agreed(["http/1.1"]), "http/1.1");
+  protocols = ["http/1.1", "h2"];
+  assert.equal(await agreed(["h2", "http/1.1"]), "http/1.1");
+  assert.equal(await agreed(["h2"]), "h2");
+  await listener.close();
+});

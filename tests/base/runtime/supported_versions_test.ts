@@ -1,0 +1,53 @@
+/** The minimum versions of Node, Deno and Bun. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { describe, it } from "node:test";
+import {
+  checkRuntimeVersion,
+  supportedRange,
+} from "../../../src/base/runtime/supported_versions.ts";
+
+const onNode = (node: string) => ({ process: { versions: { node } } });
+const onDeno = (deno: string) => ({ Deno: { version: { deno } }, ...onNode("20.11.1") });
+const onBun = (version: string) => ({ Bun: { version }, ...onNode("22.1.0") });
+const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), "utf8");
+
+describe("checkRuntimeVersion", () => {
+  it("rejects the versions on which a node or a client fails", () => {
+    const unsupported = [
+      ...["18.20.8", "20.9.0", "20.14.9", "21.7.3", "22.0.0", "22.1.0"].map(onNode),
+      ...["1.46.3", "2.5.7", "2.6.1"].map(onDeno),
+      ...["1.1.45"].map(onBun),
+    ];
+    for (const globals of unsupported) {
+      const expected = { code: "invalid_request", applied: "no" };
+      assert.throws(() => checkRuntimeVersion(globals), expected, JSON.stringify(globals));
+    }
+  });
+
+  it("accepts the minimum versions, later versions and unknown runtimes", () => {
+    const supported = [
+      ...["20.15.0", "20.100.0", "22.2.0", "23.0.0", "100.0.0-nightly"].map(onNode),
+      ...["2.6.2", "2.10.0", "3.0.0+abc"].map(onDeno),
+      ...["1.2.0", "1.10.0-canary.1", "unknown"].map(onBun),
+      {},
+      globalThis,
+    ];
+    for (const globals of supported) assert.doesNotThrow(() => checkRuntimeVersion(globals));
+  });
+
+  it("uses the versions that package.json and the installation guide state", () => {
+    assert.deepEqual(JSON.parse(read("package.json")).engines, {
+      node: supportedRange("Node"),
+      deno: supportedRange("Deno"),
+      bun: supportedRange("Bun"),
+    });
+    const guide = read("docs/guides/install.md");
+    for (const name of ["Node", "Deno", "Bun"] as const) {
+      const row = guide.split("\n").find((line) => line.startsWith(`| ${name} `)) ?? "";
+      for (const version of supportedRange(name).match(/[\d.]+/g)!) {
+        assert.ok(row.includes(version), `${name} ${version}`);
+      }
+    }
+  });
+});

@@ -1,0 +1,125 @@
+/** The black boxes of whole nodes, on virtual time. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { unpack } from "../../../src/core/black_box/packing.ts";
+import { happeningIn, stretchesOf } from "../../../src/tools/incident/runs.ts";
+import { BLACK_BOX_BYTES_MIN } from "../../../src/base/limits.ts";
+import { FileError } from "../../../src/base/runtime/runtime.ts";
+import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
+import { ClusterWorld } from "../../server/node/cluster_world.ts";
+import { put } from "../state_machine/key_value/watched_replica.ts";
+
+const PATH = "data/black_box";
+const COMMAND = encodeKvCommand(put("key", "value"));
+
+/** A node alone, which has taken a command. */
+async function loneWorld() {
+  const world = new ClusterWorld(1, { nodeCount: 1, blackBoxBytes: BLACK_BOX_BYTES_MIN });
+  await world.propose(COMMAND);
+  await world.pass(2_000);
+  return { world, node: world.node(1) };
+}
+
+/** What its file holds. */
+function savedBy({ machine }: SimulatedNode) {
+  return stretchesOf(machine.disk.content(PATH)!).flatMap(({ content }) => [...unpack(content)])
+    .flatMap(({ stored }) => stored.map(happeningIn));
+}
+
+const failsBox = ({ path }: { path: string }) =>
+  path.endsWith("black_box") ? new FileError("EIO", path, "Cannot use it") : "ok";
+
+const savedIndex = (node: SimulatedNode) =>
+  savedBy(node).findLast((one) => one.type === "effects")?.commitIndex;
+
+describe("BlackBox", () => {
+  it("leaves a killed node's last command behind, and the next start adds to it", async () => {
+    const { world, node } = await loneWorld();
+    await world.propose(COMMAND);
+    await world.pass(400);
+    const { commitIndex } = node.running!.status();
+    world.cluster.crash(node, "kill");
+    assert.equal(savedIndex(node), commitIndex);
+    world.cluster.start(node);
+    await world.propose(COMMAND);
+    await world.result(node.running!.stop());
+    const marks = savedBy(node).flatMap((one) =>
+      one.type === "begin" ? ["begin"] : one.type === "event" ? [one.event] : []
+    ).filter((mark) => mark === "begin" || mark === "stopped");
+    assert.deepEqual(marks, ["begin", "begin", "stopped"]);
+  });
+
+  it("has trouble durable a moment later", async () => {
+    const { world, node } = await loneWorld();
+    world.cluster.crash(node, "power_loss");
+    assert.ok(savedBy(node).some((one) => one.type === "role" && one.role === "leader"));
+  });
+
+  it("lets the disk of a node at rest alone, and catches up with the next command", async () => {
+    const { world, node } = await loneWorld();
+    await world.pass(61_000);
+    const atRest = node.machine.disk.content(PATH)!.slice();
+    await world.pass(40_000);
+    assert.deepEqual(node.machine.disk.content(PATH), atRest);
+    await world.propose(COMMAND);
+    await world.pass(400);
+    assert.equal(savedIndex(node), node.running!.status().commitIndex);
+    const stretches = stretchesOf(node.machine.disk.content(PATH)!);
+    assert.deepEqual(stretches.map(({ isFollowed }) => isFollowed), [true, true, false]);
+  });
+
+  it("costs a node nothing where its file cannot be written, and loses nothing", async () => {
+    const { world, node } = await loneWorld();
+    const { faults } = node.machine.disk;
+    const before = savedIndex(node);
+    faults.onCall = failsBox;
+    await world.propose(COMMAND);
+    await world.pass(1_000);
+    assert.equal(savedIndex(node), before);
+    faults.onCall = null;
+    await world.pass(1_000);
+    assert.equal(savedIndex(node), node.running!.status().commitIndex);
+  });
+
+  it("lets a node start whose file cannot be opened", async () => {
+    const { world, node } = await loneWorld();
+    world.cluster.crash(node, "kill");
+    const before = savedIndex(node);
+    node.machine.disk.faults.onCall = failsBox;
+    world.cluster.start(node);
+    await world.propose(COMMAND);
+    assert.equal(savedIndex(node), before);
+  });
+
+  it("does not hold up a stop where its disk does not answer", async () => {
+    const { world, node } = await loneWorld();
+    const { scheduler } = world.world;
+    node.machine.disk.faults.syncLatency = {
+      minMs: 60_000,
+      typicalMs: 60_000,
+      tailChance: 0,
+      tailMs: 0,
+    };
+    const startMs = scheduler.nowMs;
+    await world.result(node.running!.stop());
+    assert.ok(scheduler.nowMs - startMs < 300, `${scheduler.nowMs - startMs} ms`);
+  });
+
+  it("notes a jump of the time of day", async () => {
+    const { world, node } = await loneWorld();
+    node.machine.clock.stepWall(-3_600_000);
+    await world.pass(1_000);
+    const jumps = savedBy(node).flatMap((one) => one.type === "clock" ? [one.jumpMs] : []);
+    assert.deepEqual(jumps.map((ms) => Math.round(ms / 1_000)), [-3_600]);
+  });
+
+  it("says by which error a node ended, and not in which file", async () => {
+    const { world, node } = await loneWorld();
+    node.machine.disk.failNextSync();
+    await world.settle(node.running!.raft.propose(COMMAND));
+    await world.until(() => !node.up, "the node ends");
+    const stopped = { type: "event", event: "stopped", code: "storage_failed", systemCode: "EIO" };
+    assert.deepEqual(savedBy(node).at(-1), stopped);
+  });
+});

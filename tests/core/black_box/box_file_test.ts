@@ -1,0 +1,63 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { BoxFile, readLeftFile } from "../../../src/core/black_box/box_file.ts";
+import { findStretches, PAGE_BYTES, Pages } from "../../../src/core/black_box/pages.ts";
+import type { File } from "../../../src/base/runtime/runtime.ts";
+
+const BYTES_MAX = 300 * PAGE_BYTES;
+
+/** A black box on a file in memory, which tells how many pages each write had. */
+async function openBox() {
+  const disk = { bytes: new Uint8Array(BYTES_MAX), size: 0, writes: [] as number[] };
+  const file = {
+    write([bytes], position) {
+      disk.bytes.set(bytes!, position);
+      disk.size = Math.max(disk.size, position + bytes!.length);
+      disk.writes.push(bytes!.length / PAGE_BYTES);
+    },
+    read(target) {
+      target.set(disk.bytes.subarray(0, target.length));
+      return Promise.resolve(target.length);
+    },
+    size: () => Promise.resolve(disk.size),
+    truncate: (size) => Promise.resolve(void (disk.size = size)),
+  } as Partial<File> as File;
+  const pages = new Pages(BYTES_MAX, new Uint8Array(0));
+  const box = new BoxFile(await readLeftFile(file, BYTES_MAX), pages);
+  const add = async (pagesCount: number) => {
+    pages.begin(0);
+    pages.append(new Uint8Array(pagesCount * 4_068), 0);
+    box.save();
+    await Promise.resolve().then().then();
+  };
+  return { disk, file, box, add };
+}
+
+describe("BoxFile", () => {
+  it("copies no more than 64 pages at a time", async () => {
+    const { disk, add } = await openBox();
+    await add(150);
+    assert.deepEqual(disk.writes, [64, 64, 22]);
+  });
+
+  it("does not grow while the log lacks room", async () => {
+    const { disk, box, add } = await openBox();
+    await add(2);
+    box.isDiskFull = true;
+    await add(3);
+    assert.equal(disk.size, 2 * PAGE_BYTES);
+    box.isDiskFull = false;
+    await add(1);
+    assert.equal(disk.size, 6 * PAGE_BYTES);
+  });
+});
+
+describe("readLeftFile", () => {
+  it("keeps the newest stretches of a file that is to be smaller now", async () => {
+    const { disk, file, add } = await openBox();
+    for (let i = 0; i < 10; i += 1) await add(10);
+    const { left } = await readLeftFile(file, 35 * PAGE_BYTES);
+    assert.deepEqual(findStretches(left).stretches.map(({ number }) => number), [8, 9, 10]);
+    assert.deepEqual(disk.bytes.slice(0, disk.size), left);
+  });
+});

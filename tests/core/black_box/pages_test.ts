@@ -1,0 +1,87 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { contentOf, findStretches, PAGE_BYTES, Pages } from "../../../src/core/black_box/pages.ts";
+import { joinBytes } from "../../../src/base/bytes.ts";
+import { BLACK_BOX_CALM_MS } from "../../../src/base/limits.ts";
+
+const NOTHING = new Uint8Array(0);
+
+/** Adds a stretch of so many pages, the last one not full, whose bytes are its number. */
+function add(pages: Pages, number: number, { count = 1, atMs = number, isTroubled = false } = {}) {
+  pages.begin(atMs);
+  pages.append(new Uint8Array(count * 4_000).fill(number), atMs);
+  if (isTroubled) pages.markTrouble();
+}
+
+function readAll(pages: Pages): Uint8Array {
+  const parts = [pages.read(0)];
+  while (parts.at(-1)!.nextStretch > 0) parts.push(pages.read(parts.at(-1)!.nextStretch));
+  return joinBytes(parts.map(({ bytes }) => bytes));
+}
+
+const numbersIn = (bytes: Uint8Array) => findStretches(bytes).stretches.map(({ number }) => number);
+
+describe("Pages", () => {
+  it("keeps the newest stretches that fit, and hands them out in parts", () => {
+    const pages = new Pages(200 * PAGE_BYTES, NOTHING);
+    for (let number = 1; number <= 50; number += 1) add(pages, number, { count: 10 });
+    assert.notEqual(pages.read(0).nextStretch, 0);
+    const bytes = readAll(pages);
+    assert.equal(bytes.length, 200 * PAGE_BYTES);
+    assert.deepEqual(numbersIn(bytes), Array.from({ length: 20 }, (_, i) => 31 + i));
+    for (const stretch of findStretches(bytes).stretches) {
+      assert.deepEqual(contentOf(bytes, stretch), new Uint8Array(40_000).fill(stretch.number));
+      assert.equal(stretch.isFollowed, stretch.number < 50);
+    }
+    assert.ok(Math.max(...pages.unsaved) < 200);
+  });
+
+  it("keeps trouble with its neighbours through a night, and of the calm the last minutes", () => {
+    const pages = new Pages(100 * PAGE_BYTES, NOTHING);
+    for (let number = 1; number <= 200; number += 1) {
+      add(pages, number, { atMs: number * BLACK_BOX_CALM_MS / 2, isTroubled: number === 7 });
+    }
+    assert.deepEqual(numbersIn(readAll(pages)), [6, 7, 8, 198, 199, 200]);
+  });
+
+  it("leaves half of the pages to the last minutes, however much trouble there was", () => {
+    const pages = new Pages(12 * PAGE_BYTES, NOTHING);
+    for (let number = 1; number <= 60; number += 1) add(pages, number, { isTroubled: number < 30 });
+    assert.deepEqual(numbersIn(readAll(pages)), [25, 26, 27, 28, 29, 30, 55, 56, 57, 58, 59, 60]);
+  });
+
+  it("cuts a stretch that outgrows all pages, and says that the next does not follow it", () => {
+    const pages = new Pages(4 * PAGE_BYTES, NOTHING);
+    add(pages, 1, { count: 9 });
+    const { stretches: [cut] } = findStretches(readAll(pages));
+    assert.deepEqual([cut!.places.length, cut!.isFollowed], [4, false]);
+    add(pages, 2);
+    assert.deepEqual(numbersIn(readAll(pages)), [2]);
+  });
+
+  it("goes on behind what was left, and never gives the number of a damaged stretch again", () => {
+    const before = new Pages(20 * PAGE_BYTES, NOTHING);
+    for (const number of [1, 2, 3]) add(before, number, { count: 3 });
+    const left = readAll(before);
+    // The second page of the second stretch, and the first one of the third.
+    for (const place of [4, 6]) left[place * PAGE_BYTES + 100]! ^= 1;
+    const pages = new Pages(20 * PAGE_BYTES, left);
+    add(pages, 4);
+    const { stretches } = findStretches(readAll(pages));
+    assert.deepEqual(
+      stretches.map(({ number, places, isFollowed }) => [number, places.length, isFollowed]),
+      [[1, 3, true], [2, 1, false], [4, 1, false]],
+    );
+  });
+});
+
+describe("findStretches", () => {
+  it("ends a stretch at a page of which the disk has an older state", () => {
+    const pages = new Pages(20 * PAGE_BYTES, NOTHING);
+    add(pages, 1);
+    const older = pages.copy([0]);
+    pages.append(new Uint8Array(5_000), 1);
+    const bytes = joinBytes([older, pages.copy([1, 2])]);
+    assert.equal(contentOf(bytes, findStretches(bytes).stretches[0]!).length, 4_000);
+  });
+});

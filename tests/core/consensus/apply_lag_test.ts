@@ -1,0 +1,161 @@
+/** What the core does with a state machine that is behind. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { PROMOTION_WAIT_ELECTION_TIMEOUTS } from "../../../src/base/limits.ts";
+import { CoreCluster } from "../../../src/tools/simulator/cores/cluster.ts";
+import type { MemberAction, NodeId } from "../../../src/base/types.ts";
+
+/** Three voters. Node 1 leads, and has the reports of the nodes that are `behind`. */
+function clusterWith(behind: readonly NodeId[]): CoreCluster {
+  const cluster = new CoreCluster({ nodes: 3 });
+  cluster.elect(1);
+  for (const id of behind) report(cluster, id, true);
+  heartbeat(cluster);
+  return cluster;
+}
+
+function report(cluster: CoreCluster, id: NodeId, isBehind: boolean): void {
+  cluster.node(id).run({ type: "applyLag", isBehind });
+  cluster.stabilize();
+}
+
+function heartbeat(cluster: CoreCluster, id: NodeId = 1): void {
+  cluster.node(id).fire("heartbeat");
+  cluster.stabilize();
+}
+
+function passElectionTimeout(cluster: CoreCluster, id: NodeId = 1): void {
+  heartbeat(cluster, id);
+  cluster.node(id).fire("quorum");
+  cluster.stabilize();
+}
+
+function transfer(cluster: CoreCluster, target: NodeId | null): void {
+  cluster.node(1).run({ type: "transferLeadership", target, source: "asked" });
+  cluster.stabilize();
+}
+
+function change(cluster: CoreCluster, ...steps: (readonly [MemberAction, NodeId])[]): void {
+  const changes = steps.map(([action, id]) => ({ action, id, address: "", instanceId: "" }));
+  cluster.node(1).run({ type: "changeMembership", changes, force: false, source: "asked" });
+  cluster.stabilize();
+}
+
+/** Node 3 is a learner that is behind, and is waiting for its promotion. */
+function waitingLearner(): CoreCluster {
+  const cluster = clusterWith([3]);
+  change(cluster, ["demote", 3]);
+  change(cluster, ["promote", 3]);
+  passElectionTimeout(cluster);
+  assert.deepEqual(voters(cluster), [1, 2]);
+  return cluster;
+}
+
+function voters(cluster: CoreCluster): NodeId[] {
+  return cluster.node(1).core.configuration.voters.map(({ id }) => id);
+}
+
+function leaders(cluster: CoreCluster): NodeId[] {
+  return [1, 2, 3].filter((id) => cluster.node(id).core.isLeader);
+}
+
+describe("a leadership transfer", () => {
+  it("prefers a voter that is not behind", () => {
+    const cluster = clusterWith([2]);
+    assert.deepEqual(cluster.node(1).core.applyBehind, [2]);
+    transfer(cluster, null);
+    assert.deepEqual(leaders(cluster), [3]);
+  });
+
+  it("waits until the target has caught up", () => {
+    const cluster = clusterWith([2]);
+    transfer(cluster, 2);
+    assert.deepEqual(leaders(cluster), [1]);
+    report(cluster, 2, false);
+    assert.deepEqual(leaders(cluster), [2]);
+  });
+
+  it("fails if every other voter stays behind", () => {
+    const cluster = clusterWith([2, 3]);
+    transfer(cluster, null);
+    cluster.node(1).fire("transfer");
+    assert.deepEqual(cluster.node(1).transfers, [{ source: "asked", failure: "target_behind" }]);
+  });
+
+  for (
+    const input of [
+      { type: "applyLag", isBehind: true },
+      { type: "storageRoom", isFull: true },
+      { type: "storageStalled" },
+    ] as const
+  ) {
+    it(`does not wait if the leader cannot serve: ${input.type}`, () => {
+      const cluster = clusterWith([2, 3]);
+      cluster.node(1).run(input);
+      transfer(cluster, null);
+      assert.deepEqual(leaders(cluster), [2]);
+    });
+  }
+
+  it("by a leader that is removed prefers a voter that is not behind", () => {
+    const cluster = clusterWith([2]);
+    change(cluster, ["remove", 1]);
+    assert.deepEqual(leaders(cluster), [3]);
+  });
+});
+
+describe("a leader that is behind", () => {
+  it("hands over to a current voter if it was behind when it was elected", () => {
+    const cluster = clusterWith([1, 2, 3]);
+    transfer(cluster, 2);
+    passElectionTimeout(cluster, 2);
+    assert.deepEqual(leaders(cluster), [2]);
+    report(cluster, 3, false);
+    passElectionTimeout(cluster, 2);
+    assert.deepEqual(leaders(cluster), [3]);
+  });
+
+  it("remains the leader if it fell behind later", () => {
+    const cluster = clusterWith([1]);
+    passElectionTimeout(cluster);
+    assert.deepEqual(leaders(cluster), [1]);
+  });
+});
+
+describe("the promotion of a learner that is behind", () => {
+  it("happens when the learner has caught up", () => {
+    const cluster = waitingLearner();
+    report(cluster, 3, false);
+    assert.deepEqual(voters(cluster), [1, 2, 3]);
+  });
+
+  it("happens after a limited wait", () => {
+    const cluster = waitingLearner();
+    for (let count = 2; count < PROMOTION_WAIT_ELECTION_TIMEOUTS; count += 1) {
+      passElectionTimeout(cluster);
+    }
+    assert.deepEqual(voters(cluster), [1, 2]);
+    passElectionTimeout(cluster);
+    assert.deepEqual(voters(cluster), [1, 2, 3]);
+  });
+
+  it("does not wait if the leader is behind too", () => {
+    const cluster = waitingLearner();
+    report(cluster, 1, true);
+    heartbeat(cluster);
+    assert.deepEqual(voters(cluster), [1, 2, 3]);
+  });
+
+  it("does not wait if a voter is down", () => {
+    const { core } = waitingLearner().node(1);
+    assert.equal(core.isCaughtUp(3), false);
+    core.step({ type: "connectionLost", peer: 2 });
+    assert.equal(core.isCaughtUp(3), true);
+  });
+
+  it("does not wait if it replaces a voter", () => {
+    const cluster = waitingLearner();
+    change(cluster, ["promote", 3], ["remove", 2]);
+    assert.deepEqual(voters(cluster), [1, 3]);
+  });
+});

@@ -1,0 +1,61 @@
+/** Checkpoints of cores. That a resumed one does the same is shown by the incidents' replays. */
+import assert from "node:assert/strict";
+import { readdirSync, readFileSync } from "node:fs";
+import { describe, it } from "node:test";
+import { Consensus } from "../../../src/core/consensus/consensus.ts";
+import { loneLeader } from "../../kit/core_lone_node.ts";
+
+const FOLDER = new URL("../../../src/core/consensus/", import.meta.url);
+
+/** What is worked out anew, or is no state. */
+const LEFT_OUT = {
+  Consensus: ["state", "formatTold"],
+  Inflights: ["messages", "head", "bytes"],
+  Outbox: ["tracing"],
+};
+
+const copyOf = (value: unknown) => JSON.parse(JSON.stringify(value));
+
+describe("Consensus.checkpoint", () => {
+  it("has every private field of the core's classes", () => {
+    const files = readdirSync(FOLDER).filter((name) =>
+      name.endsWith(".ts") && name !== "tracing.ts"
+    );
+    const leftOut: Record<string, string[]> = {};
+    for (const name of files) {
+      const text = readFileSync(new URL(name, FOLDER), "utf8");
+      for (const [, title, body] of text.matchAll(/^(?:export )?class (\w+) \{\n([^]*?)^\}/gm)) {
+        const saved = /^ {2}save\([^]*?^ {2}\}/m.exec(body!)?.[0] ?? "";
+        const missing = [...body!.matchAll(/^ {2}(?:readonly )?#(\w+)(?::| =)/gm)]
+          .map(([, field]) => field!).filter((field) => !saved.includes(`#${field}`));
+        if (missing.length > 0) leftOut[title!] = missing;
+      }
+    }
+    assert.deepEqual(leftOut, LEFT_OUT);
+  });
+
+  it("is plain data: JSON would empty a map or a set", () => {
+    JSON.stringify(loneLeader().core.checkpoint(), (name, value) => {
+      const maker = typeof value === "object" ? value?.constructor.name : undefined;
+      assert.ok([undefined, "Object", "Array"].includes(maker), `${name} is a ${maker}`);
+      return value;
+    });
+  });
+});
+
+describe("Consensus.resume", () => {
+  it("gives a core that knows the same", () => {
+    const { core } = loneLeader({ terms: [1, 1, 2] });
+    const resumed = Consensus.resume(copyOf(core.checkpoint()));
+    assert.deepEqual(copyOf(resumed.checkpoint()), copyOf(core.checkpoint()));
+    assert.deepEqual(resumed.status(), core.status());
+  });
+
+  it("takes the checkpoint of a core with other fields", () => {
+    const checkpoint = copyOf(loneLeader().core.checkpoint());
+    delete checkpoint.fields.waitHeartbeats;
+    Object.assign(checkpoint.fields, { gone: 7, mayCampaign: false });
+    const { fields } = Consensus.resume(checkpoint).checkpoint();
+    assert.deepEqual([fields.role, fields.waitHeartbeats, "gone" in fields], ["leader", 1, false]);
+  });
+});

@@ -1,0 +1,758 @@
+/** What changes make of a configuration, and which of them are refused. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { commandWords } from "../../../src/base/advice.ts";
+import type { ChangeFacts } from "../../../src/core/consensus/change_facts.ts";
+import {
+  jointOf,
+  planChange,
+  withoutJoint,
+  withoutVotes,
+  withPromoted,
+} from "../../../src/core/consensus/configuration_change.ts";
+import { allMembers } from "../../../src/core/consensus/quorum.ts";
+import { MEMBERS_MAX } from "../../../src/base/limits.ts";
+import {
+  ANY_ID,
+  ANY_INSTANCE,
+  type Configuration,
+  INTEGER_MAX,
+  type MemberAction,
+  type MemberChange,
+  type NodeId,
+  SPARE_FORMAT,
+  WITNESS_FORMAT,
+} from "../../../src/base/types.ts";
+import { memberChange } from "../../../src/tools/simulator/cores/cluster.ts";
+import {
+  configurationOf,
+  configurationWithWitness,
+  membersOf,
+} from "../../../src/tools/simulator/cores/log.ts";
+import { legacyErrorCode } from "../../../src/core/wire/messages/legacy_text.ts";
+import {
+  decodeConfiguration,
+  encodeConfiguration,
+} from "../../../src/core/wire/messages/storage_codec.ts";
+import { fc } from "../../kit/fast_check.ts";
+
+const allUp: ChangeFacts = {
+  isUp: () => true,
+  isReached: () => false,
+  isAwaited: () => false,
+  isCaughtUp: () => true,
+  replaces: [],
+  joinIndex: 0,
+  force: false,
+  isDrain: false,
+  joinerFormatMax: null,
+};
+
+/** Facts where these nodes are down, or learners have not caught up. */
+function facts(options: { down?: readonly NodeId[]; behind?: readonly NodeId[] }): ChangeFacts {
+  const { down = [], behind = [] } = options;
+  return {
+    isUp: (id) => !down.includes(id),
+    isReached: () => false,
+    isAwaited: () => false,
+    isCaughtUp: (id) => !down.includes(id) && !behind.includes(id),
+    replaces: [],
+    joinIndex: 0,
+    force: false,
+    isDrain: false,
+    joinerFormatMax: null,
+  };
+}
+
+/** "add 4" and the like. */
+function changes(...texts: readonly string[]): MemberChange[] {
+  return texts.map((text) => {
+    const [action, id] = text.split(" ");
+    return memberChange({ action: action as MemberAction, id: Number(id) });
+  });
+}
+
+/** "1 2 3 | 4+ 5": voters, learners, and a plus where one is to be promoted. */
+function show({ voters, learners, promotions }: Configuration): string {
+  const names = learners.map(({ id }) => `${id}${promotions.includes(id) ? "+" : ""}`);
+  return `${voters.map(({ id }) => id).join(" ")} | ${names.join(" ")}`.trimEnd();
+}
+
+const voters123 = configurationOf([1, 2, 3]);
+const learners45 = configurationOf([1, 2, 3], { learners: [4, 5] });
+
+/** The target of changes, or the reason of the refusal. */
+function plan(
+  current: Configuration,
+  texts: readonly string[],
+  given: ChangeFacts = allUp,
+): string {
+  const { target, refusal } = planChange(current, changes(...texts), given);
+  return refusal === null ? show(target) : `${refusal.reason}: ${refusal.message}`;
+}
+
+/** The target, or the reason and the words of the refusal. */
+function outcome(
+  current: Configuration,
+  wanted: readonly MemberChange[],
+  given: Partial<ChangeFacts> = {},
+): string {
+  const { target, refusal } = planChange(current, wanted, { ...allUp, ...given });
+  // Older versions derive the code from the message; they do not react to `format_unsupported`.
+  if (refusal?.reason === "refused" && refusal.reasonCode !== "format_unsupported") {
+    assert.equal(legacyErrorCode(refusal.message), refusal.reasonCode);
+  }
+  return target === null ? `${refusal.reason}: ${refusal.message}` : show(target);
+}
+
+const planned: readonly (readonly [Configuration, string, string])[] = [
+  [voters123, "add 4", "1 2 3 | 4+"],
+  [voters123, "addLearner 4", "1 2 3 | 4"],
+  [voters123, "add 5,addLearner 4", "1 2 3 | 4 5+"],
+  [voters123, "remove 2", "1 3 |"],
+  [voters123, "demote 2", "1 3 | 2"],
+  [voters123, "remove 1,remove 2,add 9", "3 | 9+"],
+  [learners45, "promote 4", "1 2 3 4 | 5"],
+  [learners45, "promote 4,promote 5,remove 1,remove 2", "3 4 5 |"],
+  [learners45, "remove 4", "1 2 3 | 5"],
+  [voters123, "promote 2", "1 2 3 |"],
+  [learners45, "demote 4", "1 2 3 | 4 5"],
+];
+
+const refusals: readonly (readonly [Configuration, string, RegExp])[] = [
+  [voters123, "promote 9", /^not_found: Node 9 is not a member: the members are 1, 2, 3$/],
+  [voters123, "demote 9", /^not_found/],
+  [voters123, "remove 9", /^not_found/],
+  [voters123, "setAddress 9", /^not_found/],
+  [voters123, "remove 1,remove 2,remove 3", /^refused: .*last voter/],
+  [configurationOf([1]), "demote 1", /^refused: .*last voter/],
+  [voters123, "remove 2,add 2", /^invalid: Cannot change member 2 twice in one request/],
+];
+
+describe("planChange", () => {
+  for (const [current, text, want] of planned) {
+    it(`${show(current)}, ${text}: ${want}`, () => {
+      assert.equal(plan(current, text.split(",")), want);
+    });
+  }
+
+  for (const [current, text, want] of refusals) {
+    it(`refuses ${text} of ${show(current)}`, () => {
+      assert.match(plan(current, text.split(",")), want);
+    });
+  }
+
+  it("an empty list of changes is invalid", () => {
+    assert.match(plan(voters123, []), /^invalid: .*at least one/);
+  });
+
+  it("a change of voters that would lose the quorum is refused with the numbers", () => {
+    assert.equal(
+      plan(voters123, ["remove 1"], facts({ down: [3] })),
+      "refused: Cannot change the voters because the quorum would be lost: after the change, " +
+        "1 of 2 voters would be reachable, and 2 are needed; unreachable: node 3",
+    );
+    assert.equal(plan(voters123, ["remove 3"], facts({ down: [3] })), "1 2 |", "the one down");
+    const five = configurationOf([1, 2, 3, 4, 5]);
+    assert.equal(plan(five, ["remove 1"], facts({ down: [5] })), "2 3 4 5 |");
+    assert.match(plan(five, ["remove 1"], facts({ down: [4, 5] })), /2 of 4 voters/);
+  });
+
+  it("who was asked just now and may still answer is waited for, if that can help", () => {
+    const asked = (...ids: NodeId[]) => ({ isAwaited: (id: NodeId) => ids.includes(id) });
+    assert.equal(
+      plan(voters123, ["demote 1"], { ...facts({ down: [3] }), ...asked(3) }),
+      "in_progress: The leader is still waiting for a response from node 3: try again",
+    );
+    const five = configurationOf([1, 2, 3, 4, 5]);
+    assert.match(
+      plan(five, ["remove 1"], { ...facts({ down: [3, 4, 5] }), ...asked(3) }),
+      /^refused: .*unreachable: node 3, 4, 5$/,
+    );
+    assert.match(
+      plan(learners45, ["promote 4", "remove 1"], { ...facts({ behind: [4] }), ...asked(4) }),
+      /^in_progress: /,
+    );
+  });
+
+  describe("rejoin", () => {
+    const [member] = membersOf([3]);
+    const known = member!.instanceId as string;
+    const address = "node-3:1";
+    const ask = (current: Configuration, given: Partial<ChangeFacts>, instanceId = "fresh") =>
+      planChange(current, [{ action: "rejoin", id: 3, address, instanceId }], {
+        ...facts({ down: [3] }),
+        replaces: [known],
+        ...given,
+      });
+
+    it("takes the vote of what was lost away, and is to give it back", () => {
+      const { target } = ask(voters123, {});
+      assert.equal(show(target!), "1 2 | 3+");
+      assert.deepEqual(target!.learners, [{ id: 3, address, instanceId: "fresh" }]);
+    });
+
+    it("leaves a learner that it was, and changes nothing when it is asked again", () => {
+      const learner = configurationOf([1, 2], { learners: [3] });
+      assert.equal(show(ask(learner, {}).target!), "1 2 | 3");
+      const { target } = ask(voters123, {}, known);
+      assert.equal(show(target!), "1 2 3 |");
+    });
+
+    it("takes a place that was reserved after a removal, as an empty directory does", () => {
+      const members = configurationOf([1, 2], { learners: [3] });
+      const free = { ...member!, instanceId: "" };
+      const reserved = { ...members, learners: [free], promotions: [3] };
+      const { target } = ask(reserved, {});
+      assert.equal(show(target!), "1 2 | 3+");
+      assert.deepEqual(target!.learners, [{ id: 3, address, instanceId: "fresh" }]);
+      const voting = { ...voters123, voters: [...voters123.voters.slice(0, 2), free] };
+      assert.match(ask(voting, {}).refusal!.message, /another data directory \(none, /);
+    });
+
+    it("is refused for another directory than the one that is known", () => {
+      const { refusal } = ask(voters123, { replaces: ["older"] });
+      assert.match(refusal!.message, /with another data directory .* replaces older/);
+    });
+
+    it("is refused while the one that is known answers", () => {
+      assert.equal(ask(voters123, { isUp: () => true }).refusal!.reason, "in_progress");
+    });
+
+    it("is refused where the others are no majority of the voters, the lost one among them", () => {
+      const { refusal } = ask(voters123, { isUp: (id) => id === 1 });
+      assert.match(refusal!.message, /1 of 3 voters is reachable, and 2 are needed/);
+      assert.equal(refusal!.reason, "in_progress", "the other one may come up");
+      const two = configurationOf([2, 3]);
+      assert.equal(ask(two, {}).refusal!.reason, "refused", "nobody else can come up");
+    });
+  });
+
+  it("who gets another address counts as down until it is reached there", () => {
+    const set = (current: Configuration, id: NodeId, given: ChangeFacts) => {
+      const change = memberChange({ action: "setAddress", id, address: "other:1" });
+      return planChange(current, [change], given).refusal;
+    };
+    assert.equal(set(voters123, 3, allUp), null, "the two others are a quorum");
+    assert.equal(set(learners45, 4, facts({ down: [2] })), null, "a learner costs no quorum");
+    assert.equal(set(configurationOf([1]), 1, allUp), null, "nobody has to reach a single voter");
+    const refusal = set(voters123, 3, facts({ down: [2] }));
+    assert.equal(
+      refusal?.message,
+      "Cannot change the voters because the quorum would be lost: after the change, 1 of 3 voters would " +
+        "be reachable, and 2 are needed; unreachable: node 2, 3",
+    );
+    assert.match(
+      refusal!.why.join("\n"),
+      /^Node 3 counts as unreachable until it responds at its new/,
+    );
+    assert.equal(set(voters123, 3, { ...facts({ down: [2] }), force: true }), null);
+    assert.equal(set(configurationOf([1, 2]), 2, allUp)?.reason, "refused");
+    const same = memberChange({ action: "setAddress", id: 3, address: "node3:7000" });
+    assert.equal(planChange(voters123, [same], facts({ down: [2] })).refusal, null, "no change");
+  });
+
+  it("--force skips the protection of the quorum, and nothing else", () => {
+    const forced = { ...facts({ down: [2, 3], behind: [4] }), force: true };
+    assert.equal(plan(voters123, ["remove 1"], forced), "2 3 |");
+    assert.match(plan(voters123, ["remove 9"], forced), /^not_found/);
+    assert.match(plan(configurationOf([1]), ["remove 1"], forced), /^refused: .*last voter/);
+  });
+
+  it("changes that leave the voters as they are need no quorum of those who are up", () => {
+    const down = facts({ down: [2, 3] });
+    assert.equal(plan(voters123, ["add 4"], down), "1 2 3 | 4+");
+    assert.equal(plan(learners45, ["remove 4"], down), "1 2 3 | 5");
+  });
+
+  it("a learner that is behind is promoted later, and never in place of a voter that goes", () => {
+    const behind = facts({ behind: [4] });
+    assert.equal(plan(learners45, ["promote 4"], behind), "1 2 3 | 4+ 5");
+    assert.match(plan(learners45, ["promote 4", "remove 1"], behind), /4 has not caught up$/);
+  });
+
+  it("trap 14: a known id with another data directory is refused, with the way out", () => {
+    const change = memberChange({ action: "add", id: 2, instanceId: "f".repeat(32) });
+    const { refusal } = planChange(voters123, [change], allUp);
+    assert.equal(refusal?.reason, "refused");
+    assert.match(refusal!.message, /another data directory \(0.*2\)/);
+    assert.match(refusal!.message, /^Node 2 is running at node2:7000/);
+    assert.match(refusal!.fix!.map(commandWords).join("\n"), /^[^\n]*raft start --id 4 [^\n]*$/);
+  });
+
+  it("a member that joins binds its data directory and its address, and keeps its part", () => {
+    const pending = { ...membersOf([4])[0]!, instanceId: "" };
+    const current: Configuration = { ...voters123, learners: [pending] };
+    const change = memberChange({ action: "add", id: 4, address: "other:1" });
+    const { target } = planChange(current, [change], allUp);
+    assert.deepEqual(target?.learners, [{ ...membersOf([4])[0]!, address: "other:1" }]);
+    assert.deepEqual(target?.promotions, [], "who was added as a learner stays one");
+  });
+
+  it("one that was taken in and removed since is not added again, but takes a place", () => {
+    const again = { ...allUp, joinIndex: 7 };
+    assert.match(
+      plan(voters123, ["add 4"], again),
+      /^not_found: Node 4 joined at log index 7, and was later removed/,
+    );
+    assert.equal(plan(voters123, ["add 4"]), "1 2 3 | 4+");
+    const pending = { ...membersOf([4])[0]!, instanceId: "" };
+    const { target } = planChange({ ...voters123, learners: [pending] }, changes("add 4"), again);
+    assert.deepEqual(target?.learners, membersOf([4]));
+  });
+
+  it("trap 14: a voter whose data directory is not known can be bound to none", () => {
+    const voters = voters123.voters.map((member) => ({ ...member, instanceId: "" }));
+    const change = memberChange({ action: "add", id: 3 });
+    const { refusal } = planChange({ ...voters123, voters }, [change], allUp);
+    assert.match(refusal!.message, /another data directory \(unknown\)/);
+  });
+
+  it("adding the same member at the same address once more changes nothing", () => {
+    const again = memberChange({ action: "add", id: 2, instanceId: "" });
+    assert.deepEqual(planChange(voters123, [again], allUp).target, voters123);
+    const elsewhere = { ...again, address: "other:1" };
+    const { refusal } = planChange(voters123, [elsewhere], allUp);
+    assert.match(refusal!.message, /already a member, at node2:7000/);
+    assert.match(commandWords(refusal!.fix![0]!), /raft member set 2 --address other:1/);
+  });
+
+  it("an address is one, and nobody else's", () => {
+    const set = (address: string) =>
+      planChange(voters123, [memberChange({ action: "setAddress", id: 2, address })], allUp);
+    assert.equal(set("other:1").target!.voters[1]!.address, "other:1");
+    assert.match(set("other").refusal!.message, /address "other" of node 2: expected HOST:PORT/);
+    assert.match(
+      set("node3:7000").refusal!.message,
+      /Nodes 2 and 3 cannot both use the address node3:7000/,
+    );
+  });
+
+  it("the count of members is bounded", () => {
+    const ids = Array.from({ length: MEMBERS_MAX }, (_, i) => i + 1);
+    const full = configurationOf([1], { learners: ids.slice(1) });
+    assert.match(plan(full, ["add 99"]), /Cannot have 65 members: the limit is 64/);
+    assert.match(plan(full, ["add 99", "remove 2"]), /^1 \| 3 /);
+  });
+
+  describe("drained members", () => {
+    const drain: ChangeFacts = { ...allUp, isDrain: true };
+    const later = { ...configurationOf([1, 2, 3], { learners: [4] }), format: 2 };
+    const drained = planChange(later, changes("demote 2"), drain).target!;
+    const listed = (texts: readonly string[], given = allUp) =>
+      planChange(drained, changes(...texts), given).target!.drained;
+
+    it("are listed from format 2 on, and learners like others before", () => {
+      assert.deepEqual(drained.drained, [2]);
+      const earlier = planChange(voters123, changes("demote 2"), drain).target!;
+      assert.deepEqual([earlier.drained, show(earlier)], [[], "1 3 | 2"]);
+      assert.deepEqual(listed(["demote 4"], drain), [2], "a read replica has no vote to get back");
+      assert.deepEqual(listed(["demote 2"], drain), [2], "the same once more");
+    });
+
+    it("are off the list once they are promoted, demoted for good, removed or back anew", () => {
+      for (const action of ["promote", "demote", "remove"]) {
+        assert.deepEqual(listed([`${action} 2`]), [], action);
+      }
+      const { address, instanceId } = membersOf([2])[0]!;
+      const anew = { address, instanceId: "f".repeat(32) };
+      const back = { ...memberChange({ action: "rejoin", id: 2 }), ...anew };
+      const isUp = (id: NodeId) => id !== 2;
+      const { target } = planChange(drained, [back], { ...allUp, isUp, replaces: [instanceId] });
+      assert.deepEqual([target!.drained, show(target!)], [[], "1 3 | 2+ 4"]);
+    });
+  });
+
+  it("who joins and cannot read the format of the log is refused", () => {
+    const later = { ...voters123, format: 2 };
+    const join = (joinerFormatMax: number) => plan(later, ["add 4"], { ...allUp, joinerFormatMax });
+    assert.match(
+      join(1),
+      /^refused: Node 4 runs an older raft release that supports formats up to 1/,
+    );
+    assert.equal(join(2), "1 2 3 | 4+");
+  });
+});
+
+describe("planChange with a witness", () => {
+  const pair = configurationWithWitness([1, 2], 9);
+  const single = { ...configurationWithWitness([1], 9), learners: membersOf([2, 9]) };
+  const three = configurationWithWitness([1, 2, 3], 9);
+  const four = configurationWithWitness([1, 2, 3, 4], 9);
+  const without = { ...configurationOf([1, 2]), format: WITNESS_FORMAT };
+
+  function rejoin(id: NodeId, isWitness: boolean): string {
+    const { address, instanceId } = membersOf([id])[0]!;
+    const change: MemberChange = { action: "rejoin", id, address, instanceId: "new" };
+    return outcome(pair, [change], { ...facts({ down: [id] }), replaces: [instanceId], isWitness });
+  }
+
+  it("takes it in without a vote, and not among those to be promoted", () => {
+    const { target } = planChange(without, changes("addWitness 9"), allUp);
+    assert.deepEqual([show(target!), target!.witness], ["1 2 | 9", 9]);
+    assert.equal(outcome(target!, changes("addWitness 9"), facts({ behind: [9] })), "1 2 | 9");
+  });
+
+  it("gives it a vote exactly while the voting servers are even", () => {
+    assert.equal(outcome(single, changes("promote 2")), "1 2 9 |");
+    assert.equal(outcome(pair, changes("remove 2")), "1 | 9");
+    assert.equal(outcome(pair, changes("demote 2")), "1 | 2 9");
+    assert.equal(outcome(pair, changes("add 3")), "1 2 9 | 3+");
+    assert.equal(outcome(three, changes("remove 3")), "1 2 9 |");
+    assert.equal(outcome(four, changes("remove 4")), "1 2 3 | 9");
+    assert.equal(outcome(four, changes("remove 3", "remove 4")), "1 2 9 |");
+  });
+
+  it("gives none to one that is not ready, and takes none from one that is down", () => {
+    assert.equal(outcome(three, changes("remove 3"), facts({ behind: [9] })), "1 2 | 9");
+    assert.equal(outcome(pair, changes("addLearner 3"), facts({ down: [9] })), "1 2 9 | 3");
+  });
+
+  it("knows one that is removed as the witness while it is an old voter", () => {
+    const { target } = planChange(pair, changes("remove 9"), allUp);
+    const joint = jointOf(pair, target!);
+    assert.equal(joint.witness, 9);
+    assert.deepEqual(withoutJoint(joint), without);
+  });
+
+  it("leaves the vote to one of two servers that is drained, and takes that of one of four", () => {
+    assert.equal(outcome(pair, changes("demote 2"), { isDrain: true }), "1 2 9 |");
+    assert.equal(outcome(four, changes("demote 4"), { isDrain: true }), "1 2 3 | 4 9");
+  });
+
+  it("takes the vote of who rejoins, and with that of a server its own", () => {
+    assert.equal(rejoin(9, true), "1 2 | 9");
+    assert.equal(rejoin(2, false), "1 | 2+ 9");
+  });
+
+  it("refuses to promote or demote it", () => {
+    assert.match(
+      outcome(three, changes("promote 9")),
+      /^invalid: Cannot promote node 9 as it is the/,
+    );
+    assert.match(outcome(pair, changes("demote 9")), /^invalid: Cannot demote node 9 as it is the/);
+  });
+
+  it("refuses to make a server of it, or a witness of a server", () => {
+    const toServer = /^refused: Cannot make node 9 a server as it is the witness: remove it first/;
+    const toWitness = /^refused: Cannot make node 2 a witness as it is a server: remove it first/;
+    assert.match(outcome(pair, changes("add 9")), toServer);
+    assert.match(outcome(pair, changes("addLearner 9")), toServer);
+    assert.match(rejoin(9, false), toServer);
+    assert.match(outcome(pair, changes("addWitness 2")), toWitness);
+    assert.match(rejoin(2, true), toWitness);
+  });
+
+  it("refuses a second one, also in the change that adds or removes the first", () => {
+    const second =
+      /^refused: Cannot add node 8 as a witness because node 9 is already the witness: remove it first$/;
+    assert.match(outcome(pair, changes("addWitness 8")), second);
+    assert.match(outcome(pair, changes("remove 9", "addWitness 8")), second);
+    assert.match(outcome(without, changes("addWitness 9", "addWitness 8")), second);
+  });
+
+  it("refuses one before its format, and says for whom that waits", () => {
+    assert.equal(
+      outcome(voters123, changes("addWitness 9"), {
+        formatWaits: [{ id: 2, reason: "it is old" }],
+      }),
+      "in_progress: Cannot add a witness until the cluster is upgraded to format 7; node 2: it is old",
+    );
+  });
+
+  it("refuses one that was removed since it was taken in", () => {
+    assert.match(outcome(without, changes("addWitness 9"), { joinIndex: 5 }), /^not_found: /);
+  });
+
+  it("refuses to leave it without a server, also by force", () => {
+    assert.match(
+      outcome(pair, changes("remove 1", "remove 2"), { force: true }),
+      /^refused: Cannot remove or demote the last voter/,
+    );
+  });
+});
+
+const latest: Configuration = { ...voters123, format: SPARE_FORMAT };
+
+/** What the data directory with this number asks for; it is where no member is unless told. */
+function asking(directory: number, given: Partial<MemberChange> = {}): MemberChange {
+  const instanceId = directory.toString(16).padStart(32, "d");
+  return { action: "addSpare", id: ANY_ID, address: `new${directory}:1`, instanceId, ...given };
+}
+
+/** What is committed in the end; a data directory that has no id yet answers nobody. */
+function after(
+  current: Configuration,
+  wanted: readonly MemberChange[],
+  given: Partial<ChangeFacts> = {},
+): Configuration {
+  const { target, refusal } = planChange(current, wanted, { ...allUp, ...given });
+  return withoutJoint(jointOf(current, target ?? assert.fail(refusal.message)));
+}
+
+describe("planChange for a data directory that asks for any id", () => {
+  const four = after(latest, [asking(1)]);
+
+  it("gives the next one, to the kind of member that it asks to be", () => {
+    assert.deepEqual([show(four), four.spares, four.lastId], ["1 2 3 | 4", [4], undefined]);
+    const as = (action: MemberAction) => after(latest, [asking(1, { action })]);
+    assert.equal(show(as("add")), "1 2 3 | 4+");
+    assert.deepEqual([show(as("addLearner")), as("addLearner").spares], ["1 2 3 | 4", undefined]);
+    assert.equal(as("addWitness").witness, 4);
+  });
+
+  it("gives who asks again the same, also from another address", () => {
+    assert.deepEqual(after(four, [asking(1)], facts({ down: [4] })), four);
+    const moved = after(four, [asking(1, { address: "other:1" })], facts({ down: [4] }));
+    assert.deepEqual(moved.learners, [{ ...four.learners[0]!, address: "other:1" }]);
+  });
+
+  it("refuses a copy of a directory that runs with its id", () => {
+    assert.match(
+      outcome(four, [asking(1, { address: "other:1" })]),
+      /^refused: .* to a copy of the data directory of node 4, which runs at new1:1$/,
+    );
+  });
+
+  it("remembers the highest when its member leaves, and until a higher one is given", () => {
+    const left = after(four, changes("remove 4"));
+    assert.deepEqual([left.lastId, left.spares], [4, undefined]);
+    assert.equal(after(left, changes("remove 3")).lastId, 4);
+    const five = after(left, [asking(1)]);
+    assert.deepEqual([show(five), five.lastId], ["1 2 3 | 5", undefined]);
+    assert.equal(show(after(after(left, changes("add 9")), [asking(2)])), "1 2 3 | 9+ 10");
+  });
+
+  it("remembers it in both entries of a change of voters, and when the leader moves votes", () => {
+    const { target } = planChange(latest, changes("remove 3"), allUp);
+    assert.equal(jointOf(latest, target!).lastId, 3);
+    const left = withoutVotes(withoutJoint(jointOf(latest, target!)), [2]);
+    assert.deepEqual([left.lastId, withPromoted(left, [2]).lastId], [3, 3]);
+  });
+
+  it("remembers nothing before its format, gives none, and says for whom that waits", () => {
+    const earlier = { ...latest, format: SPARE_FORMAT - 1 };
+    assert.equal(after(earlier, changes("remove 3")).lastId, undefined);
+    assert.equal(
+      outcome(earlier, [asking(1)], { formatWaits: [{ id: 2, reason: "it is old" }] }),
+      "in_progress: Cannot assign an id until the cluster is upgraded to format 8; node 2: it is old",
+    );
+    assert.match(outcome(earlier, changes("addSpare 4")), /^in_progress: Cannot add a spare /);
+  });
+
+  it("gives the largest integer, and refuses beyond it", () => {
+    const last = after({ ...latest, lastId: INTEGER_MAX - 1 }, [asking(1)]);
+    assert.deepEqual(last.spares, [INTEGER_MAX]);
+    assert.deepEqual(after(last, [asking(1)], facts({ down: [INTEGER_MAX] })), last);
+    assert.match(
+      outcome(last, [asking(2)]),
+      /^refused: Cannot assign an id: the highest possible id, 9007199254740991/,
+    );
+  });
+
+  it("is invalid without a directory, for another action, and beside another change", () => {
+    const wrong = [
+      [asking(1, { instanceId: "" })],
+      [asking(1, { action: "remove" })],
+      [asking(1, { action: "rejoin" })],
+      [asking(1), asking(2)],
+      [asking(1), ...changes("remove 3")],
+    ];
+    for (const wanted of wrong) {
+      assert.match(outcome(latest, wanted), /^invalid: Cannot assign an id: the request /);
+    }
+  });
+
+  it("property: none is given twice, whatever else is changed, and all can be stored", () => {
+    const action = fc.constantFrom<MemberAction>(
+      ...["addSpare", "addSpare", "add", "addLearner", "remove", "remove"] as const,
+      ...["promote", "demote", "suspend"] as const,
+    );
+    const steps = fc.array(fc.tuple(action, fc.nat(7)), { maxLength: 40, size: "max" });
+    fc.assert(
+      fc.property(steps, (steps) => {
+        let current = latest;
+        const given = new Set([1, 2, 3]);
+        for (const [action, number] of steps) {
+          const members = allMembers(current);
+          const change = action.startsWith("add")
+            ? asking(number, { action })
+            : { ...members.at(-1 - number % members.length)!, action };
+          const own = ({ instanceId }: { instanceId: string }) => instanceId === change.instanceId;
+          const known = members.find(own)?.id;
+          const down = action === "promote" || known === undefined ? [] : [known];
+          const { target } = planChange(current, [change], facts({ down }));
+          if (target === null) {
+            assert.notEqual(change.id, ANY_ID);
+            continue;
+          }
+          const joint = decodeConfiguration(encodeConfiguration(jointOf(current, target)));
+          current = withoutJoint(joint);
+          assert.deepEqual(current, target);
+          if (change.id !== ANY_ID) continue;
+          const { id } = allMembers(current).find(own)!;
+          assert.ok(known === undefined ? !given.has(id) : id === known, `node ${id}`);
+          given.add(id);
+        }
+      }),
+      { numRuns: 50 },
+    );
+  });
+});
+
+describe("planChange with spares", () => {
+  const spares = after(latest, changes("addSpare 5", "addSpare 4", "addLearner 6"));
+
+  it("lists them in ascending order, and gives them no vote by itself", () => {
+    assert.deepEqual([show(spares), spares.spares], ["1 2 3 | 4 5 6", [4, 5]]);
+  });
+
+  it("has one take the place of a voter in one change, if it has caught up", () => {
+    const swap = changes("promote 4", "remove 3");
+    const replaced = after(spares, swap, facts({ down: [3] }));
+    assert.deepEqual([show(replaced), replaced.spares], ["1 2 4 | 5 6", [5]]);
+    assert.match(outcome(spares, swap, facts({ behind: [4] })), /4 has not caught up$/);
+  });
+
+  it("takes off the list whom a person promotes, demotes or removes", () => {
+    for (const given of [{}, facts({ behind: [4] })]) {
+      for (const action of ["promote", "demote", "remove"]) {
+        assert.deepEqual(after(spares, changes(`${action} 4`), given).spares, [5], action);
+      }
+    }
+  });
+
+  it("keeps one that is drained, and gives it no vote when that ends", () => {
+    const drained = after(spares, changes("demote 4"), { isDrain: true });
+    assert.deepEqual(drained, { ...spares, drained: [4] });
+    assert.deepEqual(after(drained, changes("promote 4"), { isDrain: true }), spares);
+    const member = membersOf([4])[0]!;
+    const rejoin = { ...member, action: "rejoin", instanceId: "f".repeat(32) } as const;
+    const back = after(drained, [rejoin], {
+      ...facts({ down: [4] }),
+      replaces: [member.instanceId],
+    });
+    assert.deepEqual([show(back), back.spares, back.drained], ["1 2 3 | 4 5 6", [4, 5], []]);
+  });
+
+  it("keeps one that moves or rejoins, and makes none of a member", () => {
+    const { address, instanceId } = membersOf([4])[0]!;
+    const kept: MemberChange[] = [
+      { action: "setAddress", id: 4, address: "other:1", instanceId: "" },
+      { action: "rejoin", id: 4, address, instanceId: "f".repeat(32) },
+      ...changes("addSpare 2", "addSpare 6", "add 4"),
+    ];
+    for (const change of kept) {
+      const target = after(spares, [change], { ...facts({ down: [4] }), replaces: [instanceId] });
+      assert.deepEqual([show(target), target.spares], ["1 2 3 | 4 5 6", [4, 5]], change.action);
+    }
+  });
+});
+
+describe("planChange for a member that gives up its vote", () => {
+  const suspend = (id: NodeId): MemberChange[] => [{ ...membersOf([id])[0]!, action: "suspend" }];
+  const five = configurationOf([1, 2, 3, 4, 5]);
+  const pair = configurationWithWitness([1, 2], 9);
+
+  it("takes it until it has caught up, and changes nothing when it is asked again", () => {
+    const target = after(voters123, suspend(3), facts({ down: [3] }));
+    assert.equal(show(target), "1 2 | 3+");
+    assert.deepEqual(after(target, suspend(3), facts({ down: [3] })), target);
+    assert.deepEqual(after(learners45, suspend(4), facts({ down: [4] })), learners45);
+  });
+
+  it("is for its own data directory alone", () => {
+    const down = facts({ down: [3] });
+    const [own] = suspend(3);
+    assert.match(outcome(voters123, [{ ...own!, instanceId: "f" }], down), /^refused: .*another/);
+    const voters = voters123.voters.map((member) => ({ ...member, instanceId: "" }));
+    assert.match(outcome({ ...voters123, voters }, changes("suspend 3"), down), /^invalid: /);
+    assert.match(outcome(voters123, suspend(4)), /^not_found: /);
+  });
+
+  it("is for whoever names its address, who may then take its id without a vote", () => {
+    const down = facts({ down: [3] });
+    const unknown = { ...suspend(3)[0]!, instanceId: "" };
+    assert.match(outcome(voters123, [{ ...unknown, address: "other:1" }], down), /^invalid: /);
+    const rejoin = [{ ...unknown, action: "rejoin", instanceId: "f".repeat(32) }] as const;
+    const any = { ...down, replaces: [ANY_INSTANCE] };
+    assert.match(outcome(voters123, rejoin, any), /^refused: /);
+    assert.equal(outcome(after(voters123, [unknown], down), rejoin, any), "1 2 | 3+");
+  });
+
+  it("waits while the leader could give it a vote for what it has said before", () => {
+    const waits =
+      /^in_progress: Cannot suspend the vote of node \d for a repair because it responded recently$/;
+    assert.match(outcome(voters123, suspend(3)), waits);
+    // Its connection has ended, and its last answer still counts.
+    assert.match(outcome(learners45, suspend(4), { isUp: (id) => id !== 4 }), waits);
+    assert.match(outcome(pair, suspend(9), { isUp: (id) => id !== 9 }), waits);
+  });
+
+  it("lets one at a time do so, and waits for no place that is only reserved", () => {
+    const down = facts({ down: [4, 5] });
+    assert.equal(
+      outcome(after(five, suspend(5), down), suspend(4), down),
+      "in_progress: Cannot suspend the vote of node 4 for a repair until node 5 has become a voter",
+    );
+    const reserved = after(five, [memberChange({ action: "add", id: 6, instanceId: "" })]);
+    assert.equal(outcome(reserved, suspend(4), down), "1 2 3 5 | 4+ 6+");
+  });
+
+  it("waits for a majority of the voters without it, where there can be one", () => {
+    assert.match(
+      outcome(voters123, suspend(3), facts({ down: [2, 3] })),
+      /^in_progress: Cannot let node 3 rejoin because the other voters have no quorum/,
+    );
+    assert.match(
+      outcome(configurationOf([1, 2]), suspend(2), facts({ down: [2] })),
+      /^refused: Cannot let node 2 rejoin because the other voters have no quorum/,
+    );
+  });
+
+  it("settles the vote of a witness as a rejoin does", () => {
+    assert.equal(outcome(pair, suspend(9), facts({ down: [9] })), "1 2 | 9");
+    assert.equal(outcome(pair, suspend(2), facts({ down: [2] })), "1 | 2+ 9");
+    const three = configurationWithWitness([1, 2, 3], 9);
+    assert.equal(outcome(three, suspend(3), facts({ down: [3] })), "1 2 9 | 3+");
+  });
+});
+
+describe("planChange for the address of another member", () => {
+  const address = "node3:7000";
+  const taken = /^refused: Nodes \d and 3 cannot|^refused: Nodes 3 and \d cannot/;
+  const move = [memberChange({ action: "setAddress", id: 2, address })];
+
+  it("refuses whoever was given its id by a person, even if that member is down", () => {
+    const given = { ...facts({ down: [3] }), force: true };
+    for (const action of ["add", "addLearner", "addSpare", "addWitness"] as const) {
+      assert.match(outcome(latest, [memberChange({ action, id: 4, address })], given), taken);
+    }
+    assert.match(outcome(latest, move, given), taken);
+    assert.match(outcome(latest, move, { ...given, isReached: () => true }), taken);
+    const twins = [4, 5].map((id) => memberChange({ action: "add", id, address: "other:1" }));
+    assert.match(
+      outcome(latest, twins),
+      /^refused: Nodes 4 and 5 cannot both use the address other:1$/,
+    );
+  });
+
+  it("lets one that asks for any id inherit it once that member is down", () => {
+    const heir = [asking(1, { address })];
+    assert.match(
+      outcome(latest, heir),
+      /^in_progress: Nodes 3 and 4 cannot both use the address node3/,
+    );
+    const down = facts({ down: [3] });
+    const shared = after(latest, heir, down);
+    assert.equal(outcome(shared, changes("add 5"), down), "1 2 3 | 4 5+", "other changes go on");
+    assert.equal(outcome(shared, changes("promote 4", "remove 3"), down), "1 2 4 |");
+  });
+
+  it("lets members swap theirs where they are found by a name, from its format on", () => {
+    const given = { isReached: () => true, isFound: true };
+    assert.equal(after(latest, move, given).voters[1]!.address, address);
+    assert.match(outcome(latest, move, { isFound: true }), taken);
+    assert.match(outcome({ ...latest, format: SPARE_FORMAT - 1 }, move, given), taken);
+  });
+});

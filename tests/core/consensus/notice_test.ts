@@ -1,0 +1,134 @@
+/** Which heartbeats a follower answers that has nothing new to say. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { acknowledgeAll, loneLeader, loneNode, sentTo } from "../../kit/core_lone_node.ts";
+import { accepted, appendEntries } from "../../kit/core_messages.ts";
+import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
+
+/** A leader of five whose followers have everything, and have answered. */
+function leader(): CoreNode {
+  const node = loneLeader({ voters: [1, 2, 3, 4, 5], heartbeatsPerAnswer: 2 });
+  acknowledgeAll(node, [2, 3, 4, 5]);
+  node.takeOutgoing();
+  return node;
+}
+
+/** Who is to answer what the leader sends now; all of the followers are sent something. */
+function askedBy(node: CoreNode, followers = [2, 3, 4, 5]): number[] {
+  const sent = node.takeOutgoing();
+  assert.deepEqual(sent.map(({ to }) => to), followers);
+  return sent.flatMap(({ to, message }) => {
+    assert.ok(message.type === "appendEntriesRequest");
+    return message.isNotice ? [] : [to];
+  });
+}
+
+/** Who is to answer each of the next two heartbeats, the one with the first follower in front. */
+function askedInTurn(node: CoreNode, followers?: number[]): number[][] {
+  const [one, other] = [1, 2].map(() => {
+    node.fire("heartbeat");
+    return askedBy(node, followers);
+  }) as [number[], number[]];
+  return one.includes(2) ? [one, other] : [other, one];
+}
+
+describe("notices", () => {
+  it("half of the followers answer a heartbeat, which is a quorum with the leader", () => {
+    assert.deepEqual(askedInTurn(leader()), [[2, 4], [3, 5]]);
+  });
+
+  it("a quorum answers each heartbeat, however many vote and whoever is down", () => {
+    for (const count of [2, 3, 4, 5, 6, 7]) {
+      const voters = Array.from({ length: count }, (_, position) => position + 1);
+      const others = voters.slice(1);
+      const node = loneLeader({ voters, heartbeatsPerAnswer: 2 });
+      acknowledgeAll(node, others);
+      node.takeOutgoing();
+      for (const asked of askedInTurn(node, others)) {
+        assert.ok(1 + asked.length > count / 2, `${asked} of ${voters}`);
+      }
+    }
+    const node = leader();
+    // Nobody hears of node 3 for two quorum checks.
+    for (let count = 0; count < 2; count += 1) {
+      node.fire("quorum");
+      acknowledgeAll(node, [2, 4, 5]);
+    }
+    node.takeOutgoing();
+    for (const asked of askedInTurn(node)) {
+      assert.ok(asked.filter((id) => id !== 3).length >= 2, String(asked));
+    }
+  });
+
+  it("everybody answers each heartbeat unless told otherwise", () => {
+    const node = loneLeader({ voters: [1, 2, 3, 4, 5] });
+    acknowledgeAll(node, [2, 3, 4, 5]);
+    node.takeOutgoing();
+    assert.deepEqual(askedInTurn(node), [[2, 3, 4, 5], [2, 3, 4, 5]]);
+  });
+
+  it("whoever lacks something, or was not heard since its connection was lost, answers all", () => {
+    const node = leader();
+    node.run(proposalOf(["a"]));
+    acknowledgeAll(node, [2, 3, 4]);
+    node.takeOutgoing();
+    for (const asked of askedInTurn(node)) assert.ok(asked.includes(5), String(asked));
+    acknowledgeAll(node, [5]);
+    node.run({ type: "connectionLost", peer: 3 });
+    node.takeOutgoing();
+    for (const asked of askedInTurn(node)) assert.ok(asked.includes(3), String(asked));
+    acknowledgeAll(node, [3]);
+    assert.deepEqual(askedInTurn(node), [[2, 4], [3, 5]]);
+  });
+
+  it("whoever has no room answers all, so that its leader learns when it has", () => {
+    const node = leader();
+    node.receive(4, accepted({ matchIndex: 1, storageFull: true }));
+    for (const asked of askedInTurn(node)) assert.ok(asked.includes(4), String(asked));
+  });
+
+  it("reads are confirmed by everybody, also with the heartbeats that come while they wait", () => {
+    const node = leader();
+    node.run({ type: "readIndex", readId: 1 });
+    assert.deepEqual(askedBy(node), [2, 3, 4, 5]);
+    assert.deepEqual(askedInTurn(node), [[2, 3, 4, 5], [2, 3, 4, 5]]);
+  });
+
+  it("a commit index that is told alone wants no answer", () => {
+    const node = leader();
+    node.run(proposalOf(["a"]));
+    acknowledgeAll(node, [2, 3, 4, 5]);
+    node.takeOutgoing();
+    node.fire("commitNotice");
+    assert.deepEqual(askedBy(node), []);
+  });
+
+  it("a follower is silent about a notice, and refuses one that does not match", () => {
+    const node = loneNode({ terms: [1, 1], currentTerm: 1 });
+    node.receive(2, appendEntries({ prevLogIndex: 2, prevLogTerm: 1, isNotice: true }));
+    assert.deepEqual(sentTo(node, 2), []);
+    assert.equal(node.core.leaderId, 2);
+    node.receive(2, appendEntries({ prevLogIndex: 3, prevLogTerm: 1, isNotice: true }));
+    const [refusal] = sentTo(node, 2);
+    assert.ok(refusal?.type === "appendEntriesResponse" && !refusal.accepted);
+  });
+
+  it("a leader that is answered by turns stays one, and finds out when nobody answers", () => {
+    const cluster = new CoreCluster({ nodes: 3, heartbeatsPerAnswer: 2 });
+    cluster.elect(1);
+    cluster.stabilize();
+    const checkAfterHeartbeats = (): boolean => {
+      for (let count = 0; count < 6; count += 1) {
+        cluster.node(1).fire("heartbeat");
+        cluster.stabilize();
+      }
+      cluster.node(1).fire("quorum");
+      return cluster.node(1).core.isLeader;
+    };
+    for (let count = 0; count < 3; count += 1) assert.ok(checkAfterHeartbeats());
+    cluster.isolate(1);
+    checkAfterHeartbeats();
+    assert.ok(!checkAfterHeartbeats());
+  });
+});

@@ -1,0 +1,50 @@
+/**
+ * Random steps of whole clusters of cores, each run from one seed: loss, repetition and reordering
+ * of messages, late and lost syncs, crashes at every point of a record of effects, changes of the
+ * members. All safety properties are checked after every step; in the end the faults stop and the
+ * cluster must recover.
+ *
+ * CORE_SEED runs one seed only, or as FIRST-LAST those in a row; the name of a test says of which
+ * kind.
+ */
+import assert from "node:assert/strict";
+import process from "node:process";
+import { describe, it } from "node:test";
+import { drawCorePlan } from "../../kit/core_plan.ts";
+import { runCores } from "../../kit/core_run.ts";
+import { CORE_SEEDS, type Runs, seedsOf, WITNESS_CORE_SEEDS } from "../../kit/slice.ts";
+
+function seedsFor(runs: Runs): number[] {
+  const [first, last = first] = process.env["CORE_SEED"]?.split("-").map(Number) ?? [];
+  if (first === undefined || last === undefined) return seedsOf(runs);
+  return Array.from({ length: last - first + 1 }, (_, at) => first + at);
+}
+
+describe("consensus", () => {
+  it("keeps every promise under random faults", () => {
+    const seeds = seedsFor(CORE_SEEDS);
+    const reports = seeds.map((seed) => runCores(drawCorePlan(seed)));
+    if (seeds.length === 1) return console.log(reports[0]);
+    // Runs in which nothing happens prove nothing.
+    for (const what of Object.keys(reports[0]!) as (keyof (typeof reports)[number])[]) {
+      const sum = reports.reduce((total, report) => total + report[what]!, 0);
+      assert.ok(sum >= seeds.length / 5, `${what}: ${sum} in ${seeds.length} runs`);
+    }
+  });
+
+  it("keeps them with spares, and with members that give up their votes", () => {
+    for (const seed of seedsFor({ whole: 1_000, slice: 10 })) {
+      runCores({ ...drawCorePlan(seed), members: true, spares: true });
+    }
+  });
+
+  it("loses nothing with a witness, and writes on when a disk is destroyed", () => {
+    const seeds = seedsFor(WITNESS_CORE_SEEDS);
+    const reports = seeds.map((seed) => runCores(drawCorePlan(seed, { witness: true })));
+    if (seeds.length === 1) return console.log(reports[0]);
+    const moments = ["called", "rested", "promoted", "full", "led"] as const;
+    for (const what of [...moments, "destroyedAtOnce", "destroyedLater"] as const) {
+      assert.ok(reports.some((report) => report[what]! > 0), `${what}: in none of the runs`);
+    }
+  });
+});

@@ -1,0 +1,195 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
+import { loneLeader, loneNode, onlyAnswer, roleOf } from "../../kit/core_lone_node.ts";
+import { accepted, appendEntries, requestVote, vote } from "../../kit/core_messages.ts";
+
+const FULL = { type: "storageRoom", isFull: true } as const;
+const ROOM = { type: "storageRoom", isFull: false } as const;
+
+describe("a node whose disk is full", () => {
+  it("a leader without room takes no command, takes ticks, and goes on with room", () => {
+    const node = loneLeader({ configuration: configurationOf([1]) });
+    const { lastIndex } = node.core;
+    node.run(FULL);
+    node.run(proposalOf(["a"]));
+    assert.deepEqual(node.refusals.map(({ reason }) => reason), ["no_room"]);
+    assert.equal(node.core.lastIndex, lastIndex, "nothing of it is in the log");
+    node.run({ type: "propose", kind: 4, count: 1, bytes: 40, source: null });
+    assert.equal(node.core.lastIndex, lastIndex + 1, "what is due must not wait for a disk");
+    node.run(ROOM);
+    node.run(proposalOf(["b"]));
+    assert.equal(node.core.lastIndex, lastIndex + 2);
+  });
+
+  it("a leader learns at once who has no room, whoever answers its heartbeats", () => {
+    const cluster = new CoreCluster({ nodes: 3, heartbeatsPerAnswer: 2 });
+    cluster.elect(1);
+    cluster.heartbeat(1);
+    for (const id of [2, 3]) cluster.node(id).run(FULL);
+    cluster.stabilize();
+    assert.deepEqual(cluster.node(1).core.status().withoutRoom, [2, 3]);
+    cluster.node(2).run(ROOM);
+    cluster.stabilize();
+    assert.deepEqual(cluster.node(1).core.status().withoutRoom, [3]);
+  });
+
+  it("a leader without room has a voter with room lead", () => {
+    const cluster = new CoreCluster({ nodes: 3 });
+    cluster.elect(1);
+    cluster.node(2).run(FULL);
+    cluster.heartbeat(1);
+    cluster.node(1).run(FULL);
+    cluster.stabilize();
+    assert.equal(cluster.leader?.id, 3);
+    assert.deepEqual(cluster.node(1).core.status().withoutRoom, [1]);
+    cluster.heartbeat(3);
+    assert.deepEqual(cluster.leader?.core.status().withoutRoom, [1, 2]);
+  });
+
+  it("a leader leads on where nobody else has room, and hands over once somebody has", () => {
+    const cluster = new CoreCluster({ nodes: 3 });
+    cluster.elect(1);
+    for (const id of [2, 3]) cluster.node(id).run(FULL);
+    cluster.heartbeat(1);
+    cluster.node(1).run(FULL);
+    cluster.stabilize();
+    assert.equal(cluster.leader?.id, 1);
+    cluster.node(3).run(ROOM);
+    cluster.heartbeat(1);
+    cluster.node(1).fire("quorum");
+    cluster.stabilize();
+    assert.equal(cluster.leader?.id, 3);
+  });
+
+  it("a leader with room takes no command that too few others could store", () => {
+    const node = loneLeader({});
+    node.receive(2, accepted({ matchIndex: node.core.lastIndex, storageFull: true }));
+    node.receive(3, accepted({ matchIndex: node.core.lastIndex }));
+    node.run(proposalOf(["a"]));
+    assert.deepEqual(node.refusals, [], "two of three have room");
+    node.receive(3, accepted({ matchIndex: 1, storageFull: true }));
+    node.run(proposalOf(["b"]));
+    assert.deepEqual(node.refusals.map(({ reason }) => reason), ["no_room"]);
+    node.receive(2, accepted({ matchIndex: 1 }));
+    node.run(proposalOf(["c"]));
+    assert.equal(node.refusals.length, 1);
+  });
+
+  it("one that is down does not count as room", () => {
+    const node = loneLeader({});
+    for (const id of [2, 3]) node.receive(id, accepted({ matchIndex: 1, storageFull: id === 2 }));
+    node.run({ type: "connectionLost", peer: 3 });
+    node.run(proposalOf(["a"]));
+    assert.deepEqual(node.refusals.map(({ reason }) => reason), ["no_room"]);
+  });
+
+  it("without room a node grants votes and pre-votes, also where a sync waits for it", () => {
+    const node = loneNode({ syncsAtOnce: false });
+    node.run(FULL);
+    node.run({ type: "storageStalled" });
+    node.receive(2, requestVote({ preVote: true }));
+    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
+    node.receive(2, requestVote({}));
+    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
+    node.fire("election");
+    assert.equal(roleOf(node), "follower", "it could not lead");
+  });
+
+  it("a follower says with each answer whether it has room", () => {
+    const node = loneNode();
+    node.run(FULL);
+    node.receive(2, appendEntries());
+    assert.equal(onlyAnswer(node, "appendEntriesResponse").storageFull, true);
+    node.receive(2, appendEntries({ prevLogIndex: 9, prevLogTerm: 1 }));
+    assert.equal(onlyAnswer(node, "appendEntriesResponse").storageFull, true);
+    node.run(ROOM);
+    assert.equal(onlyAnswer(node, "appendEntriesResponse").storageFull, false);
+    node.receive(2, appendEntries());
+    assert.equal(onlyAnswer(node, "appendEntriesResponse").storageFull, false);
+  });
+
+  it("a stalled leader asks a voter with room to lead, though its log is shorter", () => {
+    const node = loneLeader({ syncsAtOnce: false });
+    node.receive(2, accepted({ matchIndex: 1, storageFull: true }));
+    node.receive(3, accepted({ matchIndex: 0 }));
+    node.takeOutgoing();
+    node.run({ type: "storageStalled" });
+    const asked = node.takeOutgoing().filter(({ message }) => message.type === "timeoutNow");
+    assert.deepEqual(asked.map(({ to }) => to), [3]);
+  });
+});
+
+describe("a node whose storage stalls", () => {
+  it("trap 50: a leader whose disk stalls has another lead, without an election timeout", () => {
+    const cluster = new CoreCluster({ nodes: 3 });
+    cluster.elect(1);
+    const node = cluster.node(1);
+    node.syncsAtOnce = false;
+    node.run(proposalOf(["a"]));
+    cluster.deliver();
+    cluster.deliver();
+    node.run({ type: "storageStalled" });
+    assert.equal(node.core.isLeader, false);
+    assert.equal(node.timers.has("heartbeat"), false, "no heartbeat hides the stall");
+    // Not stabilize: that would complete the stalled sync.
+    for (let round = 0; round < 10; round += 1) cluster.deliver();
+    assert.equal(cluster.leader?.id, 2);
+    assert.equal(cluster.leader?.core.term, 2);
+    assert.equal(node.core.leaderId, 2, "it follows, as far as it can");
+  });
+
+  it("trap 50: nobody stands for election before its disk makes progress", () => {
+    const node = loneNode({ syncsAtOnce: false });
+    node.receive(2, appendEntries({ terms: [1] }));
+    node.run({ type: "storageStalled" });
+    node.takeOutgoing();
+    node.fire("election");
+    assert.deepEqual([node.takeOutgoing(), roleOf(node)], [[], "follower"]);
+    assert.ok(node.timers.has("election"));
+    node.receive(2, { type: "timeoutNow", term: 1 });
+    assert.equal(roleOf(node), "follower");
+    node.sync();
+    node.takeOutgoing();
+    node.fire("election");
+    assert.equal(roleOf(node), "preCandidate");
+  });
+
+  it("grants no pre-vote, for the vote could not be written", () => {
+    const node = loneNode();
+    node.run({ type: "storageStalled" });
+    node.receive(2, requestVote({ preVote: true }));
+    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
+  });
+
+  it("a candidate gives up", () => {
+    const node = loneNode();
+    node.fire("election");
+    node.run({ type: "storageStalled" });
+    for (const from of [2, 3]) node.receive(from, vote({ preVote: true }));
+    assert.equal(roleOf(node), "follower");
+  });
+
+  it("a leader without other voters stays", () => {
+    const node = loneLeader({ configuration: configurationOf([1], { learners: [2] }) });
+    node.run({ type: "storageStalled" });
+    assert.equal(node.core.isLeader, true);
+  });
+});
+
+describe("a node whose state deviates", () => {
+  it("has another lead, votes, and never stands again", () => {
+    const cluster = new CoreCluster({ nodes: 3 });
+    cluster.elect(1);
+    const node = cluster.node(1);
+    node.run({ type: "stateDeviates" });
+    cluster.stabilize();
+    assert.deepEqual([cluster.leader?.id, node.core.leaderId], [2, 2]);
+    node.run({ type: "peerGone", peer: 2 });
+    node.fire("election");
+    assert.equal(roleOf(node), "follower");
+    node.receive(3, requestVote({ term: 3, lastLogIndex: 9, lastLogTerm: 2 }));
+    assert.equal(node.core.status().votedFor, 3);
+  });
+});

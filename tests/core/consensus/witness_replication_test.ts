@@ -1,0 +1,326 @@
+/** The leader's side of a witness: called, at rest, full, and changes of the voters. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { ChangeOutcome } from "../../../src/core/consensus/effects.ts";
+import {
+  CoreCluster,
+  type InFlight,
+  memberChange,
+} from "../../../src/tools/simulator/cores/cluster.ts";
+import { configurationWithWitness } from "../../../src/tools/simulator/cores/log.ts";
+import type { NodeId } from "../../../src/base/types.ts";
+import {
+  calledWitness,
+  heldBy,
+  passTimeout,
+  restingWitness,
+  stop,
+  votersSoFar,
+  write,
+} from "../../kit/core_witness_cluster.ts";
+
+function isCalled(cluster: CoreCluster): boolean | undefined {
+  return cluster.leader!.core.status().witness?.isCalled;
+}
+
+/** Delivers everything but what goes to one node, which stays on its way. */
+function settleWithout(cluster: CoreCluster, id: NodeId): void {
+  const isOther = ({ to }: InFlight): boolean => to !== id;
+  while (cluster.inFlight.some(isOther)) cluster.deliver(isOther);
+}
+
+function wordsOf(outcome: ChangeOutcome | undefined): string | undefined {
+  if (outcome?.type !== "refused") return outcome?.type;
+  return `${outcome.refusal.reason}: ${outcome.refusal.message}`;
+}
+
+describe("steerWitness", () => {
+  it("calls it at an election, and rests it an election timeout later with an empty log", () => {
+    const configuration = configurationWithWitness([1, 2], 3);
+    const cluster = new CoreCluster({ nodes: 3, configuration });
+    cluster.elect(1);
+    write(cluster, "a");
+    assert.deepEqual(heldBy(cluster, 3), ["noop@1", "a"]);
+    passTimeout(cluster);
+    assert.deepEqual([isCalled(cluster), heldBy(cluster, 3)], [false, []]);
+  });
+
+  it("lets it write nothing at rest, also when the leader's log forgets", () => {
+    const cluster = restingWitness();
+    const before = structuredClone(cluster.node(3).storage);
+    write(cluster, "a", "b");
+    const leader = cluster.node(1);
+    assert.equal(leader.core.compactableIndex, leader.core.lastIndex);
+    leader.takeSnapshot();
+    leader.stepCompaction(leader.core.lastIndex);
+    passTimeout(cluster);
+    passTimeout(cluster);
+    assert.deepEqual(cluster.node(3).storage, before);
+  });
+
+  it("sends it no round of a read at rest", () => {
+    const cluster = restingWitness();
+    cluster.read(1);
+    assert.deepEqual(cluster.inFlight.map(({ to }) => to), [2]);
+  });
+
+  it("calls it when a needed server is lost, with a base that is committed", () => {
+    const cluster = restingWitness();
+    write(cluster, "committed");
+    const index = cluster.propose(1, "open");
+    stop(cluster, 2);
+    assert.equal(cluster.node(3).baseIndex, index - 1);
+    assert.deepEqual(heldBy(cluster, 3), ["open"]);
+    assert.equal(cluster.node(1).core.commitIndex, index);
+  });
+
+  it("does not call it for one of four servers", () => {
+    const cluster = restingWitness(4);
+    stop(cluster, 4);
+    passTimeout(cluster);
+    assert.equal(isCalled(cluster), false);
+    stop(cluster, 3);
+    assert.equal(isCalled(cluster), true);
+  });
+
+  it("calls it where an entry stays uncommitted from one heartbeat to the next", () => {
+    const cluster = restingWitness();
+    cluster.isolate(2);
+    assert.equal(write(cluster, "a"), false);
+    cluster.heartbeat(1);
+    assert.equal(isCalled(cluster), false);
+    cluster.heartbeat(1);
+    assert.equal(cluster.checker.committed.at(-1)?.payload, "a");
+  });
+
+  it("gives a slow server an election timeout for the no-op that sends it to rest", () => {
+    const cluster = calledWitness();
+    const leader = cluster.node(1);
+    cluster.restart(2);
+    passTimeout(cluster);
+    cluster.heartbeat(1);
+    cluster.isolate(2);
+    leader.fire("quorum");
+    for (let beat = 0; beat < 3; beat += 1) cluster.heartbeat(1);
+    assert.equal(isCalled(cluster), false);
+    passTimeout(cluster);
+    cluster.heartbeat(1);
+    assert.deepEqual([isCalled(cluster), leader.core.commitIndex], [true, leader.core.lastIndex]);
+  });
+
+  it("repeats a base that was lost with the next heartbeat", () => {
+    const cluster = restingWitness();
+    write(cluster, "a");
+    cluster.crash(2);
+    cluster.disconnect(1, 2);
+    cluster.drop();
+    assert.equal(write(cluster, "b"), false);
+    cluster.heartbeat(1);
+    assert.deepEqual(heldBy(cluster, 3), ["b"]);
+  });
+
+  it("keeps it called until the server is back for a whole election timeout", () => {
+    const cluster = calledWitness();
+    for (let passed = 0; passed < 3; passed += 1) passTimeout(cluster);
+    cluster.restart(2);
+    passTimeout(cluster);
+    assert.deepEqual([isCalled(cluster), heldBy(cluster, 3)], [true, ["a"]]);
+    passTimeout(cluster);
+    assert.deepEqual([isCalled(cluster), heldBy(cluster, 3)], [false, []]);
+  });
+
+  it("tells it each configuration at rest", () => {
+    const cluster = restingWitness(2, 1);
+    cluster.change(1, [{ action: "addLearner", id: 4 }]);
+    cluster.stabilize();
+    assert.deepEqual(cluster.node(3).core.configuration, cluster.node(1).core.configuration);
+    assert.deepEqual(heldBy(cluster, 3), []);
+  });
+
+  it("goes on alone when it is full, and gives both votes back in one change", () => {
+    const cluster = calledWitness();
+    cluster.node(3).run({ type: "storageRoom", isFull: true });
+    cluster.stabilize();
+    assert.ok(write(cluster, "it still stores"));
+    passTimeout(cluster);
+    assert.deepEqual(votersSoFar(cluster), ["1"]);
+    assert.deepEqual(cluster.node(1).core.configuration.promotions, [2]);
+    cluster.heartbeat(1);
+    assert.deepEqual(heldBy(cluster, 3), []);
+    cluster.node(3).run({ type: "storageRoom", isFull: false });
+    assert.ok(write(cluster, "one copy"));
+    passTimeout(cluster);
+    cluster.restart(2);
+    passTimeout(cluster);
+    assert.deepEqual(votersSoFar(cluster), ["1", "1 2 and the witness"]);
+  });
+
+  it("gives a full one the base of its no-op, also where it says so by a refusal", () => {
+    const cluster = calledWitness();
+    cluster.restart(2);
+    cluster.heartbeat(1);
+    cluster.isolate(3);
+    write(cluster, "b");
+    cluster.heartbeat(1);
+    cluster.node(3).run({ type: "storageRoom", isFull: true });
+    cluster.drop();
+    cluster.heal();
+    cluster.node(1).run({ type: "transferLeadership", target: 2, source: null });
+    while (!cluster.node(2).core.isLeader) cluster.deliver();
+    settleWithout(cluster, 1);
+    cluster.stabilize();
+    assert.equal(cluster.node(3).baseIndex, cluster.node(2).core.lastIndex);
+  });
+
+  it("rests a full one at once where the server is back, and takes no vote", () => {
+    const cluster = calledWitness();
+    cluster.restart(2);
+    cluster.heartbeat(1);
+    cluster.node(3).run({ type: "storageRoom", isFull: true });
+    cluster.stabilize();
+    cluster.heartbeat(1);
+    assert.deepEqual([isCalled(cluster), heldBy(cluster, 3), votersSoFar(cluster)], [
+      false,
+      [],
+      [],
+    ]);
+  });
+});
+
+describe("stepChangeMembership with a witness", () => {
+  /** Three servers and the witness 4; the removal of 3 waits for 2, which is a batch behind. */
+  function waiting(): CoreCluster {
+    const cluster = restingWitness(3);
+    const index = cluster.propose(1, "a");
+    settleWithout(cluster, 2);
+    assert.equal(cluster.change(1, [{ action: "remove", id: 3 }], true), undefined);
+    assert.equal(cluster.node(1).core.lastIndex, index);
+    cluster.propose(1, "b");
+    settleWithout(cluster, 2);
+    assert.equal(cluster.node(1).core.commitIndex, index);
+    return cluster;
+  }
+
+  it("lets the commit index wait for a server that keeps up, and then begins", () => {
+    const cluster = waiting();
+    cluster.stabilize();
+    assert.deepEqual(cluster.node(1).changes.map(wordsOf), ["done"]);
+    assert.deepEqual(votersSoFar(cluster), ["1 2 and the witness"]);
+  });
+
+  it("takes no other change meanwhile", () => {
+    const outcome = waiting().change(1, [{ action: "remove", id: 4 }]);
+    assert.match(wordsOf(outcome)!, /^in_progress: Another membership change is in progress/);
+  });
+
+  it("gives the wait up after a heartbeat, and commits what it held back", () => {
+    const leader = waiting().node(1);
+    leader.fire("heartbeat");
+    assert.match(wordsOf(leader.changes[0])!, /^in_progress: .* node 2 lacks committed entries/);
+    assert.equal(leader.core.commitIndex, leader.core.lastIndex);
+    assert.equal(leader.core.configuration.voters.length, 3);
+  });
+
+  /** The same, asked once more after a wait in vain. */
+  function waitingAgain(): CoreCluster {
+    const cluster = waiting();
+    cluster.node(1).fire("heartbeat");
+    assert.equal(cluster.change(1, [{ action: "remove", id: 3 }], true), undefined);
+    return cluster;
+  }
+
+  it("waits longer the next time, for a server may always be more than a heartbeat behind", () => {
+    const cluster = waitingAgain();
+    cluster.node(1).fire("heartbeat");
+    cluster.stabilize();
+    assert.deepEqual(votersSoFar(cluster), ["1 2 and the witness"]);
+  });
+
+  it("ends a longer wait with the first heartbeat after the server is lost", () => {
+    const cluster = waitingAgain();
+    cluster.crash(2);
+    cluster.disconnect(1, 2);
+    cluster.node(1).fire("heartbeat");
+    assert.match(wordsOf(cluster.node(1).changes[1])!, /^refused: .* start it first$/);
+  });
+
+  it("refuses a change that waits when it is deposed, and holds nothing back later", () => {
+    const cluster = waiting();
+    cluster.node(1).fire("quorum");
+    cluster.node(1).fire("quorum");
+    assert.match(wordsOf(cluster.node(1).changes[0])!, /^not_leader: /);
+    cluster.stabilize();
+    cluster.elect(1);
+    assert.ok(write(cluster, "c"));
+    assert.deepEqual(votersSoFar(cluster), []);
+  });
+
+  it("refuses at once, also by force, where the server that lags is down", () => {
+    const cluster = restingWitness(3);
+    stop(cluster, 2);
+    write(cluster, "a");
+    const outcome = cluster.change(1, [{ action: "remove", id: 3 }], true);
+    assert.match(wordsOf(outcome)!, /^refused: .* node 2 lacks committed .*: start it first$/);
+    assert.ok(write(cluster, "b"));
+  });
+
+  it("judges by no commit index of an earlier term", () => {
+    const cluster = restingWitness(3);
+    stop(cluster, 2);
+    write(cluster, "a");
+    cluster.crash(1);
+    cluster.restart(1);
+    for (const id of [3, 4]) cluster.node(id).fire("leaderContact");
+    cluster.node(1).fire("election");
+    while (!cluster.node(1).core.isLeader) cluster.deliver();
+    settleWithout(cluster, 3);
+    assert.equal(cluster.node(1).core.commitIndex, 0);
+    const outcome = cluster.change(1, [{ action: "remove", id: 3 }], true);
+    assert.match(wordsOf(outcome)!, /^in_progress: The new leader has not committed/);
+  });
+
+  it("gives the witness its vote with that of a server which joins before it hears of that", () => {
+    const cluster = restingWitness(1, 1);
+    write(cluster, "a");
+    passTimeout(cluster);
+    cluster.change(1, [{ action: "add", id: 3 }]);
+    settleWithout(cluster, 2);
+    assert.deepEqual(votersSoFar(cluster), ["1", "1 3 and the witness"]);
+  });
+
+  it("gives one that joins two servers its vote once it knows that it is a member", () => {
+    const cluster = restingWitness();
+    cluster.change(1, [{ action: "remove", id: 3 }]);
+    cluster.stabilize();
+    cluster.startAnew(3);
+    cluster.change(1, [{ action: "addWitness", id: 3, instanceId: cluster.node(3).instanceId }]);
+    settleWithout(cluster, 3);
+    assert.deepEqual(votersSoFar(cluster), ["1 2", "1 2"]);
+    cluster.stabilize();
+    assert.deepEqual(votersSoFar(cluster), ["1 2", "1 2", "1 2 and the witness"]);
+    assert.deepEqual(heldBy(cluster, 3), []);
+  });
+
+  it("answers the drain of one of two servers without an entry", () => {
+    const cluster = restingWitness();
+    const leader = cluster.node(1);
+    const { lastIndex } = leader.core;
+    const changes = [memberChange({ action: "demote", id: 2 })];
+    leader.run({ type: "changeMembership", changes, force: false, isDrain: true, source: null });
+    assert.deepEqual([leader.changes.map(wordsOf), leader.core.lastIndex], [["done"], lastIndex]);
+    stop(cluster, 2);
+    assert.ok(write(cluster, "a"));
+  });
+
+  it("refuses the drain of one of two servers while the witness is down", () => {
+    const cluster = restingWitness();
+    const leader = cluster.node(1);
+    stop(cluster, 3);
+    const changes = [memberChange({ action: "demote", id: 2 })];
+    leader.run({ type: "changeMembership", changes, force: false, isDrain: true, source: null });
+    assert.match(
+      leader.changes.map(wordsOf).join(),
+      /Cannot drain node 2 because node 3 is unreachable/,
+    );
+  });
+});

@@ -1,0 +1,182 @@
+/** The witness's own side: what it stores, how it votes, and what it does when it leads. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { CoreCluster, InFlight } from "../../../src/tools/simulator/cores/cluster.ts";
+import { configurationWithWitness, snapshotOf } from "../../../src/tools/simulator/cores/log.ts";
+import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
+import type { NodeId, Term } from "../../../src/base/types.ts";
+import { loneNode, onlyAnswer, roleOf } from "../../kit/core_lone_node.ts";
+import { appendEntries, installSnapshot, requestVote } from "../../kit/core_messages.ts";
+import {
+  calledWitness,
+  heldBy,
+  restingWitness,
+  stop,
+  write,
+} from "../../kit/core_witness_cluster.ts";
+
+const configuration = configurationWithWitness([1, 2], 3);
+
+function loneWitness(terms: readonly Term[]): CoreNode {
+  return loneNode({ id: 3, configuration, terms });
+}
+
+function sendBase(witness: CoreNode, terms: readonly Term[]): void {
+  const base = snapshotOf(terms, { index: 0, configuration });
+  witness.receive(1, installSnapshot(base, { term: terms.at(-1)! }));
+  if (witness.receptions.length === 0) return;
+  witness.stepReception();
+  witness.perform();
+}
+
+/** A server stands, and all goes its way but that nobody is asked to take over. */
+function standWithoutHandOver(cluster: CoreCluster, id: NodeId): void {
+  for (const node of cluster.nodesUp) node.fire("leaderContact");
+  cluster.node(id).fire("election");
+  const isOther = ({ message }: InFlight): boolean => message.type !== "timeoutNow";
+  while (cluster.inFlight.some(isOther)) cluster.deliver(isOther);
+}
+
+/** The witness 3 leads: it alone had "a" when 1 was destroyed. Its TimeoutNow is on its way. */
+function leadingWitness(): CoreCluster {
+  const cluster = calledWitness();
+  cluster.destroy(1);
+  cluster.restart(2);
+  standWithoutHandOver(cluster, 2);
+  assert.equal(cluster.leader?.id, 3);
+  return cluster;
+}
+
+describe("witness", () => {
+  it("takes the base of an entry that it lacks, in place of its log", () => {
+    for (const terms of [[1], [1, 1, 1, 1]]) {
+      const witness = loneWitness(terms);
+      sendBase(witness, [1, 2, 2]);
+      assert.deepEqual([witness.baseIndex, witness.core.lastIndex], [3, 3]);
+      assert.equal(onlyAnswer(witness, "installSnapshotResponse").status, "installed");
+    }
+  });
+
+  it("does not even store the base of an entry that it holds", () => {
+    const witness = loneWitness([1, 1, 1]);
+    sendBase(witness, [1, 1]);
+    assert.equal(onlyAnswer(witness, "installSnapshotResponse").status, "installed");
+    witness.crash();
+    witness.restart();
+    assert.deepEqual([witness.baseIndex, witness.core.lastIndex], [0, 3]);
+  });
+
+  it("offers nothing for compaction, however much is committed", () => {
+    const witness = loneWitness([1, 1, 1]);
+    witness.receive(1, appendEntries({ prevLogIndex: 3, prevLogTerm: 1, leaderCommit: 3 }));
+    assert.deepEqual([witness.core.commitIndex, witness.core.compactableIndex], [3, 0]);
+  });
+
+  it("counts for an entry when that is on its disk, and has it after a crash", () => {
+    const cluster = calledWitness();
+    cluster.node(3).syncsAtOnce = false;
+    const index = cluster.propose(1, "b");
+    cluster.node(1).fire("heartbeat");
+    while (cluster.inFlight.length > 0) cluster.deliver();
+    assert.equal(cluster.node(1).core.commitIndex, index - 1);
+    cluster.stabilize();
+    assert.equal(cluster.node(1).core.commitIndex, index);
+    cluster.crash(3);
+    cluster.restart(3);
+    assert.deepEqual(heldBy(cluster, 3), ["a", "b"]);
+  });
+
+  it("votes by its base where it has no entries", () => {
+    const granted = ([[2, 2], [9, 1], [3, 2]] as const).map(([lastLogIndex, lastLogTerm]) => {
+      const witness = loneWitness([]);
+      sendBase(witness, [1, 2, 2]);
+      witness.fire("leaderContact");
+      witness.receive(2, requestVote({ term: 3, lastLogIndex, lastLogTerm }));
+      return witness.storage.votedFor === 2;
+    });
+    assert.deepEqual(granted, [false, false, true]);
+  });
+
+  it("stands at once for a newer log, unless it hears a leader", () => {
+    const witness = loneWitness([1, 1]);
+    const older = requestVote({ term: 2, lastLogIndex: 1, lastLogTerm: 1, preVote: true });
+    witness.receive(1, appendEntries({ prevLogIndex: 2, prevLogTerm: 1 }));
+    witness.receive(2, older);
+    assert.equal(roleOf(witness), "follower");
+    witness.fire("leaderContact");
+    witness.receive(2, { ...older, lastLogIndex: 2 });
+    assert.equal(roleOf(witness), "follower");
+    witness.receive(2, older);
+    assert.equal(roleOf(witness), "preCandidate");
+  });
+
+  it("has no turn in the succession of a leader that is gone", () => {
+    const cluster = restingWitness();
+    stop(cluster, 1);
+    cluster.tellGone(1, [3]);
+    cluster.node(3).fire("succession");
+    assert.equal(roleOf(cluster.node(3)), "follower");
+  });
+
+  it("brings a server up to date that then leads, with what the witness alone had", () => {
+    const cluster = leadingWitness();
+    cluster.stabilize();
+    assert.equal(cluster.leader?.id, 2);
+    assert.ok(heldBy(cluster, 2).includes("a"));
+    assert.ok(write(cluster, "b"));
+  });
+
+  it("asks a server to stand again with the next heartbeat", () => {
+    const cluster = leadingWitness();
+    cluster.drop();
+    cluster.heartbeat(3);
+    assert.equal(cluster.leader?.id, 2);
+  });
+
+  it("takes no command, read, change or transfer while it leads", () => {
+    const cluster = leadingWitness();
+    const witness = cluster.node(3);
+    cluster.drop();
+    cluster.propose(3, "b");
+    assert.deepEqual(witness.refusals.map(({ reason }) => reason), ["not_leader"]);
+    const reads = [2, 3].map((id) => ({ id, readId: cluster.read(id) }));
+    cluster.stabilize();
+    for (const { id, readId } of reads) assert.equal(cluster.outcome(id, readId)?.readIndex, null);
+    const change = cluster.change(3, [{ action: "remove", id: 1 }]);
+    assert.equal(change?.type === "refused" && change.refusal.reason, "not_leader");
+    witness.run({ type: "transferLeadership", target: 2, source: null });
+    assert.deepEqual(witness.transfers.map(({ failure }) => failure), ["not_leader"]);
+  });
+
+  it("asks its leader for no read", () => {
+    const cluster = restingWitness();
+    assert.equal(cluster.outcome(3, cluster.read(3))?.readIndex, null);
+    assert.deepEqual(cluster.inFlight, []);
+  });
+
+  it("hands over without a commit where one of the two servers left lacks its base", () => {
+    const cluster = restingWitness(4);
+    stop(cluster, 4);
+    write(cluster, "without 4");
+    stop(cluster, 3);
+    assert.ok(write(cluster, "without 3 and 4"));
+    for (const id of [1, 2]) cluster.destroy(id);
+    for (const id of [3, 4]) cluster.restart(id);
+    standWithoutHandOver(cluster, 3);
+    const { core } = cluster.node(5);
+    assert.ok(core.isLeader && core.commitIndex < core.lastIndex);
+    assert.deepEqual(cluster.inFlight.map(({ to }) => to), [3]);
+    cluster.stabilize();
+    assert.equal(cluster.leader?.id, 3);
+    assert.ok(write(cluster, "again"));
+  });
+
+  it("is no target of a transfer, named or not", () => {
+    const cluster = calledWitness();
+    const leader = cluster.node(1);
+    for (const target of [3, null]) {
+      leader.run({ type: "transferLeadership", target, source: null });
+    }
+    assert.deepEqual(leader.transfers.map(({ failure }) => failure), ["is_witness", "target_down"]);
+  });
+});

@@ -1,0 +1,231 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  ApplyLoop,
+  CommandsAheadOf,
+  NOTHING_APPLIED,
+} from "../../../../src/core/driver/apply/apply_loop.ts";
+import type { AppliedPosition } from "../../../../src/core/driver/inbox.ts";
+import { Proposals } from "../../../../src/core/driver/requests/proposals.ts";
+import { TailCache } from "../../../../src/core/driver/tail_cache.ts";
+import { TAIL_CACHE_BYTES_MAX } from "../../../../src/base/limits.ts";
+import {
+  CommandGate,
+  encodeCommandPayload,
+} from "../../../../src/core/state_machine/exactly_once/command_gate.ts";
+import {
+  encodeOpenSession,
+  makeOpenSessionId,
+  makeRequestId,
+} from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { COMMANDS_AHEAD_MAX } from "../../../../src/core/state_machine/hooked_state_machine.ts";
+import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import type {
+  ApplyContext,
+  CommandsAhead,
+  StateMachine,
+} from "../../../../src/core/state_machine/state_machine.ts";
+import { MemoryLog } from "../../../../src/core/storage/log/memory_log.ts";
+import {
+  RECORD_HEADER_BYTES,
+  recordBytes,
+  sealRecord,
+} from "../../../../src/core/storage/log/record.ts";
+import { Prng } from "../../../../src/tools/simulator/prng.ts";
+import { EntryKind } from "../../../../src/base/types.ts";
+import { encodePlainPut } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { CounterMachine } from "../../state_machine/counter_machine.ts";
+import { DriverClock } from "../driver_world.ts";
+
+interface Entry {
+  readonly payload: Uint8Array;
+  readonly kind?: EntryKind;
+}
+
+/** The records of these entries, from index 1 on, and where each starts. */
+function recordsOf(entries: readonly Entry[]): { bytes: Uint8Array; offsets: number[] } {
+  const size = entries.reduce((sum, { payload }) => sum + recordBytes(payload.length), 0);
+  const bytes = new Uint8Array(size);
+  const offsets: number[] = [];
+  let offset = 0;
+  entries.forEach(({ payload, kind = EntryKind.command }, at) => {
+    offsets.push(offset);
+    bytes.set(payload, offset + RECORD_HEADER_BYTES);
+    const header = { index: at + 1, term: 1, timestampMs: 1_000, kind };
+    offset = sealRecord(bytes, offset, { ...header, payloadBytes: payload.length });
+  });
+  return { bytes, offsets };
+}
+
+/** Keeps what it is told. */
+class ListeningGate extends CommandGate {
+  readonly told: Uint8Array[][] = [];
+
+  constructor() {
+    super(new KeyValueStore());
+  }
+
+  override prepare({ bytes, count, starts, ends }: CommandsAhead): void {
+    const places = Array.from({ length: count }, (_, place) => place);
+    this.told.push(places.map((place) => bytes.slice(starts[place], ends[place])));
+  }
+}
+
+const prng = new Prng("ahead");
+
+/** The payload of a put of one of a few keys; a few ids come again. */
+function putPayload(): Uint8Array {
+  const id = makeRequestId(1_000, new Uint8Array(10).fill(prng.range(0, 250)));
+  const key = Uint8Array.of(prng.range(1, 40));
+  return encodeCommandPayload(id, encodePlainPut(key, prng.fill(new Uint8Array(100))));
+}
+
+describe("ApplyLoop", () => {
+  const COUNT = 400;
+  const FAST_COUNT = 300;
+  const SLOW_MS = 10;
+
+  /** Applies fast commands and then slow ones. `longestMs` is the longest turn of the event loop. */
+  async function applyAll(
+    create: (spend: (context: ApplyContext) => void) => StateMachine,
+    { isCached }: { readonly isCached: boolean },
+  ): Promise<{ readonly longestMs: number; readonly last: AppliedPosition }> {
+    const clock = new DriverClock();
+    // Each deferred callback starts a turn of the event loop.
+    let turnMs = 0;
+    let longestMs = 0;
+    const { defer } = clock;
+    clock.defer = (callback) =>
+      defer(() => {
+        turnMs = 0;
+        callback();
+      });
+    const machine = create(({ index }) => {
+      if (index <= FAST_COUNT) return;
+      clock.atMs += SLOW_MS;
+      turnMs += SLOW_MS;
+      longestMs = Math.max(longestMs, turnMs);
+    });
+    const entries = Array.from({ length: COUNT }, () => {
+      const id = makeRequestId(1_000, prng.fill(new Uint8Array(10)));
+      const put = encodePlainPut(Uint8Array.of(1), Uint8Array.of(2));
+      return { payload: encodeCommandPayload(id, put) };
+    });
+    const batch = { firstIndex: 1, lastIndex: COUNT, bytes: recordsOf(entries).bytes };
+    const log = new MemoryLog({ clock });
+    log.append(batch);
+    const cache = new TailCache(TAIL_CACHE_BYTES_MAX);
+    if (isCached) cache.push(batch);
+    let last = NOTHING_APPLIED;
+    const follower = {
+      agreed: () => {},
+      ticked: () => {},
+      restored: () => {},
+      stuck: assert.ifError,
+      fail: assert.ifError,
+      applied: (position: AppliedPosition) => {
+        last = position;
+        // The time of a query, which is not replay time.
+        clock.atMs += 1;
+      },
+    };
+    const options = { clock, log, gate: new CommandGate(machine), appliedPosition: last };
+    new ApplyLoop(options, follower, { cache, proposals: new Proposals() }).advance(COUNT);
+    await clock.settle();
+    assert.equal(last.index, COUNT);
+    return { longestMs, last };
+  }
+
+  function slowCounter(spend: (context: ApplyContext) => void): StateMachine {
+    return new class extends CounterMachine {
+      override apply(command: Uint8Array, context: ApplyContext): Uint8Array {
+        spend(context);
+        return super.apply(command, context);
+      }
+    }();
+  }
+
+  for (const isCached of [true, false]) {
+    const source = isCached ? "from memory" : "in a replay";
+    it(`yields after each slow command that follows many fast ones, ${source}`, async () => {
+      const { longestMs, last } = await applyAll(slowCounter, { isCached });
+      assert.equal(longestMs, SLOW_MS);
+      assert.equal(last.applyMs, (COUNT - FAST_COUNT) * SLOW_MS);
+    });
+  }
+
+  it("yields after at most 32 slow commands of the key-value store", async () => {
+    const { longestMs } = await applyAll((spend) =>
+      new class extends KeyValueStore {
+        override applyPart(...call: Parameters<KeyValueStore["applyPart"]>): Uint8Array | null {
+          spend(call[3]);
+          return super.applyPart(...call);
+        }
+      }(), { isCached: true });
+    assert.equal(longestMs, 32 * SLOW_MS);
+  });
+});
+
+describe("CommandsAheadOf", () => {
+  it("tells of commands alone, as many as may be told at once", () => {
+    const entries: Entry[] = Array.from({ length: COMMANDS_AHEAD_MAX + 9 }, (_, at) => {
+      if (at === 2) return { payload: new Uint8Array(8), kind: EntryKind.tick };
+      if (at === 3) return { payload: new Uint8Array(15) };
+      return { payload: putPayload() };
+    });
+    const { bytes, offsets } = recordsOf(entries);
+    const gate = new ListeningGate();
+    const ahead = new CommandsAheadOf(gate);
+    const last = entries.length;
+    const behind = ahead.tell(bytes, { offset: 0, index: 1, last });
+    assert.equal(behind, COMMANDS_AHEAD_MAX + 1);
+    assert.equal(
+      ahead.tell(bytes, { offset: offsets[behind - 1]!, index: behind, last }),
+      last + 1,
+    );
+    const payloads = entries.map(({ payload }) => payload);
+    const first = payloads.slice(0, COMMANDS_AHEAD_MAX).filter((_, at) => at !== 2 && at !== 3);
+    assert.deepEqual(gate.told, [first, payloads.slice(COMMANDS_AHEAD_MAX)]);
+  });
+
+  it("says nothing of so few that their reads would wait for each other anyway", () => {
+    const { bytes } = recordsOf([1, 2, 3].map(() => ({ payload: putPayload() })));
+    const gate = new ListeningGate();
+    assert.equal(new CommandsAheadOf(gate).tell(bytes, { offset: 0, index: 1, last: 3 }), 4);
+    assert.deepEqual(gate.told, []);
+  });
+
+  it("changes no outcome and no state, whatever the commands are", () => {
+    const nonce = makeOpenSessionId(new Uint8Array(8));
+    const openSession = encodeCommandPayload(nonce, encodeOpenSession(60_000));
+    const payloads = Array.from({ length: 1_000 }, () => {
+      const kinds = [putPayload(), openSession, new Uint8Array(prng.range(0, 60))];
+      return kinds[Math.max(0, prng.range(-7, 2))]!;
+    });
+    const { bytes, offsets } = recordsOf(payloads.map((payload) => ({ payload })));
+    const told = new CommandGate(new KeyValueStore());
+    const untold = new CommandGate(new KeyValueStore());
+    const ahead = new CommandsAheadOf(told);
+    const outcomes = new Set<string>();
+    let next = 1;
+    payloads.forEach((payload, at) => {
+      const index = at + 1;
+      if (index === next) {
+        next = ahead.tell(bytes, { offset: offsets[at]!, index, last: payloads.length });
+      }
+      const context = { index, term: 1, logTimeMs: 1_000 };
+      const start = offsets[at]! + RECORD_HEADER_BYTES;
+      const outcome = told.applyEntry(bytes, context, start, start + payload.length);
+      assert.deepEqual(outcome, untold.applyEntry(payload, context));
+      outcomes.add(outcome.type);
+    });
+    assert.deepEqual(told.stateHash(), untold.stateHash());
+    assert.deepEqual(drawn(told), drawn(untold));
+    for (const type of ["applied", "duplicate", "invalid"]) assert.ok(outcomes.has(type), type);
+  });
+});
+
+/** Everything that a gate remembers. */
+function drawn(gate: CommandGate): Uint8Array[] {
+  return [...{ [Symbol.iterator]: () => gate.takeSnapshot() }];
+}

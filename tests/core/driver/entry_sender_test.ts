@@ -1,0 +1,94 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { SendEntries } from "../../../src/core/consensus/effects.ts";
+import type { Message } from "../../../src/core/consensus/messages.ts";
+import { EntrySender } from "../../../src/core/driver/entry_sender.ts";
+import { TailCache } from "../../../src/core/driver/tail_cache.ts";
+import type { Log, RecordBatch } from "../../../src/core/storage/log/log.ts";
+import type { Transport } from "../../../src/core/transport/transport.ts";
+import { NotingDriver } from "./driver_world.ts";
+import { appendEntries } from "../../kit/core_messages.ts";
+
+const BATCH: RecordBatch = { firstIndex: 3, lastIndex: 4, bytes: new Uint8Array(96) };
+
+const EFFECT: SendEntries = {
+  to: 2,
+  lastIndex: 4,
+  message: appendEntries({ term: 7, prevLogIndex: 2, prevLogTerm: 6, leaderCommit: 2 }),
+};
+
+/** A sender of a leader of term 7 whose cache is empty: entries come from the log, when told to. */
+class SenderWorld {
+  readonly messages: Message[] = [];
+  readonly driver = new NotingDriver();
+  readonly #read: Promise<RecordBatch>;
+  #settle: (error: Error | undefined) => void = () => {};
+
+  constructor() {
+    this.#read = new Promise((resolve, reject) => {
+      this.#settle = (error) => error === undefined ? resolve(BATCH) : reject(error);
+    });
+    const log = { firstIndex: 1, lastIndex: 4, read: () => this.#read };
+    const transport = {
+      isConnected: () => true,
+      send: (_: number, message: Message) => void this.messages.push(message),
+      flush: () => {},
+    };
+    const options = {
+      log: log as unknown as Log,
+      transport: transport as unknown as Transport,
+      appendBytesMax: 1_000,
+    };
+    this.driver.term = 7;
+    const sender = new EntrySender(options, this.driver, new TailCache(1));
+    sender.send(EFFECT);
+    assert.deepEqual(this.messages, []);
+  }
+
+  /** The read is done, or fails. */
+  async complete(error?: Error): Promise<void> {
+    this.#settle(error);
+    await this.#read.catch(() => {});
+    await Promise.resolve();
+  }
+}
+
+describe("EntrySender", () => {
+  it("sends what it has read, and says how far that goes", async () => {
+    const world = new SenderWorld();
+    await world.complete();
+    const [message] = world.messages;
+    assert.ok(message?.type === "appendEntriesRequest");
+    assert.deepEqual([message.entries?.firstIndex, message.entries?.lastIndex], [3, 4]);
+    assert.deepEqual(world.driver.inputs, [{
+      type: "sent",
+      peer: 2,
+      term: 7,
+      lastIndex: 4,
+      bytes: 96,
+    }]);
+  });
+
+  it("sends nothing under a term that was over when the entries were read", async () => {
+    for (const [isLeader, term] of [[false, 7], [true, 9]] as const) {
+      const world = new SenderWorld();
+      Object.assign(world.driver, { isLeader, term });
+      await world.complete();
+      assert.deepEqual(world.messages, [], "the log may be another leader's by now");
+      assert.equal(world.driver.inputs.length, 1, "the core waits to hear that the send is over");
+    }
+  });
+
+  it("takes no harm from a read that fails as the log was replaced", async () => {
+    const world = new SenderWorld();
+    world.driver.isLeader = false;
+    await world.complete(new Error("gone"));
+    assert.deepEqual(world.driver.inputs, [{
+      type: "sent",
+      peer: 2,
+      term: 7,
+      lastIndex: 2,
+      bytes: 0,
+    }]);
+  });
+});

@@ -1,0 +1,104 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { type LogContents, logContents } from "../../../src/core/driver/log_contents.ts";
+import { BadDataError } from "../../../src/base/errors.ts";
+import type { Log } from "../../../src/core/storage/log/log.ts";
+import type { SnapshotMeta } from "../../../src/core/storage/snapshots/snapshot_format.ts";
+import { discardStaleLog } from "../../../src/core/storage/stores.ts";
+import { batchTimestampMs } from "../../../src/tools/testing/log_batches.ts";
+import { configurationAt, foundLog, snapshotAt } from "../storage/found_log.ts";
+
+/** What a core starts from at a node that was formed long ago. */
+function contentsOf(log: Log, snapshot: SnapshotMeta | null): LogContents {
+  return logContents(log, { snapshot, isJoining: false, isOnDisk: true });
+}
+
+describe("logContents", () => {
+  it("is the whole log where there is no snapshot", async () => {
+    const log = await foundLog(1, [1, 1, 2], [1, 3]);
+    assert.deepEqual(contentsOf(log, null), {
+      baseIndex: 0,
+      baseTerm: 0,
+      lastIndex: 3,
+      commitIndex: 0,
+      lastTimestampMs: batchTimestampMs(3),
+      termRuns: [{ term: 1, firstIndex: 1 }, { term: 2, firstIndex: 3 }],
+      configurations: [1, 3].map((index) => ({ index, configuration: configurationAt(index) })),
+    });
+  });
+
+  it("has the first entry held as its base where the prefix was removed", async () => {
+    const log = await foundLog(5, [2, 2, 3, 3, 3, 4]);
+    const { baseIndex, baseTerm, commitIndex, termRuns } = contentsOf(log, snapshotAt(8));
+    assert.deepEqual({ baseIndex, baseTerm, commitIndex }, {
+      baseIndex: 5,
+      baseTerm: 2,
+      commitIndex: 8,
+    });
+    assert.deepEqual(termRuns, [
+      { term: 2, firstIndex: 6 },
+      { term: 3, firstIndex: 7 },
+      { term: 4, firstIndex: 10 },
+    ]);
+  });
+
+  it("has a single entry as its base", async () => {
+    const log = await foundLog(8, [3]);
+    const { baseIndex, baseTerm, lastIndex, termRuns } = contentsOf(log, snapshotAt(8));
+    assert.deepEqual({ baseIndex, baseTerm, lastIndex, termRuns }, {
+      baseIndex: 8,
+      baseTerm: 3,
+      lastIndex: 8,
+      termRuns: [],
+    });
+  });
+
+  it("has the snapshot as its base where the log starts behind it", async () => {
+    const log = await foundLog(9, [3, 5]);
+    const { baseIndex, baseTerm, termRuns } = contentsOf(log, snapshotAt(8));
+    assert.deepEqual({ baseIndex, baseTerm, termRuns }, {
+      baseIndex: 8,
+      baseTerm: 3,
+      termRuns: [{ term: 3, firstIndex: 9 }, { term: 5, firstIndex: 10 }],
+    });
+  });
+
+  it("keeps the base of a log that still starts at 1", async () => {
+    const log = await foundLog(1, [1, 1, 3, 3], [1]);
+    const { baseIndex, baseTerm, termRuns } = contentsOf(log, snapshotAt(3));
+    assert.deepEqual({ baseIndex, baseTerm }, { baseIndex: 0, baseTerm: 0 });
+    assert.equal(termRuns[0]!.firstIndex, 1);
+  });
+
+  it("takes everything from the snapshot where the log was emptied", async () => {
+    const log = await foundLog(1, [1, 1], [1, 2]);
+    const snapshot = snapshotAt(8, 6);
+    await discardStaleLog(log, snapshot);
+    assert.deepEqual(contentsOf(log, snapshot), {
+      baseIndex: 8,
+      baseTerm: 3,
+      lastIndex: 8,
+      commitIndex: 8,
+      lastTimestampMs: snapshot.logTimeMs,
+      termRuns: [],
+      configurations: [{ index: 6, configuration: configurationAt(6) }],
+    });
+  });
+
+  it("refuses a log without a configuration, with the way out of where it lies", async () => {
+    const log = await foundLog(1, []);
+    for (const [isOnDisk, fix] of [[true, /raft recover rejoin/], [false, /in-memory/]] as const) {
+      assert.throws(
+        () => logContents(log, { snapshot: null, isJoining: false, isOnDisk }),
+        (error) => error instanceof BadDataError && fix.test(error.fix.join()),
+      );
+    }
+  });
+
+  it("trap 35: has the snapshot's configuration, and only those of the log behind it", async () => {
+    const log = await foundLog(4, [2, 2, 3, 3, 4, 4], [5, 8]);
+    const { configurations } = contentsOf(log, snapshotAt(6, 5));
+    assert.deepEqual(configurations.map(({ index }) => index), [5, 8]);
+    assert.deepEqual(configurations[0]!.configuration, configurationAt(5));
+  });
+});

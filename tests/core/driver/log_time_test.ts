@@ -1,0 +1,189 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { AssertionError } from "../../../src/base/assert.ts";
+import { LogTime, TickTimer } from "../../../src/core/driver/log_time.ts";
+import { TICK_INTERVAL_MS_MIN, TIME_FORGOTTEN_MS_MAX } from "../../../src/base/limits.ts";
+import type { Clock } from "../../../src/base/runtime/runtime.ts";
+import { DriverClock, NotingDriver } from "./driver_world.ts";
+
+/** A clock that a test sets. */
+class HandClock implements Clock {
+  atMs = 500_000;
+  nowMs = () => this.atMs;
+  wallMs = () => assert.fail("log time never looks at the time of the day");
+  setTimer = () => null;
+  clearTimer = () => {};
+  defer = () => {};
+}
+
+describe("LogTime", () => {
+  it("starts at 1 for an empty log, whatever the clocks of the machine show", () => {
+    const logTime = new LogTime(new HandClock(), 0);
+    assert.equal(logTime.now(), 1);
+  });
+
+  it("stands still at a follower, but for what the leader writes", () => {
+    const clock = new HandClock();
+    const logTime = new LogTime(clock, 1_000);
+    clock.atMs += 60_000;
+    assert.equal(logTime.now(), 1_000);
+    logTime.appended(1_200);
+    assert.equal(logTime.now(), 1_200);
+  });
+
+  it("runs at a leader from the last entry on, in whole milliseconds", () => {
+    const clock = new HandClock();
+    const logTime = new LogTime(clock, 1_000);
+    clock.atMs += 60_000;
+    logTime.elected();
+    assert.equal(logTime.now(), 1_000);
+    clock.atMs += 1.75;
+    assert.equal(logTime.now(), 1_001);
+    clock.atMs += 250;
+    assert.equal(logTime.now(), 1_251);
+  });
+
+  it("never falls: not by an election, not by a leader whose clock is slower", () => {
+    const clock = new HandClock();
+    const logTime = new LogTime(clock, 1_000);
+    logTime.elected();
+    clock.atMs += 500;
+    logTime.appended(logTime.now());
+    logTime.steppedDown();
+    assert.equal(logTime.now(), 1_500);
+    clock.atMs += 10_000;
+    logTime.elected();
+    assert.equal(logTime.now(), 1_500, "the time without a leader does not count");
+    clock.atMs += 3;
+    assert.equal(logTime.now(), 1_503);
+  });
+
+  it("goes back to what is in the log when what was said of it is gone with the leadership", () => {
+    const clock = new HandClock();
+    const logTime = new LogTime(clock, 1_000);
+    logTime.elected();
+    clock.atMs += 700;
+    assert.equal(logTime.now(), 1_700);
+    logTime.steppedDown();
+    assert.equal(logTime.now(), 1_000);
+  });
+
+  it("is elected once a leadership", () => {
+    const logTime = new LogTime(new HandClock(), 0);
+    logTime.elected();
+    assert.throws(() => logTime.elected(), AssertionError);
+  });
+});
+
+/** A timer, the deadline that it watches, and when it appended ticks. */
+class TickWorld {
+  readonly clock = new DriverClock();
+  readonly logTime = new LogTime(this.clock, 5_000);
+  deadlineMs: number | null = null;
+  readonly driver = new NotingDriver();
+  /** The log times at which ticks were appended. */
+  readonly ticks: number[] = [];
+  readonly timer = new TickTimer(
+    { clock: this.clock, gate: { nextDeadlineMs: () => this.deadlineMs } },
+    this.driver,
+    this.logTime,
+  );
+
+  constructor() {
+    this.logTime.elected();
+    this.driver.push = () => {
+      this.ticks.push(this.logTime.now());
+      this.logTime.appended(this.logTime.now());
+    };
+  }
+
+  watch(deadlineMs: number | null): void {
+    this.deadlineMs = deadlineMs;
+    this.timer.update();
+  }
+
+  /** The tick was committed and applied, and left something due at `deadlineMs`. */
+  applied(deadlineMs: number | null): void {
+    this.deadlineMs = deadlineMs;
+    this.timer.ticked(this.ticks.at(-1)!);
+    this.timer.update();
+  }
+}
+
+describe("TickTimer", () => {
+  it("appends a tick when the deadline has passed, not earlier, and only at a leader", async () => {
+    const world = new TickWorld();
+    world.watch(6_000);
+    await world.clock.pass(999);
+    assert.deepEqual(world.ticks, []);
+    await world.clock.pass(2);
+    assert.deepEqual(world.ticks, [6_000]);
+    world.applied(null);
+    await world.clock.pass(10_000);
+    assert.equal(world.ticks.length, 1);
+    world.watch(world.logTime.now() + 100);
+    world.driver.isLeader = false;
+    await world.clock.pass(10_000);
+    assert.equal(world.ticks.length, 1);
+  });
+
+  it("waits again for a deadline that moved back, hurries for one that came forward", async () => {
+    const world = new TickWorld();
+    world.watch(5_500);
+    world.watch(5_900);
+    await world.clock.pass(700);
+    assert.deepEqual(world.ticks, []);
+    world.watch(5_800);
+    await world.clock.pass(101);
+    assert.deepEqual(world.ticks, [5_800]);
+  });
+
+  it("appends at most a few ticks a second, but what was left over is due at once", async () => {
+    const world = new TickWorld();
+    world.watch(5_001);
+    await world.clock.pass(1);
+    for (let i = 0; i < 5; i += 1) world.applied(5_001), await world.clock.pass(1);
+    assert.equal(world.ticks.length, 6, "each tick left something over");
+    world.applied(world.logTime.now() + 1);
+    await world.clock.pass(TICK_INTERVAL_MS_MIN - 10);
+    assert.equal(world.ticks.length, 6);
+    await world.clock.pass(10);
+    assert.equal(world.ticks.length, 7);
+    // A tick that is neither committed nor refused is followed by few others.
+    await world.clock.pass(2_000);
+    assert.ok(world.ticks.length <= 7 + 2_000 / TICK_INTERVAL_MS_MIN, `${world.ticks.length}`);
+  });
+
+  it("writes the time down a second, a tenth or a minute after the last entry", async () => {
+    const world = new TickWorld();
+    const apartMs = () => world.ticks.map((atMs, i) => atMs - (world.ticks[i - 1] ?? 5_000));
+    world.watch(25_000);
+    await world.clock.pass(20_000);
+    // From half of the time on a tenth of what is left is less than a tenth of the time led.
+    assert.deepEqual(apartMs().slice(0, 11), Array(11).fill(1_000));
+    assert.ok(apartMs().every((ms) => ms <= 1_000), `${apartMs()}`);
+    assert.equal(world.ticks.at(-1), 25_000);
+
+    world.watch(5_000 + 24 * 60 * 60 * 1000);
+    await world.clock.pass(60_000);
+    const sinceMs = world.ticks.at(-1)! - 5_000;
+    assert.ok(sinceMs > 72_000, `a tenth of the 80 s that it leads is forgotten: ${sinceMs}`);
+    await world.clock.pass(60 * 60 * 1000);
+    assert.equal(apartMs().at(-1), TIME_FORGOTTEN_MS_MAX);
+  });
+
+  it("writes no time down where other entries do, or where nothing has a deadline", async () => {
+    const world = new TickWorld();
+    world.watch(60_000);
+    for (let i = 0; i < 20; i += 1) {
+      await world.clock.pass(900);
+      world.logTime.appended(world.logTime.now());
+    }
+    assert.deepEqual(world.ticks, []);
+    world.watch(null);
+    await world.clock.pass(60_000);
+    assert.deepEqual(world.ticks, []);
+    world.timer.close();
+    assert.equal(world.clock.waiting, 0);
+  });
+});

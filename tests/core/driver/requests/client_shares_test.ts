@@ -1,0 +1,60 @@
+/** What one client may have of what all share. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { ClientShares } from "../../../../src/core/driver/requests/client_shares.ts";
+import type { ProposalSink } from "../../../../src/core/driver/requests/requests.ts";
+import { OverloadedError, RaftError } from "../../../../src/base/errors.ts";
+import { LimitReports, NO_REFUSALS } from "../../../../src/core/observability/limit_reports.ts";
+import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
+
+const sink: ProposalSink = { proposalApplied: () => {}, proposalFailed: () => {} };
+
+/** Shares of at most two leases, and those that there are. */
+function start() {
+  const { clock } = new SimulatedWorld({ seed: 1 }).addMachine("node").boot();
+  const limitReports = new LimitReports(clock, silentLogger);
+  const leases = new Set<number>();
+  const isThere = (_: string, id: number): boolean => leases.has(id);
+  const shares = new ClientShares({ clock, limitReports, isThere, leasesPerClient: 2 });
+  const ask = (client: string) => shares.ask("lease", client, sink);
+  let index = 0;
+  const grant = (client: string): number | null => {
+    const told = ask(client);
+    if (told instanceof RaftError) return null;
+    leases.add(index += 1);
+    const result = new Uint8Array(0);
+    told.proposalApplied(1, { index, term: 1, duplicate: false, result });
+    return index;
+  };
+  return { ask, grant, leases, limitReports, shares };
+}
+
+describe("ClientShares", () => {
+  it("grants a client as many leases as it may have at a time, and others theirs", () => {
+    const { grant, leases, limitReports } = start();
+    assert.deepEqual([grant("a"), grant("a"), grant("a"), grant("b")], [1, 2, null, 3]);
+    leases.delete(1);
+    assert.deepEqual([grant("a"), grant("a")], [4, null]);
+    assert.deepEqual(limitReports.counts, { ...NO_REFUSALS, ["leases_per_client"]: 2 });
+  });
+
+  it("counts what was asked for and is not answered", () => {
+    const { ask } = start();
+    const [first] = [ask("a"), ask("a")];
+    assert.ok(ask("a") instanceof RaftError);
+    assert.ok(!(first instanceof RaftError));
+    first.proposalFailed(1, new OverloadedError("not now"));
+    assert.ok(!(ask("a") instanceof RaftError));
+  });
+
+  it("forgets clients that have nothing, and no other", () => {
+    const { grant, shares } = start();
+    assert.deepEqual([grant("a"), grant("a")], [1, 2]);
+    for (let i = 0; i < 3_000; i += 1) {
+      assert.equal(shares.beginWatch(`passer-by ${i}`), null);
+      shares.endWatch(`passer-by ${i}`);
+    }
+    assert.equal(grant("a"), null);
+  });
+});

@@ -1,0 +1,428 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { type Query, Reads } from "../../../../src/core/driver/requests/reads.ts";
+import { type RaftError, ShutdownError, StaleReadError } from "../../../../src/base/errors.ts";
+import {
+  READS_SERVED_BYTES_MAX,
+  READS_SERVED_MAX,
+  READS_WAITING_MAX,
+} from "../../../../src/base/limits.ts";
+import type { LongWork } from "../../../../src/core/state_machine/long_work.ts";
+import { DriverClock, NotingDriver } from "../driver_world.ts";
+
+const ELECTION_TIMEOUT_MS = 1_000;
+const FIRST_READ_ID = 65_537;
+
+/** A queue with a clock and an applied index in the hands of a test. */
+class ReadsWorld {
+  readonly clock = new DriverClock();
+  readonly driver = new NotingDriver();
+  readonly served: number[] = [];
+  readonly servedStale: number[] = [];
+  readonly failures = new Map<number, RaftError>();
+  readonly reads: Reads;
+  /** What happens to the state, for queries that are answered in parts. */
+  readonly seen: string[] = [];
+  /** Where one is to be. */
+  isLong = false;
+  /** How long the state machine takes for a query. */
+  queryMs = 0;
+  #next = 0;
+
+  constructor({ answersInParts = false } = {}) {
+    this.driver.appliedIndex = 10;
+    const random = { uint32: () => 1, fill: (target: Uint8Array) => target };
+    this.reads = new Reads(
+      {
+        ...{ clock: this.clock, random, electionTimeoutMs: ELECTION_TIMEOUT_MS },
+        ...{
+          consensus: { nodeId: 1 },
+          gate: {
+            answersInParts,
+            beginQuery: (query) => {
+              this.clock.atMs += this.queryMs;
+              return this.isLong ? this.#answerInParts() : query;
+            },
+            isTooEarly: () => false,
+          },
+        },
+      },
+      this.driver,
+      {
+        tooEarly: () => assert.fail("no query is too early"),
+        hold: (isHeld) => void this.seen.push(isHeld ? "held" : "let go"),
+      },
+    );
+  }
+
+  *#answerInParts(): LongWork<Uint8Array> {
+    this.isLong = false;
+    yield;
+    this.seen.push("answered");
+    return new Uint8Array(0);
+  }
+
+  /** Asks so many queries, numbered from 0 on. */
+  add(count = 1): void {
+    for (let i = 0; i < count; i += 1) this.reads.add(this.makeQuery());
+  }
+
+  /** A query that was not handed over. */
+  makeQuery(): Query {
+    const requestId = this.#next;
+    this.#next += 1;
+    return {
+      query: new Uint8Array(0),
+      requestId,
+      askedAtMs: this.clock.atMs,
+      sink: {
+        queryAnswered: (id) => void this.served.push(id),
+        queryFailed: (id, error) => {
+          assert.equal(id, requestId);
+          assert.ok(!this.failures.has(id), `query ${id} was answered twice`);
+          this.failures.set(id, error);
+        },
+      },
+    };
+  }
+
+  /** Confirms a read. */
+  confirm(readId: number, readIndex: number): void {
+    this.reads.outcome({ readId, readIndex });
+  }
+
+  /** Tells that a read was not confirmed. */
+  deny(readId: number, reason: "no_leader" | "lost"): void {
+    this.reads.outcome({ readId, readIndex: null, reason });
+  }
+}
+
+describe("Reads with slow queries", () => {
+  const COUNT = 100;
+  const arrivals: Record<string, (world: ReadsWorld) => void> = {
+    linearizable: (world) => {
+      world.add(COUNT);
+      world.confirm(world.reads.ask(), 10);
+    },
+    lease: (world) => {
+      for (let i = 0; i < COUNT; i += 1) world.reads.addConfirmed(world.makeQuery(), 10);
+    },
+    stale: (world) => {
+      for (let i = 0; i < COUNT; i += 1) world.reads.addStale(world.makeQuery(), 0);
+    },
+  };
+
+  for (const [consistency, arrive] of Object.entries(arrivals)) {
+    for (const [answersInParts, servedMax] of [[false, 1], [true, 31]] as const) {
+      it(`runs at most ${servedMax} of a burst of ${consistency} queries at a time`, async () => {
+        const world = new ReadsWorld({ answersInParts });
+        world.queryMs = 10;
+        arrive(world);
+        assert.equal(world.served.length, servedMax);
+        let afterNextTurn = 0;
+        world.clock.defer(() => afterNextTurn = world.served.length);
+        await world.clock.settle();
+        assert.equal(afterNextTurn, 2 * servedMax);
+        assert.deepEqual([world.served.length, world.reads.isEmpty], [COUNT, true]);
+      });
+    }
+  }
+
+  it("serves the rest of a batch while a later batch waits for its entries", async () => {
+    const world = new ReadsWorld();
+    world.queryMs = 10;
+    world.add(3);
+    world.confirm(world.reads.ask(), 11);
+    world.add();
+    world.confirm(world.reads.ask(), 12);
+    world.driver.appliedIndex = 11;
+    world.reads.applied();
+    await world.clock.settle();
+    assert.deepEqual(world.served, [0, 1, 2]);
+  });
+
+  it("checks the age of a stale read when its turn comes", async () => {
+    const world = new ReadsWorld();
+    world.queryMs = 10;
+    world.reads.addStale(world.makeQuery(), 5);
+    world.reads.addStale(world.makeQuery(), 5);
+    world.driver.stateAgeMs = 10;
+    await world.clock.settle();
+    assert.deepEqual(world.served, [0]);
+    assert.ok(world.failures.get(1) instanceof StaleReadError);
+  });
+
+  it("notifies the sink before a query that can block, and skips it if the client is gone", () => {
+    for (const answersInParts of [false, true]) {
+      const world = new ReadsWorld({ answersInParts });
+      for (const isConnected of [true, false]) {
+        const query = world.makeQuery();
+        const sink = { ...query.sink, beforeBlockingQuery: () => isConnected };
+        world.reads.addStale({ ...query, sink }, 0);
+      }
+      assert.deepEqual(world.served, answersInParts ? [0, 1] : [0]);
+      assert.equal(world.failures.size, answersInParts ? 0 : 1);
+    }
+  });
+});
+
+describe("Reads", () => {
+  it("says that it has queries for as long as one waits for its entries", () => {
+    const world = new ReadsWorld();
+    world.reads.addConfirmed(world.makeQuery(), 12);
+    const said = [world.reads.hasQueries];
+    for (const index of [11, 12]) {
+      world.driver.appliedIndex = index;
+      world.reads.applied();
+      said.push(world.reads.hasQueries);
+    }
+    assert.deepEqual([said, world.served], [[true, true, false], [0]]);
+  });
+
+  it("has the clients take turns where more are confirmed than are served in one go", async () => {
+    const world = new ReadsWorld();
+    const client = {};
+    const flood = Array.from({ length: 2 * READS_SERVED_MAX }, () => world.makeQuery());
+    for (const query of flood) world.reads.add({ ...query, sink: { ...query.sink, client } });
+    const single = world.makeQuery();
+    world.reads.add(single);
+    world.confirm(world.reads.ask(), 10);
+    assert.equal(world.served.length, READS_SERVED_MAX);
+    assert.deepEqual(world.served.slice(0, 3), [0, single.requestId, 1]);
+    assert.equal(world.reads.isEmpty, false);
+
+    world.add();
+    world.confirm(world.reads.ask(), 10);
+    assert.equal(world.served.length, READS_SERVED_MAX, "the rest has its own event");
+    await world.clock.settle();
+    assert.equal(world.reads.isEmpty, true);
+    assert.equal(world.served.length, 2 * READS_SERVED_MAX + 2);
+    assert.ok(world.served.indexOf(single.requestId + 1) <= READS_SERVED_MAX + 1);
+  });
+
+  it("lets other events have their turn between large answers", async () => {
+    const world = new ReadsWorld();
+    const query = new Uint8Array(READS_SERVED_BYTES_MAX / 2);
+    for (let i = 0; i < 7; i += 1) world.reads.add({ ...world.makeQuery(), query });
+    world.confirm(world.reads.ask(), 10);
+    assert.deepEqual(world.served, [0, 1]);
+    await world.clock.settle();
+    assert.deepEqual(world.served, [0, 1, 2, 3, 4, 5, 6]);
+  });
+
+  it("asks once for all queries of a turn", () => {
+    const world = new ReadsWorld();
+    assert.deepEqual([world.reads.isDue, world.reads.isEmpty], [false, true]);
+    world.add(3);
+    assert.deepEqual([world.reads.isDue, world.reads.isEmpty], [true, false]);
+    assert.equal(world.reads.ask(), FIRST_READ_ID);
+    assert.deepEqual([world.reads.isDue, world.reads.isEmpty], [false, false]);
+    world.confirm(FIRST_READ_ID, 10);
+    assert.deepEqual(world.served, [0, 1, 2]);
+    assert.equal(world.reads.isEmpty, true);
+  });
+
+  it("trap 41: serves a query only when the confirmed index is applied", () => {
+    const world = new ReadsWorld();
+    world.add(2);
+    world.confirm(world.reads.ask(), 12);
+    assert.deepEqual(world.served, []);
+    world.add(1);
+    world.confirm(world.reads.ask(), 13);
+    world.driver.appliedIndex = 11;
+    world.reads.applied();
+    assert.deepEqual(world.served, []);
+    world.driver.appliedIndex = 12;
+    world.reads.applied();
+    assert.deepEqual(world.served, [0, 1]);
+    world.driver.appliedIndex = 13;
+    world.reads.applied();
+    assert.deepEqual(world.served, [0, 1, 2]);
+  });
+
+  it("trap 40: a query that comes during a confirmation waits for the next one", () => {
+    const world = new ReadsWorld();
+    world.add();
+    const first = world.reads.ask();
+    world.add();
+    assert.equal(world.reads.isDue, false);
+    world.confirm(first, 10);
+    assert.deepEqual(world.served, [0]);
+    assert.deepEqual([world.reads.isDue, world.driver.wakeCount], [true, 1]);
+    world.confirm(world.reads.ask(), 10);
+    assert.deepEqual(world.served, [0, 1]);
+    assert.equal(world.driver.wakeCount, 1, "nothing waits for another one");
+  });
+
+  it("trap 40: an outcome of another read, or a second one, serves nobody", () => {
+    const world = new ReadsWorld();
+    world.confirm(FIRST_READ_ID, 5);
+    world.add();
+    const readId = world.reads.ask();
+    world.confirm(readId - 1, 10);
+    world.confirm(readId + 1, 10);
+    assert.deepEqual(world.served, []);
+    world.confirm(readId, 10);
+    world.confirm(readId, 10);
+    assert.deepEqual(world.served, [0]);
+  });
+
+  it("asks again, before later queries, when leadership was lost under it", () => {
+    const world = new ReadsWorld();
+    world.add(2);
+    world.deny(world.reads.ask(), "lost");
+    world.add();
+    assert.deepEqual([world.failures.size, world.reads.isDue], [0, true]);
+    const again = world.reads.ask();
+    assert.equal(again, FIRST_READ_ID + 1, "read ids are not used twice");
+    world.confirm(again, 10);
+    assert.deepEqual(world.served, [0, 1, 2]);
+  });
+
+  it("fails at once where no leader is known", () => {
+    const world = new ReadsWorld();
+    world.add(2);
+    world.deny(world.reads.ask(), "no_leader");
+    assert.deepEqual([...world.failures.keys()], [0, 1]);
+    assert.equal(world.failures.get(0)!.code, "no_quorum");
+    assert.equal(world.failures.get(0)!.applied, "no");
+    assert.match(world.failures.get(0)!.message, /this node has no leader/);
+  });
+
+  it("asks again after an election timeout, and fails after two", () => {
+    const world = new ReadsWorld();
+    world.add();
+    const first = world.reads.ask();
+    world.clock.atMs += ELECTION_TIMEOUT_MS - 1;
+    world.reads.expire();
+    assert.equal(world.reads.isDue, false);
+    world.clock.atMs += 1;
+    world.reads.expire();
+    assert.deepEqual([world.reads.isDue, world.failures.size], [true, 0]);
+    world.add();
+    const second = world.reads.ask();
+    world.confirm(first, 10);
+    assert.deepEqual(world.served, [], "a late answer to what was given up confirms nothing");
+    world.clock.atMs += ELECTION_TIMEOUT_MS;
+    world.reads.expire();
+    assert.deepEqual([...world.failures.keys()], [0], "the younger query has time left");
+    assert.match(world.failures.get(0)!.message, /no quorum confirmed .* within 2000 ms/);
+    world.confirm(second, 10);
+    world.confirm(world.reads.ask(), 10);
+    assert.deepEqual(world.served, [1]);
+  });
+
+  it("keeps a confirmed query for five election timeouts, then says what it waits for", () => {
+    const world = new ReadsWorld();
+    world.add();
+    world.confirm(world.reads.ask(), 11);
+    assert.equal(world.reads.isEmpty, false);
+    world.clock.atMs += ELECTION_TIMEOUT_MS;
+    world.add();
+    world.confirm(world.reads.ask(), 12);
+    world.clock.atMs += 4 * ELECTION_TIMEOUT_MS - 1;
+    world.reads.expire();
+    assert.equal(world.failures.size, 0);
+    world.clock.atMs += 1;
+    world.reads.expire();
+    assert.deepEqual([...world.failures.keys()], [0]);
+    assert.equal(world.failures.get(0)!.code, "no_quorum");
+    assert.match(world.failures.get(0)!.message, /did not apply entry 11 within 5000 ms/);
+    world.driver.appliedIndex = 12;
+    world.reads.applied();
+    assert.deepEqual([world.served, world.failures.size], [[1], 1]);
+    assert.equal(world.reads.isEmpty, true);
+  });
+
+  it("serves a query that needs no confirmation at once, or when its index is applied", () => {
+    const world = new ReadsWorld();
+    world.reads.addConfirmed(world.makeQuery(), 10);
+    assert.deepEqual(world.served, [0]);
+    world.reads.addConfirmed(world.makeQuery(), 11);
+    assert.deepEqual(world.served, [0]);
+    world.driver.appliedIndex = 11;
+    world.reads.applied();
+    assert.deepEqual(world.served, [0, 1]);
+  });
+
+  it("has the state stand still until who hears a long answer has asked on", async () => {
+    const world = new ReadsWorld();
+    world.isLong = true;
+    const first = world.makeQuery();
+    const sink = {
+      ...first.sink,
+      queryAnswered: () =>
+        void Promise.resolve().then(() => {
+          const stale = world.makeQuery();
+          world.reads.addStale(
+            { ...stale, sink: { ...stale.sink, queryAnswered: () => world.seen.push("next") } },
+            0,
+          );
+        }),
+    };
+    world.reads.addStale({ ...first, query: new Uint8Array(1), sink }, 0);
+    await world.clock.settle();
+    assert.equal(world.seen.join(", "), "held, answered, next, let go");
+  });
+
+  it("trap 30: refuses more confirmed queries than the queue holds", () => {
+    const world = new ReadsWorld();
+    for (let i = 0; i <= READS_WAITING_MAX; i += 1) {
+      world.reads.addConfirmed(world.makeQuery(), 11);
+    }
+    assert.deepEqual([...world.failures.keys()], [READS_WAITING_MAX]);
+    assert.equal(world.failures.get(READS_WAITING_MAX)!.code, "overloaded");
+  });
+
+  it("trap 30: refuses more queries than the queue holds", () => {
+    const world = new ReadsWorld();
+    world.add(READS_WAITING_MAX);
+    world.reads.ask();
+    world.add(READS_WAITING_MAX + 1);
+    assert.deepEqual([...world.failures.keys()], [2 * READS_WAITING_MAX]);
+    const error = world.failures.get(2 * READS_WAITING_MAX)!;
+    assert.deepEqual([error.code, error.applied], ["overloaded", "no"]);
+  });
+
+  it("answers everything when the node stops: waiting, asked and confirmed", () => {
+    const world = new ReadsWorld();
+    world.add();
+    world.confirm(world.reads.ask(), 99);
+    world.add();
+    world.reads.ask();
+    world.add();
+    world.reads.failAll(() => new ShutdownError("The node is stopping"));
+    assert.deepEqual([...world.failures.keys()], [0, 1, 2]);
+    assert.equal(world.reads.isEmpty, true);
+    world.driver.appliedIndex = 99;
+    world.reads.applied();
+    assert.deepEqual(world.served, []);
+  });
+
+  it("nothing is served while a snapshot replaces the state, confirmed or stale", () => {
+    const world = new ReadsWorld();
+    const stale: string[] = [];
+    const query = (requestId: number): Query => ({
+      query: new Uint8Array(0),
+      requestId,
+      askedAtMs: world.clock.atMs,
+      sink: {
+        queryAnswered: (id) => void world.servedStale.push(id),
+        queryFailed: (id, { code }) => stale.push(`${id} ${code}`),
+      },
+    });
+    world.driver.isRestoring = true;
+    world.add();
+    world.reads.outcome({ readId: world.reads.ask(), readIndex: 5 });
+    world.reads.addStale(query(7), 0);
+    assert.deepEqual([world.served, world.servedStale], [[], []]);
+    world.driver.isRestoring = false;
+    world.driver.appliedIndex = 20;
+    world.reads.applied();
+    assert.deepEqual([world.served, world.servedStale, stale], [[0], [7], []]);
+    world.driver.isRestoring = true;
+    world.reads.addStale(query(8), 0);
+    world.reads.failAll(() => new ShutdownError("The node stops"));
+    assert.deepEqual([world.servedStale, stale], [[7], ["8 shutdown"]]);
+  });
+});

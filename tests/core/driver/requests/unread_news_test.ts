@@ -1,0 +1,79 @@
+/** Thousands of connections with slow readers, each within its own bound. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { UnreadNews } from "../../../../src/core/driver/requests/unread_news.ts";
+import {
+  WATCH_ANSWER_BYTES,
+  WATCH_UNREAD_BYTES_MAX,
+  WATCHES_UNREAD_BYTES_MAX,
+} from "../../../../src/base/limits.ts";
+import { DriverClock } from "../driver_world.ts";
+
+/** A connection whose reader is the test. */
+class Line {
+  unreadBytes = 0;
+  toldCount = 0;
+}
+
+/** Tells each as much as it may be told, in turns. */
+function tellAll(news: UnreadNews, lines: readonly Line[]): void {
+  for (let isTold = true; isTold;) {
+    isTold = false;
+    for (const line of lines) {
+      if (line.unreadBytes >= WATCH_UNREAD_BYTES_MAX || !news.mayTell(line)) continue;
+      news.told(line, WATCH_ANSWER_BYTES);
+      line.unreadBytes += WATCH_ANSWER_BYTES;
+      line.toldCount += 1;
+      isTold = true;
+    }
+  }
+}
+
+function heldBytes(lines: readonly Line[]): number {
+  return lines.reduce((sum, { unreadBytes }) => sum + unreadBytes, 0);
+}
+
+describe("UnreadNews", () => {
+  it("has a bound for all readers together, and tells those who read", async () => {
+    const clock = new DriverClock();
+    const news = new UnreadNews(clock);
+    const deaf = Array.from({ length: 400 }, () => new Line());
+    tellAll(news, deaf);
+    assert.equal(heldBytes(deaf), WATCHES_UNREAD_BYTES_MAX);
+
+    // Each of those who come later, or read everything, gets a message at a time.
+    const reader = new Line();
+    const late = [reader, ...Array.from({ length: 100 }, () => new Line())];
+    for (let round = 1; round <= 10; round += 1) {
+      tellAll(news, [...deaf, ...late]);
+      assert.equal(reader.toldCount, round);
+      reader.unreadBytes = 0;
+    }
+    assert.equal(heldBytes(deaf), WATCHES_UNREAD_BYTES_MAX);
+    assert.equal(heldBytes(late), 100 * WATCH_ANSWER_BYTES);
+
+    // There is room again, which shows soon.
+    for (const line of deaf) line.unreadBytes = 0;
+    await clock.pass(5);
+    tellAll(news, [reader]);
+    assert.equal(reader.unreadBytes, WATCH_UNREAD_BYTES_MAX);
+  });
+
+  it("does not take for unread what was read meanwhile", () => {
+    const news = new UnreadNews(new DriverClock());
+    const line = new Line();
+    for (let bytes = 0; bytes < 4 * WATCHES_UNREAD_BYTES_MAX; bytes += WATCH_ANSWER_BYTES) {
+      line.unreadBytes = WATCH_ANSWER_BYTES;
+      assert.ok(news.mayTell(line));
+      news.told(line, WATCH_ANSWER_BYTES);
+    }
+  });
+
+  it("forgets connections that are gone", () => {
+    const news = new UnreadNews(new DriverClock());
+    const slow = Array.from({ length: 200 }, () => new Line());
+    tellAll(news, slow);
+    for (let gone = 0; gone < 10_000; gone += 1) news.told(new Line(), WATCH_ANSWER_BYTES);
+    assert.ok(news.lineCount <= 2 * slow.length, `remembers ${news.lineCount}`);
+  });
+});

@@ -1,0 +1,483 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { NOTHING_APPLIED } from "../../../../src/core/driver/apply/apply_loop.ts";
+import type { NodeSettings } from "../../../../src/core/driver/driver_options.ts";
+import type { AppliedPosition } from "../../../../src/core/driver/inbox.ts";
+import { SnapshotTaker } from "../../../../src/core/driver/snapshots/snapshot_taker.ts";
+import { InvalidRequestError, ShutdownError, StorageError } from "../../../../src/base/errors.ts";
+import {
+  ROOM_CHECK_BYTES,
+  ROOM_RESERVE_BYTES,
+  SNAPSHOT_BYTES_APART_MIN,
+  SNAPSHOT_EVERY_DEFAULT,
+  SNAPSHOT_REPLAY_MS,
+  TRAILING_BYTES_DEFAULT,
+} from "../../../../src/base/limits.ts";
+import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { CommandGate } from "../../../../src/core/state_machine/exactly_once/command_gate.ts";
+import type { Log, LogShortage } from "../../../../src/core/storage/log/log.ts";
+import { MemoryLog } from "../../../../src/core/storage/log/memory_log.ts";
+import type { SnapshotMeta } from "../../../../src/core/storage/snapshots/snapshot_format.ts";
+import type {
+  SnapshotStore,
+  StoredSnapshot,
+} from "../../../../src/core/storage/snapshots/snapshot_store.ts";
+import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
+import type { Index } from "../../../../src/base/types.ts";
+import { CounterMachine } from "../../state_machine/counter_machine.ts";
+import { configuration } from "../../storage/snapshots/snapshot_world.ts";
+import { DriverClock, NotingDriver } from "../driver_world.ts";
+
+const CLUSTER_ID = "c".repeat(32);
+const RECORD_BYTES = createBatch({ firstIndex: 1, count: 1, term: 1 }).bytes.length;
+
+/** A store whose writes a test completes. */
+class HandStore {
+  latest: StoredSnapshot | null = null;
+  totalBytes = 100;
+  free: number | null = null;
+  readonly begun: SnapshotMeta[] = [];
+  #finish: ((error: Error | null) => void) | null = null;
+
+  write(meta: SnapshotMeta, chunks: Iterator<Uint8Array, void>): Promise<StoredSnapshot> {
+    this.begun.push(meta);
+    while (chunks.next().done !== true);
+    return new Promise((resolve, reject) => {
+      this.#finish = (error) => {
+        if (error !== null) return reject(error);
+        this.latest = { meta, totalBytes: this.totalBytes };
+        resolve(this.latest);
+      };
+    });
+  }
+
+  async freeBytes(): Promise<number | null> {
+    return this.free;
+  }
+
+  /** Ends the writing under way. */
+  complete(error: Error | null = null): void {
+    assert.ok(this.#finish !== null, "nothing is written");
+    this.#finish(error);
+    this.#finish = null;
+  }
+}
+
+/** A taker with a log of 100 entries, and what it did. */
+class TakerWorld {
+  readonly clock = new DriverClock();
+  readonly store = new HandStore();
+  readonly log: MemoryLog & Pick<Log, "firstIndexWithin" | "keepFree"> & {
+    shortage?: LogShortage;
+  };
+  readonly machine = new CounterMachine();
+  readonly taker: SnapshotTaker;
+  readonly driver = new NotingDriver();
+  readonly errors: string[] = [];
+  chance = 0;
+
+  constructor(
+    settings: Pick<NodeSettings, "snapshotEvery" | "snapshotBytes" | "trailingEntries"> = {},
+  ) {
+    this.log = new MemoryLog({ clock: this.clock });
+    this.log.append(createBatch({ firstIndex: 1, count: 100, term: 1 }));
+    this.taker = new SnapshotTaker({
+      clock: this.clock,
+      random: { uint32: () => this.chance, fill: (target) => target.fill(9) },
+      log: this.log,
+      gate: new CommandGate(this.machine),
+      snapshots: this.store as unknown as SnapshotStore,
+      clusterId: CLUSTER_ID,
+      logger: { ...silentLogger, error: (message) => void this.errors.push(message) },
+      trailingEntries: 3,
+      ...settings,
+      appliedPosition: NOTHING_APPLIED,
+    }, this.driver);
+  }
+
+  /** The indexes up to which the log was compacted. */
+  get compacted(): Index[] {
+    return this.driver.inputs.flatMap((input) => input.type === "compacted" ? [input.index] : []);
+  }
+
+  /** Everything up to `index` was applied. */
+  applied(index: Index, applyMs = 0): void {
+    this.taker.applied({ ...positionAt(index), applyMs });
+  }
+
+  /** Completes the snapshot under way after `durationMs`. */
+  async complete(durationMs = 0): Promise<void> {
+    this.clock.atMs += durationMs;
+    this.store.complete();
+    await this.clock.settle();
+  }
+
+  /** Checks that the next snapshot begins at exactly this total apply time. */
+  assertDueAt(index: Index, applyMs: number): void {
+    const before = this.indexes;
+    this.applied(index - 1, applyMs - 1);
+    assert.deepEqual(this.indexes, before);
+    this.applied(index, applyMs);
+    assert.deepEqual(this.indexes, [...before, index]);
+  }
+
+  /** The indexes at which snapshots were begun. */
+  get indexes(): Index[] {
+    return this.store.begun.map(({ lastIncludedIndex }) => lastIncludedIndex);
+  }
+}
+
+function positionAt(index: Index): AppliedPosition {
+  return {
+    index,
+    term: 2,
+    logTimeMs: 10 * index,
+    configuration: { index: 1, configuration },
+    appliedBytes: index * RECORD_BYTES,
+    applyMs: 0,
+  };
+}
+
+describe("SnapshotTaker with a slow state machine", () => {
+  it("takes a snapshot whenever the replay time reaches its limit", async () => {
+    const world = new TakerWorld();
+    world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
+    await world.complete();
+    world.assertDueAt(20, 2 * SNAPSHOT_REPLAY_MS);
+  });
+
+  it("waits for ten times the duration of a slow snapshot", async () => {
+    const world = new TakerWorld();
+    world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
+    await world.complete(3_000);
+    world.assertDueAt(20, SNAPSHOT_REPLAY_MS + 30_000);
+  });
+
+  it("does not count entries applied during a snapshot as its cost", async () => {
+    const world = new TakerWorld();
+    world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
+    world.applied(12, SNAPSHOT_REPLAY_MS + 2_900);
+    await world.complete(3_000);
+    world.assertDueAt(20, 2 * SNAPSHOT_REPLAY_MS);
+  });
+
+  it("estimates the cost of a large state from its size, and ignores the byte rule", async () => {
+    const world = new TakerWorld();
+    world.store.totalBytes = 1e9;
+    world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
+    await world.complete();
+    world.assertDueAt(20, SNAPSHOT_REPLAY_MS + 100_000);
+  });
+
+  it("adds a random delay, so that nodes drift apart", async () => {
+    const world = new TakerWorld();
+    world.chance = 2 ** 31;
+    world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
+    await world.complete();
+    world.assertDueAt(20, 2.125 * SNAPSHOT_REPLAY_MS);
+  });
+
+  it("raises the limit together with the entry count", () => {
+    const world = new TakerWorld({ snapshotEvery: 3 * SNAPSHOT_EVERY_DEFAULT });
+    world.assertDueAt(10, 3 * SNAPSHOT_REPLAY_MS);
+  });
+});
+
+describe("SnapshotTaker", () => {
+  it("takes a snapshot when so many entries were applied since the last", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.applied(9);
+    assert.deepEqual(world.indexes, []);
+    world.applied(12);
+    assert.deepEqual(world.indexes, [12]);
+    world.store.complete();
+    await world.clock.settle();
+    world.applied(21);
+    assert.deepEqual(world.indexes, [12]);
+    world.applied(22);
+    assert.deepEqual(world.indexes, [12, 22]);
+  });
+
+  it("writes a large state anew only when as many bytes were applied since", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.store.totalBytes = SNAPSHOT_BYTES_APART_MIN;
+    world.applied(10);
+    world.store.complete();
+    await world.clock.settle();
+    const due = 10 + Math.ceil(SNAPSHOT_BYTES_APART_MIN / RECORD_BYTES);
+    world.applied(due - 1);
+    assert.deepEqual(world.indexes, [10]);
+    world.applied(due);
+    assert.deepEqual(world.indexes, [10, due]);
+  });
+
+  it("waits longer with the next of a large state by a share that chance tells", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.chance = 2 ** 31;
+    world.store.totalBytes = SNAPSHOT_BYTES_APART_MIN;
+    world.applied(10);
+    world.store.complete();
+    await world.clock.settle();
+    const due = 10 + Math.ceil(1.125 * SNAPSHOT_BYTES_APART_MIN / RECORD_BYTES);
+    world.applied(due - 1);
+    assert.deepEqual(world.indexes, [10]);
+    world.applied(due);
+    assert.deepEqual(world.indexes, [10, due]);
+  });
+
+  it("takes a snapshot when so many bytes were applied since the last", async () => {
+    const world = new TakerWorld({ snapshotBytes: 5 * RECORD_BYTES });
+    world.applied(4);
+    assert.deepEqual(world.indexes, []);
+    world.applied(5);
+    assert.deepEqual(world.indexes, [5]);
+    world.store.complete();
+    await world.clock.settle();
+    world.applied(9);
+    world.applied(10);
+    assert.deepEqual(world.indexes, [5, 10]);
+  });
+
+  it("trap 35: says what the state is, at exactly its index", () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.applied(10);
+    assert.deepEqual(world.store.begun[0], {
+      snapshotId: "09".repeat(16),
+      clusterId: CLUSTER_ID,
+      lastIncludedIndex: 10,
+      lastIncludedTerm: 2,
+      logTimeMs: 100,
+      configurationIndex: 1,
+      configuration,
+    });
+  });
+
+  it("takes one at a time", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.applied(10);
+    world.applied(30);
+    assert.deepEqual(world.indexes, [10]);
+    world.store.complete();
+    await world.clock.settle();
+    world.applied(31);
+    assert.deepEqual(world.indexes, [10, 31]);
+  });
+
+  it("lets the log forget what is covered, but for the trailing entries", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.applied(20);
+    await world.clock.settle();
+    assert.equal(world.log.firstIndex, 1, "nothing goes before the snapshot is durable");
+    world.store.complete();
+    await world.clock.settle();
+    assert.equal(world.log.firstIndex, 18);
+    assert.deepEqual(world.compacted, [17]);
+  });
+
+  it("keeps what a follower that keeps up still needs, up to a bound", async () => {
+    const world = new TakerWorld({ snapshotEvery: 2 });
+    world.driver.compactableIndex = 5;
+    world.applied(20);
+    world.store.complete();
+    await world.clock.settle();
+    assert.equal(world.log.firstIndex, 6);
+    world.applied(60);
+    world.store.complete();
+    await world.clock.settle();
+    // Ten times as many entries as lie between two snapshots.
+    assert.equal(world.log.firstIndex, 41);
+  });
+
+  it("keeps no more bytes of log files than it may, however few entries they hold", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10, trailingEntries: 50 });
+    const asked: number[] = [];
+    world.log.firstIndexWithin = (lastIndex, bytesMax) => {
+      asked.push(lastIndex, bytesMax);
+      return bytesMax === TRAILING_BYTES_DEFAULT ? 15 : 1;
+    };
+    world.applied(20);
+    world.store.complete();
+    await world.clock.settle();
+    assert.equal(world.log.firstIndex, 15);
+    assert.ok(asked.includes(20) && asked.includes(TRAILING_BYTES_DEFAULT));
+  });
+
+  it("trap 49: forgets all that is covered where the disk runs short", async () => {
+    const world = new TakerWorld({ snapshotEvery: 20, trailingEntries: 50 });
+    world.driver.compactableIndex = 12;
+    world.applied(20);
+    world.store.complete();
+    await world.clock.settle();
+    assert.equal(world.log.firstIndex, 1);
+    world.store.free = ROOM_CHECK_BYTES;
+    world.taker.applied({ ...positionAt(21), appliedBytes: 2 * ROOM_CHECK_BYTES });
+    await world.clock.settle();
+    assert.deepEqual(world.compacted, [12, 20], "first what followers have");
+    assert.deepEqual(world.indexes, [20], "another snapshot does not fit");
+  });
+
+  it("keeps what is not applied, whatever a snapshot covers that was just received", async () => {
+    const world = new TakerWorld({ snapshotEvery: 50 });
+    world.applied(20);
+    // Stored, and not restored yet.
+    const { index, term, configuration } = positionAt(90);
+    const meta = { lastIncludedIndex: index, lastIncludedTerm: term, configuration };
+    world.store.latest = { meta: meta as unknown as SnapshotMeta, totalBytes: 100 };
+    world.store.free = 0;
+    world.taker.makeRoom();
+    await world.clock.settle();
+    assert.deepEqual(world.compacted, [20]);
+  });
+
+  it("trap 49: takes the next snapshot while it fits", async () => {
+    const world = new TakerWorld({ snapshotEvery: 20 });
+    world.applied(20);
+    world.store.complete();
+    await world.clock.settle();
+    world.store.free = 20 * ROOM_CHECK_BYTES;
+    world.taker.applied({ ...positionAt(21), appliedBytes: 2 * ROOM_CHECK_BYTES });
+    await world.clock.settle();
+    assert.deepEqual(world.indexes, [20], "there is room for more of the log");
+    world.store.free = 4 * ROOM_CHECK_BYTES;
+    world.taker.applied({ ...positionAt(22), appliedBytes: 3 * ROOM_CHECK_BYTES });
+    await world.clock.settle();
+    assert.deepEqual(world.indexes, [20, 22]);
+  });
+
+  it("trap 49: a failure leaves the log as it is, and the next try comes later", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.applied(10);
+    world.store.complete(new StorageError("the disk is full"));
+    await world.clock.settle();
+    assert.equal(world.log.firstIndex, 1);
+    assert.equal(world.errors.length, 1);
+    assert.deepEqual(world.driver.failures, [], "the node goes on");
+    world.applied(50);
+    assert.deepEqual(world.indexes, [10]);
+    await world.clock.pass(60_000);
+    world.applied(51);
+    assert.deepEqual(world.indexes, [10, 51]);
+    world.store.complete();
+    await world.clock.settle();
+    assert.equal(world.log.firstIndex, 49);
+  });
+
+  it("has the log leave the room that it needs, and the next one", async () => {
+    const world = new TakerWorld({ snapshotEvery: 20 });
+    const kept: number[] = [];
+    world.log.keepFree = (bytes) => void kept.push(bytes);
+    world.applied(20);
+    const stateBytes = 20 * RECORD_BYTES;
+    assert.equal(kept[0], 2 * stateBytes + ROOM_RESERVE_BYTES, "there is none that will go");
+    assert.ok(kept.at(-1)! < kept[0]!, "what is written needs no room any more");
+    world.store.totalBytes = 1_000;
+    world.store.complete();
+    await world.clock.settle();
+    assert.equal(kept.at(-1), 1_000 + ROOM_RESERVE_BYTES);
+  });
+
+  it("tries again on a full disk, where nothing is applied any more", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.log.shortage = { reason: "full", isDisk: true, neededBytes: 1, freeBytes: 0 };
+    world.applied(10);
+    world.store.complete(new StorageError("the disk is full"));
+    await world.clock.settle();
+    await world.clock.pass(60_000);
+    assert.deepEqual(world.indexes, [10, 10]);
+  });
+
+  it("survives a state machine that throws", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.machine.takeSnapshot = () => {
+      throw new TypeError("broken by a test");
+    };
+    world.applied(10);
+    await world.clock.settle();
+    assert.equal(world.errors.length, 1);
+    assert.deepEqual(world.driver.failures, []);
+  });
+
+  it("is triggered at once, and tells the snapshot", async () => {
+    const world = new TakerWorld();
+    await assert.rejects(world.taker.trigger(), InvalidRequestError);
+    world.applied(7);
+    const triggered = world.taker.trigger();
+    assert.deepEqual(world.indexes, [7]);
+    world.store.complete();
+    await world.clock.settle();
+    assert.equal((await triggered).meta.lastIncludedIndex, 7);
+    // Nothing was applied since.
+    assert.equal((await world.taker.trigger()).meta.lastIncludedIndex, 7);
+    assert.deepEqual(world.indexes, [7]);
+  });
+
+  it("takes another one for whoever asks while one is taken", async () => {
+    const world = new TakerWorld();
+    world.applied(7);
+    void world.taker.trigger();
+    world.applied(8);
+    const triggered = [world.taker.trigger(), world.taker.trigger()];
+    world.store.complete();
+    await world.clock.settle();
+    assert.deepEqual(world.indexes, [7, 8]);
+    world.store.complete();
+    await world.clock.settle();
+    for (const snapshot of await Promise.all(triggered)) {
+      assert.equal(snapshot.meta.lastIncludedIndex, 8);
+    }
+  });
+
+  it("tells a failure to whoever triggered it", async () => {
+    const world = new TakerWorld();
+    world.applied(7);
+    const rejected = assert.rejects(world.taker.trigger(), StorageError);
+    world.store.complete(new StorageError("the disk is full"));
+    await rejected;
+  });
+
+  it("trap 43: gives way to a snapshot of the leader's that covers more", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.applied(10);
+    const meta = { ...world.store.begun[0]!, lastIncludedIndex: 40 };
+    world.store.latest = { meta, totalBytes: 100 };
+    world.store.complete(new StorageError("a newer snapshot is stored"));
+    await world.clock.settle();
+    assert.deepEqual(world.errors, []);
+  });
+
+  it("begins nothing while the state is replaced", async () => {
+    const world = new TakerWorld();
+    world.applied(7);
+    world.driver.isRestoring = true;
+    const triggered = world.taker.trigger();
+    assert.deepEqual(world.indexes, []);
+    world.driver.isRestoring = false;
+    world.taker.restored(positionAt(30));
+    assert.deepEqual(world.indexes, [30]);
+    world.store.complete();
+    await world.clock.settle();
+    assert.equal((await triggered).meta.lastIncludedIndex, 30);
+  });
+
+  it("ends: whoever waits is told, and the log is not touched any more", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.applied(20);
+    const rejected = assert.rejects(world.taker.trigger(), ShutdownError);
+    world.taker.stop();
+    await rejected;
+    world.store.complete();
+    await world.clock.settle();
+    assert.equal(world.log.firstIndex, 1);
+    await assert.rejects(world.taker.trigger(), ShutdownError);
+  });
+
+  it("stops the node where the log fails", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.log.truncatePrefix = () => Promise.reject(new StorageError("broken by a test"));
+    world.applied(20);
+    world.store.complete();
+    await world.clock.settle();
+    assert.equal(world.driver.failures.length, 1);
+    assert.deepEqual(world.compacted, []);
+  });
+});

@@ -1,0 +1,75 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { SimulatedNode } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { sliceOf } from "../../../kit/slice.ts";
+import { SnapshotTransferWorld } from "./snapshot_transfer_world.ts";
+
+describe("snapshots between nodes", () => {
+  it("catch up a follower that was away for long, while writes go on", async () => {
+    const world = await new SnapshotTransferWorld("catch up").formed();
+    const away = await world.leaveBehind();
+    world.cluster.start(away);
+    await world.put(60);
+    await world.caughtUp();
+    assert.equal(away.watch.installations, 1);
+    // It went on by log: it was not fed by snapshots.
+    assert.ok(away.watch.lastIndex > away.watch.log.lastIncludedIndex + 30);
+    await world.checkStates();
+  });
+
+  it("go on where a broken connection left them", async () => {
+    const world = await new SnapshotTransferWorld("broken connections").formed();
+    const away = await world.leaveBehind();
+    for (const chunk of [12, 15]) world.atChunk(chunk, () => world.disconnect(away));
+    world.cluster.start(away);
+    await world.put(20);
+    await world.caughtUp();
+    assert.equal(world.disconnects, 2, "the transfer took fewer chunks");
+    assert.equal(away.watch.installations, 1);
+    // Each break costs no more than what was on its way; from the start it would be 32 chunks.
+    const overwritten = 4;
+    const chunksMax = world.chunkCount + overwritten + 2 * 4;
+    assert.ok(world.chunksSent <= chunksMax, `${world.chunksSent} chunks`);
+    await world.checkStates();
+  });
+
+  it("start anew under another leader", async () => {
+    const world = await new SnapshotTransferWorld("leader change").formed();
+    const away = await world.leaveBehind();
+    let deposed: SimulatedNode | null = null;
+    world.atChunk(4, () => {
+      deposed = world.cluster.leader;
+      world.cluster.crash(deposed!, "power_loss");
+    });
+    world.cluster.start(away);
+    await world.until(() => deposed !== null && world.cluster.leader !== null);
+    await world.put(20);
+    world.cluster.startAll();
+    await world.caughtUp();
+    assert.ok(away.watch.installations >= 1);
+    await world.checkStates();
+  });
+
+  it("trap 44: a crash at any moment of a transfer recovers", async () => {
+    for (const run of sliceOf([0, 1, 2, 3, 4], { oneIn: 3 })) {
+      const world = await new SnapshotTransferWorld(`crash ${run}`).formed();
+      const away = await world.leaveBehind();
+      // Before, in the middle of, and in the milliseconds after the last chunk.
+      const chunk = run < 2 ? 4 + 6 * run : world.chunkCount;
+      const delayMs = run < 2 ? 0 : (run - 2) * 2;
+      let crashed = false;
+      world.atChunk(chunk, () => {
+        world.after(delayMs, () => {
+          crashed = true;
+          world.cluster.crash(away, run % 2 === 0 ? "power_loss" : "kill");
+        });
+      });
+      world.cluster.start(away);
+      await world.until(() => crashed);
+      await world.put(5);
+      world.cluster.start(away);
+      await world.caughtUp();
+      await world.checkStates();
+    }
+  });
+});

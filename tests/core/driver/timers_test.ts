@@ -1,0 +1,408 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { Timer } from "../../../src/core/consensus/input.ts";
+import { SuccessionTurns, Timers } from "../../../src/core/driver/timers.ts";
+import type { Random } from "../../../src/base/runtime/runtime.ts";
+import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
+import { MembershipWorld } from "../../server/node/cluster/membership_world.ts";
+import { HandClock } from "../../kit/hand_clock.ts";
+
+const OPTIONS = { heartbeatMs: 100, electionTimeoutMs: 1_000 };
+
+/** A clock that can be early, and stand still. */
+class UnevenClock extends HandClock {
+  override defer = () => assert.fail("timers defer nothing");
+
+  /** Fires the timer that is due next, so much before it is due. */
+  fireEarly(byMs: number): void {
+    const [timer] = [...this.timers];
+    assert.equal(this.timers.size, 1);
+    this.atMs = timer!.dueMs - byMs;
+    this.timers.delete(timer!);
+    timer!.callback();
+  }
+
+  /** Lets time pass without a turn of the loop, then fires what is due. */
+  pause(durationMs: number): void {
+    this.atMs += durationMs;
+    this.advance(this.atMs);
+  }
+}
+
+/** What timers know of a core. */
+function factsOf(
+  facts: { voters: number[]; nodeId: number; leaderId: number | null; witness?: number },
+) {
+  const { voters, nodeId, leaderId, witness } = facts;
+  const configuration = { ...configurationOf(voters), ...(witness && { witness }) };
+  return { nodeId, leaderId, term: 1, configuration };
+}
+
+type Facts = ReturnType<typeof factsOf>;
+
+/** Timers, and what expired when. */
+class TimersWorld {
+  readonly clock = new UnevenClock();
+  /** With the turns to succeed a leader that is silent. */
+  readonly expired: [Timer | "turn", number][] = [];
+  readonly timers: Timers;
+  /** What the next election timeout is drawn from, from 0 to 1. */
+  fraction = 0.5;
+
+  constructor(owedMs = 0, consensus: Facts = factsOf({ voters: [], nodeId: 1, leaderId: null })) {
+    const random: Random = {
+      uint32: () => Math.floor(this.fraction * 0xffffffff),
+      fill: (target) => target,
+    };
+    this.timers = new Timers({ ...OPTIONS, clock: this.clock, random, owedMs, consensus }, {
+      push: (input) => {
+        if (input.type === "leaderSilent") return void this.expired.push(["turn", this.clock.atMs]);
+        assert.ok(input.type === "timer");
+        this.expired.push([input.timer, this.clock.atMs]);
+      },
+    });
+  }
+
+  /** What expired, in order. */
+  names(): string[] {
+    return this.expired.map(([timer]) => timer);
+  }
+
+  arm(timer: Timer): void {
+    this.timers.change({ timer, armed: true });
+  }
+
+  /** The leader is heard at this time. */
+  hear(atMs: number): void {
+    this.clock.advance(atMs);
+    this.arm("election");
+    this.arm("leaderContact");
+  }
+
+  /** What expires from now on, and how many milliseconds from now. */
+  rest(): string[] {
+    const { atMs } = this.clock;
+    this.expired.length = 0;
+    this.clock.advance(atMs + 5_000);
+    return this.expired.map(([name, dueMs]) => `${name} ${Math.round(dueMs - atMs)}`);
+  }
+
+  cancel(timer: Timer): void {
+    this.timers.change({ timer, armed: false });
+  }
+}
+
+describe("Timers", () => {
+  it("no promise ends one of an earlier life that lasts longer", () => {
+    for (const [owedMs, wanted] of [[0, [1_400, 7_000]], [5_000, [5_000, 7_000]]] as const) {
+      const world = new TimersWorld(owedMs);
+      world.arm("promise");
+      world.clock.advance(400);
+      world.arm("promise");
+      world.clock.advance(6_000);
+      world.arm("promise");
+      world.clock.advance(9_000);
+      assert.deepEqual(world.expired, wanted.map((atMs) => ["promise", atMs]));
+    }
+  });
+
+  it("expire once each, after their delays", () => {
+    const world = new TimersWorld();
+    for (const timer of ["heartbeat", "commitNotice", "leaderContact", "quorum"] as const) {
+      world.arm(timer);
+    }
+    world.clock.advance(5_000);
+    assert.deepEqual(world.expired, [
+      ["commitNotice", 10],
+      ["heartbeat", 100],
+      ["leaderContact", 1_000],
+      ["quorum", 1_000],
+    ]);
+    assert.equal(world.clock.waiting, 0);
+  });
+
+  it("draw the election timeout between one and two of it", () => {
+    for (
+      const [fraction, fromMs, toMs] of [[0, 1_000, 1_000], [0.5, 1_499, 1_501], [
+        1,
+        1_999,
+        2_000,
+      ]] as const
+    ) {
+      const world = new TimersWorld();
+      world.fraction = fraction;
+      world.arm("election");
+      world.clock.advance(5_000);
+      const atMs = world.expired[0]![1];
+      assert.ok(atMs >= fromMs && atMs <= toMs, `${atMs} of ${fraction}`);
+    }
+  });
+
+  it("armed again, count from then on", () => {
+    const world = new TimersWorld();
+    world.arm("election");
+    for (let atMs = 100; atMs <= 3_000; atMs += 100) {
+      world.clock.advance(atMs);
+      world.arm("election");
+    }
+    assert.deepEqual(world.expired, []);
+    world.clock.advance(10_000);
+    assert.deepEqual(world.names(), ["election"]);
+    const atMs = world.expired[0]![1];
+    assert.ok(atMs >= 4_499 && atMs <= 4_501, `expired at ${atMs}`);
+  });
+
+  it("trap 42: tell that an expiry was overtaken before it was passed on", () => {
+    const world = new TimersWorld();
+    world.arm("promise");
+    world.clock.advance(1_000);
+    world.arm("promise");
+    assert.equal(world.timers.takeOvertaken("promise"), true);
+    world.clock.advance(2_000);
+    assert.equal(world.timers.takeOvertaken("promise"), false);
+    world.arm("promise");
+    world.clock.advance(3_000);
+    world.cancel("promise");
+    assert.equal(world.timers.takeOvertaken("promise"), true);
+    assert.deepEqual(world.names(), ["promise", "promise", "promise"]);
+  });
+
+  it("armed often, set few timers of the runtime", () => {
+    const world = new TimersWorld();
+    for (let atMs = 1; atMs <= 3_000; atMs += 1) {
+      world.clock.advance(atMs);
+      world.arm("election");
+      world.arm("leaderContact");
+    }
+    assert.ok(world.clock.setCount <= 12, `${world.clock.setCount} timers were set`);
+    assert.deepEqual(world.expired, []);
+  });
+
+  it("armed for an earlier time than before, expire at that time", () => {
+    const world = new TimersWorld();
+    world.fraction = 1;
+    world.arm("election");
+    world.fraction = 0;
+    world.arm("election");
+    world.clock.advance(1_001);
+    assert.deepEqual(world.expired, [["election", 1_000]]);
+    world.clock.advance(10_000);
+    assert.equal(world.expired.length, 1);
+  });
+
+  it("cancelled, do not expire; armed after that, they do", () => {
+    const world = new TimersWorld();
+    world.arm("heartbeat");
+    world.cancel("heartbeat");
+    world.clock.advance(50);
+    world.arm("heartbeat");
+    world.clock.advance(149);
+    assert.deepEqual(world.expired, []);
+    world.clock.advance(500);
+    assert.deepEqual(world.expired, [["heartbeat", 150]]);
+    world.arm("quorum");
+    world.cancel("quorum");
+    world.clock.advance(5_000);
+    assert.equal(world.expired.length, 1);
+    assert.equal(world.clock.waiting, 0);
+  });
+
+  it("that the runtime fires a little early expire, and do not spin", () => {
+    const world = new TimersWorld();
+    world.arm("heartbeat");
+    world.clock.fireEarly(0.6);
+    assert.equal(world.expired.length, 1);
+    assert.equal(world.clock.setCount, 1);
+  });
+
+  it("that the runtime fires much too early are set again", () => {
+    const world = new TimersWorld();
+    world.arm("heartbeat");
+    world.clock.fireEarly(40);
+    assert.deepEqual(world.expired, []);
+    world.clock.advance(1_000);
+    assert.deepEqual(world.expired, [["heartbeat", 100]]);
+    assert.equal(world.clock.setCount, 2);
+  });
+
+  it("trap 13: an election timer that is late by a timeout waits again", () => {
+    const world = new TimersWorld();
+    world.arm("election");
+    world.clock.pause(10_000);
+    assert.deepEqual(world.expired, []);
+    world.clock.advance(11_498);
+    assert.deepEqual(world.expired, []);
+    world.clock.advance(11_502);
+    assert.deepEqual(world.names(), ["election"]);
+  });
+
+  it("trap 13: an election timer that is a little late expires", () => {
+    const world = new TimersWorld();
+    world.fraction = 0;
+    world.arm("election");
+    world.clock.pause(2_000);
+    assert.deepEqual(world.expired, [["election", 2_000]]);
+  });
+
+  it("trap 13: a leader that stood still hears its other timers at once", () => {
+    const world = new TimersWorld();
+    world.arm("heartbeat");
+    world.arm("quorum");
+    world.clock.pause(60_000);
+    assert.deepEqual(world.expired, [["heartbeat", 60_000], ["quorum", 60_000]]);
+  });
+
+  it("closed, expire no more", () => {
+    const world = new TimersWorld();
+    world.arm("heartbeat");
+    world.arm("election");
+    world.timers.close();
+    assert.equal(world.clock.waiting, 0);
+    world.clock.advance(10_000);
+    assert.deepEqual(world.expired, []);
+  });
+});
+
+describe("Timers of a node whose leader is silent", () => {
+  const FOLLOWER = { voters: [1, 2, 3], nodeId: 3, leaderId: 2 };
+
+  it("give it a turn behind the promise, by id, and draw the timeout behind all turns", () => {
+    for (const [nodeId, turn] of [[1, "turn 1050"], [3, "turn 1100"]] as const) {
+      const world = new TimersWorld(0, factsOf({ ...FOLLOWER, nodeId }));
+      world.fraction = 0.1;
+      world.hear(0);
+      assert.deepEqual(world.rest(), ["leaderContact 1000", turn, "election 1235"]);
+    }
+  });
+
+  it("give a witness none", () => {
+    const world = new TimersWorld(0, factsOf({ ...FOLLOWER, witness: 3 }));
+    world.hear(0);
+    assert.deepEqual(world.rest(), ["leaderContact 1000", "election 2500"]);
+  });
+
+  it("give none for a while where the leader has faltered, and draw from the later half", () => {
+    for (const [untilMs, hasTurn] of [[29_000, false], [31_000, true]] as const) {
+      const world = new TimersWorld(0, factsOf(FOLLOWER));
+      world.hear(0);
+      for (let atMs = 300; atMs < untilMs; atMs += 100) world.hear(atMs);
+      const wanted = hasTurn ? ["turn 1100", "election 1575"] : ["election 1750"];
+      assert.deepEqual(world.rest(), ["leaderContact 1000", ...wanted]);
+    }
+  });
+
+  it("do not hold the time without a leader against the next one", () => {
+    const facts = factsOf(FOLLOWER);
+    const world = new TimersWorld(0, facts);
+    world.hear(0);
+    facts.term += 1;
+    world.hear(1_060);
+    assert.deepEqual(world.rest(), ["leaderContact 1000", "turn 1100", "election 1575"]);
+  });
+
+  it("trap 13: give none where this process stood still", () => {
+    for (const fromMs of [0, 1_050]) {
+      const world = new TimersWorld(0, factsOf(FOLLOWER));
+      world.hear(0);
+      world.clock.advance(fromMs);
+      world.clock.pause(1_300 - fromMs);
+      assert.deepEqual(world.names(), ["leaderContact"]);
+      assert.match(world.rest().join(), /^election \d+$/);
+    }
+  });
+});
+
+/** Milliseconds until another node than `id` leads. */
+async function untilSucceeded(world: MembershipWorld, id: number): Promise<number> {
+  const startMs = world.world.scheduler.nowMs;
+  await world.until(() => world.leader !== null && world.leader.id !== id);
+  return world.world.scheduler.nowMs - startMs;
+}
+
+describe("SuccessionTurns", () => {
+  it("come by id, and later each time until somebody leads", () => {
+    const voters = [1, 2, 3].map((id) => ({ id, address: `node-${id}:1`, instanceId: "" }));
+    const configuration = {
+      voters,
+      votersOld: [],
+      learners: [],
+      promotions: [],
+      drained: [],
+      format: 1,
+    };
+    const consensus = { nodeId: 3, leaderId: 1 as number | null, configuration };
+    const random = { uint32: () => 0, fill: (target: Uint8Array) => target };
+    const turns = new SuccessionTurns({ consensus, random, heartbeatMs: 100 });
+    const seen = [turns.delayMs()];
+    consensus.leaderId = null;
+    for (let turn = 0; turn < 3; turn += 1) {
+      turns.come();
+      seen.push(turns.delayMs());
+    }
+    assert.deepEqual(seen, [50, 300, 600, 1200]);
+    consensus.leaderId = 2;
+    assert.equal(turns.delayMs(), 50);
+  });
+});
+
+describe("succession", () => {
+  it("another node leads soon after the leader's process was killed", async () => {
+    for (const [count, seed] of [[3, "a"], [3, "b"], [5, "c"], [5, "d"]] as const) {
+      const world = await MembershipWorld.grown(seed, count);
+      await world.pass(2_000);
+      const { id } = world.leader!;
+      world.kill(id);
+      const tookMs = await untilSucceeded(world, id);
+      assert.ok(tookMs < 250, `it took ${tookMs} ms with ${count} nodes`);
+      const others = [1, 2, 3, 4, 5].slice(0, count).filter((other) => other !== id);
+      await world.works(others);
+    }
+  });
+
+  it("waits for the election timeout where the leader is only out of reach", async () => {
+    const world = await MembershipWorld.grown("cut", 3);
+    await world.pass(2_000);
+    const { id } = world.leader!;
+    world.cut(id, [1, 2, 3].filter((other) => other !== id));
+    const tookMs = await untilSucceeded(world, id);
+    assert.ok(tookMs >= 900, `it took ${tookMs} ms`);
+  });
+
+  it("deposes nobody whose connections break while its process lives", async () => {
+    const world = await MembershipWorld.grown("broken", 3);
+    await world.pass(2_000);
+    const { id, raft } = world.leader!;
+    const { term } = raft!.status();
+    world.world.network.reset({ hosts: [`node-${id}`] });
+    await world.pass(3_000);
+    assert.deepEqual([world.leader?.id, world.leader?.raft?.status().term], [id, term]);
+  });
+
+  it("nodes that were all killed elect as soon as a quorum is connected", async () => {
+    for (const [count, seed] of [[3, "e"], [5, "f"]] as const) {
+      const world = await MembershipWorld.grown(seed, count);
+      await world.pass(2_000);
+      const ids = [1, 2, 3, 4, 5].slice(0, count);
+      for (const id of ids) world.kill(id);
+      for (const id of ids) world.start(id, { formation: { kind: "existing" } });
+      const startMs = world.world.scheduler.nowMs;
+      await world.until(() => world.leader !== null);
+      const tookMs = world.world.scheduler.nowMs - startMs;
+      assert.ok(tookMs < 300, `it took ${tookMs} ms with ${count} nodes`);
+      await world.works(ids);
+    }
+  });
+
+  it("a node that starts beside a leader deposes nobody", async () => {
+    const world = await MembershipWorld.grown("beside", 3);
+    await world.pass(2_000);
+    const { id, raft } = world.leader!;
+    const { term } = raft!.status();
+    for (const other of [1, 2, 3].filter((other) => other !== id)) {
+      world.kill(other);
+      world.start(other, { formation: { kind: "existing" } });
+      await world.pass(2_000);
+    }
+    assert.deepEqual([world.leader?.id, world.leader?.raft?.status().term], [id, term]);
+  });
+});

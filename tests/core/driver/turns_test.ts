@@ -1,0 +1,153 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { Gathering, TurnSchedule } from "../../../src/core/driver/turns.ts";
+import type { Clock, TimerHandle } from "../../../src/base/runtime/runtime.ts";
+import { DriverClock } from "./driver_world.ts";
+
+/** Lets clients come back in groups after each batch, as connections do. */
+class GatheringWorld {
+  /** The sizes of the batches that were begun. */
+  readonly batches: number[] = [];
+  /** Timers that were set and run out. */
+  timersFired = 0;
+  #timer: (() => void) | null = null;
+  #waitingCount = 0;
+  #inLogCount = 0;
+  readonly #gathering: Gathering;
+
+  constructor() {
+    const clock: Clock = {
+      nowMs: () => 0,
+      wallMs: () => 0,
+      defer: () => assert.fail("nothing is deferred"),
+      setTimer: (callback, delayMs) => {
+        assert.equal(delayMs, 1);
+        assert.equal(this.#timer, null, "one timer at a time");
+        this.#timer = callback;
+        return {} as TimerHandle;
+      },
+      clearTimer: () => this.#timer = null,
+    };
+    this.#gathering = new Gathering(clock, { wake: () => this.#consider() });
+  }
+
+  /** Commands arrive together. */
+  arrive(count: number): void {
+    this.#waitingCount += count;
+    this.#consider();
+  }
+
+  /** All that were in a batch are answered. */
+  answer(): void {
+    this.#inLogCount = 0;
+  }
+
+  /** Time passes. */
+  pass(): void {
+    const timer = this.#timer;
+    this.#timer = null;
+    if (timer === null) return;
+    this.timersFired += 1;
+    timer();
+  }
+
+  #consider(): void {
+    const [waitingCount, inLogCount] = [this.#waitingCount, this.#inLogCount];
+    if (this.#gathering.mayGrow({ waitingCount, pendingCount: waitingCount + inLogCount })) return;
+    this.batches.push(waitingCount);
+    this.#inLogCount += waitingCount;
+    this.#waitingCount = 0;
+  }
+}
+
+describe("Gathering", () => {
+  it("has commands that are answered together share the next batch, however they arrive", () => {
+    const world = new GatheringWorld();
+    world.arrive(8);
+    world.arrive(56);
+    world.answer();
+    world.arrive(8);
+    world.answer();
+    for (let round = 0; round < 3; round += 1) {
+      for (let group = 0; group < 8; group += 1) world.arrive(8);
+      world.answer();
+    }
+    assert.deepEqual(world.batches, [8, 64, 64, 64, 64]);
+    assert.equal(world.timersFired, 0);
+  });
+
+  it("waits a millisecond at most, and then not for a while, longer each time", () => {
+    const world = new GatheringWorld();
+    const seen: number[] = [];
+    for (let round = 0; round < 20; round += 1) {
+      world.arrive(10);
+      world.answer();
+      // Half of them never come again, until they do.
+      world.arrive(5);
+      const before = world.timersFired;
+      world.pass();
+      if (world.timersFired > before) seen.push(round);
+      world.answer();
+    }
+    assert.equal(world.batches.reduce((sum, size) => sum + size), 20 * 15);
+    assert.ok(seen.length >= 2 && seen.length <= 5, `it waited in vain in rounds ${seen}`);
+  });
+
+  it("never holds a few commands, nor enough of them", () => {
+    const world = new GatheringWorld();
+    for (const count of [1, 2, 1, 1]) {
+      world.arrive(count);
+      world.answer();
+    }
+    world.arrive(2_000);
+    world.answer();
+    world.arrive(300);
+    assert.deepEqual(world.batches, [1, 2, 1, 1, 2_000, 300]);
+  });
+});
+
+/** A schedule, and for each turn whether requests were still gathering then. */
+function createSchedule() {
+  const clock = new DriverClock();
+  const turns: boolean[] = [];
+  const schedule = new TurnSchedule(clock, () => void turns.push(schedule.isGathering));
+  return { clock, turns, schedule };
+}
+
+describe("the schedule of turns", () => {
+  it("gathers until the events that are ready were handled", async () => {
+    const { clock, turns, schedule } = createSchedule();
+    schedule.wake();
+    schedule.wake();
+    await Promise.resolve();
+    assert.deepEqual(turns, [], "no turn within the code that runs now");
+    await clock.settle();
+    assert.deepEqual(turns, [false]);
+  });
+
+  it("hurries one turn behind the code that runs now; requests go on gathering", async () => {
+    const { clock, turns, schedule } = createSchedule();
+    schedule.wake();
+    schedule.hurry();
+    schedule.hurry();
+    assert.deepEqual(turns, []);
+    await Promise.resolve();
+    assert.deepEqual(turns, [true]);
+    await clock.settle();
+    assert.deepEqual(turns, [true, false]);
+  });
+
+  it("starts anew behind each turn", async () => {
+    const { clock, turns, schedule } = createSchedule();
+    for (const turnsSoFar of [1, 2]) {
+      schedule.hurry();
+      await Promise.resolve();
+      assert.equal(turns.length, turnsSoFar);
+    }
+    for (const turnsSoFar of [3, 4]) {
+      schedule.wake();
+      await clock.settle();
+      assert.equal(turns.length, turnsSoFar);
+    }
+  });
+});

@@ -1,0 +1,65 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { EVENTS_KEPT } from "../../../src/base/limits.ts";
+import { Journal } from "../../../src/core/observability/journal.ts";
+import { type LogFields, silentLogger } from "../../../src/core/observability/logger.ts";
+import { DriverClock } from "../driver/driver_world.ts";
+
+describe("what a node remembers", () => {
+  it("is each line with an event, which the line itself does not show", async () => {
+    const lines: unknown[] = [];
+    const info = (message: string, fields?: LogFields): void => void lines.push([message, fields]);
+    const journal = new Journal({ ...silentLogger, info }, new DriverClock());
+    journal.info("Listens");
+    journal.info("Leads", { event: "leader", term: 7 });
+    assert.deepEqual(lines, [["Listens", {}], ["Leads", { term: 7 }]]);
+    const [event, ...rest] = await journal.since(0);
+    assert.deepEqual([event?.name, event?.message, event?.details], [
+      "leader",
+      "Leads",
+      '{"term":7}',
+    ]);
+    assert.deepEqual(rest, []);
+    assert.deepEqual(await journal.since(event!.number), []);
+  });
+
+  it("is bounded, and numbered in order where much happens at once", async () => {
+    const journal = new Journal(silentLogger, new DriverClock());
+    for (let i = 1; i <= 3 * EVENTS_KEPT + 1; i += 1) {
+      journal.note("n", "m".repeat(10_000), { i, text: "d".repeat(i % 2 === 0 ? 10 : 10_000) });
+    }
+    const events = await journal.since(0);
+    assert.equal(events.length, EVENTS_KEPT);
+    assert.equal(JSON.parse(events.at(-2)!.details).i, 3 * EVENTS_KEPT);
+    assert.ok(events.every(({ number }, i) => i === 0 || number > events[i - 1]!.number));
+    assert.ok(events.every(({ message, details }) => message.length + details.length < 10_000));
+  });
+
+  it("is told at once to who waits for it, and nothing where the time is over", async () => {
+    const clock = new DriverClock();
+    const journal = new Journal(silentLogger, clock);
+    const waiting = journal.since(0, 1_000);
+    const inVain = journal.since(Infinity, 500);
+    await clock.pass(500);
+    assert.deepEqual(await inVain, []);
+    journal.note("stopping", "Stops");
+    assert.deepEqual((await waiting).map(({ name }) => name), ["stopping"]);
+  });
+
+  it("is told whole to who heard of an earlier run, whose clock was ahead", async () => {
+    const clock = new DriverClock();
+    const journal = new Journal(silentLogger, clock);
+    journal.note("leader", "Leads");
+    const [event] = await journal.since(clock.wallMs() + 3_600_000, 1_000);
+    assert.equal(event?.message, "Leads");
+    assert.deepEqual(await journal.since(event!.number), []);
+  });
+
+  it("lets go of whoever waits where the node stops", async () => {
+    const clock = new DriverClock();
+    const journal = new Journal(silentLogger, clock);
+    const waiting = journal.since(0, 10_000);
+    journal.close();
+    assert.deepEqual(await waiting, []);
+  });
+});

@@ -1,0 +1,45 @@
+/** The rules for Prometheus and the dashboard for Grafana ask for what is there. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { describe, it } from "node:test";
+import { catalogue } from "../../../src/tools/cli/catalogue.ts";
+import { metricCatalogue } from "../../../src/core/observability/metric_catalogue.ts";
+import { needsTool } from "../../kit/tools.ts";
+
+const rules = readFileSync("ops/raft_alerts.yml", "utf8");
+const dashboard = readFileSync("ops/grafana_dashboard.json", "utf8");
+
+/** Prometheus asks for a histogram by its buckets. */
+const METRIC = /\b((?:raft|process)(?:_[a-z]+)+?)(?:_bucket)?\b/g;
+
+describe("ops", () => {
+  it("asks for metrics that nodes have", () => {
+    const names = new Set<string>(metricCatalogue.map(({ name }) => name));
+    for (const text of [rules.replaceAll("raft_alerts.yml", ""), dashboard]) {
+      const asked = Array.from(text.matchAll(METRIC), ([, name = ""]) => name);
+      assert.ok(asked.length > 5);
+      assert.deepEqual(asked.filter((name) => !names.has(name)), []);
+    }
+  });
+
+  it("says with each rule what to do, by commands that there are", () => {
+    const commands = new Set(catalogue.map(({ name }) => name));
+    const [, ...each] = rules.split("- alert: ");
+    assert.ok(each.length > 5);
+    for (const rule of each) {
+      assert.match(rule, /\n +expr: [^]*severity: \w+[^]*\n +summary: .+\n +description: >-\n +\S/);
+      for (
+        const [, words = ""] of rule.replaceAll(/\s+/g, " ").matchAll(/"raft (?:help )?([^"]+)"/g)
+      ) {
+        assert.ok(commands.has(words) || words === "recover", words);
+      }
+    }
+  });
+
+  it("has rules that Prometheus takes", { skip: needsTool("promtool") }, () => {
+    const words = ["check", "rules", "ops/raft_alerts.yml"];
+    const { status, stdout, stderr } = spawnSync("promtool", words, { encoding: "utf8" });
+    assert.equal(status, 0, stdout + stderr);
+  });
+});

@@ -1,0 +1,164 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { AssertionError } from "../../../../src/base/assert.ts";
+import { InvalidRequestError } from "../../../../src/base/errors.ts";
+import {
+  decodeOpenSession,
+  decodeSessionControl,
+  encodeOpenSession,
+  formatRequestId,
+  isSessionCommand,
+  makeOpenSessionId,
+  makeRequestId,
+  makeSessionCommandId,
+  parseRequestId,
+  readSessionCommandId,
+  requestIdFromText,
+  requestIssueTimeMs,
+  SESSION_DISTANCE_MAX,
+  SESSION_SEQUENCE_MAX,
+  userRequestId,
+} from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { fc } from "../../../kit/fast_check.ts";
+
+describe("command_id", () => {
+  it("trap 56: reads back every session id that can be written", () => {
+    fc.assert(
+      fc.property(
+        fc.oneof(fc.maxSafeInteger(), fc.constant(Number.MAX_SAFE_INTEGER)),
+        fc.oneof(fc.nat(), fc.maxSafeInteger()),
+        fc.oneof(fc.nat(2000), fc.constant(SESSION_DISTANCE_MAX)),
+        (number, count, distance) => {
+          const session = Math.max(1, Math.abs(number));
+          const sequence = 1 + Math.abs(count) % SESSION_SEQUENCE_MAX;
+          const lowestUnanswered = Math.max(1, sequence - distance);
+          const id = { session, sequence, lowestUnanswered };
+          const bytes = makeSessionCommandId(id);
+          assert.ok(isSessionCommand(bytes));
+          assert.deepEqual(readSessionCommandId(bytes), id);
+        },
+      ),
+    );
+  });
+
+  it("has the documented bytes", () => {
+    const id = { session: 0x0102030405, sequence: 0x0607080910, lowestUnanswered: 0x0607080900 };
+    assert.deepEqual(
+      [...makeSessionCommandId(id)],
+      [0x80, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0x10, 0, 0, 0x10],
+    );
+    assert.deepEqual(
+      [...makeOpenSessionId(Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8))],
+      [0x80, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8],
+    );
+    assert.deepEqual([...encodeOpenSession(60_000)], [1, 0, 0, 0, 0, 0, 0xea, 0x60]);
+  });
+
+  it("refuses numbers that cannot be", () => {
+    const beyond = new Uint8Array(16).fill(0xff);
+    assert.equal(readSessionCommandId(beyond), null);
+    const id = makeSessionCommandId({ session: 5, sequence: 5, lowestUnanswered: 1 });
+    assert.equal(readSessionCommandId(id)?.lowestUnanswered, 1);
+    id[15] = 5;
+    assert.equal(readSessionCommandId(id), null);
+    const control = makeSessionCommandId({ session: 5, sequence: 0, lowestUnanswered: 0 });
+    assert.deepEqual(readSessionCommandId(control), {
+      session: 5,
+      sequence: 0,
+      lowestUnanswered: 0,
+    });
+    control[15] = 1;
+    assert.equal(readSessionCommandId(control), null);
+  });
+
+  it("reads only the forms that this program knows", () => {
+    for (const timeoutMs of [0, 1, 60_000, 2 ** 40]) {
+      assert.equal(decodeOpenSession(encodeOpenSession(timeoutMs)), timeoutMs);
+    }
+    const newer = encodeOpenSession(1);
+    newer[0] = 2;
+    assert.equal(decodeOpenSession(newer), null);
+    assert.equal(decodeOpenSession(new Uint8Array(0)), null);
+    assert.equal(decodeSessionControl(Uint8Array.of(1)), 1);
+    assert.equal(decodeSessionControl(Uint8Array.of(3)), null);
+    assert.equal(decodeSessionControl(Uint8Array.of(1, 1)), null);
+  });
+
+  it("a request id is never taken for one of a session, however it was made", async () => {
+    assert.ok(!isSessionCommand(makeRequestId(2 ** 47 - 1, new Uint8Array(10).fill(255))));
+    assert.throws(() => makeRequestId(2 ** 47, new Uint8Array(10)), /out of range/);
+    const session = makeSessionCommandId({ session: 9, sequence: 1, lowestUnanswered: 1 });
+    const text = formatRequestId(session);
+    assert.equal(parseRequestId(text), null);
+    assert.ok(!isSessionCommand(await requestIdFromText(text)));
+  });
+});
+
+const random = Uint8Array.from([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+
+describe("request_id", () => {
+  it("makeRequestId puts the log time in front, big endian", () => {
+    const id = makeRequestId(0x0102030405, random);
+    assert.equal(formatRequestId(id), "raft-0001020304050102030405060708090a");
+    assert.equal(requestIssueTimeMs(id), 0x0102030405);
+  });
+
+  it("makeRequestId keeps every time that fits in 47 bits", () => {
+    fc.assert(fc.property(fc.integer({ min: 1, max: 2 ** 47 - 1 }), (timeMs) => {
+      assert.equal(requestIssueTimeMs(makeRequestId(timeMs, random)), timeMs);
+    }));
+  });
+
+  it("makeRequestId takes random bytes from the middle of a pool, and none behind it", () => {
+    const pool = Uint8Array.from([99, 98, ...random, 97]);
+    assert.deepEqual(makeRequestId(7, pool, 2), makeRequestId(7, random));
+    assert.throws(() => makeRequestId(7, pool, 4), AssertionError);
+  });
+
+  it("makeRequestId turns the time 0 into 1, as 0 marks a chosen id", () => {
+    assert.equal(requestIssueTimeMs(makeRequestId(0, random)), 1);
+  });
+
+  it("trap 56: makeRequestId refuses a time that does not fit instead of cutting it", () => {
+    for (const timeMs of [-1, 0.5, 2 ** 47, Number.MAX_SAFE_INTEGER, Number.NaN]) {
+      assert.throws(() => makeRequestId(timeMs, random), AssertionError);
+    }
+  });
+
+  it("parseRequestId reads what formatRequestId wrote", () => {
+    fc.assert(fc.property(fc.uint8Array({ minLength: 16, maxLength: 16 }), (id) => {
+      // The top bit marks the ids of sessions, which nobody prints.
+      id[0]! &= 0x7f;
+      assert.deepEqual(parseRequestId(formatRequestId(id)), Uint8Array.from(id));
+    }));
+  });
+
+  it("parseRequestId returns null for any other text", () => {
+    const digits = ["", "0".repeat(31), "0".repeat(33), "A".repeat(32), `${"0".repeat(31)}g`];
+    const texts = [...digits.map((text) => `raft-${text}`), "0".repeat(32), "raft", ""];
+    for (const text of texts) assert.equal(parseRequestId(text), null);
+  });
+
+  it("userRequestId is six zero bytes and the start of the SHA-256", async () => {
+    // The first bytes of the digest of "abc", from FIPS 180-2.
+    assert.equal(
+      formatRequestId(await userRequestId("abc")),
+      "raft-000000000000ba7816bf8f01cfea4141",
+    );
+    assert.equal(requestIssueTimeMs(await userRequestId("abc")), 0);
+  });
+
+  it("userRequestId refuses no text and text beyond 128 bytes", async () => {
+    await userRequestId("x".repeat(128));
+    await assert.rejects(userRequestId(""), InvalidRequestError);
+    await assert.rejects(userRequestId("ä".repeat(65)), InvalidRequestError);
+  });
+
+  it("requestIdFromText takes the printed form as it is and hashes all else", async () => {
+    const id = makeRequestId(77, random);
+    assert.deepEqual(await requestIdFromText(formatRequestId(id)), id);
+    assert.deepEqual(await requestIdFromText("nightly"), await userRequestId("nightly"));
+    const digest = "5d41402abc4b2a76b9719d911017c592";
+    assert.deepEqual(await requestIdFromText(digest), await userRequestId(digest));
+  });
+});

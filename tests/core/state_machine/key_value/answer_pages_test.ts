@@ -1,0 +1,76 @@
+/** Which pages the queue of answers uses again. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { AssertionError } from "../../../../src/base/assert.ts";
+import {
+  type AnswerPage,
+  AnswerQueue,
+  type AnswerQueueView,
+  PAGE_ANSWERS,
+} from "../../../../src/core/state_machine/exactly_once/answer_queue.ts";
+import { encodeDeduplication } from "../../../../src/core/state_machine/exactly_once/deduplication_snapshot.ts";
+
+const ID = new Uint8Array(16);
+const ANSWER = new Uint8Array(8);
+const ANSWERED = { hash: 1, index: 1, term: 1, sinceMs: 1, digest: 5, answer: ANSWER };
+
+/** Appends as many answers as one page has, and returns the page of the last of them. */
+function pushPage(queue: AnswerQueue): AnswerPage {
+  let position = 0;
+  for (let i = 0; i < PAGE_ANSWERS; i += 1) {
+    position = queue.push(ID, ANSWERED);
+  }
+  return queue.pageAt(position);
+}
+
+function shiftPage(queue: AnswerQueue): void {
+  for (let i = 0; i < PAGE_ANSWERS; i += 1) queue.shift();
+}
+
+function encode(queue: AnswerQueueView): ReturnType<typeof encodeDeduplication> {
+  return encodeDeduplication({ nowMs: 1, floorMs: 0, carriesSaved: 0, queue });
+}
+
+describe("pages of the answer queue", () => {
+  it("uses a page again that it has emptied", () => {
+    const queue = new AnswerQueue();
+    const first = pushPage(queue);
+    assert.notEqual(pushPage(queue), first);
+    shiftPage(queue);
+    assert.equal(pushPage(queue), first);
+  });
+
+  it("uses a page of views again once all of them are released", () => {
+    const queue = new AnswerQueue();
+    const [one, two, three] = [pushPage(queue), pushPage(queue), pushPage(queue)];
+    const views = [queue.view(), queue.view()];
+    views[0]!.release();
+    shiftPage(queue);
+    const four = pushPage(queue);
+    assert.ok(![one, two, three].includes(four), "the other view may still be read");
+    views[1]!.release();
+    shiftPage(queue);
+    assert.equal(pushPage(queue), two);
+    assert.throws(() => views[1]!.release(), AssertionError);
+  });
+
+  it("has its view released by a snapshot that is written, or given up", () => {
+    const queue = new AnswerQueue();
+    const first = pushPage(queue);
+    for (let i = 0; i < 3; i += 1) pushPage(queue);
+    const whole = encode(queue.view());
+    assert.equal(first.viewCount, 1);
+    assert.ok([...whole].length > 1);
+    assert.equal(first.viewCount, 0);
+    const partial = encode(queue.view());
+    partial.next();
+    assert.equal(first.viewCount, 1);
+    partial.return();
+    assert.equal(first.viewCount, 0);
+    const unread = encode(queue.view());
+    unread.return();
+    assert.equal(first.viewCount, 0);
+    unread.return();
+    assert.equal(first.viewCount, 0, "released once");
+  });
+});

@@ -1,0 +1,129 @@
+/** The quota of the key-value store: what counts, what is refused, and until when. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
+import {
+  type KvCommand,
+  type KvOperation,
+  NO_CONDITION,
+} from "../../../../src/core/wire/messages/kv_messages.ts";
+
+const QUOTA_BYTES = 1_000_000;
+const UTF_8 = new TextEncoder();
+
+function put(name: string, bytes: number): KvCommand & { readonly type: "put" } {
+  const value = new Uint8Array(bytes);
+  return {
+    type: "put",
+    key: UTF_8.encode(name),
+    value,
+    condition: NO_CONDITION,
+    returnPrevious: false,
+  };
+}
+
+function step(name: string, bytes: number): KvOperation {
+  const { key, value } = put(name, bytes);
+  return { type: "put", key, value, returnPrevious: false, keepValue: false, keepLease: false };
+}
+
+/** A store with a quota, and entries for it. */
+class QuotaWorld {
+  store = new KeyValueStore();
+  #index = 0;
+
+  constructor() {
+    this.store.useFormat(3);
+    this.apply({ type: "setQuota", quotaBytes: QUOTA_BYTES });
+  }
+
+  apply(command: KvCommand): void {
+    this.#index += 1;
+    this.store.apply(encodeKvCommand(command), { index: this.#index, term: 1, logTimeMs: 1 });
+  }
+
+  refuses(command: KvCommand): boolean {
+    return this.store.shortage(encodeKvCommand(command)) !== null;
+  }
+
+  /** Ten keys that fill the store. */
+  fill(): void {
+    for (let i = 0; i < 10; i += 1) this.apply(put(`key ${i}`, 100_000));
+  }
+}
+
+const transaction = (then: readonly KvOperation[]): KvCommand => {
+  return { type: "transaction", compares: [], then, else: [] };
+};
+
+describe("the quota of the key-value store", () => {
+  it("is reached by what keys hold now, and not by what they held", () => {
+    const world = new QuotaWorld();
+    for (let i = 0; i < 30; i += 1) world.apply(put("key", 100_000 + i));
+    const { usedBytes } = world.store.quota;
+    assert.ok(usedBytes > 100_000 && usedBytes < 101_000, `${usedBytes}`);
+    world.apply({ type: "delete", key: UTF_8.encode("key"), condition: NO_CONDITION });
+    assert.equal(world.store.quota.usedBytes, 0);
+  });
+
+  it("refuses every way to write, and none to delete, until there is some room again", () => {
+    const world = new QuotaWorld();
+    world.fill();
+    assert.equal(world.store.quota.fullness, 2);
+    const key = UTF_8.encode("key 1");
+    const writes: readonly KvCommand[] = [
+      put("other", 1),
+      { type: "increment", key: UTF_8.encode("n"), amount: 1 },
+      { type: "leaseGrant", ttlMs: 1_000 },
+      transaction([{ type: "transaction", compares: [], then: [], else: [step("a", 1)] }]),
+    ];
+    for (const write of writes) assert.ok(world.refuses(write), write.type);
+    const others: readonly KvCommand[] = [
+      { type: "delete", key, condition: NO_CONDITION },
+      { type: "deletePrefix", prefix: key, dryRun: false },
+      { type: "leaseKeepAlive", leaseId: 7 },
+      { type: "leaseRevoke", leaseId: 7 },
+      { type: "setQuota", quotaBytes: 0 },
+      transaction([{
+        type: "delete",
+        keys: { key, end: new Uint8Array(0) },
+        returnPrevious: false,
+      }]),
+    ];
+    for (const other of others) assert.ok(!world.refuses(other), other.type);
+
+    // A few bytes are not enough: one write would fill it again.
+    world.apply(put("key 1", 60_000));
+    assert.ok(world.refuses(put("other", 1)));
+    world.apply({ type: "delete", key, condition: NO_CONDITION });
+    assert.ok(!world.refuses(put("other", 1)));
+    assert.equal(world.store.quota.fullness, 1, "it is nearly full");
+  });
+
+  it("refuses a large value that does not fit, unless it takes the place of another", () => {
+    const world = new QuotaWorld();
+    world.apply(put("large", 800_000));
+    assert.ok(world.refuses(put("other", 800_000)));
+    assert.ok(world.refuses(transaction([step("other", 400_000), step("more", 400_000)])));
+    assert.ok(!world.refuses(put("large", 900_000)));
+    assert.ok(!world.refuses(put("other", 100_000)));
+  });
+
+  it("is judged alike by a node that had a snapshot, also between full and free", async () => {
+    const world = new QuotaWorld();
+    world.fill();
+    world.apply(put("key 1", 60_000));
+    const copy = new KeyValueStore();
+    copy.useFormat(3);
+    const chunks = [...{ [Symbol.iterator]: () => world.store.takeSnapshot() }].map((chunk) =>
+      chunk.slice()
+    );
+    await copy.restoreSnapshot((async function* () {
+      yield* chunks;
+    })());
+    assert.deepEqual(copy.quota, world.store.quota);
+    assert.equal(copy.quota.fullness, 2);
+    assert.deepEqual(copy.stateHash(), world.store.stateHash());
+  });
+});

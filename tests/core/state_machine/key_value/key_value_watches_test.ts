@@ -1,0 +1,184 @@
+/** Watches on the store of one node: what they tell, from where on, and when they end. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { InvalidRequestError } from "../../../../src/base/errors.ts";
+import { INDEX_LEAP, RANGES_WATCHED_MAX, WATCH_ANSWER_BYTES } from "../../../../src/base/limits.ts";
+import { keyRange, prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
+import { encodeKvWatch } from "../../../../src/core/wire/messages/kv_codec.ts";
+import type { KvWatch } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { bytes, deletePrefix, EVERYTHING, put, Replica, TestReader } from "./watched_replica.ts";
+
+describe("KeyValueWatches", () => {
+  it("tells of a key, of a prefix, or of a range, and leaves out what is not wanted", () => {
+    const changes = [
+      put("a", "1"),
+      put("ab", "2"),
+      put("b", "3"),
+      put("a", "4"),
+      deletePrefix("a"),
+    ];
+    const of = (watch: Partial<KvWatch>): string[] => new Replica().heard(watch, ...changes);
+    assert.deepEqual(of({ keys: keyRange(bytes("a")) }), [
+      "11 put a=1",
+      "14 put a=4",
+      "15 delete a",
+    ]);
+    assert.deepEqual(of({ keys: prefixRange(bytes("a")), withoutPuts: true }), [
+      "15 delete a",
+      "15 delete ab",
+    ]);
+    const range = { key: bytes("ab"), end: bytes("c") };
+    assert.deepEqual(of({ keys: range, withoutDeletes: true }), ["12 put ab=2", "13 put b=3"]);
+    const fromB = { key: bytes("b"), end: new Uint8Array(1) };
+    assert.deepEqual(of({ keys: fromB }), ["13 put b=3"]);
+    assert.deepEqual(of({ keys: keyRange(bytes("a")), withPrevious: true }).slice(1), [
+      "14 put a=4 was 1",
+      "15 delete a was 4",
+    ]);
+    assert.equal(of({}).length, 6);
+  });
+
+  it("begins in the past, now or in the future, and says from where on", () => {
+    const replica = new Replica();
+    const reader = new TestReader();
+    replica.apply(put("a", "1"), put("a", "2"));
+    for (const [id, from] of [12, 0, 14].entries()) replica.watch({ from }, reader, id);
+    assert.deepEqual([...reader.toldTo.values()], [11, 12, 13]);
+    replica.apply(put("a", "3"));
+    replica.tell();
+    replica.apply(put("a", "4"));
+    replica.tell();
+    assert.deepEqual(reader.heard.get(0), ["12 put a=2", "13 put a=3", "14 put a=4"]);
+    assert.deepEqual(reader.heard.get(1), ["13 put a=3", "14 put a=4"]);
+    assert.deepEqual(reader.heard.get(2), ["14 put a=4"]);
+  });
+
+  it("ends where the history has passed it, with the first revision that is kept", () => {
+    const replica = new Replica();
+    const reader = new TestReader();
+    replica.store.history.keep({ changesMax: 2, bytesMax: 2 ** 20 });
+    replica.apply(put("a"), put("a"), put("a"));
+    replica.watch({}, reader, 1);
+    reader.room = 0;
+    replica.apply(put("a"), put("a"), put("a"));
+    replica.tell();
+    assert.equal(reader.keptFrom.size, 0);
+    reader.room = 1;
+    replica.tell();
+    assert.deepEqual([...reader.keptFrom], [[1, 15]]);
+    replica.watch({ from: 14 }, reader, 2);
+    assert.equal(reader.keptFrom.get(2), 15);
+    assert.equal(replica.watches.count, 0);
+  });
+
+  it("goes on where it has heard everything, whatever the history forgets", () => {
+    const replica = new Replica();
+    const reader = new TestReader();
+    replica.watch({ keys: keyRange(bytes("b")) }, reader);
+    replica.apply(put("a1"), put("a2"), put("a3"));
+    replica.tell();
+    replica.apply(deletePrefix("nothing"), put("b", "1"), { type: "compact", revision: 15 });
+    replica.tell();
+    // The revision that deletes them is larger than the history may be.
+    replica.apply({ type: "keepHistory", changesMax: 2, bytesMax: 2 ** 20 }, deletePrefix("a"));
+    replica.tell();
+    replica.apply({ type: "keepHistory", changesMax: 0, bytesMax: 0 }, put("b", "2"));
+    replica.tell();
+    assert.deepEqual([...reader.keptFrom], []);
+    assert.deepEqual(reader.heard.get(1), ["15 put b=1", "20 put b=2"]);
+  });
+
+  it("says how far it is when it is asked, once it is up to date", () => {
+    const replica = new Replica();
+    const reader = new TestReader();
+    const watch = replica.watch({ keys: keyRange(bytes("b")) }, reader)!;
+    replica.apply(put("a"), put("a"));
+    replica.tell();
+    watch.tellProgress();
+    assert.equal(reader.toldTo.get(1), 12);
+    reader.room = 0;
+    replica.apply(put("b"), put("a"));
+    replica.tell();
+    watch.tellProgress();
+    assert.equal(reader.toldTo.get(1), 12, "it has yet to hear of a change");
+    reader.room = Infinity;
+    replica.tell();
+    assert.equal(reader.toldTo.get(1), 14);
+  });
+
+  it("tells a reader once how far all its watches are, unless one of them is not", () => {
+    const replica = new Replica();
+    const told: string[] = [];
+    const readers = ["even", "behind", "ahead", "gone"].map((name) =>
+      Object.assign(new TestReader(), { toldAll: () => told.push(name) > 0 })
+    );
+    const quiet = readers.map((reader) => replica.watch({ keys: keyRange(bytes("b")) }, reader, 1));
+    replica.watch({}, readers[1]!, 2);
+    readers[1]!.room = 0;
+    replica.watch({ from: 99 }, readers[2]!, 2);
+    quiet[3]!.end();
+    replica.apply(put("a"), put("a"));
+    replica.tell();
+    replica.watches.tellProgress();
+    assert.deepEqual(told, ["even"]);
+    assert.deepEqual(readers.map(({ toldTo }) => [...toldTo.values()]), [
+      [0],
+      [12, 0],
+      [12, 98],
+      [0],
+    ]);
+  });
+
+  it("tells nothing twice where its reader takes more again at once", () => {
+    const replica = new Replica();
+    const value = "v".repeat(WATCH_ANSWER_BYTES);
+    replica.apply(put("a", value), put("b", value));
+    /** Takes no more for a moment, behind the first message. */
+    class WaveringReader extends TestReader {
+      looks = 0;
+
+      override get takesMore(): boolean {
+        if (!this.heard.has(1)) return true;
+        this.looks += 1;
+        return this.looks !== 1;
+      }
+    }
+    const reader = new WaveringReader();
+    replica.watch({ from: 11 }, reader);
+    reader.heard.clear();
+    replica.tell();
+    assert.deepEqual(reader.heard.get(1), ["11 put a=vvvvvvvvv", "12 put b=vvvvvvvvv"]);
+  });
+
+  it("ends where it would go on from what a restored backup has undone", () => {
+    const replica = new Replica();
+    replica.apply(put("a"), put("b"));
+    // The backup was made at 12; the old cluster went on, and so does this one, far behind it.
+    replica.index += INDEX_LEAP;
+    const keptFrom = (from: number): number | undefined => {
+      const reader = new TestReader();
+      const watch = encodeKvWatch({ ...EVERYTHING, from });
+      replica.watches.open(watch, reader, 1, replica.index)?.end();
+      return reader.keptFrom.get(1);
+    };
+    const behind = replica.index + 1;
+    const expected = [undefined, undefined, behind, behind, undefined];
+    const from = [12, 13, 14, 5_000, behind];
+    assert.deepEqual(from.map(keptFrom), expected);
+    replica.apply(put("c"));
+    assert.deepEqual(from.map(keptFrom), expected);
+  });
+
+  it("refuses what cannot be meant", () => {
+    const replica = new Replica();
+    const open = (request: Uint8Array): unknown =>
+      replica.watches.open(request, new TestReader(), 1);
+    assert.throws(() => open(bytes("no watch")), InvalidRequestError);
+    const keys = { key: bytes("b"), end: bytes("a") };
+    assert.throws(() => open(encodeKvWatch({ ...EVERYTHING, keys })), /ends before its first key/);
+    for (let i = 0; i < RANGES_WATCHED_MAX; i += 1) {
+      replica.watch({ keys: { key: bytes(`a${i}`), end: bytes("b") } }, new TestReader());
+    }
+    assert.throws(() => replica.watch({ keys }, new TestReader()), InvalidRequestError);
+  });
+});

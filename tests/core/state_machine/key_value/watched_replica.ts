@@ -1,0 +1,148 @@
+/** A key-value store whose watches are driven as a node drives them. */
+import assert from "node:assert/strict";
+import { prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
+import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueWatches } from "../../../../src/core/state_machine/key_value/key_value_watches.ts";
+import type {
+  NamedWatch,
+  WatchHandle,
+  WatchReader,
+} from "../../../../src/core/state_machine/machine_watches.ts";
+import { FORMAT_MAX, type Index } from "../../../../src/base/types.ts";
+import {
+  decodeKvResult,
+  encodeKvCommand,
+  encodeKvWatch,
+} from "../../../../src/core/wire/messages/kv_codec.ts";
+import {
+  type KvChange,
+  type KvCommand,
+  type KvWatch,
+  NO_CONDITION,
+} from "../../../../src/core/wire/messages/kv_messages.ts";
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+/** The bytes of a text. */
+export const bytes = (text: string): Uint8Array => encoder.encode(text);
+
+/** The text of some bytes. */
+export const textOf = (content: Uint8Array): string => decoder.decode(content);
+
+/** A plain put. */
+export function put(key: string, value = "v"): KvCommand {
+  const what = { key: bytes(key), value: bytes(value), condition: NO_CONDITION };
+  return { type: "put", ...what, returnPrevious: false };
+}
+
+/** Removes the keys with a prefix. */
+export const deletePrefix = (prefix: string): KvCommand => ({
+  type: "deletePrefix",
+  prefix: bytes(prefix),
+  dryRun: false,
+});
+
+/** All changes from now on. */
+export const EVERYTHING: KvWatch = {
+  keys: prefixRange(bytes("")),
+  from: 0,
+  withPrevious: false,
+  withoutPuts: false,
+  withoutDeletes: false,
+};
+
+/** `9 put a=1`, and what it held before where that is told. */
+export function nameOf({ op, key, value, revision, previous }: KvChange): string {
+  const before = previous === null ? "" : ` was ${textOf(previous.value).slice(0, 9)}`;
+  const now = op === "put" ? `=${textOf(value).slice(0, 9)}` : "";
+  return `${revision} ${op} ${textOf(key)}${now}${before}`;
+}
+
+/** Takes as many messages as the test lets it. */
+export class TestReader implements WatchReader {
+  room = Infinity;
+  /** What each watch was told, by its id; changes by their names. */
+  readonly heard = new Map<number, string[]>();
+  readonly toldTo = new Map<number, Index>();
+  readonly keptFrom = new Map<number, Index>();
+
+  get takesMore(): boolean {
+    return this.room > 0;
+  }
+
+  told(watches: readonly NamedWatch[], result: Uint8Array): void {
+    const told = decodeKvResult(result);
+    assert.equal(told.type, "changes");
+    this.room -= 1;
+    for (const { requestId: id } of watches) {
+      assert.ok(told.revision >= (this.toldTo.get(id) ?? 0), "revisions do not go back");
+      this.toldTo.set(id, told.revision);
+      this.heard.set(id, [...this.heard.get(id) ?? [], ...told.changes.map(nameOf)]);
+    }
+  }
+
+  ended(watches: readonly NamedWatch[], result: Uint8Array): void {
+    const last = decodeKvResult(result);
+    assert.equal(last.type, "compacted");
+    for (const { requestId: id } of watches) this.keptFrom.set(id, last.keptFrom);
+  }
+}
+
+/** A store and the index of its last entry. */
+export class Replica {
+  readonly store = new KeyValueStore();
+  index = 10;
+  lastCommand = 0;
+  readonly watches: KeyValueWatches = new KeyValueWatches(() => this.store.history, {
+    lastCommandOf: () => this.lastCommand,
+    changesAtOnce: 3,
+  });
+
+  constructor() {
+    this.store.useFormat(FORMAT_MAX);
+  }
+
+  /** Applies commands, a millisecond each. */
+  apply(...commands: KvCommand[]): void {
+    for (const command of commands) {
+      this.index += 1;
+      this.lastCommand = this.index;
+      const context = { index: this.index, term: 1, logTimeMs: this.index };
+      this.store.apply(encodeKvCommand(command), context);
+    }
+  }
+
+  /** Its state becomes that of another one. */
+  async restore({ store, index }: Replica): Promise<void> {
+    const chunks: Uint8Array[] = [];
+    const snapshot = store.takeSnapshot();
+    for (let next = snapshot.next(); next.done !== true; next = snapshot.next()) {
+      chunks.push(next.value.slice());
+    }
+    await this.store.restoreSnapshot((async function* (): AsyncGenerator<Uint8Array> {
+      yield* chunks;
+    })());
+    this.index = index;
+    this.lastCommand = index;
+  }
+
+  /** What a node does after entries, until nobody is behind who takes something. */
+  tell(): void {
+    this.watches.follow();
+    while (this.watches.catchUp());
+  }
+
+  /** Begins a watch: of everything, unless told otherwise. */
+  watch(watch: Partial<KvWatch>, reader: WatchReader, id = 1): WatchHandle | null {
+    return this.watches.open(encodeKvWatch({ ...EVERYTHING, ...watch }), reader, id);
+  }
+
+  /** What a watch hears of these commands. */
+  heard(watch: Partial<KvWatch>, ...commands: KvCommand[]): string[] {
+    const reader = new TestReader();
+    this.watch(watch, reader);
+    this.apply(...commands);
+    this.tell();
+    return reader.heard.get(1) ?? [];
+  }
+}

@@ -1,0 +1,33 @@
+/** A machine serves one node after the other; whole nodes do so in tests/server/library/raft_test.ts. */
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import { FIRST_STATE_BYTES_MAX } from "../../../src/base/limits.ts";
+import { beginService } from "../../../src/core/state_machine/machine_service.ts";
+import { CounterMachine, decodeSum } from "./counter_machine.ts";
+
+const CONTEXT = { index: 1, term: 1, logTimeMs: 1 };
+
+it("a machine that cannot begin anew is refused, however often", async () => {
+  class Forgetful extends CounterMachine {
+    override takeSnapshot = () => [].values() as Iterator<Uint8Array, void>;
+  }
+  const machine = new Forgetful();
+  (await beginService(machine))();
+  await assert.rejects(beginService(machine), /failed to restore .*: The sum has 0 bytes/);
+  await assert.rejects(beginService(machine), /failed to restore/);
+});
+
+it("a machine that comes with much is left as it is", async () => {
+  let drawn = 0;
+  class Large extends CounterMachine {
+    override *takeSnapshot(): Generator<Uint8Array, void> {
+      for (; drawn < 1000; drawn += 1) yield new Uint8Array(FIRST_STATE_BYTES_MAX / 4);
+    }
+  }
+  const machine = new Large();
+  (await beginService(machine))();
+  assert.ok(drawn < 10, `${drawn} chunks were drawn`);
+  machine.apply(Uint8Array.of(7), CONTEXT);
+  await beginService(machine);
+  assert.equal(decodeSum(machine.query(new Uint8Array(0))), 7);
+});

@@ -1,0 +1,41 @@
+/**
+ * A crash at every call to the disk of everything that changes a data directory, and at every call
+ * of the recovery from it; see tests/kit/crash_points.ts for what is tried and what must hold.
+ * `scripts/enumerate_crashes.ts` tries more crashes in a row.
+ */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { printCounts } from "../../kit/counted.ts";
+import { exploreCrashes } from "../../kit/crash_points.ts";
+import { logOperations } from "./log/log_crash_operations.ts";
+import { newcomerOperations } from "./repair/newcomer_crash_operations.ts";
+import { rejoining } from "./repair/rejoin_crash_operation.ts";
+import { repairing } from "./repair/repair_crash_operation.ts";
+import { storeOperations } from "./store_crash_operations.ts";
+import { sliceOf } from "../../kit/slice.ts";
+
+const CRASHES_IN_A_ROW = 2;
+
+const operations = [
+  ...logOperations,
+  ...storeOperations,
+  rejoining,
+  repairing,
+  ...newcomerOperations,
+];
+
+describe("crash points", () => {
+  for (const operation of sliceOf(operations, { oneIn: 11 })) {
+    it(`ancestor A13, trap 44, trap 49: keep what was promised: ${operation.name}`, async () => {
+      const counts = await exploreCrashes(operation, { crashesMax: CRASHES_IN_A_ROW });
+      printCounts(`crash points, up to ${CRASHES_IN_A_ROW} in a row: ${operation.name}`, {
+        "calls to the disk": counts.calls,
+        "instants of them and of recoveries": counts.instants,
+        "crashes": counts.crashes,
+        "different disks, each recovered": counts.states,
+      });
+      assert.ok(counts.calls > 20, `only ${counts.calls} calls`);
+      assert.ok(counts.states > 10, `only ${counts.states} states`);
+    });
+  }
+});

@@ -1,0 +1,245 @@
+/** A data directory is created as a whole, belongs to one node, and is never made again. */
+import assert from "node:assert/strict";
+import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
+import { describe, it } from "node:test";
+import {
+  DAMAGED_DIRECTORY_FIX,
+  DAMAGED_IDENTITY_FIX,
+  programWords,
+} from "../../../../src/base/advice.ts";
+import { BadDataError, DeniedError } from "../../../../src/base/errors.ts";
+import { crc32 } from "../../../../src/base/runtime/checksum.ts";
+import { FileError, type Runtime } from "../../../../src/base/runtime/runtime.ts";
+import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
+import { readKnownAs } from "../../../../src/core/storage/directory/identity_file.ts";
+import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
+import { syncLog } from "../../../../src/tools/testing/log_contract.ts";
+import { FORMAT_MAX } from "../../../../src/base/types.ts";
+import { createRealDirectory, type RealDirectory } from "../real_log_directory.ts";
+import { sliceOf } from "../../../kit/slice.ts";
+import { SAMPLE_IDENTITY } from "../sample_identity.ts";
+
+const SEGMENT_BYTES = 64 * 1024;
+const INSTANCE_ID = "0123456789abcdef0123456789abcdef";
+
+/** Runs `body` with a directory of its own. */
+async function withDirectory(body: (place: RealDirectory) => Promise<void>): Promise<void> {
+  const place = await createRealDirectory();
+  try {
+    await body(place);
+  } finally {
+    await place.dispose();
+  }
+}
+
+/** The options for a directory below the temporary one. */
+function optionsOf(place: RealDirectory, nodeId = 1) {
+  return { path: `${place.path}/a/data`, nodeId, clusterName: "blue", segmentBytes: SEGMENT_BYTES };
+}
+
+describe("openDataDirectory", () => {
+  it("starts below directories that cannot be synced", () =>
+    withDirectory(async (place) => {
+      const { files } = place.runtime;
+      const options = optionsOf(place);
+      for (const code of ["EINVAL", "EROFS", "EACCES", "EPERM", "EIO"]) {
+        const syncDirectory = async (path: string): Promise<void> => {
+          if (options.path.startsWith(`${path}/`)) throw new FileError(code, path, `No: ${code}`);
+          await files.syncDirectory(path);
+        };
+        const runtime: Runtime = {
+          ...place.runtime,
+          files: Object.assign(Object.create(files), { syncDirectory }),
+        };
+        const opening = openDataDirectory(runtime, options);
+        if (code === "EIO") await assert.rejects(opening, { code });
+        else await (await opening).close();
+        await rm(options.path, { recursive: true });
+      }
+    }));
+
+  it("creates everything, and opens it again", () =>
+    withDirectory(async (place) => {
+      const directory = await openDataDirectory(place.runtime, optionsOf(place, 7));
+      assert.equal(directory.isNew, true);
+      const { identity } = directory;
+      assert.match(identity.instanceId, /^[0-9a-f]{32}$/);
+      const { instanceId } = identity;
+      assert.deepEqual(identity, {
+        ...SAMPLE_IDENTITY,
+        clusterId: "",
+        clusterName: "blue",
+        nodeId: 7,
+        instanceId,
+        born: false,
+      });
+      const members = [{ id: 7, address: "127.0.0.1:7000", instanceId }];
+      const clusterId = INSTANCE_ID;
+      await directory.saveIdentity({ ...identity, clusterId, born: true, members });
+      const log = await directory.openLog({ segmentBytes: SEGMENT_BYTES });
+      log.append(createBatch({ firstIndex: 1, count: 1, term: 1 }));
+      await syncLog(log);
+      await log.close();
+      const hardState = await directory.openHardState();
+      await hardState.save({ currentTerm: 1, votedFor: 7 });
+      await hardState.close();
+      await directory.close();
+
+      const again = await openDataDirectory(place.runtime, optionsOf(place, 7));
+      assert.equal(again.isNew, false);
+      assert.deepEqual(again.identity, { ...identity, clusterId, born: true, members });
+      const reopened = await again.openLog();
+      assert.equal(reopened.lastIndex, 1);
+      await reopened.close();
+      assert.equal((await again.openHardState()).state.votedFor, 7);
+      const names = await place.runtime.files.readDirectory(again.path);
+      assert.deepEqual(
+        names.filter((name) => !name.startsWith("lock")),
+        ["hard_state", "identity", "log", "snapshots", "spare"],
+      );
+      await again.close();
+    }));
+
+  it("tells how its cluster knows the node, once it has a cluster", () =>
+    withDirectory(async (place) => {
+      const options = optionsOf(place, 7);
+      assert.equal(await readKnownAs(place.runtime, options.path), null);
+      const directory = await openDataDirectory(place.runtime, options);
+      const { identity } = directory;
+      const { instanceId } = identity;
+      const members = [
+        { id: 6, address: "127.0.0.1:6000", instanceId: INSTANCE_ID },
+        { id: 7, address: "127.0.0.1:7000", instanceId },
+      ];
+      await directory.saveIdentity({ ...identity, members });
+      assert.equal(await readKnownAs(place.runtime, options.path), null);
+      await directory.saveIdentity({ ...identity, clusterId: INSTANCE_ID, born: true, members });
+      const known = { clusterId: INSTANCE_ID, clusterName: "blue", address: "127.0.0.1:7000" };
+      assert.deepEqual(await readKnownAs(place.runtime, options.path), known);
+      assert.equal(await readKnownAs(place.runtime, `${options.path}/identity`), null);
+      await directory.close();
+    }));
+
+  it("refuses a second process, and names the first", () =>
+    withDirectory(async (place) => {
+      const first = await openDataDirectory(place.runtime, optionsOf(place));
+      await assert.rejects(
+        openDataDirectory(place.runtime, optionsOf(place)),
+        (error: Error) => {
+          assert.ok(error instanceof BadDataError);
+          assert.match(error.message, /locked by process \d+$/);
+          assert.match(error.fix[0]!, /^another node in this process .*: await its stop/);
+          return true;
+        },
+      );
+      await first.close();
+      await (await openDataDirectory(place.runtime, optionsOf(place))).close();
+    }));
+
+  it("refuses another node and another cluster, and says both", () =>
+    withDirectory(async (place) => {
+      const options = optionsOf(place, 2);
+      await (await openDataDirectory(place.runtime, options)).close();
+      await assert.rejects(openDataDirectory(place.runtime, { ...options, nodeId: 3 }), {
+        name: DeniedError.name,
+        message: `Cannot use "${options.path}" for node 3: it belongs to node 2`,
+      });
+      await assert.rejects(
+        openDataDirectory(place.runtime, { ...options, clusterName: "green" }),
+        {
+          name: DeniedError.name,
+          message: `Cannot use "${options.path}" for cluster "green": ` +
+            `it belongs to cluster "blue"`,
+        },
+      );
+      const { path, nodeId } = options;
+      await (await openDataDirectory(place.runtime, { path, nodeId })).close();
+    }));
+
+  it("refuses a directory that holds other things, and leaves it alone", () =>
+    withDirectory(async (place) => {
+      const { path } = optionsOf(place);
+      await mkdir(path, { recursive: true });
+      await writeFile(`${path}/letter.txt`, "Dear");
+      await assert.rejects(openDataDirectory(place.runtime, optionsOf(place)), (error: Error) => {
+        assert.ok(error instanceof BadDataError);
+        assert.match(error.message, /not empty \(it contains "letter.txt"\)$/);
+        return true;
+      });
+      assert.deepEqual(await place.runtime.files.readDirectory(path), ["letter.txt"]);
+      await rm(`${path}/letter.txt`);
+      await mkdir(`${path}/member/snap`, { recursive: true });
+      await writeFile(`${path}/member/snap/db`, "");
+      await assert.rejects(
+        openDataDirectory(place.runtime, optionsOf(place)),
+        /an etcd data directory/,
+      );
+      await rm(`${path}/member`, { recursive: true });
+      await mkdir(`${path}/lost+found`);
+      await writeFile(`${path}/black_box`, "");
+      await (await openDataDirectory(place.runtime, optionsOf(place))).close();
+    }));
+
+  it("never makes a lost part again", async () => {
+    for (const part of ["identity", "hard_state", "log"]) {
+      await withDirectory(async (place) => {
+        const options = optionsOf(place);
+        await (await openDataDirectory(place.runtime, options)).close();
+        const words = part === "identity" ? DAMAGED_IDENTITY_FIX : DAMAGED_DIRECTORY_FIX;
+        const fix = words.map(programWords);
+        const name = part === "log" ? "log/00000000000000000001.segment" : part;
+        await rm(`${options.path}/${name}`);
+        const open = async (): Promise<void> => {
+          const directory = await openDataDirectory(place.runtime, options);
+          try {
+            await (await directory.openHardState()).close();
+            await (await directory.openLog()).close();
+          } finally {
+            await directory.close();
+          }
+        };
+        await assert.rejects(open(), { name: "BadDataError", fix });
+        await assert.rejects(open(), { name: "BadDataError", fix });
+      });
+    }
+  });
+
+  it("refuses a damaged identity at every byte", () =>
+    withDirectory(async (place) => {
+      const options = optionsOf(place);
+      await (await openDataDirectory(place.runtime, options)).close();
+      const file = `${options.path}/identity`;
+      const bytes = new Uint8Array(await readFile(file));
+      for (const offset of sliceOf([...bytes.keys()], { oneIn: 7 })) {
+        const damaged = bytes.slice();
+        damaged[offset]! ^= 0x04;
+        await writeFile(file, damaged);
+        await assert.rejects(openDataDirectory(place.runtime, options), {
+          name: "BadDataError",
+          fix: DAMAGED_IDENTITY_FIX.map(programWords),
+        });
+      }
+      await writeFile(file, bytes);
+      await (await openDataDirectory(place.runtime, options)).close();
+    }));
+
+  it("refuses a newer format, and names both versions", () =>
+    withDirectory(async (place) => {
+      const options = optionsOf(place);
+      await (await openDataDirectory(place.runtime, options)).close();
+      const file = `${options.path}/identity`;
+      const bytes = new Uint8Array(await readFile(file));
+      const view = new DataView(bytes.buffer);
+      view.setUint32(8, FORMAT_MAX + 1, true);
+      view.setUint32(28, crc32(bytes.subarray(0, 28)), true);
+      await writeFile(file, bytes);
+      await assert.rejects(openDataDirectory(place.runtime, options), (error: Error) => {
+        assert.ok(error instanceof BadDataError);
+        const known = `format version is ${
+          FORMAT_MAX + 1
+        }, but this program supports only versions up to ${FORMAT_MAX}`;
+        assert.ok(error.message.endsWith(known), error.message);
+        return true;
+      });
+    }));
+});

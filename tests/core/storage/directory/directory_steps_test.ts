@@ -1,0 +1,25 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { RefusedError } from "../../../../src/base/errors.ts";
+import { leapFrom } from "../../../../src/core/storage/directory/directory_steps.ts";
+
+describe("leapFrom", () => {
+  it("goes 10^12 higher, each time anew, and above what it is told", () => {
+    assert.equal(leapFrom(1_524), 1_000_000_001_524);
+    assert.equal(leapFrom(1_000_000_001_600), 2_000_000_001_600);
+    assert.equal(leapFrom(1_524, 1_523), 1_000_000_001_524);
+    assert.equal(leapFrom(1_524, 1_000_000_001_523), 1_000_000_001_524);
+    assert.equal(leapFrom(1_524, 1_000_000_001_524), 2_000_000_001_524);
+  });
+
+  it("refuses where no numbers are left, and says what helps", () => {
+    assert.equal(leapFrom(9_005_000_000_000_000), 9_006_000_000_000_000);
+    for (const [last, above] of [[9_006_500_000_000_000, 0], [7, 2 ** 53 - 1]] as const) {
+      assert.throws(() => leapFrom(last, above), (error: Error) => {
+        assert.ok(error instanceof RefusedError);
+        assert.match(error.message, /revision numbers are exhausted/);
+        return /raft export/.test(error.fix[0]!);
+      });
+    }
+  });
+});

@@ -1,0 +1,123 @@
+/** What is another user's in a data directory is named at once, with what mends it. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { FOREIGN_NAMES_SHOWN_MAX } from "../../../../src/base/limits.ts";
+import type {
+  DirectoryOwners,
+  FileSystem,
+  OwnedEntry,
+} from "../../../../src/base/runtime/runtime.ts";
+import {
+  checkLinks,
+  checkUsable,
+  findUnusable,
+} from "../../../../src/core/storage/directory/foreign_files.ts";
+
+const USER = { userId: 7, groupId: 8 };
+
+/** Something of root's that is closed to others; a folder ends with a slash. */
+function roots(name: string, changes: Partial<OwnedEntry> = {}): OwnedEntry {
+  return {
+    ...{ name: name.replace(/\/$/, ""), isFolder: name.endsWith("/"), userId: 0 },
+    ...{ leadsTo: null, hasOtherNames: false, mayRead: false, mayWrite: false, ...changes },
+  };
+}
+
+function filesWith(entries: OwnedEntry[], changes: Partial<DirectoryOwners> = {}): FileSystem {
+  const owners: DirectoryOwners = {
+    ...{ path: "/srv/it's", owner: USER, user: USER, isRoot: false, closedAbove: [] },
+    ...{ names: ["identity"], entries, ...changes },
+  };
+  return { owners: () => Promise.resolve(owners) } as Partial<FileSystem> as FileSystem;
+}
+
+const GIVE = "chown -R 7:8 '/srv/it'\\''s'";
+
+describe("checkUsable", () => {
+  it("names all that is closed, and one command", async () => {
+    const entries = [roots("log/1.segment"), roots("identity"), roots("cut/"), roots("lock.2")];
+    await assert.rejects(checkUsable(filesWith(entries), "d"), {
+      code: "EACCES",
+      message:
+        'Cannot use "d" as user 7: this user cannot access files owned by root: cut/, identity, ' +
+        "lock.2, log/1.segment",
+      fix: [`restore their ownership, as root: ${GIVE}`],
+    });
+  });
+
+  it("lets a node start that needs nothing of it", async () => {
+    const own = { userId: 7, mayRead: true, mayWrite: true };
+    const entries = [
+      roots("lock.9"),
+      roots("lock.10", own),
+      roots("replaced-1/"),
+      roots("spare/1"),
+    ];
+    await checkUsable(filesWith([...entries, roots("identity", { mayRead: true })]), "d");
+    await assert.rejects(checkUsable(filesWith([roots("hard_state", { mayRead: true })]), "d"));
+  });
+
+  it("lets root start, who is told when it asks", async () => {
+    const files = filesWith([roots("lock.1")], { isRoot: true });
+    await checkUsable(files, "d");
+    assert.match((await findUnusable(files, "d"))!.message, /as user 7: .*: lock\.1$/);
+  });
+
+  it("has no directory given away that is something else", async () => {
+    const entries = [roots("./", { mayRead: true })];
+    await checkUsable(filesWith(entries, { names: ["dpkg", "log"] }), "/var/lib");
+    await assert.rejects(checkUsable(filesWith(entries, { names: [] }), "d"), /directory itself/);
+  });
+
+  it("says first whose node would lose the directory", async () => {
+    const files = filesWith([roots("./", { userId: 9 })], { owner: { userId: 9, groupId: 9 } });
+    assert.deepEqual((await findUnusable(files, "d"))!.fix, [
+      "if the node runs as user 9, run this command as that user",
+      `if the node should run as user 7, change the owner (as root): ${GIVE}`,
+    ]);
+  });
+
+  it("warns of links, and counts what is too much to name", async () => {
+    const many = Array.from({ length: FOREIGN_NAMES_SHOWN_MAX + 2 }, (_, i) => roots(`log/${i}`));
+    const log = roots("log/", { userId: 7, leadsTo: "/ssd", mayRead: true, mayWrite: true });
+    const entries = [log, ...many, roots("identity", { hasOtherNames: true })];
+    const { message, fix } = (await findUnusable(filesWith(entries), "d"))!;
+    assert.match(message, /: identity, log\/0, .*, and 3 more$/);
+    assert.match(
+      fix.join("\n"),
+      /^some files are hard links.*\n.*\nsymbolic links .*: chown -R 7:8 \/ssd$/,
+    );
+  });
+});
+
+describe("checkLinks", () => {
+  const links = [
+    roots("spare/", { leadsTo: "/etc" }),
+    roots("identity.new", { hasOtherNames: true }),
+    roots("rejoining", { userId: null }),
+  ];
+
+  it("keeps root from what is not the user's", async () => {
+    await assert.rejects(
+      checkLinks(filesWith([...links, roots("identity", { userId: 7 })], { isRoot: true }), "d"),
+      /as root: it belongs to user 7, .*: identity\.new, rejoining, spare\/$/,
+    );
+  });
+
+  it("lets root go on with a node of its own, which is no link", async () => {
+    const check = (identity: OwnedEntry) =>
+      checkLinks(filesWith([...links, identity], { isRoot: true }), "d");
+    await check(roots("identity", { hasOtherNames: true }));
+    await assert.rejects(
+      check(roots("identity", { leadsTo: "/other/identity" })),
+      /contains links/,
+    );
+  });
+
+  it("minds neither a user's own links, nor other users, nor root's directory", async () => {
+    const own = roots("log/", { userId: 7, leadsTo: "/ssd" });
+    await checkLinks(filesWith([own], { isRoot: true }), "d");
+    await checkLinks(filesWith(links), "d");
+    await checkLinks(filesWith(links, { isRoot: true, user: { userId: 0, groupId: 0 } }), "d");
+  });
+});

@@ -1,0 +1,45 @@
+/** Which configurations prove that log and snapshots are of another directory, and which do not. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { foreignInstance } from "../../../../src/core/storage/directory/log_owner.ts";
+import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
+import { bindingTo } from "../log/damaged_log.ts";
+import { SAMPLE_IDENTITY } from "../sample_identity.ts";
+
+const OWN = "ab".repeat(16);
+const ANOTHER = "ee".repeat(16);
+const own = bindingTo({ nodeId: 1, instanceId: OWN });
+const another = bindingTo({ nodeId: 1, instanceId: ANOTHER });
+
+/** A node that its cluster began with. */
+const FOUNDER: Identity = { ...SAMPLE_IDENTITY, instanceId: OWN, members: own.voters };
+
+describe("foreignInstance", () => {
+  it("is the instance that all configurations with the node name in the place of its own", () => {
+    assert.equal(foreignInstance(FOUNDER, [another]), ANOTHER);
+    const stranger = bindingTo({ nodeId: 2, instanceId: OWN });
+    assert.equal(foreignInstance(FOUNDER, [another, stranger]), ANOTHER);
+  });
+
+  it("is none where one names its own, or none names the node or binds it", () => {
+    const unbound = bindingTo({ nodeId: 1, instanceId: "" });
+    const others = bindingTo({ nodeId: 2, instanceId: ANOTHER });
+    for (const found of [[], [own], [another, own], [own, another], [unbound], [others]]) {
+      assert.equal(foreignInstance(FOUNDER, found), null);
+    }
+  });
+
+  it("is none for a node whose log may reach to what was before it only", () => {
+    const cases: Partial<Identity>[] = [
+      { born: false },
+      { replaces: ["dd".repeat(16)], born: false },
+      { replaces: ["dd".repeat(16)] },
+      { joinIndex: 7 },
+      { members: [] },
+      { members: another.voters },
+    ];
+    for (const identity of cases) {
+      assert.equal(foreignInstance({ ...FOUNDER, ...identity }, [another]), null);
+    }
+  });
+});

@@ -1,0 +1,137 @@
+/** Whose directory a path leads to, where files can be told and where not. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { FileError } from "../../../../src/base/runtime/runtime.ts";
+import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
+import { readIdentity } from "../../../../src/core/storage/directory/identity_file.ts";
+import { OwnDirectory } from "../../../../src/core/storage/directory/own_directory.ts";
+import { LostDirectoryError } from "../../../../src/core/storage/storage_errors.ts";
+import { fileWith, openingBy } from "../../../kit/altered_runtime.ts";
+import { MemoryFiles } from "../memory_files.ts";
+
+const SEGMENT_BYTES = 65_536;
+
+/** Files that nothing tells from others of their names, with the data of two nodes. */
+async function twoDirectories(): Promise<MemoryFiles> {
+  const files = new MemoryFiles();
+  // One source of chance, so that the instances differ.
+  const { runtime } = files;
+  for (const [nodeId, path] of [[1, "/data"], [2, "/other"]] as const) {
+    const options = { path, nodeId, segmentBytes: SEGMENT_BYTES };
+    await (await openDataDirectory(runtime, options)).close();
+  }
+  return files;
+}
+
+/** What is told of the directory, in order. */
+function told(directory: OwnDirectory): (string | null)[] {
+  const losses: (string | null)[] = [];
+  directory.changed = (loss) => losses.push(loss);
+  return losses;
+}
+
+describe("OwnDirectory", () => {
+  it("goes by the instance where the file system cannot tell files", async () => {
+    const files = await twoDirectories();
+    const directory = await openDataDirectory(files.runtime, { path: "/data", nodeId: 1 });
+    const hardState = await directory.openHardState();
+    const own = files.contents.get("/data/identity")!;
+    files.contents.set("/data/identity", files.contents.get("/other/identity")!);
+    await assert.rejects(
+      directory.saveIdentity(directory.identity),
+      /was replaced by another directory/,
+    );
+    assert.ok(!files.contents.has("/data/identity.new"), "nothing is begun");
+    files.contents.set("/data/identity", own);
+    await directory.saveIdentity(directory.identity);
+    await hardState.close();
+    await directory.close();
+  });
+
+  it("goes by the instance where an open file is not known again from the start", async () => {
+    const { runtime } = await twoDirectories();
+    // As where a system numbers files in one way for paths, and in another for open ones.
+    const files = openingBy(
+      runtime.files,
+      (file) => fileWith(file, { isInPlace: async () => false }),
+    );
+    const directory = await openDataDirectory({ ...runtime, files }, { path: "/data", nodeId: 1 });
+    const hardState = await directory.openHardState();
+    await directory.saveIdentity(directory.identity);
+    await hardState.close();
+    await directory.close();
+  });
+
+  it("says so where it goes between the look and the call", async () => {
+    const files = await twoDirectories();
+    let isInPlace = true;
+    const { runtime } = files;
+    const remove = (path: string): Promise<void> => {
+      isInPlace = false;
+      files.contents.delete("/data/identity");
+      return Promise.reject(new FileError("ENOENT", path, `No file "${path}"`));
+    };
+    const altered = { ...runtime, files: Object.assign(Object.create(files), { remove }) };
+    const directory = new OwnDirectory(altered, "/data", "instance");
+    directory.hold({ isInPlace: async () => isInPlace });
+    const losses = told(directory);
+    await assert.rejects(directory.runtime.files.remove("/data/log/1"), LostDirectoryError);
+    assert.equal(losses.length, 1);
+    assert.match(losses[0]!, /^the data directory "\/data" was removed or renamed/);
+  });
+
+  it("notices at the next look that another directory was copied over it", async () => {
+    const files = await twoDirectories();
+    const directory = await openDataDirectory(files.runtime, { path: "/data", nodeId: 1 });
+    const own = new OwnDirectory(files.runtime, "/data", directory.identity.instanceId);
+    // Whoever copies file by file leaves each one in its place.
+    own.hold({ isInPlace: async () => true });
+    const losses = told(own);
+    const before = files.contents.get("/data/identity")!;
+    await own.look();
+    assert.deepEqual(losses, []);
+    files.contents.set("/data/identity", files.contents.get("/other/identity")!);
+    await own.look();
+    assert.match(losses[0] ?? "", /was replaced by another directory/);
+    files.contents.set("/data/identity", before);
+    await own.look();
+    assert.equal(losses[1], null);
+    await directory.close();
+  });
+
+  it("reads the identity only when its stamp is new, or the mark is not in place", async () => {
+    const files = await twoDirectories();
+    const { instanceId } = await readIdentity(files.runtime, "/data");
+    let [stamp, isInPlace, reads] = ["first", true, 0];
+    const counting = openingBy(files.runtime.files, (file) => {
+      reads += 1;
+      return file;
+    });
+    const stamped = Object.assign(Object.create(counting), { stamp: async () => stamp });
+    const own = new OwnDirectory({ ...files.runtime, files: stamped }, "/data", instanceId);
+    own.hold({ isInPlace: async () => isInPlace });
+    for (let look = 0; look < 3; look += 1) assert.equal(await own.look(), null);
+    assert.equal(reads, 1);
+    isInPlace = false;
+    assert.match(await own.look() ?? "", /was replaced/);
+    isInPlace = true;
+    assert.equal(await own.look(), null);
+    files.contents.set("/data/identity", files.contents.get("/other/identity")!);
+    stamp = "second";
+    for (let look = 0; look < 2; look += 1) assert.match(await own.look() ?? "", /was replaced/);
+  });
+
+  it("heeds no look that was overtaken", async () => {
+    const files = await twoDirectories();
+    const answers: ((isInPlace: boolean) => void)[] = [];
+    const directory = new OwnDirectory(files.runtime, "/data", "another instance");
+    directory.hold({ isInPlace: () => new Promise((resolve) => answers.push(resolve)) });
+    const losses = told(directory);
+    const [early, late] = [directory.look(), directory.look()];
+    answers[1]!(false);
+    await late;
+    answers[0]!(true);
+    assert.match(await early ?? "", /was replaced/);
+    assert.equal(losses.length, 1);
+  });
+});

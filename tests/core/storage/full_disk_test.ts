@@ -1,0 +1,63 @@
+/** A log on a disk that is full. The crashes are in crash_points_test.ts. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { StorageError } from "../../../src/base/errors.ts";
+import { SegmentedLog } from "../../../src/core/storage/log/segmented_log.ts";
+import { createBatch } from "../../../src/tools/testing/log_batches.ts";
+import { readRange, syncLog } from "../../../src/tools/testing/log_contract.ts";
+import { DATA_PATH, LogMachine } from "./log/simulated_log_machine.ts";
+
+const OPTIONS = { path: DATA_PATH, segmentBytes: 64 * 1024, create: true };
+
+describe("SegmentedLog on a full disk", () => {
+  it("trap 49: stops on a full disk, and has everything when there is room", async () => {
+    const machine = new LogMachine(1, { capacityBytes: 150_000 });
+    await machine.start();
+    let durable = 0;
+    await machine.run(async () => {
+      const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
+      const fill = async () => {
+        for (let index = 1; index < 100; index += 1) {
+          log.append(createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes: 5_000 }));
+          await syncLog(log);
+          durable = index;
+        }
+      };
+      await assert.rejects(fill(), StorageError);
+      await assert.rejects(syncLog(log), StorageError);
+      await log.close();
+    });
+    assert.ok(durable >= 20 && durable < 40, `${durable} entries are durable`);
+    machine.disk.faults.capacityBytes = Infinity;
+    const runtime = machine.reboot();
+    await machine.run(async () => {
+      const log = await SegmentedLog.open(runtime, OPTIONS);
+      assert.equal(log.lastIndex, durable);
+      await readRange(log, 1, durable);
+      await log.close();
+    });
+  });
+});
+
+describe("SegmentedLog.firstIndexWithin", () => {
+  it("says how far back so many bytes of files reach", async () => {
+    const machine = new LogMachine(1);
+    await machine.start();
+    await machine.run(async () => {
+      const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
+      // Six entries a segment, so that 1, 7, 13 and 19 are first.
+      for (let index = 1; index <= 20; index += 1) {
+        log.append(createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes: 10_000 }));
+        await syncLog(log);
+      }
+      const { segmentBytes } = OPTIONS;
+      assert.equal(log.usage.segments, 4);
+      assert.equal(log.firstIndexWithin(20, 0), 19);
+      assert.equal(log.firstIndexWithin(20, segmentBytes - 1), 19);
+      assert.equal(log.firstIndexWithin(20, segmentBytes), 13);
+      assert.equal(log.firstIndexWithin(14, segmentBytes), 7);
+      assert.equal(log.firstIndexWithin(20, 9 * segmentBytes), 1);
+      await log.close();
+    });
+  });
+});

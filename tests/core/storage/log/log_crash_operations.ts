@@ -1,0 +1,52 @@
+/** The operations of a log, for crashes at every call that they make to the disk. */
+import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
+import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
+import { syncLog } from "../../../../src/tools/testing/log_contract.ts";
+import type { CrashOperation } from "../../../kit/crash_points.ts";
+import {
+  checkFound,
+  emptyTimelines,
+  growing,
+  GROWN_SEGMENT_BYTES,
+  openLog,
+  readLog,
+  runScript,
+  type Script,
+  scripts,
+} from "./log_script.ts";
+import { DATA_PATH } from "./simulated_log_machine.ts";
+
+/** One operation for each script. */
+export const logOperations: readonly CrashOperation[] = [
+  ...Object.entries(scripts).map(([name, script]) => logOperation(name, script)),
+  logOperation("grow the segments", growing, GROWN_SEGMENT_BYTES),
+];
+
+function logOperation(name: string, script: Script, segmentBytes?: number): CrashOperation {
+  return {
+    name,
+    prepare: makeDataDirectory,
+    run: async (runtime, promise) => {
+      const timelines = emptyTimelines();
+      promise(() => JSON.stringify(timelines));
+      await runScript(await openLog(runtime, segmentBytes), script, timelines);
+    },
+    recover: async (runtime) => {
+      const log = await openLog(runtime, segmentBytes);
+      return async () => JSON.stringify(await readLog(log));
+    },
+    check: (found, promise) => checkFound(JSON.parse(found), JSON.parse(promise)),
+    goOn: async (runtime) => {
+      const log = await openLog(runtime, segmentBytes);
+      log.append(createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 99 }));
+      await syncLog(log);
+      return JSON.stringify(await readLog(log));
+    },
+  };
+}
+
+/** Makes the directory that the log does not make itself. */
+export async function makeDataDirectory({ files }: Runtime): Promise<void> {
+  await files.makeDirectory(DATA_PATH);
+  await files.syncDirectory("/");
+}

@@ -1,0 +1,54 @@
+/** The log of a witness is emptied by every base: that must cost its disk little. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SEGMENT_BYTES_MIN } from "../../../../src/base/limits.ts";
+import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
+import type { SnapshotMeta } from "../../../../src/core/storage/snapshots/snapshot_format.ts";
+import { restartLogBehind } from "../../../../src/core/storage/stores.ts";
+import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
+import { syncLog } from "../../../../src/tools/testing/log_contract.ts";
+import { MemoryFiles } from "../memory_files.ts";
+
+const OPTIONS = { path: "data", segmentBytes: 4 * SEGMENT_BYTES_MIN, create: true };
+
+async function fill(log: SegmentedLog): Promise<void> {
+  const firstIndex = log.lastIndex + 1;
+  log.append(createBatch({ firstIndex, count: 60, term: 1, payloadBytes: 10_000 }));
+  await syncLog(log);
+}
+
+function restart(log: SegmentedLog, lastIncludedIndex: number): Promise<void> {
+  return restartLogBehind(log, { lastIncludedIndex, isBase: true } as SnapshotMeta);
+}
+
+test("a log often emptied begins small each time and grows; others stay large", async () => {
+  for (const isOftenEmptied of [true, false]) {
+    const log = await SegmentedLog.open(new MemoryFiles().runtime, { ...OPTIONS, isOftenEmptied });
+    await fill(log);
+    // The first takes the spare that was written already.
+    await restart(log, 100);
+    await restart(log, 200);
+    assert.equal(log.usage.bytes, isOftenEmptied ? SEGMENT_BYTES_MIN : OPTIONS.segmentBytes);
+    await fill(log);
+    assert.ok(log.usage.segments <= 5, `${log.usage.segments} segments`);
+    await log.close();
+  }
+});
+
+test("a base behind the log makes one segment; one within it leaves no entry", async () => {
+  const files = new MemoryFiles();
+  const log = await SegmentedLog.open(files.runtime, OPTIONS);
+  await fill(log);
+  const named: string[] = [];
+  const { rename } = files;
+  files.rename = (from, to) => {
+    named.push(to);
+    return rename.call(files, from, to);
+  };
+  await restart(log, 100);
+  assert.deepEqual(named, ["data/log/00000000000000000101.segment"]);
+  await fill(log);
+  await restart(log, 130);
+  assert.deepEqual([log.firstIndex, log.lastIndex], [131, 130]);
+  await log.close();
+});

@@ -1,0 +1,160 @@
+/** How much room the next segment gets, and how: filled with zeros, or reserved. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
+import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
+import { readRange, syncLog } from "../../../../src/tools/testing/log_contract.ts";
+import { DATA_PATH, LogMachine } from "./simulated_log_machine.ts";
+
+const SEGMENT_BYTES = 64 * 1024;
+const OPTIONS = { path: DATA_PATH, segmentBytes: SEGMENT_BYTES, create: true };
+
+/** The calls that made the spares. */
+interface Spares {
+  reserved: number;
+  written: number;
+}
+
+/** A log on a machine whose spares are counted. */
+async function onLog(
+  body: (log: SegmentedLog, spares: Spares, machine: LogMachine) => Promise<void>,
+  segmentBytes = SEGMENT_BYTES,
+): Promise<void> {
+  const machine = new LogMachine("spare segments");
+  await machine.start();
+  const spares: Spares = { reserved: 0, written: 0 };
+  machine.disk.faults.onCall = ({ kind, path }) => {
+    if (path.endsWith(".spare") && kind === "reserve") spares.reserved += 1;
+    if (path.endsWith(".spare") && kind === "write") spares.written += 1;
+    return "ok";
+  };
+  const isDone = await machine.run(async () => {
+    const log = await SegmentedLog.open(machine.runtime!, { ...OPTIONS, segmentBytes });
+    await body(log, spares, machine);
+    await log.close();
+  });
+  assert.ok(isDone);
+}
+
+/** Appends so many units of one entry each. */
+async function append(log: SegmentedLog, count: number, payloadBytes: number): Promise<void> {
+  for (let i = 0; i < count; i += 1) {
+    log.append(createBatch({ firstIndex: log.lastIndex + 1, count: 1, term: 1, payloadBytes }));
+    await syncLog(log);
+  }
+}
+
+test("a spare is filled with zeros while units are small", async () => {
+  await onLog(async (log, spares) => {
+    await append(log, 500, 500);
+    assert.ok(log.usage.segments >= 4, `${log.usage.segments} segments`);
+    assert.equal(spares.reserved, 0);
+    await readRange(log, 1, log.lastIndex);
+  });
+});
+
+test("a spare is only reserved while units are large, and filled again after", async () => {
+  await onLog(async (log, spares) => {
+    await append(log, 30, 20_000);
+    const large = { ...spares };
+    assert.ok(large.reserved >= 6, JSON.stringify(large));
+    // Each of the last spares was written to once: its header.
+    const segments = log.usage.segments;
+    await append(log, 30, 20_000);
+    const more = { ...spares };
+    assert.ok(more.written - large.written <= log.usage.segments - segments + 1);
+    await append(log, 300, 500);
+    const small = { ...spares };
+    await append(log, 300, 500);
+    assert.equal(spares.reserved, small.reserved, "small units again");
+    await readRange(log, 1, log.lastIndex);
+  });
+});
+
+test("trap 49: a spare whose room cannot be reserved lacks room, and is made later", async () => {
+  await onLog(async (log, spares, machine) => {
+    await append(log, 30, 20_000);
+    let shortages = 0;
+    log.watchShortage(() => shortages += 1);
+    machine.disk.faults.capacityBytes = machine.disk.usedBytes + SEGMENT_BYTES / 2;
+    const before = { ...spares };
+    const appended = append(log, 6, 20_000);
+    while (log.shortage === null) await pass(machine, 10);
+    assert.ok(spares.reserved > before.reserved, "it was asked for");
+    assert.equal(log.shortage.isDisk, true);
+    machine.disk.faults.capacityBytes = Infinity;
+    await appended;
+    await pass(machine, 60_000);
+    assert.equal(log.shortage, null);
+    assert.equal(shortages, 2, "it began and ended");
+    await readRange(log, 1, log.lastIndex);
+  });
+});
+
+/** The sizes of the files in a folder of the log, in KiB, once nothing is being prepared. */
+async function sizes(machine: LogMachine, folder: "log" | "spare"): Promise<number[]> {
+  await pass(machine, 10_000);
+  const { files } = machine.runtime!;
+  const path = `${DATA_PATH}/${folder}`;
+  const names = await files.readDirectory(path);
+  return Promise.all(names.map(async (name) => (await files.size(`${path}/${name}`))! / 1024));
+}
+
+test("segments begin with a sixteenth of their size, and double up to it", async () => {
+  await onLog(async (log, _, machine) => {
+    assert.deepEqual(await sizes(machine, "log"), [128]);
+    assert.deepEqual(await sizes(machine, "spare"), []);
+    await append(log, 90, 50_000);
+    assert.deepEqual(await sizes(machine, "log"), [128, 128, 256, 512, 1024, 2048, 2048]);
+    await readRange(log, 1, log.lastIndex);
+  }, 32 * SEGMENT_BYTES);
+});
+
+test("segments do not grow by cuts of the suffix", async () => {
+  await onLog(async (log, _, machine) => {
+    for (let round = 0; round < 4; round += 1) {
+      await append(log, 2, 100);
+      await log.truncateSuffix(log.lastIndex - 1);
+    }
+    assert.deepEqual([await sizes(machine, "log"), await sizes(machine, "spare")], [[64], [64]]);
+  }, 16 * SEGMENT_BYTES);
+});
+
+test("a log that is opened again goes on with segments as large as its last", async () => {
+  const machine = new LogMachine("opened again");
+  await machine.start();
+  const options = { ...OPTIONS, segmentBytes: 16 * SEGMENT_BYTES };
+  const isDone = await machine.run(async () => {
+    const before = await SegmentedLog.open(machine.runtime!, options);
+    await append(before, 6, 50_000);
+    await before.close();
+    const log = await SegmentedLog.open(machine.runtime!, options);
+    assert.deepEqual(await sizes(machine, "log"), [64, 64, 128, 256]);
+    assert.deepEqual(await sizes(machine, "spare"), [256]);
+    await log.close();
+  });
+  assert.ok(isDone);
+});
+
+test("trap 49: an entry larger than the spare waits for room for a larger one", async () => {
+  await onLog(async (log, _, machine) => {
+    log.watchShortage(() => {});
+    await append(log, 1, 10_000);
+    assert.deepEqual(await sizes(machine, "spare"), [64]);
+    machine.disk.faults.capacityBytes = machine.disk.usedBytes;
+    const appended = append(log, 1, 200_000);
+    await pass(machine, 60_000);
+    assert.equal(log.shortage?.neededBytes, 200 * 1024);
+    machine.disk.faults.capacityBytes = Infinity;
+    await appended;
+    assert.deepEqual(await sizes(machine, "log"), [64, 200]);
+    assert.deepEqual(await sizes(machine, "spare"), [400]);
+    assert.equal(log.shortage, null);
+    await readRange(log, 1, log.lastIndex);
+  }, 16 * SEGMENT_BYTES);
+});
+
+/** Lets so much virtual time pass. */
+function pass(machine: LogMachine, durationMs: number): Promise<void> {
+  return new Promise((resolve) => machine.runtime!.clock.setTimer(resolve, durationMs));
+}

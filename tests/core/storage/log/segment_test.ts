@@ -1,0 +1,116 @@
+/** A segment: the version in its header, and where reads of it start to walk. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { DAMAGED_DIRECTORY_FIX, programWords } from "../../../../src/base/advice.ts";
+import { putUint32 } from "../../../../src/base/bytes.ts";
+import { crc32 } from "../../../../src/base/runtime/checksum.ts";
+import { verifyRecords } from "../../../../src/core/storage/log/record.ts";
+import {
+  POINT_BYTES,
+  PositionIndex,
+  READ_ENDS_MAX,
+  segmentName,
+} from "../../../../src/core/storage/log/segment.ts";
+import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
+import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
+import { readRange, syncLog } from "../../../../src/tools/testing/log_contract.ts";
+import { MemoryFiles } from "../memory_files.ts";
+import { DATA_PATH, LogMachine } from "./simulated_log_machine.ts";
+
+const PATH = `/data/log/${segmentName(1)}`;
+const OPTIONS = { path: "/data", segmentBytes: 64 * 1024, create: true };
+
+/** A log whose only segment says that it has this version. */
+async function createVersion(version: number, { isWhole }: { isWhole: boolean }) {
+  const files = new MemoryFiles();
+  await (await SegmentedLog.open(files.runtime, OPTIONS)).close();
+  const header = files.contents.get(PATH)!.subarray(0, 512);
+  putUint32(header, 8, version);
+  if (isWhole) putUint32(header, 12, crc32(header.subarray(16), crc32(header.subarray(0, 12))));
+  return files;
+}
+
+describe("a segment header", () => {
+  it("of a newer version asks for the newer program, and names both versions", async () => {
+    const { runtime } = await createVersion(2, { isWhole: true });
+    await assert.rejects(SegmentedLog.open(runtime, OPTIONS), {
+      name: "BadDataError",
+      message:
+        `Cannot read "${PATH}": its format version is 2, but this program supports only versions up to 1`,
+      fix: ["run the newer version of the program that wrote this file"],
+    });
+  });
+
+  it("is damaged where its version changed alone, or is none", async () => {
+    for (
+      const { version, isWhole } of [{ version: 2, isWhole: false }, { version: 0, isWhole: true }]
+    ) {
+      const { runtime } = await createVersion(version, { isWhole });
+      await assert.rejects(SegmentedLog.open(runtime, OPTIONS), {
+        name: "BadDataError",
+        message: /the segment header is damaged/,
+        fix: DAMAGED_DIRECTORY_FIX.map(programWords),
+      });
+    }
+  });
+});
+
+/** A point where the record with `index` starts a unit of 512 bytes, as all before it do. */
+function pointAt(index: number) {
+  const position = index * 512;
+  return { index, position, recordsEnd: position + 100, unitEnd: position + 512 };
+}
+
+describe("PositionIndex", () => {
+  it("finds the nearest point at or before an index, be it of a unit or the end of a read", () => {
+    const points = new PositionIndex();
+    const spaced = POINT_BYTES / 512;
+    for (let index = 1; index <= 3 * spaced; index += 1) points.add(pointAt(index));
+    assert.equal(points.find(spaced).index, 1);
+    assert.equal(points.find(spaced + 5).index, spaced + 1);
+    points.addReadEnd(pointAt(spaced + 3));
+    assert.deepEqual(points.find(spaced + 5), pointAt(spaced + 3));
+    assert.deepEqual(points.find(spaced + 3), pointAt(spaced + 3));
+    assert.equal(points.find(spaced + 2).index, spaced + 1);
+    assert.equal(points.find(2 * spaced + 2).index, 2 * spaced + 1);
+  });
+
+  it("keeps the latest ends of reads, each once", () => {
+    const points = new PositionIndex();
+    points.add(pointAt(1));
+    points.addReadEnd(pointAt(2));
+    for (let read = 0; read < 3; read += 1) {
+      for (let index = 4; index < 3 + READ_ENDS_MAX; index += 1) points.addReadEnd(pointAt(index));
+    }
+    assert.equal(points.find(3).index, 2);
+    points.addReadEnd(pointAt(3 + READ_ENDS_MAX));
+    assert.equal(points.find(3).index, 1);
+    assert.equal(points.find(4).index, 4);
+  });
+});
+
+describe("SegmentedLog", () => {
+  it("goes on reading where the last read ended", async () => {
+    const machine = new LogMachine("read on");
+    await machine.start();
+    await machine.run(async () => {
+      const options = { path: DATA_PATH, segmentBytes: 64 * 1024, create: true };
+      const log = await SegmentedLog.open(machine.runtime!, options);
+      for (let index = 1; index <= 40; index += 1) {
+        log.append(createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes: 900 }));
+        await syncLog(log);
+      }
+      await readRange(log, 1, 30);
+      let reads = 0;
+      machine.disk.faults.onCall = ({ kind }) => {
+        if (kind === "read") reads += 1;
+        return "ok";
+      };
+      for (let index = 31; index <= 40; index += 1) {
+        const batch = await log.read({ firstIndex: index, lastIndex: 40, bytesMax: 1 });
+        assert.equal(verifyRecords(batch.bytes, index).lastIndex, index);
+      }
+      assert.equal(reads, 10);
+    });
+  });
+});

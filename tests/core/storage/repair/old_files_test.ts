@@ -1,0 +1,134 @@
+/** What a node puts aside by itself, and its bound; the crashes are in crash_points_test.ts. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { ASIDES_MAX } from "../../../../src/base/limits.ts";
+import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
+import { setMark } from "../../../../src/core/storage/directory/directory_steps.ts";
+import {
+  readIdentity,
+  writeIdentity,
+} from "../../../../src/core/storage/directory/identity_file.ts";
+import { readNewcomer } from "../../../../src/core/storage/directory/newcomer_file.ts";
+import { beginAside, findAsides } from "../../../../src/core/storage/repair/old_files.ts";
+import { rejoinDirectory } from "../../../../src/core/storage/repair/rejoin_directory.ts";
+import { NewerFormatError } from "../../../../src/core/storage/storage_errors.ts";
+import { encodeChecked } from "../../../../src/core/storage/checked_message.ts";
+import { FORMAT_MAX } from "../../../../src/base/types.ts";
+import { CrashDisk } from "../../../kit/crash_disk.ts";
+import { becomeMember, DIRECTORY, filesIn, putAside, WHOLE } from "./newcomer_crash_operations.ts";
+
+const { path } = DIRECTORY;
+
+function boot(): Runtime {
+  return new CrashDisk().boot("old files");
+}
+
+/** A member, and its end at a time; returns where its files are. */
+async function live(runtime: Runtime, atMs: number, isDamaged = false): Promise<string> {
+  await becomeMember(runtime, isDamaged);
+  return await putAside(runtime, atMs);
+}
+
+async function folders({ files }: Runtime): Promise<string[]> {
+  const names = await files.readDirectory(path);
+  return names.filter((name) => name.startsWith("replaced-")).map((name) => `${path}/${name}`);
+}
+
+describe("makeNewcomer", () => {
+  it("keeps all that there was, for no node to start in, and founds nothing", async () => {
+    const runtime = boot();
+    const instanceId = await becomeMember(runtime);
+    const aside = await putAside(runtime, 5, "removed");
+    assert.deepEqual(await findAsides(runtime.files, path), [
+      { name: `replaced-${instanceId}`, reason: "removed", atMs: 5, hasIdentity: true },
+    ]);
+    assert.deepEqual([await filesIn(runtime, aside), await filesIn(runtime, path)], [WHOLE, []]);
+    const { removed, clusterId } = await readIdentity(runtime, aside);
+    const newcomer = (await readNewcomer(runtime, path))!;
+    assert.deepEqual([removed, newcomer.knownClusterId], [true, clusterId]);
+    assert.notEqual(newcomer.instanceId, instanceId);
+  });
+
+  it("keeps two directories apart whose identities were damaged alike", async () => {
+    const runtime = boot();
+    assert.notEqual(await live(runtime, 1, true), await live(runtime, 2, true));
+  });
+
+  it("takes the place of a rejoin that was cut short", async () => {
+    const runtime = boot();
+    await becomeMember(runtime);
+    await setMark(runtime.files, path, "rejoining");
+    await putAside(runtime, 1);
+    await becomeMember(runtime);
+  });
+
+  it("touches nothing of a newer program", async () => {
+    const runtime = boot();
+    await becomeMember(runtime);
+    const header = { magic: "identity", formatVersion: FORMAT_MAX + 1, generation: 0 };
+    const file = await runtime.files.open(`${path}/identity`, "write");
+    file.write([encodeChecked(header, new Uint8Array(8))], 0);
+    await assert.rejects(putAside(runtime, 1), NewerFormatError);
+    assert.deepEqual([await filesIn(runtime, path), await folders(runtime)], [WHOLE, []]);
+  });
+});
+
+describe("the bound on old files", () => {
+  it("keeps the newest, and that of now whatever the clock says", async () => {
+    const runtime = boot();
+    const made: string[] = [];
+    for (const atMs of [8, 9, 10, 11, 1]) made.push(await live(runtime, atMs, atMs % 2 === 0));
+    assert.deepEqual(new Set(await folders(runtime)), new Set(made.slice(-ASIDES_MAX)));
+    for (const folder of await folders(runtime)) {
+      assert.deepEqual(await filesIn(runtime, folder), WHOLE);
+    }
+  });
+
+  it("gives up no data for directories that were removed before they took part", async () => {
+    const runtime = boot();
+    const kept = await live(runtime, 1);
+    for (const atMs of [2, 3, 4]) {
+      await becomeMember(runtime);
+      await writeIdentity(runtime, path, { ...await readIdentity(runtime, path), born: false });
+      await putAside(runtime, atMs, "removed");
+    }
+    const left = await folders(runtime);
+    assert.deepEqual([left.includes(kept), left.length], [true, ASIDES_MAX]);
+  });
+
+  it("leaves what an operator has put aside, or into such a folder", async () => {
+    const runtime = boot();
+    await becomeMember(runtime);
+    const { asidePath } = await rejoinDirectory(runtime, { ...DIRECTORY, isNeeded: true });
+    await writeIdentity(runtime, path, { ...await readIdentity(runtime, path), born: true });
+    const first = await putAside(runtime, 1);
+    await setMark(runtime.files, first, "notes.txt");
+    await runtime.files.makeDirectory(`${first}/log/copy`);
+    for (const atMs of [2, 3, 4]) await live(runtime, atMs);
+    assert.deepEqual(await filesIn(runtime, asidePath), WHOLE);
+    assert.deepEqual(await runtime.files.readDirectory(first), ["log", "notes.txt"]);
+    assert.deepEqual(await runtime.files.readDirectory(`${first}/log`), ["copy"]);
+  });
+
+  it("holds on a file system that removes no directories", async () => {
+    const whole = boot();
+    const { removeDirectory: _, ...files } = whole.files;
+    const runtime = { ...whole, files };
+    for (const atMs of [1, 2, 3, 4, 5]) await live(runtime, atMs, true);
+    const left = await Promise.all((await folders(runtime)).map((one) => filesIn(runtime, one)));
+    assert.deepEqual(left.filter(({ length }) => length > 0), [WHOLE, WHOLE]);
+  });
+
+  it("knows of the last damage, whatever completes what was begun for it", async () => {
+    const runtime = boot();
+    await runtime.files.makeDirectory(path);
+    const name = "replaced-1";
+    for (const [reason, atMs] of [["damaged", 9], ["damaged", 10], ["removed", 11]] as const) {
+      const clock = { ...runtime.clock, wallMs: () => atMs };
+      await beginAside({ ...runtime, clock }, path, { name, reason });
+    }
+    assert.deepEqual(await findAsides(runtime.files, path), [
+      { name, reason: "damaged", atMs: 11, hasIdentity: false },
+    ]);
+  });
+});

@@ -1,0 +1,21 @@
+import type { Identity } from "../../../src/core/wire/messages/storage_codec.ts";
+
+/** Node 1 of a cluster that it was formed with, which nothing has happened to yet. */
+export const SAMPLE_IDENTITY: Identity = {
+  formatVersion: 1,
+  clusterId: "c".repeat(32),
+  clusterName: "",
+  nodeId: 1,
+  instanceId: "1".repeat(32),
+  born: true,
+  members: [],
+  removed: false,
+  recovery: null,
+  formerClusterIds: [],
+  deviatesSince: 0,
+  replaces: [],
+  joinIndex: 0,
+  promiseMs: 0,
+  earlierCluster: null,
+  renumberTo: 0,
+};

@@ -1,0 +1,87 @@
+/** A snapshot that is made while it is read has the bytes of one on the disk. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { joinBytes } from "../../../../src/base/bytes.ts";
+import { StorageError } from "../../../../src/base/errors.ts";
+import { openPassingSnapshot } from "../../../../src/core/storage/snapshots/passing_snapshot.ts";
+import { verifyBackup } from "../../../../src/core/storage/snapshots/snapshot_file.ts";
+import type { StateChunks } from "../../../../src/core/storage/snapshots/snapshot_store.ts";
+import { MemoryFiles } from "../memory_files.ts";
+import { metaOf } from "./snapshot_world.ts";
+
+const CHUNK_BYTES = 256 * 1024;
+const CHUNKS = 80;
+const PIECE_BYTES = 128 * 1024;
+
+/** A state of 20 MiB, and how much of it was drawn. */
+class State {
+  drawn = 0;
+  taken = 0;
+  returned = 0;
+
+  /** `chunks` of it; the memory of each is used again. */
+  take(chunks = CHUNKS): StateChunks {
+    this.taken += 1;
+    this.drawn = 0;
+    const chunk = new Uint8Array(CHUNK_BYTES);
+    return {
+      next: () => {
+        if (this.drawn === chunks) return { done: true, value: undefined };
+        this.drawn += 1;
+        return { done: false, value: chunk.fill(this.drawn) };
+      },
+      return: () => {
+        this.returned += 1;
+        return { done: true, value: undefined };
+      },
+      giveBack: (given) => void given.fill(0),
+    };
+  }
+}
+
+function open(takeChunks: () => StateChunks) {
+  const { clock } = new MemoryFiles().runtime;
+  return openPassingSnapshot({ clock, meta: metaOf(7), takeChunks, isStopped: () => false });
+}
+
+describe("openPassingSnapshot", () => {
+  it("gives a whole snapshot, and draws no more than is read soon", async () => {
+    const state = new State();
+    const reader = await open(() => state.take());
+    const { totalBytes } = reader.snapshot;
+    assert.ok(totalBytes > CHUNKS * CHUNK_BYTES);
+    const parts: Uint8Array[] = [];
+    for (let at = 0; at < totalBytes; at += 2 * PIECE_BYTES) {
+      const next = at + PIECE_BYTES;
+      const asked = [reader.read(at, PIECE_BYTES)];
+      if (next < totalBytes) asked.push(reader.read(next, PIECE_BYTES));
+      parts.push(...await Promise.all(asked));
+      const aheadBytes = state.drawn * CHUNK_BYTES - at;
+      assert.ok(aheadBytes < 10 * 1024 * 1024, `${aheadBytes} bytes are held`);
+    }
+    await reader.close();
+    const files = new MemoryFiles();
+    files.contents.set("/saved", joinBytes(parts));
+    assert.equal((await verifyBackup(files.runtime, "/saved")).totalBytes, totalBytes);
+    assert.equal(state.taken, 2);
+  });
+
+  it("fails where the state changed meanwhile, or is read elsewhere", async () => {
+    const state = new State();
+    const reader = await open(() => state.take(state.taken === 0 ? 3 : 2));
+    await assert.rejects(reader.read(100, 100), StorageError);
+    await assert.rejects(reader.read(0, reader.snapshot.totalBytes), /The state changed/);
+  });
+
+  it("lets the state go when it is closed", async () => {
+    const state = new State();
+    const reader = await open(() => state.take());
+    assert.equal((await reader.read(0, 100)).length, 100);
+    const rest = assert.rejects(reader.read(100, 20 * 1024 * 1024), StorageError);
+    await reader.close();
+    await rest;
+    while (state.returned === 0) {
+      await new Promise((resolve) => queueMicrotask(() => resolve(null)));
+    }
+  });
+});

@@ -1,0 +1,87 @@
+/** What fits together at a start, for every way in which log, snapshot and hard state can meet. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { BadDataError } from "../../../src/base/errors.ts";
+import type { Log } from "../../../src/core/storage/log/log.ts";
+import type { MemoryLog } from "../../../src/core/storage/log/memory_log.ts";
+import type { SnapshotMeta } from "../../../src/core/storage/snapshots/snapshot_format.ts";
+import { checkNoGap, checkTerm, discardStaleLog } from "../../../src/core/storage/stores.ts";
+import { foundLog, snapshotAt } from "./found_log.ts";
+
+/** Empties `log` if it does not go on from the snapshot, and tells whether. */
+async function isDiscarded(log: MemoryLog, snapshot: SnapshotMeta): Promise<boolean> {
+  const firstBefore = log.firstIndex;
+  const discarded = await discardStaleLog(log, snapshot);
+  if (!discarded) assert.equal(log.firstIndex, firstBefore);
+  return discarded;
+}
+
+describe("checkNoGap", () => {
+  it("accepts a log that starts at its first entry, or at most behind the snapshot", async () => {
+    checkNoGap(await foundLog(1, [1, 1]), null);
+    checkNoGap(await foundLog(1, [1, 1]), snapshotAt(2));
+    checkNoGap(await foundLog(11, [3]), snapshotAt(10));
+    checkNoGap(await foundLog(5, [3]), snapshotAt(10));
+  });
+
+  it("refuses a log that starts behind a gap", async () => {
+    const cases: [Log, SnapshotMeta | null][] = [
+      [await foundLog(2, [1]), null],
+      [await foundLog(12, [3]), snapshotAt(10)],
+    ];
+    for (const [log, snapshot] of cases) {
+      assert.throws(() => checkNoGap(log, snapshot), BadDataError);
+    }
+  });
+});
+
+describe("discardStaleLog", () => {
+  it("keeps a log that holds the last entry of the snapshot, or starts behind it", async () => {
+    assert.equal(await isDiscarded(await foundLog(1, [1, 2, 3]), snapshotAt(3)), false);
+    assert.equal(await isDiscarded(await foundLog(2, [3, 3, 4]), snapshotAt(3)), false);
+    assert.equal(await isDiscarded(await foundLog(4, [3, 4]), snapshotAt(3)), false);
+    assert.equal(await isDiscarded(await foundLog(4, []), snapshotAt(3)), false);
+  });
+
+  it("trap 44: empties a log that ends before the snapshot", async () => {
+    for (
+      const found of [await foundLog(1, [1, 1]), await foundLog(1, []), await foundLog(5, [3])]
+    ) {
+      const log = found as MemoryLog;
+      assert.equal(await isDiscarded(log, snapshotAt(9)), true);
+      assert.deepEqual([log.firstIndex, log.lastIndex], [10, 9]);
+      // It is durable, and the next start finds nothing to do.
+      assert.equal(await isDiscarded(log.crash(), snapshotAt(9)), false);
+    }
+  });
+
+  it("trap 43, trap 44: empties a log with another entry where the snapshot ends", async () => {
+    for (const terms of [[1, 1, 2, 2, 2], [1, 1, 4, 4], [1, 1, 2]]) {
+      const log = await foundLog(1, terms);
+      assert.equal(await isDiscarded(log, snapshotAt(3)), true, terms.join(" "));
+      assert.deepEqual([log.firstIndex, log.lastIndex], [4, 3]);
+    }
+  });
+});
+
+describe("checkTerm", () => {
+  it("refuses a term below that of the last entry", async () => {
+    const log = await foundLog(1, [1, 3]);
+    checkTerm({ currentTerm: 3, votedFor: 0 }, log, null);
+    checkTerm({ currentTerm: 0, votedFor: 0 }, await foundLog(1, []), null);
+    assert.throws(() => checkTerm({ currentTerm: 2, votedFor: 0 }, log, null), {
+      name: "BadDataError",
+      message:
+        "The hard state (term and vote) is older than the log: its term is 2, but entry 2 has term 3",
+    });
+  });
+
+  it("refuses a term below that of the snapshot", async () => {
+    const log = await foundLog(11, []);
+    checkTerm({ currentTerm: 3, votedFor: 0 }, log, snapshotAt(10));
+    assert.throws(() => checkTerm({ currentTerm: 2, votedFor: 0 }, log, snapshotAt(10)), {
+      message:
+        "The hard state (term and vote) is older than the log: its term is 2, but entry 10 has term 3",
+    });
+  });
+});

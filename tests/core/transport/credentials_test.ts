@@ -1,0 +1,91 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, it } from "node:test";
+import { InvalidRequestError } from "../../../src/base/errors.ts";
+import { detectRuntime } from "../../../src/base/runtime/detect.ts";
+import { NetworkError, type TlsFacts, type TlsOptions } from "../../../src/base/runtime/runtime.ts";
+import {
+  checkTlsSource,
+  Credentials,
+  type TlsSource,
+} from "../../../src/core/transport/credentials.ts";
+
+const { clock, files } = await detectRuntime();
+
+/** Stands for a certificate or a key: those with one text fit each other. */
+function pem(label: string, text: string): string {
+  return `-----BEGIN ${label}-----\n${btoa(text)}\n-----END ${label}-----\n`;
+}
+
+/** Knows which key is whose, and nothing else. */
+const network = {
+  examineTls: ({ certificate, key }: TlsOptions): Promise<TlsFacts> =>
+    certificate.replaceAll("CERTIFICATE", "PRIVATE KEY") === key
+      ? Promise.resolve({} as TlsFacts)
+      : Promise.reject(new NetworkError("ETLSOPTIONS", "the key does not match the certificate")),
+};
+
+describe("Credentials", () => {
+  let directory = "";
+
+  beforeEach(() => {
+    directory = mkdtempSync(join(tmpdir(), "raft-credentials-"));
+    writeFileSync(join(directory, "ca.crt"), pem("CERTIFICATE", "authority"));
+  });
+
+  afterEach(() => rmSync(directory, { recursive: true }));
+
+  function write(name: string, text: string): void {
+    const label = name.endsWith(".key") ? "PRIVATE KEY" : "CERTIFICATE";
+    writeFileSync(join(directory, "new"), pem(label, text));
+    renameSync(join(directory, "new"), join(directory, name));
+  }
+
+  function open(holder: "node" | "client", source: TlsSource = { directory }): Credentials {
+    return new Credentials(source, { holder, clock, network, files });
+  }
+
+  it("are the pair of the holder, or the one that is there", async () => {
+    const certificateOf = async (holder: "node" | "client") =>
+      atob((await open(holder).latest()).certificate.split("\n")[1]!);
+    for (const name of ["node", "tls"]) {
+      write(`${name}.crt`, name);
+      write(`${name}.key`, name);
+    }
+    assert.deepEqual([await certificateOf("node"), await certificateOf("client")], ["node", "tls"]);
+    write("client.crt", "client");
+    write("client.key", "client");
+    assert.deepEqual([await certificateOf("node"), await certificateOf("client")], [
+      "node",
+      "client",
+    ]);
+  });
+
+  it("are read again, and stay as they were until both files are new", async () => {
+    write("node.crt", "one");
+    write("node.key", "one");
+    const credentials = open("node");
+    const seen: string[] = [];
+    credentials.follow(({ key }) => seen.push(atob(key.split("\n")[1]!)));
+    assert.equal(await credentials.read(), true);
+    assert.equal(await credentials.read(), false);
+    write("node.key", "two");
+    await assert.rejects(credentials.read(), /the key does not match the certificate/);
+    assert.equal((await credentials.latest()).key, pem("PRIVATE KEY", "one"));
+    write("node.crt", "two");
+    assert.equal(await credentials.read(), true);
+    assert.deepEqual(seen, ["one", "two"]);
+  });
+
+  it("say which file is missing", async () => {
+    await assert.rejects(open("node").read(), /node\.crt/);
+    const part = { caFile: join(directory, "ca.crt") };
+    await assert.rejects(open("node", part).read(), /no file was given for the certificate/);
+    const wrong = [{}, { directory: 1 }, { ca: "", key: "" }, "tls"] as unknown as TlsSource[];
+    for (const source of wrong) {
+      assert.throws(() => checkTlsSource(source), InvalidRequestError);
+    }
+  });
+});

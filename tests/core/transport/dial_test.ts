@@ -1,0 +1,151 @@
+/** Dialing a node: the connection, the hello and its answer, each in its time. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { SimulatedRuntime } from "../../../src/tools/simulator/world/simulated_runtime.ts";
+import { askNode } from "../../../src/core/transport/ask_node.ts";
+import { type AnsweredConnection, Dial } from "../../../src/core/transport/dial.ts";
+import { writeTlsRefusal } from "../../../src/core/transport/tls_refusal.ts";
+import { encodePeerMessage } from "../../../src/core/wire/messages/peer_codec.ts";
+import {
+  HandListener,
+  helloFrom,
+  PORT,
+  replyBytes,
+  replyOf,
+  TransportWorld,
+} from "./transport_world.ts";
+
+/** Node 1, which dials node 2, which the test plays. */
+class DialWorld extends TransportWorld {
+  readonly node: SimulatedRuntime = this.boot(1);
+  readonly peer: HandListener = new HandListener();
+
+  /** Node 2 answers each connection with these bytes. */
+  async listen(answer: Uint8Array): Promise<void> {
+    await this.result(this.peer.listen(this, this.boot(2), (end) => end.write(answer)));
+  }
+
+  /** Dials node 2. */
+  dial(): Dial {
+    return new Dial(this.node, {
+      address: `node-2:${PORT}`,
+      timeoutMs: 1_000,
+      answerTimeoutMs: 2_000,
+      greeting: () => encodePeerMessage({ type: "hello", hello: helloFrom(1, 2) }),
+    });
+  }
+}
+
+/** A world whose node 2 answers so. */
+async function start(seed: string, answer: Uint8Array): Promise<DialWorld> {
+  const world = new DialWorld(seed);
+  await world.listen(answer);
+  return world;
+}
+
+describe("Dial", () => {
+  it("hands the connection over with the answer, a refusal too, and what came behind", async () => {
+    const reply = replyOf(2, "notReady");
+    const world = await start("answer", new Uint8Array([...replyBytes(reply), 7, 7, 7]));
+    const dial = world.dial();
+    assert.equal(dial.reachedAtMs, null);
+    const later: number[] = [];
+    const taken = dial.answered.then((connection: AnsweredConnection) => {
+      connection.handOver({ data: (chunk) => void later.push(...chunk), closed: () => {} });
+      return connection;
+    });
+    const { reply: answered, decoder } = await world.result(taken);
+    assert.deepEqual([answered, [...decoder.takeRest()]], [reply, [7, 7, 7]]);
+    await world.until(() => world.peer.last.received.length === 1);
+    assert.deepEqual(world.peer.last.received, [{ type: "hello", hello: helloFrom(1, 2) }]);
+    assert.ok(dial.reachedAtMs !== null);
+    world.peer.last.write(Uint8Array.of(8));
+    await world.until(() => later.length === 1);
+  });
+
+  for (
+    const [name, answer, reason] of [
+      ["what is no answer", new TextEncoder().encode("HTTP/1.1 400 Bad"), /HTTP response/],
+      [
+        "another message",
+        encodePeerMessage({ type: "hello", hello: helloFrom(2, 1) }),
+        /expected the handshake reply/,
+      ],
+      ["silence", new Uint8Array(0), /no handshake response within 2000 ms/],
+    ] as const
+  ) {
+    it(`ends the connection on ${name}`, async () => {
+      const world = await start(name, answer);
+      await assert.rejects(world.result(world.dial().answered), { message: reason });
+      await world.until(() => world.peer.last.isClosed);
+    });
+  }
+
+  it("fails for the sake of TLS where that is the answer, which names no node", async () => {
+    const world = await start("tls", writeTlsRefusal("it requires a certificate"));
+    const expected = { code: "ETLSCERTIFICATE", message: "it requires a certificate" };
+    await assert.rejects(world.result(world.dial().answered), expected);
+    await world.until(() => world.peer.last.isClosed);
+  });
+
+  it("tells that the other side closed", async () => {
+    const world = await start("closed", new Uint8Array(0));
+    const { answered } = world.dial();
+    await world.until(() => world.peer.ends.length === 1);
+    world.peer.last.stream.close();
+    await assert.rejects(world.result(answered), { code: "EPIPE" });
+  });
+
+  it("is heard of no more once it was abandoned", async () => {
+    const world = await start("abandoned", new Uint8Array(0));
+    const dial = world.dial();
+    let isSettled = false;
+    dial.answered.finally(() => void (isSettled = true));
+    await world.until(() => dial.reachedAtMs !== null && world.peer.ends.length === 1);
+    dial.abandon();
+    await world.until(() => world.peer.last.isClosed);
+    world.dial().abandon();
+    await world.pass(10_000);
+    assert.equal(isSettled, false);
+    assert.equal(world.world.network.connectionCount, 0);
+  });
+});
+
+describe("askNode", () => {
+  const question = { address: `node-2:${PORT}`, hello: helloFrom(1, 2), ask: () => null };
+
+  it("closes the connection once it has its answer", async () => {
+    const world = await start("asked", replyBytes(replyOf(2)));
+    const times = { connectTimeoutMs: 1_000, timeoutMs: 1_000 };
+    const outcome = await world.result(askNode(world.node, { ...question, ...times }));
+    assert.deepEqual(outcome, { reply: replyOf(2), answer: null });
+    await world.until(() => world.peer.last.isClosed);
+  });
+
+  it("gives up after its time, and at a signal, without waiting for the other side", async () => {
+    const world = await start("mute", new Uint8Array(0));
+    const { network } = world.node;
+    const dial = network.connect.bind(network);
+    let destroyed = 0;
+    network.connect = async (options) => {
+      const stream = await dial(options);
+      const destroy = stream.destroy.bind(stream);
+      stream.destroy = () => {
+        destroyed += 1;
+        destroy();
+      };
+      return stream;
+    };
+    const times = { connectTimeoutMs: 1_000, timeoutMs: 3_000 };
+    const closing = new AbortController();
+    for (const signal of [undefined, closing.signal]) {
+      const asked = askNode(world.node, { ...question, ...times, ...(signal && { signal }) });
+      const startMs = world.nowMs;
+      if (signal !== undefined) closing.abort();
+      await assert.rejects(world.result(asked), { message: "no response within 3000 ms" });
+      assert.equal(world.nowMs - startMs >= 3_000, signal === undefined);
+      await world.until(() => world.peer.ends.every(({ isClosed }) => isClosed));
+    }
+    assert.equal(destroyed, 1, "the second one was dialed no further");
+  });
+});

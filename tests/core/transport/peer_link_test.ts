@@ -1,0 +1,512 @@
+/** The connection that a node dials: said hello on, sent on, given up and dialed again. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { AppendEntriesRequest } from "../../../src/core/consensus/messages.ts";
+import { DeniedError } from "../../../src/base/errors.ts";
+import {
+  HELLO_TIMEOUT_MS,
+  UNRECEIVED_BYTES_MAX,
+  WRITE_BUFFER_BYTES_MAX,
+} from "../../../src/base/limits.ts";
+import { createBatch } from "../../../src/tools/testing/log_batches.ts";
+import type { SimulatedRuntime } from "../../../src/tools/simulator/world/simulated_runtime.ts";
+import { PeerLink } from "../../../src/core/transport/peer_link.ts";
+import { type HelloReply, SIGN_OF_LIFE_PROTOCOL } from "../../../src/core/wire/messages/hello.ts";
+import { encodePeerMessage } from "../../../src/core/wire/messages/peer_codec.ts";
+import {
+  type HandEnd,
+  HandListener,
+  helloFrom,
+  PORT,
+  replyBytes,
+  replyOf,
+  TransportWorld,
+} from "./transport_world.ts";
+import { appendEntries } from "../../kit/core_messages.ts";
+
+const SILENCE_MS = 3_000;
+
+/** Node 1 with a link to node 2, which the test plays. */
+class LinkWorld extends TransportWorld {
+  readonly events: string[] = [];
+  readonly errors: Error[] = [];
+  /** When each failure was reported. */
+  readonly failedAtMs: number[] = [];
+  readonly replies: HelloReply[] = [];
+  readonly peer: HandListener = new HandListener();
+  readonly node: SimulatedRuntime;
+  readonly peerRuntime: SimulatedRuntime;
+
+  constructor(seed: string) {
+    super(seed);
+    this.node = this.boot(1);
+    this.peerRuntime = this.boot(2);
+  }
+
+  /** Dials. */
+  link(): PeerLink {
+    return new PeerLink({
+      runtime: this.node,
+      peer: { id: 2, address: `node-2:${PORT}` },
+      counts: { sentBytes: 0, receivedBytes: 0, droppedCount: 0, roundTrips: { add: () => {} } },
+      silenceMs: SILENCE_MS,
+      unreceivedBytesMax: UNRECEIVED_BYTES_MAX,
+      handler: {
+        hello: () => helloFrom(1, 2),
+        connected: (_, reply) => {
+          this.events.push("connected");
+          this.replies.push(reply);
+        },
+        refused: (_, reply) => {
+          this.events.push("refused");
+          this.replies.push(reply);
+        },
+        lost: () => this.events.push("lost"),
+      },
+      failed: (error) => {
+        this.errors.push(error);
+        this.failedAtMs.push(this.nowMs);
+      },
+    });
+  }
+
+  /** Lets node 2 listen and answer each hello with `answer`, or not at all. */
+  async listen(answer: Uint8Array | null = replyBytes(replyOf(2))): Promise<void> {
+    const greeting = this.peer.listen(this, this.peerRuntime, (end) => {
+      if (answer !== null) end.write(answer);
+    });
+    await this.result(greeting);
+  }
+
+  /** A link whose hello was accepted. */
+  async connected(): Promise<PeerLink> {
+    await this.listen();
+    const link = this.link();
+    await this.until(() => link.isConnected);
+    return link;
+  }
+}
+
+/** The pauses between the times of `list`. */
+function pauses(list: readonly number[]): number[] {
+  return list.slice(1).map((atMs, i) => atMs - list[i]!);
+}
+
+/** Checks that pauses double from 25 to 50 ms up to 500 to 1000 ms, with `extraMs` on top. */
+function assertBackedOff(pausesMs: readonly number[], extraMs: number): void {
+  for (const [i, pauseMs] of pausesMs.entries()) {
+    const boundMs = Math.min(50 * 2 ** i, 1_000);
+    const fits = pauseMs >= boundMs / 2 && pauseMs <= boundMs + extraMs;
+    assert.ok(fits, `pause ${i} is ${pauseMs} ms: want ${boundMs / 2} to ${boundMs}`);
+  }
+}
+
+function readRequest(readId: number) {
+  return { type: "readIndexRequest", term: 1, readId } as const;
+}
+
+/** An AppendEntries with one record of so many bytes. */
+function appendOne(payloadBytes: number, index = 1) {
+  const batch = createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes });
+  const message: AppendEntriesRequest = {
+    ...appendEntries({ prevLogIndex: index - 1 }),
+    entries: {
+      firstIndex: index,
+      lastIndex: index,
+      termRuns: [],
+      configurations: [],
+      source: null,
+    },
+  };
+  return { message, records: [batch.bytes] };
+}
+
+describe("PeerLink", () => {
+  it("dials, says hello and is connected when the peer accepts", async () => {
+    const world = new LinkWorld("hello");
+    const link = await world.connected();
+    await world.until(() => world.peer.last.received.length === 1);
+    assert.deepEqual(world.peer.last.received, [{ type: "hello", hello: helloFrom(1, 2) }]);
+    assert.deepEqual(world.replies, [replyOf(2)]);
+    assert.deepEqual(link.reply, replyOf(2));
+    assert.equal(link.address, "node-2:7238");
+  });
+
+  it("redials with growing pauses where nobody listens, and without an end", async () => {
+    const world = new LinkWorld("refused");
+    const link = world.link();
+    await world.until(() => world.errors.length === 12);
+    assertBackedOff(pauses(world.failedAtMs), 20);
+    assert.match(world.errors[11]!.message, /ECONNREFUSED/);
+    assert.deepEqual(world.events, []);
+    await world.listen();
+    await world.until(() => link.isConnected, 2_000);
+  });
+
+  it("starts with short pauses again after it was connected", async () => {
+    const world = new LinkWorld("reset");
+    const link = world.link();
+    await world.until(() => world.errors.length === 8);
+    await world.listen();
+    await world.until(() => link.isConnected);
+    await world.result(world.peer.close());
+    const failuresBefore = world.errors.length;
+    world.peer.last.stream.destroy();
+    const lostAtMs = world.nowMs;
+    await world.until(() => world.errors.length === failuresBefore + 3);
+    assert.deepEqual(world.events, ["connected", "lost"]);
+    const [first, ...later] = world.failedAtMs.slice(failuresBefore);
+    assert.ok(first! - lostAtMs <= 80, `the first redial came after ${first! - lostAtMs} ms`);
+    assert.ok(pauses([first!, ...later]).every((pauseMs) => pauseMs <= 220));
+  });
+
+  it("reports a refusal, and dials again ever more slowly", async () => {
+    const world = new LinkWorld("denied");
+    await world.listen(replyBytes(replyOf(2, "wrongInstance")));
+    const link = world.link();
+    await world.until(() => world.peer.ends.length === 8);
+    assertBackedOff(pauses(world.peer.dialedAtMs), 40);
+    assert.equal(link.isConnected, false);
+    assert.deepEqual([...new Set(world.events)], ["refused"]);
+    assert.equal(world.replies[0]!.refusal, "wrongInstance");
+    assert.ok(world.errors[0] instanceof DeniedError);
+    assert.equal(world.errors[0]!.message, "not here");
+  });
+
+  it("gives up a peer that does not answer the hello, and dials it again", async () => {
+    const world = new LinkWorld("mute");
+    await world.listen(null);
+    const link = world.link();
+    await world.until(() => world.errors.length === 1, HELLO_TIMEOUT_MS + 1_000);
+    assert.ok(world.nowMs >= HELLO_TIMEOUT_MS, `gave up after ${world.nowMs} ms`);
+    assert.match(world.errors[0]!.message, /no handshake response within 5000 ms/);
+    await world.until(() => world.peer.ends.length === 2);
+    assert.equal(world.peer.ends[0]!.isClosed, true);
+    world.peer.last.write(replyBytes(replyOf(2)));
+    await world.until(() => link.isConnected);
+    await world.pass(2 * HELLO_TIMEOUT_MS);
+    assert.equal(link.isConnected, true, "the answer did not stop the clock of the hello");
+  });
+
+  it("gives up a dial that nobody answers", async () => {
+    const world = new LinkWorld("unplugged");
+    await world.listen();
+    world.world.network.cut({ from: ["node-1"], to: ["node-2"] });
+    const link = world.link();
+    await world.until(() => world.errors.length === 1, HELLO_TIMEOUT_MS + 1_000);
+    assert.match(world.errors[0]!.message, /ETIMEDOUT/);
+    world.world.network.mendAll();
+    await world.until(() => link.isConnected);
+  });
+
+  for (
+    const [name, bytes, reason] of [
+      ["bytes that are no message", new TextEncoder().encode("HTTP/1.1 400 Bad"), /HTTP/],
+      ["a second hello reply", replyBytes(replyOf(2)), /sent a helloReply instead/],
+    ] as const
+  ) {
+    it(`trap 55: closes on ${name}, and dials again`, async () => {
+      const world = new LinkWorld(name);
+      const link = await world.connected();
+      world.peer.last.write(bytes);
+      await world.until(() => world.events.includes("lost"));
+      assert.match(world.errors[0]!.message, reason);
+      await world.until(() => link.isConnected);
+      assert.equal(world.peer.ends.length, 2);
+    });
+  }
+
+  it("drops what is sent while no connection stands, also later", async () => {
+    const world = new LinkWorld("drop");
+    const link = world.link();
+    link.send(readRequest(1), []);
+    link.flush();
+    await world.listen();
+    await world.until(() => link.isConnected);
+    link.send(readRequest(2), []);
+    link.flush();
+    await world.until(() => world.peer.last.received.length === 2);
+    assert.deepEqual(world.peer.last.received[1], readRequest(2));
+  });
+
+  it("drops what is sent before the peer has accepted", async () => {
+    const world = new LinkWorld("early");
+    await world.listen(null);
+    const link = world.link();
+    await world.until(() => world.peer.ends.length === 1 && world.peer.last.received.length === 1);
+    link.send(readRequest(1), []);
+    link.flush();
+    world.peer.last.write(replyBytes(replyOf(2)));
+    await world.until(() => link.isConnected);
+    link.send(readRequest(2), []);
+    link.flush();
+    await world.until(() => world.peer.last.received.length === 2);
+    assert.deepEqual(world.peer.last.received[1], readRequest(2));
+  });
+
+  it("does not send on a new connection what was queued for the old one", async () => {
+    const world = new LinkWorld("stale");
+    const link = await world.connected();
+    link.send(readRequest(1), []);
+    const large = appendOne(100_000);
+    link.send(large.message, large.records);
+    link.send(readRequest(3), []);
+    world.peer.last.stream.destroy();
+    await world.until(() => world.events.includes("lost"));
+    await world.until(() => link.isConnected);
+    link.send(readRequest(2), []);
+    link.flush();
+    await world.until(() => world.peer.last.received.length === 2);
+    assert.deepEqual(world.peer.last.types, ["hello", "readIndexRequest"]);
+    assert.deepEqual(world.peer.last.received[1], readRequest(2));
+  });
+
+  it("keeps the order of small and large messages", async () => {
+    const world = new LinkWorld("order");
+    const link = await world.connected();
+    for (const [i, payloadBytes] of [10, 200_000, 10, 300_000].entries()) {
+      const { message, records } = appendOne(payloadBytes, 1 + 2 * i);
+      link.send(message, records);
+      link.send(readRequest(2 + 2 * i), []);
+    }
+    link.flush();
+    await world.until(() => world.peer.last.received.length === 9);
+    const order = world.peer.last.received.slice(1).map((frame) =>
+      frame.type === "appendEntriesRequest"
+        ? frame.prevLogIndex + 1
+        : "readId" in frame
+        ? frame.readId
+        : 0
+    );
+    assert.deepEqual(order, [1, 2, 3, 4, 5, 6, 7, 8]);
+  });
+
+  for (const how of ["refuses", "does not answer"] as const) {
+    it(`sends large messages on the first connection where a peer ${how} a second`, async () => {
+      const world = new LinkWorld(how);
+      const greeting = world.peer.listen(world, world.peerRuntime, (end) => {
+        const isFirst = world.peer.ends.length === 1;
+        if (isFirst) end.write(replyBytes({ ...replyOf(2), protocol: SIGN_OF_LIFE_PROTOCOL }));
+        else if (how === "refuses") end.write(replyBytes(replyOf(2, "tooManyConnections")));
+      });
+      await world.result(greeting);
+      const link = world.link();
+      await world.until(() => link.isConnected);
+      for (const index of [1, 2]) {
+        const { message, records } = appendOne(500_000, index);
+        link.send(message, records);
+        link.flush();
+      }
+      await world.pass(SILENCE_MS / 2);
+      link.checkSilence();
+      const entries = () =>
+        world.peer.ends[0]!.received.flatMap((frame) =>
+          frame.type === "appendEntriesRequest" && frame.entryCount > 0 ? [frame.prevLogIndex] : []
+        );
+      await world.until(() => entries().length === 2, 1_000);
+      assert.deepEqual(entries(), [0, 1]);
+      assert.deepEqual([world.events, world.errors], [["connected"], []]);
+    });
+  }
+
+  it("needs no second connection for what a quick line carries at once", async () => {
+    const world = new LinkWorld("quick");
+    await world.listen(replyBytes({ ...replyOf(2), protocol: SIGN_OF_LIFE_PROTOCOL }));
+    const link = world.link();
+    await world.until(() => link.isConnected);
+    const send = (payloadBytes: number, index: number): void => {
+      const { message, records } = appendOne(payloadBytes, index);
+      link.send(message, records);
+      link.flush();
+    };
+    send(200_000, 1);
+    await world.pass(60);
+    const sign = { type: "signOfLife", receivedBytes: 200_000, intervalMs: 500 } as const;
+    world.peer.last.write(encodePeerMessage(sign));
+    await world.pass(10);
+    send(500_000, 2);
+    await world.pass(100);
+    assert.equal(world.peer.ends.length, 1);
+  });
+
+  it("closes on a peer that does not read, before memory runs full", async () => {
+    const world = new LinkWorld("slow");
+    const link = await world.connected();
+    world.peer.last.stream.pause();
+    const { message, records } = appendOne(4 * 1024 * 1024);
+    let sent = 0;
+    for (; world.errors.length === 0 && sent < 100; sent += 1) {
+      link.send(message, records);
+      link.flush();
+    }
+    assert.match(world.errors[0]!.message, /Peer 2 reads too slowly: closing the connection/);
+    const bytes = sent * records[0]!.length;
+    assert.ok(bytes > WRITE_BUFFER_BYTES_MAX && bytes < 1.2 * WRITE_BUFFER_BYTES_MAX, `${bytes}`);
+    await world.until(() => world.events.includes("lost"));
+    await world.until(() => link.isConnected);
+  });
+
+  it("gives up a connection on which nothing is answered, and only then", async () => {
+    const world = new LinkWorld("half open");
+    const link = await world.connected();
+    await world.pass(10_000);
+    link.checkSilence();
+    await world.pass(100);
+    assert.equal(link.isConnected, true, "nothing was asked, so nothing is owed");
+
+    link.send(readRequest(1), []);
+    link.flush();
+    await world.pass(2_900);
+    link.checkSilence();
+    assert.deepEqual(world.events, ["connected"]);
+    link.heard(1);
+    await world.pass(200);
+    link.checkSilence();
+    await world.pass(100);
+    assert.deepEqual(world.events, ["connected"], "the peer was heard meanwhile");
+
+    link.send(readRequest(2), []);
+    link.flush();
+    await world.pass(3_100);
+    link.checkSilence();
+    await world.until(() => world.events.includes("lost"), 100);
+    await world.until(() => link.isConnected);
+  });
+
+  it("gives up a connection without signs of life, whatever is heard elsewhere", async () => {
+    const world = new LinkWorld("signs");
+    await world.listen(replyBytes({ ...replyOf(2), protocol: SIGN_OF_LIFE_PROTOCOL }));
+    const link = world.link();
+    await world.until(() => link.isConnected);
+    const sign = (receivedBytes: number) =>
+      world.peer.last.write(
+        encodePeerMessage({ type: "signOfLife", receivedBytes, intervalMs: 500 }),
+      );
+    const spend = async (durationMs: number) => {
+      for (let spentMs = 0; spentMs < durationMs; spentMs += 100) {
+        await world.pass(100);
+        link.heard(1);
+        link.checkSilence();
+      }
+    };
+    for (let round = 0; round < 10; round += 1) {
+      sign(0);
+      await spend(2_500);
+    }
+    assert.deepEqual(world.events, ["connected"], "it is idle, and stands");
+    await spend(600);
+    await world.until(() => world.events.length === 3, 100);
+    assert.deepEqual(world.events, ["connected", "lost", "connected"]);
+    assert.match(world.errors[0]!.message, /Peer 2 unresponsive for 3/);
+
+    // The peer is heard on this connection, and what is sent to it does not arrive.
+    link.send(readRequest(1), []);
+    link.flush();
+    for (let round = 0; round < 2; round += 1) {
+      await spend(1_000);
+      sign(0);
+    }
+    assert.equal(world.events.length, 3);
+    await spend(1_100);
+    await world.until(() => world.events.length === 5, 100);
+  });
+
+  it("waits longer for a peer whose signs of life come more seldom", async () => {
+    const world = new LinkWorld("seldom");
+    await world.listen(replyBytes({ ...replyOf(2), protocol: SIGN_OF_LIFE_PROTOCOL }));
+    const link = world.link();
+    await world.until(() => link.isConnected);
+    world.peer.last.write(
+      encodePeerMessage({ type: "signOfLife", receivedBytes: 0, intervalMs: 5_000 }),
+    );
+    await world.pass(19_000);
+    link.checkSilence();
+    await world.pass(1_500);
+    assert.deepEqual(world.events, ["connected"]);
+    link.checkSilence();
+    await world.until(() => world.events.includes("lost"), 100);
+  });
+
+  it("does not wait for a dial that met a machine without power, once it is back", async () => {
+    const world = new LinkWorld("power");
+    const machine = world.world.machines[1]!;
+    machine.crash("power_loss");
+    const link = world.link();
+    await world.pass(1_000);
+    const greet = (end: HandEnd) => end.write(replyBytes(replyOf(2)));
+    await world.result(world.peer.listen(world, machine.boot(), greet));
+    const atMs = world.nowMs;
+    link.hurry();
+    await world.until(() => link.isConnected);
+    assert.ok(world.nowMs - atMs < 50, `connected after ${world.nowMs - atMs} ms`);
+    await world.pass(2 * HELLO_TIMEOUT_MS);
+    assert.deepEqual([world.events, world.errors], [["connected"], []]);
+    assert.equal(world.world.network.connectionCount, 1);
+  });
+
+  it("uses whichever of two dials gets through first", async () => {
+    const world = new LinkWorld("race");
+    await world.listen();
+    world.world.network.link("node-1", "node-2").stall(100);
+    const link = world.link();
+    await world.pass(60);
+    link.hurry();
+    await world.until(() => link.isConnected);
+    await world.pass(2 * HELLO_TIMEOUT_MS);
+    assert.deepEqual([world.events, world.errors], [["connected"], []]);
+    assert.equal(world.world.network.connectionCount, 1);
+    assert.equal(world.peer.ends.filter(({ types }) => types.includes("hello")).length, 1);
+  });
+
+  it("redials at once when the peer shows that it is there", async () => {
+    const world = new LinkWorld("hurry");
+    const link = world.link();
+    await world.until(() => world.errors.length === 10);
+    await world.listen();
+    const atMs = world.nowMs;
+    link.hurry();
+    await world.until(() => link.isConnected);
+    assert.ok(world.nowMs - atMs < 50, `connected after ${world.nowMs - atMs} ms`);
+    link.hurry();
+    await world.pass(5_000);
+    assert.equal(world.peer.ends.length, 1, "a link that stands is left alone");
+  });
+
+  it("calls off the dials that have reached nobody yet when it is closed", async () => {
+    const world = new LinkWorld("called off");
+    const signals: (AbortSignal | undefined)[] = [];
+    // As with a peer that takes the connection and is silent in the handshake of TLS.
+    world.node.network.connect = ({ signal }) => new Promise(() => signals.push(signal));
+    const link = world.link();
+    await world.result(new Promise<void>((resolve) => world.node.clock.setTimer(resolve, 1_000)));
+    link.hurry();
+    link.close();
+    assert.deepEqual(signals.map((signal) => signal?.aborted), [true, true]);
+  });
+
+  it("dials no more when it is closed: connected, in a pause, or while dialing", async () => {
+    const world = new LinkWorld("close");
+    const pausing = world.link();
+    await world.until(() => world.errors.length === 3);
+    pausing.close();
+    await world.listen();
+    await world.pass(5_000);
+    assert.equal(world.peer.ends.length, 0);
+
+    const dialing = world.link();
+    dialing.close();
+    await world.pass(5_000);
+    assert.equal(dialing.isConnected, false);
+    assert.ok(world.peer.ends.every((end) => end.isClosed));
+
+    const standing = world.link();
+    await world.until(() => standing.isConnected);
+    standing.close();
+    await world.until(() => world.peer.last.isClosed);
+    const dials = world.peer.ends.length;
+    await world.pass(10_000);
+    assert.equal(world.peer.ends.length, dials);
+    assert.deepEqual(world.events, ["connected"], "a link that is closed reports nothing more");
+    assert.equal(world.world.network.connectionCount, 0);
+  });
+});

@@ -1,0 +1,54 @@
+/** How much goes ahead on a connection for large messages. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { SEND_WINDOW_BYTES_FIRST, SEND_WINDOW_BYTES_MIN } from "../../../src/base/limits.ts";
+import type { Clock } from "../../../src/base/runtime/runtime.ts";
+import { SendWindow } from "../../../src/core/transport/send_window.ts";
+
+const WAY_MS = 40;
+const DELAY_MS_MAX = 250;
+
+/** Sends for ever on a line of so many bytes a millisecond, and tells what the delays were. */
+function sendOn(bytesPerMs: number, rounds: number): { window: SendWindow; delaysMs: number[] } {
+  let nowMs = 0;
+  const window = new SendWindow({ nowMs: () => nowMs } as Clock, {
+    wayMs: WAY_MS,
+    delayMsMax: DELAY_MS_MAX,
+  });
+  const delaysMs: number[] = [];
+  let sentBytes = 0;
+  for (let round = 0; round < rounds; round += 1) {
+    const { bytes } = window;
+    sentBytes += bytes;
+    window.sent(sentBytes, bytes);
+    const delayMs = bytes / bytesPerMs;
+    delaysMs.push(delayMs);
+    nowMs += WAY_MS + delayMs;
+    window.received(sentBytes, true);
+  }
+  return { window, delaysMs };
+}
+
+describe("SendWindow", () => {
+  it("grows on a fast line until nothing waits for it", () => {
+    const { window } = sendOn(1_000_000, 8);
+    assert.ok(window.bytes >= 16 * 1024 * 1024, `${window.bytes} bytes`);
+  });
+
+  it("keeps what is under way below the delay on a slow line, and the line busy", () => {
+    for (const bytesPerMs of [250, 2_500]) {
+      const { delaysMs } = sendOn(bytesPerMs, 40);
+      const later = delaysMs.slice(5);
+      assert.ok(Math.max(...later) <= DELAY_MS_MAX + 1, `${Math.max(...later)} ms`);
+      assert.ok(Math.min(...later) > DELAY_MS_MAX / 4, `${Math.min(...later)} ms`);
+    }
+  });
+
+  it("never closes, and starts anew after a rest", () => {
+    const { window } = sendOn(1, 10);
+    assert.equal(window.bytes, SEND_WINDOW_BYTES_MIN);
+    const fast = sendOn(1_000_000, 8).window;
+    fast.reset();
+    assert.equal(fast.bytes, SEND_WINDOW_BYTES_FIRST);
+  });
+});

@@ -1,0 +1,60 @@
+/** Which memory a builder writes into, and what it leaves alone. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { ByteBuilder } from "../../../../src/core/wire/format/byte_builder.ts";
+
+/** A stream that keeps what it got and is done with it at once, or not. */
+function sink(isDone: boolean, onWrite: () => void = () => {}) {
+  const written: Uint8Array[] = [];
+  const write = (bytes: Uint8Array): boolean => {
+    written.push(bytes);
+    onWrite();
+    return isDone;
+  };
+  return { written, write };
+}
+
+function send(builder: ByteBuilder, stream: ReturnType<typeof sink>, value: number): Uint8Array {
+  builder.append(new Uint8Array(10).fill(value));
+  builder.sendTo(stream);
+  return stream.written.at(-1)!;
+}
+
+describe("A byte builder that sends to a stream", () => {
+  it("uses the memory again, as zeros, where the stream is done with it", () => {
+    const builder = new ByteBuilder();
+    const stream = sink(true);
+    const first = send(builder, stream, 7);
+    assert.equal(builder.length, 0);
+    assert.equal(builder.reserve(20), 0);
+    assert.deepEqual(builder.take(), new Uint8Array(20));
+    assert.equal(builder.bytes.buffer, first.buffer);
+  });
+
+  it("leaves the bytes alone where the stream is not done with them", () => {
+    const builder = new ByteBuilder();
+    const stream = sink(false);
+    const first = send(builder, stream, 7);
+    send(builder, stream, 8);
+    assert.deepEqual(first, new Uint8Array(10).fill(7));
+  });
+
+  it("keeps what is written while the stream takes the bytes", () => {
+    const builder = new ByteBuilder();
+    let isNested = false;
+    const stream = sink(true, () => {
+      if (!isNested) builder.append(new Uint8Array([1, 2, 3]));
+      isNested = true;
+    });
+    send(builder, stream, 7);
+    assert.deepEqual(builder.take(), new Uint8Array([1, 2, 3]));
+  });
+
+  it("drops memory larger than a slab", () => {
+    const builder = new ByteBuilder(16);
+    const stream = sink(true);
+    builder.append(new Uint8Array(100));
+    builder.sendTo(stream);
+    assert.equal(builder.bytes.length, 0);
+  });
+});

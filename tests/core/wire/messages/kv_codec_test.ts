@@ -1,0 +1,55 @@
+/**
+ * The bytes of the commands and results whose structs are shorter than the schema's, fixed. Answers
+ * are replicated state: a node that writes others deviates from those of older builds.
+ */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { describe, it } from "node:test";
+import { encodeKvCommand, encodeKvResult } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { NO_CONDITION } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { bytesOf } from "../wire_samples.ts";
+
+const key = bytesOf("key");
+const KEY = "6b65790000000000";
+const ZERO = "0000000000000000";
+
+function words(bytes: Uint8Array): string[] {
+  return Buffer.from(bytes).toString("hex").match(/.{16}/g) ?? [];
+}
+
+describe("encodeKvCommand", () => {
+  it("leaves out the last word of data of increments, deletes and conditional puts", () => {
+    assert.deepEqual(words(encodeKvCommand({ type: "increment", key, amount: -2 })), [
+      ...["0000000002000300", "0000030000000000", "feffffffffffffff"],
+      ...["090000001a000000", ZERO, ZERO, KEY],
+    ]);
+    assert.deepEqual(words(encodeKvCommand({ type: "delete", key, condition: NO_CONDITION })), [
+      ...["0000000002000300", "0000010000000000", ZERO],
+      ...["090000001a000000", ZERO, ZERO, KEY],
+    ]);
+    const put = { type: "put", key, value: key, returnPrevious: false } as const;
+    assert.deepEqual(words(encodeKvCommand({ ...put, condition: { type: "absent" } })), [
+      ...["0000000002000300", ZERO, ZERO],
+      ...["090000001a000000", "090000001a000000", "0800000002000100", KEY, KEY],
+      ...["0300000000000000", ZERO, ZERO],
+    ]);
+  });
+});
+
+describe("encodeKvResult", () => {
+  it("leaves out the last pointer of their results", () => {
+    const root = "0000000004000100";
+    assert.deepEqual(
+      words(encodeKvResult({ type: "increment", revision: 9, value: -2 })),
+      [root, "0900000000000000", "0000020000000000", "feffffffffffffff", ZERO, ZERO],
+    );
+    assert.deepEqual(
+      words(encodeKvResult({ type: "delete", revision: 9, count: 1 })),
+      [root, "0900000000000000", "0000010000000000", "0100000000000000", ZERO, ZERO],
+    );
+    assert.deepEqual(
+      words(encodeKvResult({ type: "conditionFailed", revision: 0, current: null })),
+      [root, ZERO, "0000030000000000", ZERO, ZERO, ZERO],
+    );
+  });
+});

@@ -1,0 +1,40 @@
+/**
+ * Messages of etcd's API as Google's implementation of Protocol Buffers for Python writes them:
+ * `tests/testdata/etcd/messages.json` has the type, the bytes and the JSON of each.
+ */
+import { readFileSync } from "node:fs";
+import * as cluster from "../../../../src/core/wire/etcd/cluster_messages.ts";
+import * as keyValue from "../../../../src/core/wire/etcd/key_value_messages.ts";
+import * as lease from "../../../../src/core/wire/etcd/lease_messages.ts";
+import * as watch from "../../../../src/core/wire/etcd/watch_messages.ts";
+import type { MessageType } from "../../../../src/core/wire/protobuf/message_type.ts";
+
+interface EtcdSample {
+  readonly type: MessageType;
+  readonly hex: string;
+  readonly json: unknown;
+}
+
+const types = { ...cluster, ...keyValue, ...lease, ...watch } as Record<string, MessageType>;
+const file = new URL("../../../testdata/etcd/messages.json", import.meta.url);
+const stored = JSON.parse(readFileSync(file, "utf8")) as {
+  type: string;
+  hex: string;
+  json: unknown;
+}[];
+
+/** All of them. */
+export const etcdSamples: readonly EtcdSample[] = stored.map((sample) => ({
+  ...sample,
+  type: types[sample.type]!,
+}));
+
+/** The bytes of a text of hexadecimal digits. */
+export function bytesOfHex(hex: string): Uint8Array {
+  return Uint8Array.from(hex.match(/../g) ?? [], (pair) => parseInt(pair, 16));
+}
+
+/** The digits of bytes. */
+export function hexOf(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}

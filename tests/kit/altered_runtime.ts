@@ -1,0 +1,42 @@
+/** Runtimes that differ from a given one in a single respect. */
+import type { File, FileSystem, Network, Runtime } from "../../src/base/runtime/runtime.ts";
+
+/** The same runtime, which dials as `connect` says. */
+export function dialingBy(runtime: Runtime, connect: Network["connect"]): Runtime {
+  const { name, version, clock, random, files, network } = runtime;
+  const listen: Network["listen"] = (options) => network.listen(options);
+  return { name, version, clock, random, files, network: { listen, connect } };
+}
+
+/** The same files, each of them as `alter` makes it when it is opened. */
+export function openingBy(files: FileSystem, alter: (file: File) => File): FileSystem {
+  return {
+    open: async (path, mode) => alter(await files.open(path, mode)),
+    readDirectory: (path) => files.readDirectory(path),
+    makeDirectory: (path) => files.makeDirectory(path),
+    rename: (from, to) => files.rename(from, to),
+    remove: (path) => files.remove(path),
+    size: (path) => files.size(path),
+    freeBytes: (path) => files.freeBytes(path),
+    syncDirectory: (path) => files.syncDirectory(path),
+    lock: (path) => files.lock(path),
+    lockHolder: (path) => files.lockHolder(path),
+  };
+}
+
+/** The same file, but for some of its methods. */
+export function fileWith(file: File, own: Partial<File>): File {
+  return {
+    path: file.path,
+    write: (parts, position) => file.write(parts, position),
+    sync: (done) => file.sync(done),
+    read: (target, position) => file.read(target, position),
+    size: () => file.size(),
+    truncate: (bytes) => file.truncate(bytes),
+    reserve: (bytes) => file.reserve(bytes),
+    forget: (start, bytes) => file.forget(start, bytes),
+    isInPlace: async () => await file.isInPlace?.() ?? null,
+    close: () => file.close(),
+    ...own,
+  };
+}

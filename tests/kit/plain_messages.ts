@@ -1,0 +1,70 @@
+/**
+ * What is said where nothing is special. Tests change the fields that they are about, and a field
+ * that a message gets later is added here.
+ */
+import type { RaftStatus } from "../../src/core/driver/requests/requests.ts";
+import type { Hello, HelloReply } from "../../src/core/wire/messages/hello.ts";
+
+/** The hello of a client that knows nothing of the cluster. */
+export const plainHello: Hello = {
+  protocolMin: 1,
+  protocolMax: 1,
+  role: "client",
+  clusterId: "",
+  clusterName: "",
+  nodeId: 0,
+  instanceId: "",
+  address: "",
+  targetNodeId: 0,
+  forwarding: "none",
+  configurationIndex: 0,
+  formatMax: 2,
+  holdsFormat: false,
+};
+
+/** Node 1 accepts a hello. */
+export const plainReply: HelloReply = {
+  refusal: "none",
+  reason: "",
+  protocol: 1,
+  clusterId: "",
+  clusterName: "test",
+  nodeId: 1,
+  instanceId: "",
+  address: "",
+  logTimeMs: 1,
+  version: "1.0.0",
+  configurationIndex: 0,
+  formatMax: 2,
+  holdsFormat: false,
+};
+
+/** Node 1 leads a cluster of which nothing is known. */
+export const plainStatus: RaftStatus = {
+  nodeId: 1,
+  role: "leader",
+  term: 1,
+  leaderId: 1,
+  leaderAddress: "",
+  clusterId: "",
+  clusterName: "test",
+  commitIndex: 1,
+  appliedIndex: 1,
+  firstIndex: 1,
+  lastIndex: 1,
+  logTimeMs: 1,
+  leaderContactAgeMs: 0,
+  configurationIndex: 1,
+  members: [],
+  version: "1.0.0",
+  uptimeMs: 1,
+  notes: [],
+  snapshotIndex: 0,
+  joint: false,
+  promotions: [],
+  transferTarget: 0,
+  alarms: [],
+  format: 1,
+  formatWaits: [],
+  drained: [],
+};

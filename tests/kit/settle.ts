@@ -1,0 +1,17 @@
+/** Waiting for promises in a simulated world, whose time passes only while it runs. */
+import assert from "node:assert/strict";
+import type { SimulatedWorld } from "../../src/tools/simulator/world/simulated_runtime.ts";
+
+/** Runs the world until a promise is settled, and hands on its outcome. */
+export async function settle<T>(
+  world: SimulatedWorld,
+  promise: Promise<T>,
+  withinMs = 60_000,
+): Promise<T> {
+  let isSettled = false;
+  promise.then(() => isSettled = true, () => isSettled = true);
+  const untilMs = world.scheduler.nowMs + withinMs;
+  await world.scheduler.run({ untilMs, until: () => isSettled });
+  assert.ok(isSettled, `nothing came of it in ${withinMs} ms`);
+  return await promise;
+}

@@ -1,0 +1,52 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { withAbsoluteNames } from "../../../src/server/autopilot/absolute_names.ts";
+import { discoverBy } from "../../../src/server/autopilot/discovery.ts";
+import { parseAddressList } from "../../../src/core/config/address.ts";
+import { UsageError } from "../../../src/core/config/usage_error.ts";
+
+/** Returns what `--find source` finds, and the hosts that reach the system if each is dialed. */
+async function discover(source: string, file = ""): Promise<[readonly string[], string[]]> {
+  const asked: string[] = [];
+  const lookUp = async (host: string): Promise<string[]> => {
+    asked.push(host);
+    return ["10.0.0.1"];
+  };
+  const absoluteNames = new Set<string>();
+  const network = withAbsoluteNames({
+    listen: () => Promise.reject(new Error("unused")),
+    connect: ({ host }) => lookUp(host).then(() => Promise.reject(new Error("refused"))),
+    routes: { lookUp, lookUpOwn: lookUp, sourceFor: async () => null },
+  }, absoluteNames);
+  const found = await discoverBy(source, {
+    listen: { host: "0.0.0.0", port: 7 },
+    advertise: undefined,
+    routes: network.routes!,
+    readText: async () => file,
+    absoluteNames,
+  }).addresses();
+  for (const address of found) {
+    await assert.rejects(network.connect({ host: address.split(":")[0]!, port: 7, timeoutMs: 1 }));
+  }
+  return [found, asked];
+}
+
+describe("a name with a final dot", () => {
+  it("keeps the dot in the lookup of --find", async () => {
+    assert.deepEqual(await discover("Shop."), [["10.0.0.1:7"], ["shop.", "10.0.0.1"]]);
+    assert.deepEqual(await discover("shop.:9"), [["10.0.0.1:9"], ["shop.", "10.0.0.1"]]);
+    assert.deepEqual(await discover("shop"), [["10.0.0.1:7"], ["shop", "10.0.0.1"]]);
+  });
+
+  it("is dialed with the dot from a list or file, but the member's address has none", async () => {
+    const expected = [["a:7", "b:7", "10.0.0.3:7"], ["a.", "b", "10.0.0.3"]];
+    assert.deepEqual(await discover("a.,b,10.0.0.3."), expected);
+    assert.deepEqual(await discover("./nodes", "a.:7\nb\n10.0.0.3\n"), expected);
+  });
+
+  it("is accepted as an endpoint, but not with two dots", async () => {
+    assert.deepEqual(parseAddressList("shop.,a.example.:9"), ["shop.:7238", "a.example.:9"]);
+    assert.throws(() => parseAddressList("shop..:9"), UsageError);
+    await assert.rejects(discover("shop.."), UsageError);
+  });
+});

@@ -1,0 +1,142 @@
+/** How machines with one command come to a cluster and keep it, on virtual time. */
+import assert from "node:assert/strict";
+import { describe } from "node:test";
+import { FOUNDING_PATIENCE_MS, LOOK_AROUND_MS } from "../../../src/base/limits.ts";
+import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
+import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { SPARE_FORMAT } from "../../../src/base/types.ts";
+import { asidesOf, commandWith, FleetWorld, idOf, stories } from "./fleet_world.ts";
+
+const TEMPTATION_MS = 2 * FOUNDING_PATIENCE_MS;
+
+/** Stops all machines, and starts them on these hosts: all must be who they were. */
+async function move(world: FleetWorld, hosts: readonly string[]): Promise<void> {
+  const { machines } = world;
+  const ids = machines.map(idOf);
+  for (const machine of machines) world.retire(machine);
+  for (const [at, machine] of machines.entries()) {
+    machine.host = hosts[at]!;
+    world.enlist(machine);
+    machine.start();
+  }
+  await world.healthy();
+  assert.deepEqual([machines.map(idOf), machines.flatMap(asidesOf)], [ids, []]);
+  assert.ok(await world.isKept());
+}
+
+describe("runAutopilot", () => {
+  stories({
+    "waits for its founders, says for whom, and ends when it is asked to": async () => {
+      const world = new FleetWorld();
+      const [one, two, three] = [world.add(), world.add(), world.add()];
+      one.start();
+      two.start();
+      await world.pass(TEMPTATION_MS);
+      assert.match(one.waits!, /^host-3:7238 is unreachable, and may be a member/);
+      world.retire(three);
+      await world.until(() => /found 2 nodes of 3: host-1.*host-2/.test(one.waits!), "it says so");
+      one.stop();
+      assert.deepEqual([await world.end(one), one.identity], ["stopped", null]);
+    },
+
+    "founds nothing as a learner or a witness, nor counts one among the founders": async () => {
+      const world = new FleetWorld(commandWith({ expect: 1, voters: 1 }));
+      const learner = world.add({ command: commandWith({ expect: 1, joinsAs: "addLearner" }) });
+      const witness = world.add({ command: commandWith({ expect: 1, joinsAs: "addWitness" }) });
+      const founder = world.add({ command: commandWith({ expect: 2, voters: 2 }) });
+      for (const machine of world.machines) machine.start();
+      await world.pass(TEMPTATION_MS);
+      assert.equal(world.configuration, null);
+      assert.match(founder.waits!, /found 1 node of 2/);
+      world.add({ command: founder.command }).start();
+      await world.until(() => world.hasVoters(3) && world.isMember(learner), "all have joined");
+      assert.equal(world.configuration!.witness, idOf(witness));
+      assert.deepEqual([world.learnerIds, world.configuration!.spares], [
+        [idOf(learner)],
+        undefined,
+      ]);
+    },
+
+    "replaces a founder that is destroyed before its node has run": async () => {
+      const command = commandWith();
+      const world = new FleetWorld({ ...command, node: { ...command.node, holdFormat: true } });
+      for (const machine of [world.add(), world.add({ command }), world.add()]) machine.start();
+      const hasBegun = ({ identity }: FleetMachine): boolean => identity !== null;
+      await world.until(() => world.machines.some(hasBegun), "one founds", { everyMs: 1 });
+      world.retire(world.machines.findLast((machine) => !hasBegun(machine))!);
+      await world.join();
+      await world.healthy();
+      assert.equal(world.configuration!.format, SPARE_FORMAT);
+    },
+
+    "tells a newcomer whose machine lacks a version so, and calls it no node 0": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const machineVersions = { oldest: 2, newest: 2 };
+      const stateMachine = Object.assign(new KeyValueStore(), { machineVersions });
+      const { command } = world.leader;
+      const newer = world.add({ command: { ...command, node: { ...command.node, stateMachine } } });
+      newer.start();
+      assert.match(await world.end(newer), /The joining node supports version 2 of the state/);
+    },
+
+    "finds its cluster again when all addresses have changed": async () => {
+      const world = await FleetWorld.found(4);
+      await move(world, world.machines.map(() => world.newHost()));
+    },
+
+    "finds its cluster again when the addresses are swapped": async () => {
+      const world = await FleetWorld.found(3);
+      await move(world, ["host-2", "host-3", "host-1"]);
+    },
+
+    "greets a newcomer in time, also where another address is silent": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const [member] = world.machines;
+      const silent = world.add();
+      silent.start();
+      silent.crash("power_loss");
+      const { machine, host } = world.add();
+      const greetedMs: number[] = [];
+      const onConnection = () => void greetedMs.push(world.nowMs);
+      await world.result(machine.boot(host).network.listen({ host, port: 7238, onConnection }));
+      await world.until(() => greetedMs.length >= 3, `${member!.name} greets`);
+      assert.ok(greetedMs[2]! - greetedMs[1]! < LOOK_AROUND_MS + 100, greetedMs.join());
+    },
+
+    "clears the fork alarm after the address that linked two clusters is gone": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const first = world.leader;
+      const second = world.add();
+      first.resolver.list = [first.address];
+      second.resolver.list = [second.address];
+      // The world's checkers know one cluster only.
+      world.checkersOf = () => null;
+      second.start();
+      await world.until(() => second.isLed, "the second cluster runs");
+      const alarms = () => [first, second].map(({ node }) => node!.status().forkedClusterIds);
+      first.resolver.list = [first.address, second.address];
+      await world.until(() => alarms().every((ids) => ids?.length === 1), "both raise the alarm");
+      await world.pass(30_000);
+      assert.deepEqual(alarms().map((ids) => ids?.length), [1, 1]);
+      first.resolver.list = [first.address];
+      await world.until(() => alarms().every((ids) => !ids?.length), "both clear the alarm");
+    },
+
+    "goes on with a cluster that was made with --peers, and replaces its machines": async () => {
+      const world = await FleetWorld.listed();
+      for (const machine of world.machines) {
+        machine.stop();
+        await world.end(machine);
+        machine.command = commandWith();
+        machine.start();
+        await world.healthy();
+      }
+      assert.deepEqual(world.machines.map(idOf), [1, 2, 3]);
+      world.retire(world.machines[2]!);
+      await world.join();
+      await world.healthy();
+      assert.deepEqual(world.voterIds, [1, 2, 4]);
+      assert.ok(await world.isKept());
+    },
+  });
+});

@@ -1,0 +1,169 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  discoverBy,
+  type Discovery,
+  isFile,
+  parseEntries,
+} from "../../../src/server/autopilot/discovery.ts";
+import { parseAddress } from "../../../src/core/config/address.ts";
+import { UsageError } from "../../../src/core/config/usage_error.ts";
+import { MEMBERS_MAX } from "../../../src/base/limits.ts";
+
+/** A machine at 10.0.0.2, whose names and files a test may change. */
+class Machine {
+  names: Record<string, string[]> = {};
+  files: Record<string, string> = {};
+
+  discover(source: string, listen = "0.0.0.0:7238", advertise = ""): Discovery {
+    const lookUp = (host: string): Promise<readonly string[]> => {
+      const found = /^[\d.]+$|:/.test(host) ? [host] : this.names[host];
+      return found ? Promise.resolve(found) : Promise.reject(new Error(`No name ${host}`));
+    };
+    const sourceFor = (to: string) => Promise.resolve(to.startsWith("10.") ? "10.0.0.2" : null);
+    return discoverBy(source, {
+      ...{ listen: parseAddress(listen), advertise: advertise || undefined },
+      routes: { lookUp, lookUpOwn: lookUp, sourceFor },
+      readText: (path) =>
+        path in this.files
+          ? Promise.resolve(this.files[path]!)
+          : Promise.reject(new Error(`No file ${path}`)),
+    });
+  }
+}
+
+describe("isFile", () => {
+  it("takes what has a slash for a path, but no URL", () => {
+    assert.deepEqual(["./nodes", "/etc/nodes", "C:\\nodes"].map(isFile), [true, true, true]);
+    assert.deepEqual(["nodes.txt", "a:1,b:2", "http://a:1"].map(isFile), [false, false, false]);
+  });
+});
+
+describe("parseEntries", () => {
+  const forms = {
+    "commas": "a.example, 10.0.0.2:8000,[fd00::3]",
+    "lines with comments": "# prod\na.example # old: b\n\n10.0.0.2:8000\n[fd00::3]\n",
+    "lines of Windows": "\uFEFFa.example # first\r\n10.0.0.2:8000\r\n[fd00::3]\r\n",
+    "lines that end with a return alone": "# prod\ra.example\r10.0.0.2:8000\r[fd00::3]",
+    "semicolons and tabs": "a.example;\t10.0.0.2:8000;\u00a0[fd00::3];",
+    "semicolons between blanks": "a.example ; 10.0.0.2:8000 [fd00::3]\n",
+    "a leading semicolon in a flag": ";a.example;10.0.0.2:8000;[fd00::3]",
+    "lines commented out with semicolons":
+      "\uFEFF; prod\r\na.example\r\n;10.0.0.9\r\n\t;; b; c\r\n10.0.0.2:8000;[fd00::3]\r\n",
+    "phrases after semicolons":
+      "a.example ; the first node; keep it\n10.0.0.2:8000\t; was 10.0.0.9\n[fd00::3] ;node 3\n",
+    "single words after semicolons":
+      "a.example ; primary\n10.0.0.2:8000\t;(backup)\n[fd00::3] ; Zürich\n",
+    "cells in quotes": '"a.example"\n"10.0.0.2:8000"\n"[fd00::3]"\n',
+    "JSON": '[\n  "a.example",\n  "10.0.0.2:8000",\n  "[fd00::3]"\n]\n',
+    "YAML": "---\n- a.example\n- 10.0.0.2:8000\n- '[fd00::3]'\n",
+    "what a name server says, and one twice": "A.Example.\n10.0.0.2:8000\n[FD00::3]\na.example",
+  };
+  for (const [name, text] of Object.entries(forms)) {
+    it(`reads ${name}`, () => {
+      assert.deepEqual(parseEntries(text, 7), ["a.example:7", "10.0.0.2:8000", "[fd00::3]:7"]);
+    });
+  }
+
+  it("keeps short host names that follow a semicolon", () => {
+    for (const text of ["a ; b ; c\n", "a; b c\n", "a ; b, c\n", "a;\nb;\nc;\n"]) {
+      assert.deepEqual(parseEntries(text, 7), ["a:7", "b:7", "c:7"], text);
+    }
+  });
+
+  it("keeps a host that follows a full address and a semicolon", () => {
+    for (const text of ["a.test ; b", "a.test;b\n", "a.test ; b2\n", "a.test ; localhost\n"]) {
+      assert.equal(parseEntries(text, 7).length, 2, text);
+    }
+  });
+
+  it("does not take the brackets of a single address for those of a list", () => {
+    assert.deepEqual(parseEntries("[fd00::3]", 7), ["[fd00::3]:7"]);
+  });
+
+  const many = Array.from({ length: MEMBERS_MAX + 1 }, (_, at) => `n${at}`).join(",");
+  const faults: readonly (readonly [string, RegExp])[] = [
+    ["# nobody yet\n", /a list of 0 nodes: expected 1 to 64/],
+    ["[]", /a list of 0 nodes/],
+    [many, /a list of 65 nodes/],
+    ["a\nb,7238\n", /"7238" as an address: a port needs a host, as in HOST:PORT \(line 2\)$/],
+    ["a\n\nhttp://b:1", /"http:\/\/b:1" as an address: it is a URL.* \(line 3\)$/],
+    ["1=a:1", /"1=a:1" as an address: the host name contains an invalid/],
+    ["10.0.0.256", /not an IPv4 address$/],
+    ["fd00::3", /needs brackets/],
+    ["a,0.0.0.0", /other nodes cannot connect to a wildcard address or to port 0/],
+    ["a:0", /other nodes cannot connect to a wildcard address or to port 0/],
+  ];
+  for (const [text, message] of faults) {
+    it(`refuses ${JSON.stringify(text.slice(0, 20))}`, () => {
+      assert.throws(() => parseEntries(text, 7), (error) => {
+        assert.ok(error instanceof UsageError);
+        assert.match(error.message, message);
+        return true;
+      });
+    });
+  }
+});
+
+describe("Discovery.addresses", () => {
+  it("are what a name leads to now, of the kind that the node listens on", async () => {
+    const machine = new Machine();
+    const discovery = machine.discover("all");
+    await assert.rejects(discovery.addresses(), /No name all/);
+    machine.names["all"] = ["10.0.0.3", "fd00::3", "10.0.0.2"];
+    assert.deepEqual(await discovery.addresses(), ["10.0.0.2:7238", "10.0.0.3:7238"]);
+    assert.deepEqual(await machine.discover("all:9", "[::]:9").addresses(), ["[fd00::3]:9"]);
+  });
+
+  it("keep the names of a list, with the port of this node where they have none", async () => {
+    const discovery = new Machine().discover("a,b:1", "0.0.0.0:9");
+    assert.deepEqual(await discovery.addresses(), ["a:9", "b:1"]);
+  });
+
+  it("follow a file, and are not known while it is missing or empty", async () => {
+    const machine = new Machine();
+    const discovery = machine.discover("./nodes");
+    await assert.rejects(discovery.addresses(), /No file/);
+    machine.files["./nodes"] = "";
+    await assert.rejects(discovery.addresses(), /a list of 0 nodes/);
+    machine.files["./nodes"] = "a\n";
+    assert.deepEqual(await discovery.addresses(), ["a:7238"]);
+  });
+
+  it("say how a file is named that was taken for a name", async () => {
+    const machine = new Machine();
+    machine.files["nodes.txt"] = "a\n";
+    await assert.rejects(machine.discover("nodes.txt").addresses(), /slash: \.\/nodes\.txt/);
+  });
+});
+
+describe("Discovery.ownAddress", () => {
+  it("is what was advertised, whatever is found", async () => {
+    assert.equal(await new Machine().discover("all", undefined, "me:1").ownAddress("x:2"), "me:1");
+  });
+
+  it("is the entry that leads to this machine and its port", async () => {
+    const machine = new Machine();
+    machine.names = { all: ["10.0.0.1", "10.0.0.2"], a: ["10.0.0.1"], b: ["10.0.0.2"] };
+    assert.equal(await machine.discover("all").ownAddress(null), "10.0.0.2:7238");
+    assert.equal(await machine.discover("a,b:1,b").ownAddress(null), "b:7238");
+    assert.equal(await machine.discover("a,b", "10.0.0.2:1").ownAddress(null), "b:1");
+    assert.equal(await machine.discover("b,10.0.0.2").ownAddress("10.0.0.2:7238"), "10.0.0.2:7238");
+  });
+
+  it("is a name that leads to loopback here, as Debian has the machine's own", async () => {
+    const machine = new Machine();
+    machine.names = { a: ["10.0.0.1"], b: ["127.0.1.1"] };
+    assert.equal(await machine.discover("a,b").ownAddress(null), "b:7238");
+  });
+
+  it("is not guessed while the name is late, but for a member", async () => {
+    const machine = new Machine();
+    machine.names["all"] = ["10.0.0.1"];
+    const discovery = machine.discover("all");
+    assert.equal(await discovery.ownAddress(null), null);
+    assert.equal(await discovery.ownAddress("b:7238"), "b:7238");
+    assert.equal(await discovery.ownAddress("10.0.0.9:7238"), "10.0.0.2:7238");
+    assert.equal(await machine.discover("all", "10.0.0.2:1").ownAddress(null), "10.0.0.2:1");
+  });
+});

@@ -1,0 +1,150 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  forecastReplacements,
+  planReplacement,
+  type ReplacementFacts,
+} from "../../../src/server/node/cluster/replacement_plan.ts";
+import {
+  type Configuration,
+  configurationOf,
+  FORMAT_MAX,
+  type Member,
+} from "../../../src/base/types.ts";
+
+function membersOf(...ids: number[]): Member[] {
+  return ids.map((id) => ({ id, address: `node-${id}:7238`, instanceId: `instance-${id}` }));
+}
+
+/** The plan in words, for 3 voters and the spare 4 unless given; `silent` is in milliseconds. */
+function planOf(
+  silent: Readonly<Record<number, number>>,
+  changed: Partial<Configuration> = {},
+  facts: Partial<ReplacementFacts> = {},
+): string {
+  const first = configurationOf(membersOf(1, 2, 3), FORMAT_MAX);
+  const { step, waits } = planReplacement({
+    configuration: { ...first, learners: membersOf(4), spares: [4], ...changed },
+    ...{ voters: 3, replaceAfterMs: 1_000, silentMs: (id) => silent[id] ?? null },
+    mayHold: () => false,
+    newWitnessAddress: null,
+    ...{ isFit: () => true, isStarting: () => false, ...facts },
+  });
+  const changes = step?.changes.map(({ action, id }) => `${action} ${id}`) ?? [];
+  return [...changes, ...waits === null ? [] : [waits]].join(", ");
+}
+
+const TWO = { voters: membersOf(1, 2), learners: membersOf(3, 4) };
+
+describe("forecastReplacements", () => {
+  /** For five voters and the spare 6. The keys of `dueInMs` are the unreachable members. */
+  const forecast = (dueInMs: Readonly<Record<number, number>>, isFit = true) =>
+    forecastReplacements({
+      configuration: {
+        ...configurationOf(membersOf(1, 2, 3, 4, 5), FORMAT_MAX),
+        learners: membersOf(6),
+        spares: [6],
+      },
+      silentMs: (id) => id in dueInMs ? 0 : null,
+      isFit: () => isFit,
+    }, (id) => dueInMs[id]!).map(({ id, hasSpare }) => [id, hasSpare]);
+
+  it("gives the only spare to the voter that is replaced first", () => {
+    assert.deepEqual(forecast({ 2: 900, 3: 100 }), [[3, true], [2, false]]);
+    assert.deepEqual(forecast({ 2: 0, 3: 0 }), [[2, true], [3, false]]);
+  });
+
+  it("does not count a spare that is unreachable or unfit", () => {
+    assert.deepEqual(forecast({ 2: 0, 6: 0 }), [[2, false]]);
+    assert.deepEqual(forecast({ 2: 0 }, false), [[2, false]]);
+  });
+
+  it("is empty without a quorum", () => {
+    assert.deepEqual(forecast({ 2: 0, 3: 0, 4: 0 }), []);
+  });
+});
+
+describe("planReplacement", () => {
+  it("neither promotes nor removes a spare that is drained, and keeps no seat for it", () => {
+    assert.match(planOf({ 3: 1_000 }, { drained: [4] }), /^node 3 .* no spare is available/);
+    assert.equal(planOf({ 4: 1_000 }, { drained: [4] }), "");
+    assert.equal(planOf({}, { ...TWO, spares: [3, 4], drained: [3] }), "promote 4");
+  });
+
+  it("replaces a voter in one change, when its time is over", () => {
+    assert.equal(planOf({}), "");
+    assert.equal(planOf({ 2: 999 }), "");
+    assert.equal(planOf({ 2: 1_000 }), "promote 4, remove 2");
+  });
+
+  it("replaces no voter without a quorum", () => {
+    assert.match(
+      planOf({ 2: 1_000, 3: 0 }),
+      /^node 2 .* cannot be replaced while node 3 is also unreachable/,
+    );
+  });
+
+  it("takes only a spare that is up and fit", () => {
+    assert.match(planOf({ 2: 1_000, 4: 0 }), /^node 2 .*: no spare is available/);
+    assert.match(planOf({ 2: 1_000 }, { spares: [] }), /^node 2 .*: no spare is available/);
+    assert.match(planOf({ 2: 1_000 }, {}, { isFit: () => false }), /until spare 4 can be promoted/);
+    const both = { learners: membersOf(4, 5), spares: [4, 5] };
+    assert.equal(planOf({ 2: 1_000 }, both, { isFit: (id) => id === 5 }), "promote 5, remove 2");
+  });
+
+  it("gives a vote that is lacking, if all voters are up", () => {
+    assert.equal(planOf({}, TWO), "promote 4");
+    assert.equal(planOf({ 2: 0 }, TWO), "");
+    assert.match(
+      planOf({}, { ...TWO, spares: [] }),
+      /^the cluster has 2 voters of 3: no spare is available/,
+    );
+  });
+
+  it("keeps a vote for one that is drained or catches up, and none for a reserved place", () => {
+    assert.equal(planOf({ 3: 9_000 }, { ...TWO, drained: [3] }), "");
+    assert.equal(planOf({}, { ...TWO, promotions: [3] }), "");
+    const learners = [{ id: 3, address: "node-3:7238", instanceId: "" }, ...membersOf(4)];
+    assert.equal(planOf({ 3: 9_000 }, { ...TWO, learners, promotions: [3] }), "promote 4");
+  });
+
+  it("removes a silent spare, or one that was to get a vote, and no other learner", () => {
+    assert.equal(planOf({ 4: 999 }), "");
+    assert.equal(planOf({ 4: 1_000 }), "remove 4");
+    assert.equal(planOf({ 3: 1_000 }, { ...TWO, promotions: [3] }), "remove 3");
+    assert.equal(planOf({ 4: 9_000 }, { spares: [] }), "");
+  });
+
+  it("keeps a dead member that may hold back an upgrade as a spare", () => {
+    const mayHold = () => true;
+    assert.equal(planOf({ 2: 1_000 }, {}, { mayHold }), "promote 4, demote 2, addSpare 2");
+    assert.equal(planOf({ 4: 9_000 }, {}, { mayHold }), "");
+    const coming = { ...TWO, promotions: [3] };
+    assert.equal(planOf({ 3: 1_000 }, coming, { mayHold }), "demote 3, addSpare 3");
+    assert.equal(planOf({ 3: 1_000 }, { ...coming, format: 4 }, { mayHold }), "");
+    const both = { learners: membersOf(4, 5), spares: [4, 5] };
+    assert.equal(planOf({ 4: 1_000, 5: 1_000 }, both, { mayHold: (id) => id === 4 }), "remove 5");
+  });
+
+  it("removes an unreachable witness only for a new one, and only with a quorum", () => {
+    const elsewhere = { voters: 2, newWitnessAddress: "node-9:7238" };
+    const same = { voters: 2, newWitnessAddress: "node-3:7238" };
+    assert.equal(planOf({ 3: 999 }, { witness: 3 }, elsewhere), "");
+    assert.equal(planOf({ 3: 1_000 }, { witness: 3 }, elsewhere), "remove 3");
+    assert.equal(planOf({ 3: 0 }, { witness: 3 }, same), "remove 3");
+    assert.equal(planOf({}, { witness: 3 }, same), "");
+    assert.equal(planOf({ 2: 0, 3: 1_000 }, { witness: 3 }, same), "");
+    assert.equal(planOf({ 3: 1_000 }, { witness: 3 }, { ...same, mayHold: () => true }), "");
+  });
+
+  it("takes no vote away where there are more than wanted", () => {
+    assert.equal(planOf({}, {}, { voters: 1 }), "");
+  });
+
+  it("replaces no member without a timeout, and replaces only servers beside a witness", () => {
+    assert.equal(planOf({ 2: 9_000, 4: 9_000 }, {}, { replaceAfterMs: null }), "");
+    assert.equal(planOf({ 2: 9_000 }, { witness: 3 }), "promote 4, remove 2");
+    assert.equal(planOf({ 3: 9_000 }, { witness: 3 }, { voters: 2 }), "");
+    assert.equal(planOf({}, { witness: 3 }), "promote 4");
+  });
+});

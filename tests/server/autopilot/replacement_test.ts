@@ -1,0 +1,245 @@
+/** Who is replaced and who is left alone, on virtual time; deployments show the usual case. */
+import assert from "node:assert/strict";
+import { describe } from "node:test";
+import { DeniedError } from "../../../src/base/errors.ts";
+import { NodePages } from "../../../src/server/pages/node_pages.ts";
+import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
+import {
+  asidesOf,
+  commandWith,
+  FleetWorld,
+  idOf,
+  LONG_MS,
+  REPLACE_AFTER_MS,
+  stories,
+} from "./fleet_world.ts";
+
+/** A learner does not get the vote of a dead voter, and is not removed when it is silent. */
+async function isLeftAlone(world: FleetWorld, learner: FleetMachine): Promise<void> {
+  const before = world.configuration;
+  const [dead] = world.followers;
+  dead.crash("kill");
+  await world.pass(LONG_MS);
+  assert.deepEqual(world.configuration, before);
+  assert.match(world.leader.node!.status().notes.join(), /silent .* no spare is available/);
+  dead.start();
+  learner.crash("kill");
+  await world.pass(LONG_MS);
+  assert.deepEqual(world.configuration, before);
+}
+
+async function healthStatusOf(world: FleetWorld): Promise<string> {
+  const { node } = world.leader;
+  const pages = new NodePages({ readings: () => node!.readings(), usage: () => null });
+  return JSON.parse(String((await world.result(pages.answer("/health"))).body)).status;
+}
+
+describe("Replacement", () => {
+  stories({
+    "tells of a voter that gives way, which comes back as a spare with a new id": async () => {
+      const world = await FleetWorld.found(4);
+      const [dead] = world.followers;
+      const id = idOf(dead);
+      dead.crash("kill");
+      await world.pass(REPLACE_AFTER_MS - 100);
+      assert.deepEqual(world.voterIds, [1, 2, 3]);
+      await world.until(() => !world.rules.isMember(id), "it is replaced");
+      await world.pass(100);
+      const told = `Replaced node ${id} with spare 4, because node ${id} has been silent for more`;
+      assert.match(await world.eventsOf(world.leader), new RegExp(`voter_replaced[^}]*${told}`));
+      dead.start();
+      await world.healthy();
+      assert.deepEqual([idOf(dead), world.configuration!.spares], [5, [5]]);
+      assert.equal(asidesOf(dead).length, 1);
+      assert.match(await world.eventsOf(dead), /came_back/);
+    },
+
+    "gives a newcomer the time to start, but not for ever": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      await world.pass(REPLACE_AFTER_MS);
+      const [slow, lost] = [world.add(), world.add()];
+      for (const one of [slow, lost]) {
+        one.onStep = () => one.crashAtCall ||= one.machine.disk.callCount + 1;
+        one.start();
+        await world.until(() => !one.isUp, "it has an id");
+      }
+      await world.pass(LONG_MS);
+      slow.start();
+      await world.until(() => !world.rules.isMember(3), "the other one is removed");
+      assert.deepEqual([idOf(slow), world.learnerIds], [2, [2]]);
+    },
+
+    "leaves a node with --learner alone": async () => {
+      const world = await FleetWorld.found(3);
+      await isLeftAlone(world, await world.join(commandWith({ joinsAs: "addLearner" })));
+    },
+
+    "leaves a node alone that was demoted by hand, and gives its vote to a spare": async () => {
+      const world = await FleetWorld.found(4);
+      const [demoted] = world.followers;
+      await world.change("demote", demoted);
+      await world.healthy();
+      assert.deepEqual(world.learnerIds, [idOf(demoted)]);
+      await isLeftAlone(world, demoted);
+    },
+
+    "keeps the vote of a drained node for it, however long that is away": async () => {
+      const world = await FleetWorld.found(4);
+      const [drained] = world.followers;
+      await world.change("drain", drained);
+      drained.stop();
+      assert.equal(await world.end(drained), "stopped");
+      await world.pass(LONG_MS);
+      assert.deepEqual(world.learnerIds, [idOf(drained), 4]);
+      assert.equal(world.voterIds.length, 2);
+    },
+
+    "replaces a dead server beside a witness": async () => {
+      const world = await FleetWorld.found(2, { expect: 2, voters: 2 });
+      const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
+      await world.until(() => world.hasVoters(3), "the witness votes");
+      await world.join();
+      world.retire(world.followers.find((one) => one !== witness)!);
+      await world.write();
+      await world.healthy();
+      assert.deepEqual(world.voterIds.slice(1), [3, 4]);
+      assert.ok(await world.isKept());
+    },
+
+    "replaces two of four servers that fail together beside a witness": async () => {
+      const world = await FleetWorld.found(6, { expect: 4, voters: 4 });
+      const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
+      await world.healthy(5);
+      for (const dead of world.followers.filter((one) => one !== witness).slice(0, 2)) {
+        world.retire(dead);
+      }
+      await world.write();
+      await world.healthy(5);
+      assert.deepEqual(world.voterIds.slice(2), [5, 6, 7]);
+      assert.ok(await world.isKept());
+    },
+
+    "gives the seat of a dead witness to a new one": async () => {
+      for (const isSameAddress of [true, false]) {
+        // At the old address the new witness does not wait for the timeout.
+        const replaceAfterMs = isSameAddress ? 3_600_000 : REPLACE_AFTER_MS;
+        const world = await FleetWorld.found(2, { expect: 2, voters: 2, replaceAfterMs });
+        const command = commandWith({ joinsAs: "addWitness" });
+        const old = await world.join(command);
+        await world.healthy();
+        world.retire(old);
+        await world.pass(isSameAddress ? 0 : LONG_MS);
+        assert.deepEqual(world.voterIds, [1, 2, 3]);
+        world.add({ command, ...(isSameAddress && { host: old.host }) }).start();
+        await world.healthy();
+        assert.deepEqual([world.voterIds, world.configuration!.witness], [[1, 2, 4], 4]);
+        assert.ok(await world.isKept());
+      }
+    },
+
+    "rejects a second witness while the first is reachable": async () => {
+      const world = await FleetWorld.found(2, { expect: 2, voters: 2 });
+      const command = commandWith({ joinsAs: "addWitness" });
+      await world.join(command);
+      await world.healthy();
+      const second = world.add({ command });
+      second.start();
+      await world.end(second);
+      assert.ok(second.outcome instanceof DeniedError);
+      assert.deepEqual(world.voterIds, [1, 2, 3]);
+    },
+
+    "is degraded while it has too few servers, even if a witness makes up the count": async () => {
+      const world = await FleetWorld.found(2, { expect: 2, voters: 3 });
+      await world.join(commandWith({ joinsAs: "addWitness" }));
+      await world.healthy();
+      assert.equal(await healthStatusOf(world), "degraded");
+      await world.join();
+      await world.until(() => world.voterIds.includes(4), "the third server votes");
+      await world.pass(REPLACE_AFTER_MS);
+      assert.equal(await healthStatusOf(world), "healthy");
+    },
+
+    "replaces and removes nobody without --voters": async () => {
+      const world = await FleetWorld.found(5, { replaceAfterMs: null });
+      const before = world.configuration;
+      world.followers[0].crash("kill");
+      world.machineOf(before!.learners[0]!)!.crash("kill");
+      await world.pass(LONG_MS);
+      assert.deepEqual(world.configuration, before);
+    },
+
+    "waits with fewer nodes than voters, and says so": async () => {
+      const world = await FleetWorld.found(2, { expect: 2 });
+      await world.pass(REPLACE_AFTER_MS);
+      const waits = /has 2 voters of 3: no spare is available/;
+      assert.match(world.leader.node!.status().notes.join(), waits);
+      assert.match(await world.eventsOf(world.leader), /voters_wait.*has 2 voters of 3/);
+      await world.join();
+      await world.healthy();
+      await world.pass(REPLACE_AFTER_MS);
+      assert.deepEqual(world.leader.node!.status().notes, []);
+    },
+
+    "replaces two of five voters that fail together, with one spare at first": async () => {
+      const world = await FleetWorld.found(6, { expect: 5, voters: 5 });
+      for (const dead of world.followers.slice(0, 2)) world.retire(dead);
+      await world.until(() => world.voterIds.includes(6), "the spare votes");
+      await world.join();
+      await world.healthy(5);
+      assert.ok(await world.isKept());
+    },
+
+    "replaces nobody by what it knew before all machines were frozen": async () => {
+      const world = await FleetWorld.found(6, { expect: 5, voters: 5 });
+      const [dead, second] = world.followers;
+      dead.crash("kill");
+      await world.pass(REPLACE_AFTER_MS / 2);
+      second.crash("power_loss");
+      const frozen = world.machines.flatMap(({ machine }) => machine.runtime?.process ?? []);
+      for (const one of frozen) one.pause();
+      await world.pass(LONG_MS);
+      for (const one of frozen) one.resume();
+      await world.pass(REPLACE_AFTER_MS - 100);
+      assert.deepEqual(world.voterIds, [1, 2, 3, 4, 5]);
+    },
+
+    "keeps a node away that was removed by hand, until it is started again": async () => {
+      const world = await FleetWorld.found(4);
+      await world.pass(LONG_MS);
+      const [removed] = world.followers;
+      await world.change("remove", removed);
+      assert.match(await world.end(removed), /was removed from cluster "fleet"/);
+      assert.deepEqual(asidesOf(removed), []);
+      await world.until(() => world.hasVoters(3), "the spare votes");
+      removed.start();
+      await world.healthy();
+      assert.deepEqual([idOf(removed), world.configuration!.spares], [5, [5]]);
+    },
+
+    "keeps one away that is removed in its first second": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1, replaceAfterMs: 300_000 });
+      const removed = await world.join();
+      await world.pass(400);
+      await world.change("remove", removed);
+      assert.match(await world.end(removed), /was removed from cluster "fleet"/);
+    },
+
+    "does not take a pause, or a partition of a spare, for a removal by hand": async () => {
+      const world = await FleetWorld.found(4);
+      await world.pass(LONG_MS);
+      const [paused] = world.followers;
+      const id = idOf(paused);
+      paused.machine.runtime!.process.pause();
+      await world.until(() => !world.rules.isMember(id), "it is replaced");
+      paused.machine.runtime!.process.resume();
+      await world.healthy();
+      await world.pass(LONG_MS);
+      world.world.network.cut({ from: [paused.host], to: world.machines.map(({ host }) => host) });
+      await world.until(() => !world.rules.isMember(5), "the spare is removed");
+      world.world.network.mendAll();
+      await world.healthy();
+      assert.equal(idOf(paused), 6);
+    },
+  });
+});

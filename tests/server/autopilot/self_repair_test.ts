@@ -1,0 +1,306 @@
+/** What a node repairs by itself and what it leaves to a person, on virtual time. */
+import assert from "node:assert/strict";
+import { describe } from "node:test";
+import { ASIDES_MAX, SELF_REPAIR_PAUSE_MS } from "../../../src/base/limits.ts";
+import {
+  FLEET_DATA_PATH,
+  type FleetMachine,
+} from "../../../src/tools/simulator/fleet/fleet_machine.ts";
+import { setMark } from "../../../src/core/storage/directory/directory_steps.ts";
+import { readIdentity, writeIdentity } from "../../../src/core/storage/directory/identity_file.ts";
+import { rejoinDirectory } from "../../../src/core/storage/repair/rejoin_directory.ts";
+import { numbersOf } from "../../kit/slice.ts";
+import {
+  asidesOf,
+  commandWith,
+  FleetWorld,
+  idOf,
+  LONG_MS,
+  reasonsOf,
+  stories,
+} from "./fleet_world.ts";
+
+const REFUSAL = "Cannot repair the data directory";
+
+function logOf({ machine: { disk } }: FleetMachine): unknown[] {
+  const folder = `${FLEET_DATA_PATH}/log`;
+  return disk.list(folder).map((name) => [name, disk.content(`${folder}/${name}`)?.slice()]);
+}
+
+/** Damages a machine, which must end with its files as they are; returns why it did not repair. */
+async function refusalOf(world: FleetWorld, machine: FleetMachine): Promise<string> {
+  world.rot(machine);
+  const before = [logOf(machine), asidesOf(machine)];
+  assert.match(await world.end(machine), /\/log\//);
+  assert.deepEqual([logOf(machine), asidesOf(machine)], before);
+  return reasonsOf(machine, REFUSAL);
+}
+
+/** Damages a machine, which must come back with its id and its vote. */
+async function repair(world: FleetWorld, machine: FleetMachine): Promise<void> {
+  const { nodeId, instanceId } = machine.identity!;
+  world.rot(machine);
+  await world.healthy();
+  assert.ok(world.voterIds.includes(nodeId));
+  assert.notEqual(machine.identity!.instanceId, instanceId);
+  assert.ok(asidesOf(machine).includes(`replaced-${instanceId}`));
+}
+
+describe("repairItself", () => {
+  stories({
+    "repairs a node that was started with --id, and tells of it": async () => {
+      const world = await FleetWorld.listed();
+      const { leader } = world;
+      await repair(world, leader);
+      assert.ok(await world.isKept());
+      assert.match(await world.eventsOf(leader), /self_repair/);
+    },
+
+    "leaves a node with --id to a person that does not know who it is": async () => {
+      const world = await FleetWorld.listed();
+      const [machine] = world.followers;
+      world.rot(machine, "identity");
+      assert.match(await world.end(machine), /identity/);
+      assert.match(reasonsOf(machine, REFUSAL), /cannot get a new id without discovery/);
+    },
+
+    "takes the vote of one that has forgotten its id first, also at another address": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      world.retire(machine);
+      machine.host = world.newHost();
+      world.enlist(machine);
+      world.rot(machine, "identity");
+      await world.healthy();
+      assert.equal(idOf(machine), 4);
+    },
+
+    "has one that has forgotten its id wait while it may be one of two voters": async () => {
+      const world = await FleetWorld.found(5, { expect: 5, voters: 5 });
+      const [machine, other] = world.followers;
+      other.crash("kill");
+      world.rot(machine, "identity");
+      await world.pass(LONG_MS);
+      assert.match(machine.waits!, /cannot determine whether it is .*\(nodes \d.* \d\): start/);
+      assert.deepEqual(asidesOf(machine), []);
+      other.start();
+      await world.healthy(5);
+    },
+
+    "takes no vote from a voter that is down for a spare that has forgotten its id": async () => {
+      const world = await FleetWorld.found(3, { replaceAfterMs: 10 * LONG_MS });
+      const spare = await world.join();
+      const [voter] = world.followers;
+      voter.crash("kill");
+      world.rot(spare, "identity");
+      await world.pass(LONG_MS);
+      assert.deepEqual([world.voterIds, asidesOf(spare)], [[1, 2, 3], []]);
+      voter.start();
+      await world.until(() => world.isMember(spare) && spare.isLed, "it is back");
+      assert.deepEqual(world.voterIds, [1, 2, 3]);
+    },
+
+    "gives a drained spare its id back": async () => {
+      const world = await FleetWorld.found(3);
+      const spare = await world.join();
+      await world.change("drain", spare);
+      world.rot(spare, "identity");
+      await world.until(() => world.isMember(spare) && spare.isLed, "it is back");
+      assert.deepEqual([idOf(spare), world.configuration!.drained], [4, [4]]);
+    },
+
+    "asks for the flag of a witness that has forgotten that it is one": async () => {
+      const world = await FleetWorld.found(2, { expect: 2 });
+      const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
+      witness.command = commandWith();
+      world.rot(witness, "identity");
+      await world.pass(LONG_MS);
+      assert.match(
+        witness.waits!,
+        /node 3, registered at the same address, is the witness: .* with --witness/,
+      );
+    },
+
+    "gives a witness its forgotten id back, and a server beside it a new id": async () => {
+      const world = await FleetWorld.found(2, { expect: 2, voters: 2 });
+      const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
+      await world.healthy();
+      world.rot(witness, "identity");
+      await world.healthy();
+      assert.deepEqual([world.voterIds, asidesOf(witness)], [[1, 2, 3], ["replaced-unknown1"]]);
+      const server = world.leader;
+      world.rot(server, "identity");
+      await world.healthy();
+      assert.deepEqual([world.voterIds.slice(1), idOf(server)], [[3, 4], 4]);
+      assert.ok(await world.isKept());
+    },
+
+    "gives a witness and a server their forgotten ids back without --voters": async () => {
+      const world = await FleetWorld.found(2, { expect: 2, replaceAfterMs: null });
+      const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
+      for (const machine of [witness, world.leader]) {
+        await world.until(() => world.hasVoters(3), "all vote");
+        world.rot(machine, "identity");
+        await world.until(() => world.hasVoters(3), "it votes again");
+        assert.deepEqual([world.voterIds, asidesOf(machine)], [[1, 2, 3], ["replaced-unknown1"]]);
+      }
+      assert.ok(await world.isKept());
+    },
+
+    "gives a drained node its id back, wherever the power fails": async () => {
+      for (const calls of numbersOf({ oneIn: 97 })) {
+        const world = await FleetWorld.found(2, { expect: 2 });
+        const [machine] = world.followers;
+        const id = idOf(machine);
+        await world.change("drain", machine);
+        machine.onStep = () => machine.crashAtCall ||= machine.machine.disk.callCount + calls;
+        world.rot(machine, "identity");
+        await world.until(() => !machine.isUp || machine.node !== null, "it crashes, or runs");
+        const hasCrashed = !machine.isUp;
+        machine.crashAtCall = -1;
+        if (hasCrashed) machine.start();
+        await world.until(() => world.isMember(machine) && machine.isLed, "it is back");
+        assert.deepEqual([idOf(machine), world.configuration!.drained], [id, [id]]);
+        assert.deepEqual(asidesOf(machine), ["replaced-unknown1"]);
+        if (!hasCrashed) break;
+      }
+    },
+
+    "leaves a node drained that repairs itself, but not one that a person repairs": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      await world.change("drain", machine);
+      world.rot(machine);
+      await world.until(() => world.isMember(machine) && machine.isLed, "it is back");
+      await world.pass(LONG_MS);
+      assert.deepEqual(world.configuration!.drained, [idOf(machine)]);
+      machine.crash("kill");
+      const options = { path: FLEET_DATA_PATH, isNeeded: true, segmentBytes: 64 * 1024 };
+      await world.work(machine, (runtime) => rejoinDirectory(runtime, options));
+      machine.start();
+      await world.healthy();
+    },
+
+    "repairs nothing where it was not switched on": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      machine.command = { ...machine.command, repairs: false };
+      assert.equal(await refusalOf(world, machine), "");
+    },
+
+    "repairs nothing that no checksum proves": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      machine.crash("kill");
+      await world.work(machine, ({ files }) => files.remove(`${FLEET_DATA_PATH}/hard_state`));
+      machine.start();
+      assert.match(await world.end(machine), /hard_state/);
+      assert.match(
+        reasonsOf(machine, REFUSAL),
+        /no checksum failure confirms that the data is corrupt/,
+      );
+    },
+
+    "moves nothing in somebody else's directory that has a file named identity": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const machine = world.add();
+      await world.work(machine, async ({ files }) => {
+        await files.makeDirectory(`${FLEET_DATA_PATH}/log`);
+        for (const name of ["identity", "log/syslog"]) await setMark(files, FLEET_DATA_PATH, name);
+      });
+      machine.start();
+      await world.pass(LONG_MS);
+      assert.deepEqual(machine.machine.disk.list(`${FLEET_DATA_PATH}/log`), ["syslog"]);
+      assert.match(reasonsOf(machine, REFUSAL), /may not be a data directory/);
+    },
+
+    "repairs once a day, and keeps old files within a bound": async () => {
+      const world = await FleetWorld.found(3, { replaceAfterMs: null });
+      const [machine] = world.followers;
+      for (let day = 0; day <= ASIDES_MAX; day += 1) {
+        machine.machine.clock.stepWall(SELF_REPAIR_PAUSE_MS);
+        await repair(world, machine);
+        assert.equal(asidesOf(machine).length, Math.min(day + 1, ASIDES_MAX));
+        await world.write();
+        await world.healthy();
+      }
+      machine.machine.clock.stepWall(SELF_REPAIR_PAUSE_MS - 60_000);
+      assert.match(await refusalOf(world, machine), /the limit is one per day: check the disk/);
+    },
+
+    "repairs one node at a time": async () => {
+      const world = await FleetWorld.found(5, { expect: 5, voters: 5, replaceAfterMs: null });
+      const [first, second] = world.followers;
+      // It has given up its vote, and stays away.
+      first.onStep = () => first.crashAtCall = first.machine.disk.callCount + 1;
+      world.rot(first);
+      await world.until(() => !first.isUp, "the first begins its repair");
+      world.rot(second);
+      await world.pass(LONG_MS);
+      assert.match(second.waits!, new RegExp(`until node ${idOf(first)} has become a voter`));
+      assert.deepEqual([asidesOf(second), world.learnerIds], [[], [idOf(first)]]);
+      first.onStep = () => {};
+      first.start();
+      await world.healthy(5);
+    },
+
+    "comes back as a spare where its place was given up in the middle of a repair": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      const id = idOf(machine);
+      world.rot(machine);
+      await world.until(() => world.learnerIds.includes(id), "it has no vote", { everyMs: 1 });
+      machine.machine.runtime!.process.pause();
+      await world.until(() => !world.rules.isMember(id), "it is removed");
+      machine.machine.runtime!.process.resume();
+      await world.healthy();
+      assert.equal(idOf(machine), 4);
+    },
+
+    "leaves a state that deviates to a person": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      machine.crash("kill");
+      await world.work(machine, async (runtime) => {
+        const identity = await readIdentity(runtime, FLEET_DATA_PATH);
+        await writeIdentity(runtime, FLEET_DATA_PATH, { ...identity, deviatesSince: 5 });
+      });
+      machine.start();
+      await world.until(() => machine.node !== null, "it runs");
+      assert.deepEqual(asidesOf(machine), []);
+      assert.match(await refusalOf(world, machine), /state has diverged/);
+    },
+
+    "does not bring one back as a spare whose state deviates": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine] = world.followers;
+      machine.crash("kill");
+      await world.work(machine, async (runtime) => {
+        const identity = { ...await readIdentity(runtime, FLEET_DATA_PATH), removed: true };
+        await writeIdentity(runtime, FLEET_DATA_PATH, { ...identity, deviatesSince: 5 });
+      });
+      machine.start();
+      assert.match(await world.end(machine), /does not rejoin automatically/);
+      assert.deepEqual(asidesOf(machine), []);
+    },
+
+    "leaves the only copy untouched": async () => {
+      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      assert.match(await refusalOf(world, world.leader), /may contain the only copy/);
+    },
+
+    "waits with its files untouched while the others have no quorum": async () => {
+      const world = await FleetWorld.found(3);
+      const [machine, other] = world.followers;
+      other.crash("kill");
+      world.rot(machine);
+      const before = logOf(machine);
+      await world.pass(LONG_MS);
+      assert.match(machine.waits!, /the other members have no leader/);
+      assert.deepEqual([logOf(machine), asidesOf(machine)], [before, []]);
+      other.start();
+      await world.healthy();
+      assert.ok(await world.isKept());
+    },
+  });
+});

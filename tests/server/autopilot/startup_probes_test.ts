@@ -1,0 +1,43 @@
+/** Which dials keep an empty node from creating a cluster. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { AutopilotOptions } from "../../../src/server/autopilot/autopilot_options.ts";
+import { StartupProbes } from "../../../src/server/autopilot/startup_probes.ts";
+import { helloOfClient } from "../../../src/core/transport/dial.ts";
+import type { Hello } from "../../../src/core/wire/messages/hello.ts";
+import { FleetWorld } from "./fleet_world.ts";
+
+/** Whether `own:7238` still probes a node that has dialed it for a minute. */
+async function probesBack(dial: Partial<Hello>): Promise<boolean> {
+  const world = new FleetWorld();
+  const runtime = world.add().machine.boot("own");
+  const { signal } = new AbortController();
+  const probes = new StartupProbes(
+    { runtime, signal, clusterName: "c" } as never as AutopilotOptions,
+  );
+  const prober = { clusterName: "c", address: "own:7238", instanceId: "ab" };
+  const run = () => world.result(probes.run(prober, { configured: [], recorded: [] }));
+  await run();
+  for (let count = 0; count < 30; count += 1) {
+    probes.noteDial({
+      ...helloOfClient({ clusterId: "", clusterName: "c" }),
+      address: "far:7238",
+      ...dial,
+    });
+    await world.pass(2_000);
+  }
+  return (await run()).probes.length > 0;
+}
+
+describe("StartupProbes", () => {
+  it("heeds discovery probes for its own name or an IP address while they last", async () => {
+    assert.equal(await probesBack({ dialedAddress: "own:7238" }), true);
+    assert.equal(await probesBack({ dialedAddress: "10.0.0.1:7238" }), true);
+    assert.equal(await probesBack({}), true);
+  });
+
+  it("ignores probes for another name, and lasting dials for a member", async () => {
+    assert.equal(await probesBack({ dialedAddress: "other:7238" }), false);
+    assert.equal(await probesBack({ role: "peer" }), false);
+  });
+});

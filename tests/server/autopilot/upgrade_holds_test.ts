@@ -1,0 +1,124 @@
+/** Only an operator releases a hold on an upgrade, and a hold without effect is reported. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { leaveOnStop } from "../../../src/server/library/leave_on_stop.ts";
+import { mayBeLastHolder } from "../../../src/server/node/cluster/upgrade_holds.ts";
+import { silentLogger } from "../../../src/core/observability/logger.ts";
+import type {
+  FleetCommand,
+  FleetMachine,
+} from "../../../src/tools/simulator/fleet/fleet_machine.ts";
+import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { configurationOf, machineVersionOf } from "../../../src/base/types.ts";
+import { commandWith, FleetWorld, idOf, LONG_MS } from "./fleet_world.ts";
+
+/** Restarts a machine with a state machine that supports versions 1 and 2. */
+function restart(machine: FleetMachine, holdVersion = false): void {
+  const machineVersions = { oldest: 1, newest: 2 };
+  const stateMachine = Object.assign(new KeyValueStore(), { machineVersions });
+  machine.crash("kill");
+  machine.command = withOptions(machine.command, { stateMachine, holdVersion });
+  machine.start();
+}
+
+async function deploy(world: FleetWorld, machine: FleetMachine, holdVersion = false) {
+  restart(machine, holdVersion);
+  await world.until(() => machine.isLed, "it follows a leader");
+}
+
+function withOptions(command: FleetCommand, options: Partial<FleetCommand["node"]>): FleetCommand {
+  return { ...command, node: { ...command.node, ...options } };
+}
+
+/** Three voters and a spare that all support version 2. One voter holds version 1. */
+async function heldCluster(): Promise<{ world: FleetWorld; holder: FleetMachine }> {
+  const world = await FleetWorld.found(4);
+  const [holder] = world.followers;
+  await deploy(world, holder, true);
+  for (const machine of world.machines) if (machine !== holder) await deploy(world, machine);
+  await world.healthy();
+  return { world, holder };
+}
+
+async function assertHeldBySpare(world: FleetWorld, holder: FleetMachine): Promise<void> {
+  await world.pass(2 * LONG_MS);
+  assert.ok(world.hasVoters(3));
+  assert.deepEqual(world.configuration!.spares, [idOf(holder)]);
+  assert.equal(machineVersionOf(world.configuration!), 1);
+}
+
+async function ignoredHoldCount(world: FleetWorld, machine: FleetMachine): Promise<number> {
+  return (await world.eventsOf(machine)).split('"hold_ignored"').length - 1;
+}
+
+describe("a hold on an upgrade", () => {
+  it("outlasts the replacement of its node, until an operator removes that node", async () => {
+    const { world, holder } = await heldCluster();
+    assert.equal(await ignoredHoldCount(world, holder), 0);
+    holder.crash("kill");
+    await assertHeldBySpare(world, holder);
+    const command = `raft member remove ${idOf(holder)}`;
+    assert.ok(world.leader.node!.status().notes.some((note) => note.includes(command)));
+    await world.change("remove", holder);
+    await world.until(() => machineVersionOf(world.configuration!) === 2, "version 2 is in use");
+  });
+
+  it("is respected by a leader that never had a connection to its node", async () => {
+    const { world, holder } = await heldCluster();
+    for (const machine of world.machines) machine.crash("kill");
+    for (const machine of world.machines) if (machine !== holder) restart(machine);
+    await assertHeldBySpare(world, holder);
+    await deploy(world, holder);
+    await world.until(() => machineVersionOf(world.configuration!) === 2, "version 2 is in use");
+  });
+
+  it("is kept if its node fails before any other node is upgraded", async () => {
+    const world = await FleetWorld.found(4);
+    const [holder] = world.followers;
+    await deploy(world, holder, true);
+    await world.healthy();
+    holder.crash("kill");
+    await assertHeldBySpare(world, holder);
+  });
+
+  it("outlasts --leave-on-stop, which still transfers the vote", async () => {
+    const { world, holder } = await heldCluster();
+    const { clock } = holder.machine.runtime!;
+    void leaveOnStop(holder.node!, { clock, logger: silentLogger, timeoutMs: 4_500 });
+    await world.end(holder);
+    assert.ok(!world.voterIds.includes(idOf(holder)));
+    await assertHeldBySpare(world, holder);
+  });
+
+  it("does not keep a dead member while a reachable member holds the upgrade", async () => {
+    const { world, holder } = await heldCluster();
+    const dead = world.followers.find((machine) => machine !== holder)!;
+    await deploy(world, dead, true);
+    await world.healthy();
+    world.retire(dead);
+    await world.healthy();
+    assert.equal(machineVersionOf(world.configuration!), 1);
+  });
+
+  it("on the format is kept too, also by a witness", () => {
+    const configuration = configurationOf([], 7);
+    const declared = { formatMax: 8, holdsFormat: false };
+    const reachable = [{ isWitness: false, declared }];
+    const isKept = (own: typeof declared | null) =>
+      mayBeLastHolder({ isWitness: true, declared: own }, reachable, configuration);
+    const kept = [{ ...declared, holdsFormat: true }, null, declared].map(isKept);
+    assert.deepEqual(kept, [true, true, false]);
+  });
+
+  it("is reported once if it has no effect, and the node starts", async () => {
+    const world = await FleetWorld.found(2, { expect: 2, voters: 2 });
+    const machines = [
+      await world.join(withOptions(commandWith(), { holdFormat: true })),
+      await world.join(withOptions(commandWith(), { holdVersion: true })),
+      await world.join(withOptions(commandWith({ joinsAs: "addWitness" }), { holdVersion: true })),
+    ];
+    await world.write();
+    await world.pass(LONG_MS);
+    for (const machine of machines) assert.equal(await ignoredHoldCount(world, machine), 1);
+  });
+});

@@ -1,0 +1,89 @@
+/** Command lines on virtual time, whose machines have all mounted one disk at /backups. */
+import assert from "node:assert/strict";
+import { type Backup, backupsOf } from "../../../src/server/backup/backup_names.ts";
+import type { FileSystem } from "../../../src/base/runtime/runtime.ts";
+import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
+import type { RunningLine } from "../../tools/cli/line_world.ts";
+import { nodeAddress, NodeLines } from "../../tools/cli/node_lines.ts";
+import { loadAutopilot } from "../../../src/tools/cli/commands/start/optional_parts.ts";
+
+await loadAutopilot();
+
+export const PLACE = "/backups";
+export const IDS: readonly number[] = [1, 2, 3];
+export const PEERS = `--peers ${IDS.map((id) => `${id}=${nodeAddress(id)}`).join(",")}`;
+
+export class BackupWorld extends NodeLines {
+  readonly store: SimulatedMachine = this.world.addMachine("store");
+  readonly storeFiles: FileSystem = this.store.boot().files;
+
+  /** A world whose place is there, and empty. */
+  static async create(seed: number): Promise<BackupWorld> {
+    const world = new BackupWorld(seed);
+    await world.result(world.storeFiles.makeDirectory(PLACE));
+    return world;
+  }
+
+  override start(line: string | readonly string[], given?: SimulatedMachine): RunningLine {
+    const machine = given ?? this.world.addMachine(`typed-${this.world.machines.length}`);
+    const { boot } = Object.getPrototypeOf(machine) as SimulatedMachine;
+    machine.boot = () => {
+      const runtime = boot.call(machine);
+      const shared = this.store.disk.mount(runtime.process);
+      const files = new Proxy(runtime.files, {
+        get: (own, key) =>
+          key in own
+            ? (path: string, ...rest: unknown[]) =>
+              Reflect.get(path.startsWith(PLACE) ? shared : own, key)(path, ...rest)
+            : undefined,
+      });
+      return Object.assign(runtime, { files });
+    };
+    return super.start(line, machine);
+  }
+
+  /** The names of all files at the place. */
+  get names(): string[] {
+    return this.store.disk.list(PLACE);
+  }
+
+  /** The verified backups there, the oldest first. */
+  get backups(): Backup[] {
+    return backupsOf(this.names.map((name) => ({ name, bytes: 0 })))
+      .filter(({ isVerified }) => isVerified);
+  }
+
+  /** Runs until there is one more. */
+  async nextBackup(): Promise<void> {
+    const last = this.backups.at(-1)?.number ?? 0;
+    for (let steps = 0; (this.backups.at(-1)?.number ?? 0) === last; steps += 1) {
+      assert.ok(steps < 600, "no backup has come");
+      await this.pass(100);
+    }
+  }
+
+  /** Starts three nodes, and waits until all have their votes. */
+  async startAll(flags: string): Promise<RunningLine[]> {
+    const lines = IDS.map((id) => this.startNode(id, `${PEERS} ${flags}`));
+    await this.document("wait healthy --voters 3 --timeout 25s");
+    return lines;
+  }
+
+  /** Replaces the destination with an empty folder. The result mounts the original again. */
+  async unmount(): Promise<() => Promise<void>> {
+    const { storeFiles: files } = this;
+    const move = async (from: string, to: string): Promise<void> => {
+      await files.makeDirectory(to);
+      for (const name of await files.readDirectory(from)) {
+        await files.rename(`${from}/${name}`, `${to}/${name}`);
+      }
+    };
+    await this.result(move(PLACE, "/share"));
+    return () => this.result(move(PLACE, "/hidden").then(() => move("/share", PLACE)));
+  }
+
+  /** Kills all that run. */
+  stopAll(): void {
+    for (const id of IDS.filter((id) => this.isUp(id))) this.stopNode(id);
+  }
+}

@@ -1,0 +1,246 @@
+/** Several clusters of one name at one backup destination, on virtual time. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { fileOf } from "../../../src/server/backup/backup_names.ts";
+import {
+  type DestinationSurvey,
+  surveyDestination,
+} from "../../../src/server/backup/destination_survey.ts";
+import { FolderPlace } from "../../../src/server/backup/folder_place.ts";
+import { FileError } from "../../../src/base/runtime/runtime.ts";
+import { nodeAddress } from "../../tools/cli/node_lines.ts";
+import { BackupWorld, PLACE } from "./backup_world.ts";
+
+const CALM = "--heartbeat 1s --election-timeout 3s";
+const BACKUP = `${CALM} --backup ${PLACE}`;
+const AUTOMATIC = `--bootstrap ${BACKUP} --restore latest --new --restore-after 1s`;
+
+function survey(world: BackupWorld): Promise<DestinationSurvey> {
+  const runtime = world.store.runtime!;
+  const visit = new FolderPlace(runtime, PLACE).visit(new AbortController().signal);
+  return world.result(surveyDestination(visit, { clusterName: "raft", runtime }));
+}
+
+/** The id of the cluster with the latest backup, or the reason why there is none. */
+async function latestId(world: BackupWorld): Promise<string> {
+  const { latest } = await survey(world);
+  return latest.kind === "backup" ? latest.backup.clusterId : latest.kind;
+}
+
+/** Starts a cluster of one node, and returns its id once it has a backup. */
+async function begin(world: BackupWorld, id: number, flags = AUTOMATIC): Promise<string> {
+  world.startNode(id, flags);
+  await world.nextBackup();
+  return world.backups.at(-1)!.clusterId;
+}
+
+async function isHealthy(world: BackupWorld, id: number): Promise<boolean> {
+  return (await world.run(`health -e ${nodeAddress(id)}`)).exit === 0;
+}
+
+function damage(world: BackupWorld, suffix: string): void {
+  for (const name of world.names.filter((one) => one.endsWith(suffix))) {
+    world.store.disk.corrupt({ path: `${PLACE}/${name}`, offset: 40, mask: 1 });
+  }
+}
+
+async function removeAll(world: BackupWorld, suffix: string): Promise<void> {
+  for (const name of world.names.filter((one) => one.endsWith(suffix))) {
+    await world.result(world.storeFiles.remove(`${PLACE}/${name}`));
+  }
+}
+
+/** A lost cluster, and node 2 as an empty cluster that began before the share was mounted. */
+async function accident(seed: number): Promise<[BackupWorld, real: string, empty: string]> {
+  const world = await BackupWorld.create(seed);
+  const real = await begin(world, 1);
+  world.stopAll();
+  const mount = await world.unmount();
+  const empty = await begin(world, 2);
+  await mount();
+  return [world, real, empty];
+}
+
+describe("membership records", () => {
+  it("follow a membership change long before the next backup", async () => {
+    const world = await BackupWorld.create(1);
+    await begin(world, 1);
+    world.startNode(2, `${BACKUP} --join ${nodeAddress(1)}`);
+    await world.document("wait healthy --voters 2 --timeout 20s");
+    await world.pass(1_000);
+    const { clusters, backups } = await survey(world);
+    assert.deepEqual(clusters[0]!.members.map(({ id }) => id), [1, 2]);
+    assert.equal(backups.length, 1);
+    assert.equal(world.names.filter((name) => name.endsWith(".members")).length, 1);
+  });
+
+  it("do not prevent a restore if they are damaged", async () => {
+    const world = await BackupWorld.create(2);
+    await begin(world, 1);
+    world.stopAll();
+    const restored = await begin(world, 2);
+    world.stopAll();
+    damage(
+      world,
+      world.names.find((name) => name.endsWith(".members") && name.includes(restored))!,
+    );
+    assert.equal(await latestId(world), restored);
+    assert.deepEqual((await survey(world)).clusters.map((one) => one.members.length), [1, 1]);
+  });
+});
+
+describe("histories at a backup destination", () => {
+  it("treat a chain of restores as one history, without an alarm", async () => {
+    const world = await BackupWorld.create(3);
+    for (const id of [1, 2, 3]) {
+      assert.equal(await begin(world, id), await latestId(world));
+      await world.pass(11_000);
+      assert.ok(await isHealthy(world, id));
+      world.stopAll();
+    }
+  });
+
+  it("hold the backups of a cluster that began on an unmounted share", async () => {
+    const [world, real, empty] = await accident(4);
+    await world.pass(11_000);
+    assert.equal(await isHealthy(world, 2), false);
+    await world.document(`backup run ${PLACE} --keep 1s`);
+    const { backups } = await world.document(`backup ls ${PLACE}`);
+    assert.deepEqual([backups[0].latest, backups[1].history], [true, "held"]);
+    assert.equal(await latestId(world), real);
+    await world.document(`backup retire ${PLACE} ${real}`);
+    await world.pass(11_000);
+    assert.ok(await isHealthy(world, 2));
+    assert.deepEqual([await latestId(world), world.backups.length], [empty, 2]);
+  });
+
+  it("raise the alarm also if the share is mounted read-only", async () => {
+    const [world] = await accident(12);
+    world.store.disk.faults.onCall = ({ kind, path }) =>
+      kind === "open" && path.endsWith(".partial")
+        ? new FileError("EACCES", path, "It is refused")
+        : "ok";
+    await world.pass(11_000);
+    assert.equal(await isHealthy(world, 2), false);
+  });
+
+  it("keep the hold across a restart and a damaged record, and restore the real data", async () => {
+    const [world, real] = await accident(5);
+    world.stopAll();
+    await begin(world, 2);
+    world.stopAll();
+    assert.equal(await latestId(world), real);
+    damage(world, ".members");
+    assert.equal(await latestId(world), real);
+    assert.equal(await begin(world, 3), await latestId(world));
+    assert.ok(await isHealthy(world, 3));
+  });
+
+  it("alarm both sides of a fork while both run, and wait for one to be retired", async () => {
+    const world = await BackupWorld.create(6);
+    const old = await begin(world, 1);
+    world.stopAll();
+    const restored = await begin(world, 2);
+    world.world.network.cut({ from: ["node-1"], to: ["node-2"] });
+    world.startNode(1, AUTOMATIC);
+    for (const _ of [1, 2]) {
+      await world.pass(30_000);
+      assert.deepEqual([await isHealthy(world, 1), await isHealthy(world, 2)], [false, false]);
+    }
+    world.stopNode(1);
+    await world.pass(25_000);
+    assert.ok(await isHealthy(world, 2));
+    assert.equal(await latestId(world), "ambiguous");
+    await world.document(`backup retire ${PLACE} ${old}`);
+    assert.equal(await latestId(world), restored);
+  });
+
+  it("refuse to retire an unknown cluster id", async () => {
+    const world = await BackupWorld.create(7);
+    assert.equal((await world.run(`backup retire ${PLACE} ${"0".repeat(32)}`)).exit, 3);
+    assert.deepEqual(world.names, []);
+  });
+
+  it("follow a restore by a release without records", async () => {
+    const world = await BackupWorld.create(21);
+    await begin(world, 1);
+    world.stopAll();
+    const second = await begin(world, 2);
+    world.stopAll();
+    for (const name of world.names.filter((one) => one.includes(second) && /members$/.test(one))) {
+      await world.result(world.storeFiles.remove(`${PLACE}/${name}`));
+    }
+    assert.equal(await latestId(world), second);
+  });
+
+  it("follow an operator's rollback to the backup of an earlier cluster", async () => {
+    const world = await BackupWorld.create(22);
+    await begin(world, 1);
+    const file = `${PLACE}/${world.backups[0]!.file}`;
+    world.stopAll();
+    await begin(world, 2);
+    world.stopAll();
+    await world.document(`snapshot restore ${file} --data ${PLACE}-data --id 3`);
+    const third = await begin(world, 3, `${BACKUP} --data ${PLACE}-data`);
+    assert.equal(await latestId(world), third);
+  });
+
+  it("continue after an upgrade from a release without records", async () => {
+    const world = await BackupWorld.create(8);
+    await begin(world, 1);
+    world.stopAll();
+    const second = await begin(world, 2, `--bootstrap ${BACKUP} --new`);
+    world.stopAll();
+    await removeAll(world, ".members");
+    assert.equal(await latestId(world), second);
+    world.startNode(2, BACKUP);
+    await world.pass(11_000);
+    assert.ok(await isHealthy(world, 2));
+    assert.equal(await latestId(world), second);
+  });
+});
+
+describe("snapshots without a .verified file", () => {
+  it("are restored if intact, and never deleted as leftovers", async () => {
+    const world = await BackupWorld.create(9);
+    await begin(world, 1);
+    await world.document("put key saved");
+    const { file } = await world.document(`backup run ${PLACE}`);
+    await removeAll(world, ".verified");
+    for (const _ of [1, 2, 3]) await world.document(`backup run ${PLACE} --keep 1d`);
+    assert.ok(world.names.includes(file));
+    world.stopAll();
+    await removeAll(world, ".verified");
+    await removeAll(world, ".members");
+    await begin(world, 2);
+    assert.equal((await world.document("get key")).value, "saved");
+  });
+
+  it("are unusable if damaged", async () => {
+    const world = await BackupWorld.create(10);
+    await begin(world, 1);
+    world.stopAll();
+    await removeAll(world, ".verified");
+    damage(world, ".snapshot");
+    assert.equal(await latestId(world), "unusable");
+  });
+});
+
+describe("a retention span that is shorter than the backup interval", () => {
+  it("deletes nothing, and is reported", async () => {
+    const world = await BackupWorld.create(11);
+    await begin(world, 1);
+    world.stopAll();
+    const [first] = world.backups;
+    for (let number = 2; number <= 40; number += 1) {
+      const name = { ...first!, number, timeMs: first!.timeMs - (41 - number) * 86_400_000 };
+      for (const kind of ["snapshot", "verified"] as const) {
+        await world.result(world.storeFiles.open(`${PLACE}/${fileOf(name, kind)}`, "create"));
+      }
+    }
+    await begin(world, 1, `${BACKUP} --backup-every 24h --backup-keep 6m`);
+    assert.match((await world.run("events -o json")).output, /backup_not_removed/);
+    const { exit, errors } = await world.run(`backup run ${PLACE} --keep 6m`);
+    assert.deepEqual([exit, errors !== "", world.backups.length], [0, true, 42]);
+  });
+});

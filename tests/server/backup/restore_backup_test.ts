@@ -1,0 +1,38 @@
+/** The restore of a backup that was damaged after its verification. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { fileOf } from "../../../src/server/backup/backup_names.ts";
+import { FolderPlace } from "../../../src/server/backup/folder_place.ts";
+import { restoreBackup } from "../../../src/server/backup/restore_backup.ts";
+import { BadDataError } from "../../../src/base/errors.ts";
+import { silentLogger } from "../../../src/core/observability/logger.ts";
+import { BackupWorld, PLACE } from "./backup_world.ts";
+
+describe("restoreBackup", () => {
+  it("explains how to skip a backup with a damaged header or state", async () => {
+    const world = await BackupWorld.create(1);
+    world.startNode(1, `--bootstrap --backup ${PLACE}`);
+    await world.nextBackup();
+    world.stopAll();
+    const backup = world.backups.at(-1)!;
+    const runtime = world.store.runtime!;
+    const target = {
+      runtime,
+      place: new FolderPlace(runtime, PLACE),
+      dataPath: "/restored",
+      logger: silentLogger,
+      signal: new AbortController().signal,
+    };
+    for (const offset of [40, backup.bytes - 100]) {
+      const flip = { path: `${PLACE}/${backup.file}`, offset, mask: 1 };
+      world.store.disk.corrupt(flip);
+      await assert.rejects(world.result(restoreBackup(target, { backup, nodeId: 1 })), (error) => {
+        assert.ok(error instanceof BadDataError);
+        assert.ok(error.fix.join().includes(fileOf(backup, "verified")), error.fix.join());
+        return true;
+      });
+      // The second flip repairs the byte.
+      world.store.disk.corrupt(flip);
+    }
+  });
+});

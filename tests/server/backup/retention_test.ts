@@ -1,0 +1,143 @@
+/** Which backups are kept, and what their names say. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  type Backup,
+  backupsOf,
+  fileOf,
+  latestOf,
+  parseBackupName,
+  prefixOf,
+} from "../../../src/server/backup/backup_names.ts";
+import { expiredBackups } from "../../../src/server/backup/retention.ts";
+import { parseKeepRule } from "../../../src/core/config/keep_rule.ts";
+import { fc } from "../../kit/fast_check.ts";
+import { valuesOf } from "../../kit/slice.ts";
+
+const [OWN, OTHER] = ["a".repeat(32), "b".repeat(32)];
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+/** A Monday. */
+const START_MS = Date.UTC(2030, 0, 7);
+const VALUES = valuesOf({ whole: 2_000, slice: 50 });
+
+function backupAt(number: number, fields: Partial<Backup> = {}): Backup {
+  const name = {
+    ...{ clusterName: "shop", number, timeMs: START_MS + number * HOUR_MS, clusterId: OWN },
+    ...{ index: number, token: "00000000", ...fields },
+  };
+  return { bytes: 1, isVerified: true, ...name, file: fileOf(name, "snapshot") };
+}
+
+function kept(backups: readonly Backup[], rule: string): Backup[] {
+  const expired = expiredBackups(backups, { clusterId: OWN, keep: parseKeepRule(rule) });
+  return backups.filter((backup) => !expired.includes(backup));
+}
+
+/** What is left where backups are taken at these times, and each is followed by its removals. */
+function leftOf(timesMs: readonly number[], rule: string): number[] {
+  const add = (left: Backup[], timeMs: number, at: number): Backup[] =>
+    kept([...left, backupAt(at + 1, { timeMs })], rule);
+  return timesMs.reduce(add, []).map(({ timeMs }) => timeMs);
+}
+
+const hours = (count: number): number[] =>
+  Array.from({ length: count }, (_, at) => START_MS + at * HOUR_MS);
+
+const rules = fc.constantFrom("1s", "1h", "3h,2d", "24h,7d,4w", "1d,1y");
+const listings = fc.array(
+  fc.record({
+    timeMs: fc.integer({ min: 0, max: 2_000 }).map((hour) => START_MS + hour * HOUR_MS),
+    index: fc.integer({ min: 1, max: 50 }),
+    clusterId: fc.constantFrom(OWN, OWN, OTHER),
+    isVerified: fc.constantFrom(true, true, false),
+  }),
+  { maxLength: 40, size: "max" },
+).map((all) => all.map((fields, at) => backupAt(at + 1, fields)));
+
+describe("expiredBackups", () => {
+  it("leaves all of a day, one a day for a week and one a week for four", () => {
+    const ages = leftOf(hours(42 * 24), "24h,7d,4w")
+      .map((timeMs) => (START_MS + 42 * DAY_MS - timeMs) / HOUR_MS - 1).reverse();
+    const days = [2, 3, 4, 5, 6, 7, 14, 21, 28].map((day) => day * 24);
+    assert.deepEqual(ages, [...Array.from({ length: 25 }, (_, hour) => hour), ...days]);
+  });
+
+  it("keeps all within the first span, however often they are taken", () => {
+    const minutes = Array.from({ length: 100 }, (_, at) => START_MS + at * 60_000);
+    assert.deepEqual(leftOf(minutes, "1h"), minutes.slice(-61));
+  });
+
+  for (const jumpMs of [3_650 * DAY_MS, -3_650 * DAY_MS]) {
+    it(`loses no more than by any backup where the clock jumps by ${jumpMs / DAY_MS} days`, () => {
+      const before = leftOf(hours(240), "24h,7d");
+      const after = leftOf([...hours(240), START_MS + jumpMs], "24h,7d");
+      assert.equal(after.at(-1), START_MS + jumpMs);
+      assert.deepEqual(after.slice(-25, -1), before.slice(-24));
+      assert.ok(after.length >= before.length - 1, `${after.length} of ${before.length}`);
+    });
+  }
+
+  it("names only verified ones of its cluster, never the last nor the one that holds most", () => {
+    fc.assert(
+      fc.property(listings, rules, (backups, rule) => {
+        const own = backups.filter(({ clusterId, isVerified }) => clusterId === OWN && isVerified);
+        const left = kept(backups, rule);
+        const safe = backups.filter((one) => !own.includes(one) || one === own.at(-1));
+        for (const one of safe) assert.ok(left.includes(one), one.file);
+        assert.equal(latestOf(left), latestOf(backups));
+      }),
+      VALUES,
+    );
+  });
+
+  it("leaves the latest where runners with other rules see other parts of the place", () => {
+    const runner = fc.tuple(rules, fc.array(fc.boolean(), { minLength: 40, maxLength: 40 }));
+    fc.assert(
+      fc.property(listings, fc.array(runner, { maxLength: 4 }), (backups, runners) => {
+        const gone = runners.flatMap(([rule, sees]) => {
+          const seen = backups.filter((_, at) => sees[at]);
+          return expiredBackups(seen, { clusterId: OWN, keep: parseKeepRule(rule) });
+        });
+        assert.equal(latestOf(backups.filter((one) => !gone.includes(one))), latestOf(backups));
+      }),
+      VALUES,
+    );
+  });
+});
+
+describe("parseKeepRule", () => {
+  for (const text of ["", "24", "0d", "1.5h", "7 days", "24h,", "7d,4w,12m", "1d,2d"]) {
+    it(`refuses "${text}"`, () =>
+      assert.throws(() => parseKeepRule(text), /as a retention policy/));
+  }
+});
+
+describe("the names of backups", () => {
+  it("say what they were made of, whatever the cluster is called", () => {
+    fc.assert(
+      fc.property(fc.string({ unit: "grapheme" }), (clusterName) => {
+        const backup = backupAt(7, { clusterName });
+        assert.match(backup.file, /^[\w=.-]+$/);
+        assert.ok(!prefixOf(`${clusterName}.1`).startsWith(prefixOf(clusterName)));
+        const files = [backup.file, fileOf(backup, "verified")].map((name) => ({ name, bytes: 1 }));
+        assert.deepEqual(backupsOf(files), [backup]);
+        assert.deepEqual(backupsOf(files.slice(0, 1)), [{ ...backup, isVerified: false }]);
+        assert.deepEqual(backupsOf(files.slice(1)), []);
+      }),
+      VALUES,
+    );
+  });
+
+  it("are not those of anybody else", () => {
+    const { file } = backupAt(7);
+    const others = [`${file}.gz`, `copy of ${file}`, file.replace("-01-", "-13-"), `=${file}`];
+    for (const name of others) assert.equal(parseBackupName(name), null, name);
+  });
+
+  it("make the latest one of the cluster that wrote last, whatever index and clock say", () => {
+    const fresh = backupAt(3, { clusterId: OTHER, index: 1, timeMs: 0 });
+    const unverified = backupAt(4, { isVerified: false });
+    assert.equal(latestOf([backupAt(1), backupAt(2), fresh, unverified]), fresh);
+  });
+});

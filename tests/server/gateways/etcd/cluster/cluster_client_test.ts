@@ -1,0 +1,216 @@
+/** How requests of etcd's clients outlive a change of leader, and how they fail. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  DeniedError,
+  InvalidRequestError,
+  LeadershipLostError,
+  NotLeaderError,
+  OverloadedError,
+  type RaftError,
+  RefusedError,
+  RequestExpiredError,
+  ShutdownError,
+} from "../../../../../src/base/errors.ts";
+import { ClusterClient } from "../../../../../src/server/gateways/etcd/cluster/cluster_client.ts";
+import { SimulatedWorld } from "../../../../../src/tools/simulator/world/simulated_runtime.ts";
+import { encodeKvCommand, encodeKvResult } from "../../../../../src/core/wire/messages/kv_codec.ts";
+import {
+  type KvCommand,
+  NO_CONDITION,
+  PLAIN_RANGE,
+} from "../../../../../src/core/wire/messages/kv_messages.ts";
+import { NEWER_COMMAND } from "../../../../../src/core/wire/messages/legacy_text.ts";
+import { drain } from "../../../../kit/microtask_drain.ts";
+import { ManualBackend } from "../../../node/clients/client_service_world.ts";
+
+const PUT: KvCommand = {
+  type: "put",
+  key: Uint8Array.of(1),
+  value: Uint8Array.of(2),
+  condition: NO_CONDITION,
+  returnPrevious: false,
+};
+const RESULT = { type: "put", revision: 8, created: true, previous: null } as const;
+
+/** A client at a node that the test plays. */
+function clientWorld({ maxRequestBytes = 1024 } = {}) {
+  const world = new SimulatedWorld({ seed: 7, drain });
+  const { clock, random } = world.addMachine("n1").boot();
+  const requests = new ManualBackend();
+  const { nodeId } = requests;
+  const leader = requests.leader as ClusterClient["node"]["leader"];
+  const status = () => requests.status();
+  const leaseIds = { ours: Number, theirs: BigInt };
+  const known = {
+    clusterId: 5n,
+    term: 3,
+    appliedIndex: 7,
+    lastChange: 7,
+    keptFrom: 1,
+    leaseIds,
+    leaseOf: () => 0,
+    watchProgressMs: 1,
+    heldBytes: 0,
+    maxRequestBytes,
+  };
+  const node = { clock, leader, nodeId, status, ...known };
+  const client = new ClusterClient({ node, requests, random, judge: null });
+  const outcomes: unknown[] = [];
+  const ask = (asked: Promise<unknown>) =>
+    void asked.then((result) => outcomes.push(result), (error) => outcomes.push(error.message));
+  const run = (ms: number) =>
+    world.scheduler.run({ untilMs: world.scheduler.nowMs + ms }).then(() => outcomes.splice(0));
+  const refuse = (error: RaftError) => {
+    for (const { kind, sink, requestId } of requests.taken) {
+      if (kind === "query") sink.queryFailed(requestId, error);
+      else sink.proposalFailed(requestId, error);
+    }
+    return requests.taken.splice(0).map(({ commandId }) => commandId.toString());
+  };
+  const answer = () => {
+    for (const { sink, requestId } of requests.taken.splice(0)) {
+      const result = encodeKvResult(RESULT);
+      sink.proposalApplied(requestId, { index: 8, term: 3, duplicate: false, result });
+    }
+  };
+  return { client, node, requests, ask, run, refuse, answer };
+}
+
+describe("ClusterClient", () => {
+  it("tries a command again under its id until a leader has it", async () => {
+    const { client, ask, run, refuse, answer } = clientWorld();
+    ask(client.command(PUT));
+    await run(1);
+    const [first] = refuse(new NotLeaderError(null, null));
+    await run(25);
+    const [second] = refuse(new LeadershipLostError("The leader is gone"));
+    assert.equal(second, first);
+    await run(50);
+    answer();
+    assert.deepEqual(await run(1), [RESULT]);
+  });
+
+  it("says after 7 seconds that there is no leader, or that it does not know", async () => {
+    const { client, requests, ask, run, refuse } = clientWorld();
+    ask(client.command(PUT));
+    const noLeader = setLeaderless(requests);
+    assert.deepEqual(await run(6_999), []);
+    assert.deepEqual(await run(1_000), ["etcdserver: no leader"]);
+    noLeader.end();
+
+    ask(client.command(PUT));
+    await run(1);
+    refuse(new LeadershipLostError("The leader is gone"));
+    setLeaderless(requests);
+    assert.deepEqual(await run(8_000), ["etcdserver: request timed out"]);
+  });
+
+  it("takes another id where the log time has left the first one behind", async () => {
+    const { client, ask, run, refuse, answer } = clientWorld();
+    ask(client.command(PUT));
+    await run(1);
+    const [first] = refuse(new RequestExpiredError("The id is too old"));
+    await run(25);
+    const [second] = refuse(new OverloadedError("Too many"));
+    assert.notEqual(second, first);
+    await run(50);
+    answer();
+    assert.deepEqual(await run(1), [RESULT]);
+  });
+
+  it("refuses a command that is larger than the node wants", async () => {
+    const { length } = encodeKvCommand(PUT);
+    const fits = clientWorld({ maxRequestBytes: length });
+    fits.ask(fits.client.command(PUT));
+    await fits.run(1);
+    fits.answer();
+    assert.deepEqual(await fits.run(1), [RESULT]);
+    const { client, requests, ask, run } = clientWorld({ maxRequestBytes: length - 1 });
+    ask(client.command(PUT));
+    assert.deepEqual(await run(1), ["etcdserver: request is too large"]);
+    assert.equal(requests.taken.length, 0);
+  });
+
+  it("has serializable reads find what the client has written", async () => {
+    const { client, node, requests, ask, run, answer } = clientWorld();
+    const read = { type: "get", key: PUT.key } as const;
+    ask(client.command(PUT));
+    await run(1);
+    // The leader has answered, and this node has yet to apply it.
+    answer();
+    ask(client.query(read, { isSerializable: true }));
+    node.appliedIndex = 8;
+    ask(client.query(read, { isSerializable: true }));
+    const asked = requests.taken.map(({ freshness }) => freshness?.consistency);
+    assert.deepEqual(asked, ["linearizable", "stale"]);
+  });
+
+  it("has nobody wait for the next page of a long answer", async () => {
+    const { client, requests, ask, run, answer } = clientWorld();
+    const keys = { key: PUT.key, end: new Uint8Array(0) };
+    const page = { ...PLAIN_RANGE, keys } as const;
+    ask(client.command(PUT));
+    await run(1);
+    // The leader has answered, and this node has yet to apply it.
+    answer();
+    for (const revision of [0, 7, 8]) {
+      ask(client.query({ ...page, revision }, { isSerializable: true }));
+    }
+    const asked = requests.taken.map(({ freshness }) => freshness?.consistency);
+    assert.deepEqual(asked, ["linearizable", "stale", "linearizable"]);
+  });
+
+  it("asks the cluster where a watch begins only where its client does not say so", async () => {
+    const { client, node, requests, ask, run, answer } = clientWorld();
+    const keys = { key: PUT.key, end: new Uint8Array(0) };
+    const begin = (from: number) => {
+      const wanted = { keys, from, withPrevious: false, withoutPuts: false, withoutDeletes: false };
+      client.watch(wanted, { takesMore: true, told: () => {}, failed: () => {} });
+      return requests.watches.get(0)?.freshness.consistency;
+    };
+    assert.deepEqual([0, 5].map(begin), ["linearizable", "stale"]);
+    ask(client.command(PUT));
+    await run(1);
+    // The leader has answered, and this node has yet to apply it.
+    answer();
+    node.leader = null;
+    assert.deepEqual([0, 5].map(begin), ["linearizable", "stale"]);
+    node.appliedIndex = 8;
+    assert.deepEqual([0, 5].map(begin), ["stale", "stale"]);
+  });
+
+  it("tells at once what trying again cannot mend", async () => {
+    const { client, ask, run, refuse } = clientWorld();
+    const errors = [
+      new DeniedError("Not you"),
+      new ShutdownError("The node stops"),
+      new RefusedError("The store is full", [], { lacks: "room" }),
+      new InvalidRequestError(NEWER_COMMAND),
+    ];
+    const told = [];
+    for (const error of errors) {
+      ask(client.query({ type: "get", key: Uint8Array.of(1) }));
+      await run(1);
+      refuse(error);
+      told.push(...await run(1));
+    }
+    assert.deepEqual(told, [
+      "etcdserver: permission denied",
+      "etcdserver: server stopped",
+      "etcdserver: mvcc: database space exceeded",
+      "etcdserver: the leader runs an older raft",
+    ]);
+  });
+});
+
+/** Has a node refuse every command at once, until `end` is called. */
+function setLeaderless(requests: ManualBackend): { end: () => void } {
+  const propose: ManualBackend["proposeTo"] = (_id, _bytes, sink, requestId) =>
+    sink.proposalFailed(requestId, new NotLeaderError(null, null));
+  for (const { sink, requestId } of requests.taken.splice(0)) {
+    sink.proposalFailed(requestId, new NotLeaderError(null, null));
+  }
+  requests.proposeTo = propose;
+  return { end: () => void Reflect.deleteProperty(requests, "proposeTo") };
+}

@@ -1,0 +1,21 @@
+/** Which lease a client of etcd's means, where its node has yet to hear of the last ones. */
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import type { EtcdClient } from "../../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
+import { ownLeaseId } from "../../../../../src/server/gateways/etcd/cluster/etcd_leases.ts";
+
+it("knows the lease that a chosen number names now, not the one before", async () => {
+  let named = 5;
+  let reads = 0;
+  const client = {
+    node: { leaseIds: { ours: (id: bigint) => id === 77n ? named : Number(id) } },
+    query: () => {
+      reads += 1;
+      named = 9;
+      return Promise.resolve();
+    },
+  } as unknown as EtcdClient;
+  assert.equal(await ownLeaseId(client, 5n), 5);
+  assert.equal(reads, 0, "an index needs no look");
+  assert.equal(await ownLeaseId(client, 77n), 9);
+});

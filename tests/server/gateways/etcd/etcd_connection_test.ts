@@ -1,0 +1,68 @@
+/** What clients of etcd's API read who may not come in, whichever protocol they speak. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { joinBytes } from "../../../../src/base/bytes.ts";
+import { HELLO_TIMEOUT_MS } from "../../../../src/base/limits.ts";
+import { EtcdConnection } from "../../../../src/server/gateways/etcd/etcd_connection.ts";
+import type { EtcdGateway } from "../../../../src/server/gateways/etcd/etcd_gateway.ts";
+import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
+import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
+import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { DriverClock } from "../../../core/driver/driver_world.ts";
+import { HandStream } from "../http/hand_stream.ts";
+import { blockOf, bytesOf, callHeaders, frameOf, type Headers } from "../http/http2_peer.ts";
+
+const REFUSAL = "the dialer has shown no certificate";
+
+/** Says something to a node that would answer nothing else: it has no more than a clock. */
+function refusedWorld() {
+  const stream = Object.assign(new HandStream(), { refusal: REFUSAL });
+  const clock = new DriverClock();
+  const world = { clock, limitReports: new LimitReports(clock, silentLogger) };
+  const complaints: (string | null)[] = [];
+  new EtcdConnection(stream, { world } as unknown as EtcdGateway, {
+    closed: (complaint) => void complaints.push(complaint),
+    gone: () => {},
+    memory: { begin: () => {}, isReached: false },
+    takesCalls: () => true,
+  });
+  const say = async (...pieces: readonly Uint8Array[]): Promise<string> => {
+    stream.receive(joinBytes(pieces));
+    await Promise.resolve();
+    return new TextDecoder().decode(stream.take());
+  };
+  return { stream, clock, complaints, say };
+}
+
+function requestOf(headers: Headers): readonly Uint8Array[] {
+  const flags = Flag.endHeaders | Flag.endStream;
+  const hello = [PREFACE, frameOf(FrameType.settings, 0)];
+  return [...hello, frameOf(FrameType.headers, 1, blockOf(headers), flags)];
+}
+
+describe("EtcdConnection", () => {
+  const get: Headers = [[":method", "GET"], [":scheme", "https"], [":path", "/version"]];
+  const questions: Readonly<Record<string, readonly Uint8Array[]>> = {
+    "HTTP/1.1": [bytesOf("GET /version HTTP/1.1\r\nHost: a\r\n\r\n")],
+    "HTTP/2": requestOf(get),
+    gRPC: requestOf(callHeaders("/etcdserverpb.KV/Range")),
+  };
+  for (const [protocol, question] of Object.entries(questions)) {
+    it(`tells who may not come in why, by ${protocol}, and ends`, async () => {
+      const { stream, complaints, say } = refusedWorld();
+      const answer = await say(...question);
+      assert.match(answer, /the dialer has shown no certificate.*raft help tls client/);
+      assert.equal(stream.isClosed, true);
+      assert.deepEqual(complaints, [REFUSAL]);
+    });
+  }
+
+  it("has nobody stay who may not come in, and asks for nothing", async () => {
+    const { stream, clock, say } = refusedWorld();
+    await say(PREFACE, frameOf(FrameType.settings, 0));
+    await clock.pass(HELLO_TIMEOUT_MS - 1);
+    assert.equal(stream.isClosed, false);
+    await clock.pass(1);
+    assert.equal(stream.isClosed, true);
+  });
+});

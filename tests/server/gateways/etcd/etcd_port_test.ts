@@ -1,0 +1,170 @@
+/** The port of a node for clients of etcd, as its program and those clients see it. */
+import assert from "node:assert/strict";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import {
+  detectRuntime,
+  KeyValueClient,
+  KeyValueStore,
+  Raft,
+  type StartOptions,
+  type TlsOptions,
+} from "../../../../mod.ts";
+import { TestAuthority } from "../../../e2e/kit/certificates.ts";
+
+type Answer = Readonly<Record<string, unknown>>;
+
+describe("etcd port", () => {
+  const folder = mkdtempSync(join(tmpdir(), "raft-etcd-"));
+  after(() => rmSync(folder, { recursive: true }));
+
+  const optionsOf = (nodeId: number, more: Partial<StartOptions> = {}): StartOptions => ({
+    nodeId,
+    dataPath: join(folder, `${nodeId}`),
+    listen: "127.0.0.1:0",
+    formation: { kind: "bootstrap" },
+    segmentBytes: 64 * 1024,
+    etcd: { host: "127.0.0.1", port: 0 },
+    ...more,
+  });
+
+  async function ask(node: Raft, path: string, body: unknown): Promise<Response> {
+    const init = { method: "POST", body: JSON.stringify(body) };
+    return await fetch(`http://${node.etcdAddress}/v3/${path}`, init);
+  }
+
+  it("has the keys that the cluster has, and every member's address, at any node", async () => {
+    await using first = await Raft.start(optionsOf(1));
+    await first.ready("leader", { timeoutMs: 30_000 });
+    const formation = { kind: "join", endpoints: [first.address], learner: true } as const;
+    // Where it listens on all addresses, others are told the one that nodes reach it by.
+    const etcd = { host: "0.0.0.0", port: 0 };
+    await using second = await Raft.start(optionsOf(2, { formation, etcd, insecure: true }));
+    await second.ready("leader", { timeoutMs: 30_000 });
+    // A node that follows hands it on.
+    const put = await ask(second, "kv/put", { key: btoa("greeting"), value: btoa("hello") });
+    assert.equal(put.status, 200);
+    await put.body?.cancel();
+    assert.equal(await new KeyValueClient(first).getText("greeting"), "hello");
+    const { members } = await (await ask(first, "cluster/member/list", {})).json();
+    const port = second.etcdAddress?.split(":")[1];
+    assert.deepEqual(
+      members.map((member: Record<string, unknown>) => [member["name"], member["clientURLs"]]),
+      [["node1", [`http://${first.etcdAddress}`]], ["node2", [`http://127.0.0.1:${port}`]]],
+    );
+    const watch = await ask(first, "watch", { create_request: { key: btoa("greeting") } });
+    const told = watch.text();
+    await first.stop({ handOver: false });
+    // A client goes on elsewhere after that.
+    assert.match(await told, /"created":true.*\n.*server stopped/);
+  });
+
+  it("says how nodes are, and what to do in place of what is left out", async () => {
+    await using first = await Raft.start(optionsOf(5));
+    await first.ready("leader", { timeoutMs: 30_000 });
+    const formation = { kind: "join", endpoints: [first.address], learner: true } as const;
+    await using second = await Raft.start(optionsOf(6, { formation }));
+    await second.ready("leader", { timeoutMs: 30_000 });
+    const answer = async (node: Raft, path: string, body: unknown = {}): Promise<Answer> =>
+      await (await ask(node, path, body)).json();
+    const store = new KeyValueClient(second);
+    const { revision } = await store.put("a", "1");
+    const before = await answer(first, "maintenance/hashkv");
+    await store.put("a", "2");
+    // What a node answers to this holds all that was acknowledged before.
+    const catchUp = () => answer(second, "kv/range", { key: btoa("a") });
+    await catchUp();
+    const hashes = await Promise.all(
+      [first, second].map((node) => answer(node, "maintenance/hashkv")),
+    );
+    assert.equal(hashes[0]!["hash"], hashes[1]!["hash"]);
+    assert.notEqual(hashes[0]!["hash"], before["hash"]);
+    assert.equal(
+      (await answer(second, "maintenance/hashkv", { revision }))["hash"],
+      before["hash"],
+    );
+
+    assert.equal((await answer(first, "maintenance/alarm"))["alarms"], undefined);
+    await store.setQuota(1);
+    assert.deepEqual((await answer(first, "maintenance/alarm"))["alarms"], [
+      { memberID: "5", alarm: "NOSPACE" },
+    ]);
+    await catchUp();
+    const { errors, leader, dbSizeQuota } = await answer(second, "maintenance/status");
+    assert.deepEqual([errors, leader, dbSizeQuota], [["memberID:6 alarm:NOSPACE "], "5", "1"]);
+
+    const metrics = await (await fetch(`http://${second.etcdAddress}/metrics`)).text();
+    assert.match(metrics, /^etcd_server_has_leader 1$/m);
+
+    const refusals: readonly (readonly [Raft, string, unknown, RegExp])[] = [
+      [first, "kv/put", { key: btoa("b") }, /database space exceeded/],
+      [second, "maintenance/transfer-leadership", { targetID: 5 }, /not leader/],
+      [first, "maintenance/transfer-leadership", { targetID: 6 }, /bad leader transferee/],
+      [first, "maintenance/transfer-leadership", { targetID: 2 ** 60 }, /bad leader transferee/],
+      [first, "auth/authenticate", { name: "a" }, /authentication is not enabled/],
+      [first, "auth/user/get", { name: "root" }, /user name not found/],
+      [first, "auth/role/get", { role: "root" }, /role name not found/],
+      [
+        first,
+        "auth/user/add",
+        { name: "a" },
+        /not supported: clients are identified by their certif/,
+      ],
+      [first, "cluster/member/remove", { ID: 6 }, /not supported: .* raft member/],
+      [first, "maintenance/snapshot", {}, /not supported: .* raft snapshot save/],
+    ];
+    for (const [node, path, body, message] of refusals) {
+      assert.match(String((await answer(node, path, body))["message"]), message);
+    }
+    // Some clients ask for these only to see whether a server is there.
+    for (const kind of ["user", "role"]) {
+      assert.deepEqual(Object.keys(await answer(second, `auth/${kind}/list`)), ["header"]);
+    }
+  });
+
+  it("lets in whom the node lets in, to do what that one may", async () => {
+    const authority = await TestAuthority.create();
+    const tls = await authority.issue({ name: "node-7", isForServers: true });
+    await using node = await Raft.start(optionsOf(7, { tls }));
+    await node.ready("leader", { timeoutMs: 30_000 });
+    const { network } = await detectRuntime();
+    const put = async (tls?: TlsOptions): Promise<string> => {
+      const [host = "", port] = String(node.etcdAddress).split(":");
+      const dial = { host, port: Number(port), timeoutMs: 10_000 };
+      const stream = await network.connect(tls === undefined ? dial : { ...dial, tls });
+      let answer = "";
+      const ended = new Promise<void>((resolve) => {
+        const data = (chunk: Uint8Array) => void (answer += new TextDecoder().decode(chunk));
+        stream.start({ data, closed: () => resolve() });
+      });
+      const body = JSON.stringify({ key: btoa("a") });
+      const head = `Host: a\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n`;
+      stream.write(new TextEncoder().encode(`POST /v3/kv/put HTTP/1.1\r\n${head}${body}`));
+      await ended;
+      return answer;
+    };
+    assert.match(
+      await put(await authority.issue({ name: "alice" })),
+      /^HTTP\/1.1 200 .*"revision"/s,
+    );
+    const reader = await authority.issue({ name: "reader" });
+    assert.match(await put(reader), /^HTTP\/1.1 403 .*etcdserver: permission denied/s);
+    assert.match(await put(), /^HTTP\/1.1 400 .*this node takes encrypted connections only/s);
+  });
+
+  it("is told taken before anything is done, and is for the key-value store alone", async () => {
+    await using first = await Raft.start(optionsOf(3));
+    const port = Number(first.etcdAddress?.split(":")[1]);
+    const taken = optionsOf(4, { etcd: { host: "127.0.0.1", port } });
+    await assert.rejects(Raft.start(taken), { code: "EADDRINUSE" });
+    const { apply, query, takeSnapshot, restoreSnapshot } = new KeyValueStore();
+    const stateMachine = { apply, query, takeSnapshot, restoreSnapshot };
+    await assert.rejects(
+      Raft.start(optionsOf(4, { stateMachine })),
+      /requires the built-in key-value store/,
+    );
+    assert.equal(existsSync(join(folder, "4")), false);
+  });
+});

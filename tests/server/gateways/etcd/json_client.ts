@@ -1,0 +1,45 @@
+/** A client that asks for calls in JSON, at a store that counts revisions as an etcd does. */
+import type { ResultTaker } from "../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
+import { type EtcdCalls, ServedCalls } from "../../../../src/server/gateways/etcd/etcd_calls.ts";
+import { answerGrpc } from "../../../../src/server/gateways/etcd/protocols/grpc_calls.ts";
+import { Stopping } from "../../../../src/server/gateways/etcd/stopping.ts";
+import type { ResponseHeader } from "../../../../src/core/wire/etcd/key_value_messages.ts";
+import { decodeMessage, encodeMessage } from "../../../../src/core/wire/protobuf/binary.ts";
+import { fromJson, toJson } from "../../../../src/core/wire/protobuf/json.ts";
+import { ManualCall } from "./manual_call.ts";
+import { StoreClient } from "./store_client.ts";
+
+export class JsonClient extends StoreClient {
+  /** Called before each query is answered. */
+  beforeQuery = (): void => {};
+
+  /** One that changes nothing leaves its index to the next. */
+  override propose(command: Uint8Array, taker: ResultTaker): void {
+    this.replica.index = Math.max(1, this.node.lastChange);
+    super.propose(command, taker);
+  }
+
+  override ask(query: Uint8Array, isSerializable: boolean, taker: ResultTaker): void {
+    this.beforeQuery();
+    super.ask(query, isSerializable, taker);
+  }
+
+  override header(revision: number = this.node.lastChange): ResponseHeader {
+    return super.header(Math.max(1, revision));
+  }
+
+  /** Has a call of gRPC answered, by the path that the JSON gateway has it at. */
+  async call(calls: EtcdCalls, path: string, json: unknown): Promise<unknown> {
+    const [name, { request, response }] = Object.entries(calls.unary ?? {}).find(
+      ([, other]) => other.json?.includes(path),
+    )!;
+    const call = new ManualCall(`/${name}`);
+    answerGrpc(call, { client: this, calls: new ServedCalls(calls), stopping: new Stopping() });
+    call.listener!.message(encodeMessage(request, fromJson(request, json)));
+    // A long answer is written in turns.
+    while (call.end === null) await this.clock.settle();
+    const [status, ...message] = call.end.split(" ");
+    if (status !== "0") return { code: Number(status), message: message.join(" ") };
+    return toJson(response, decodeMessage(response, call.sent[0]!));
+  }
+}

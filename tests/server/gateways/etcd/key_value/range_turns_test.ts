@@ -1,0 +1,206 @@
+/** Large ranges that many clients of etcd's API read at once. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { PromisedReply } from "../../../../../src/server/gateways/etcd/protocols/promised_reply.ts";
+import { RANGES_HELD_BYTES_MAX, RANGES_TOGETHER_MAX } from "../../../../../src/base/limits.ts";
+import { KEY_VALUE_CALLS } from "../../../../../src/server/gateways/etcd/services/key_value_service.ts";
+import type { EtcdClient } from "../../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
+import {
+  RangeRequest,
+  RangeResponse,
+} from "../../../../../src/core/wire/etcd/key_value_messages.ts";
+import { decodeMessage, encodeMessage } from "../../../../../src/core/wire/protobuf/binary.ts";
+import type { Sendable } from "../../../../../src/core/wire/protobuf/message_type.ts";
+import { bytes, put } from "../../../../core/state_machine/key_value/watched_replica.ts";
+import { RangeTurns } from "../../../../../src/server/gateways/etcd/key_value/range_turns.ts";
+import { PLAIN_RANGE } from "../../../../../src/core/wire/messages/kv_messages.ts";
+import { StoreClient } from "../store_client.ts";
+
+const KEYS = 50;
+const VALUE_BYTES = 100_000;
+/** Many more clients than `RANGES_TOGETHER_MAX`. */
+const CLIENTS = 16;
+
+/** Clients of one node, and how many values they have while their ranges are not complete. */
+class Readers {
+  readonly store = new StoreClient();
+  readonly #held = new Map<EtcdClient, number>();
+  mostHeld = 0;
+  answered = 0;
+
+  async fill(): Promise<void> {
+    const value = "x".repeat(VALUE_BYTES);
+    for (let i = 0; i < KEYS; i += 1) await this.store.command(put(`a${100 + i}`, value));
+  }
+
+  /** Reads everything from a key on, as one more client. */
+  async read(first = "", more: Partial<RangeRequest> = {}): Promise<Sendable<RangeResponse>> {
+    const { store } = this;
+    const client: EtcdClient = Object.assign(Object.create(store) as StoreClient, {
+      query: async (...asked: Parameters<EtcdClient["query"]>) => {
+        const found = await store.query(asked[0]);
+        const count = found.type === "range" ? found.entries.length : 0;
+        this.#held.set(client, (this.#held.get(client) ?? 0) + count);
+        const held = [...this.#held.values()].reduce((sum, one) => sum + one, 0);
+        this.mostHeld = Math.max(this.mostHeld, held);
+        return found;
+      },
+    });
+    const wanted = { key: bytes(`a${first}`), rangeEnd: bytes("b"), ...more };
+    const request = { ...decodeMessage(RangeRequest, new Uint8Array(0)), ...wanted };
+    const call = KEY_VALUE_CALLS.unary!["etcdserverpb.KV/Range"]!;
+    const response: Sendable<RangeResponse> = await new PromisedReply(call).ask(client, request);
+    const sent = decodeMessage(RangeResponse, encodeMessage(RangeResponse, response));
+    assert.equal(sent.kvs.length, KEYS);
+    this.#held.delete(client);
+    this.answered += 1;
+    return response;
+  }
+}
+
+describe("large ranges", () => {
+  it("are put together a few at a time, and all are answered", async () => {
+    const readers = new Readers();
+    await readers.fill();
+    // Each asks for something else.
+    const all = Promise.all(Array.from({ length: CLIENTS }, (_, i) => readers.read("0".repeat(i))));
+    while (readers.answered < CLIENTS) await readers.store.clock.settle();
+    await all;
+    // Each client has a first page, of about a MiB.
+    const mostWanted = CLIENTS * 11 + (RANGES_TOGETHER_MAX + 1) * KEYS;
+    assert.ok(readers.mostHeld <= mostWanted, `${readers.mostHeld} values, want ${mostWanted}`);
+  });
+
+  it("are read once for all who ask for the same", async () => {
+    const readers = new Readers();
+    await readers.fill();
+    const all = Promise.all(Array.from({ length: CLIENTS }, () => readers.read()));
+    while (readers.answered < CLIENTS) await readers.store.clock.settle();
+    const responses = await all;
+    assert.equal(new Set(responses.map(({ kvs }) => kvs)).size, 1);
+    assert.ok(readers.mostHeld <= CLIENTS * 11 + KEYS, `${readers.mostHeld} values`);
+  });
+
+  it("are not taken for those that are sorted otherwise", async () => {
+    const readers = new Readers();
+    await readers.fill();
+    const requests: readonly Partial<RangeRequest>[] = [
+      {},
+      { sortTarget: "MOD", sortOrder: "DESCEND" },
+      { sortOrder: "DESCEND" },
+      {},
+    ];
+    for (const request of requests) {
+      let isOver = false;
+      const reading = readers.read("", request).finally(() => isOver = true);
+      while (!isOver) await readers.store.clock.settle();
+      assert.equal((await reading).more, false);
+    }
+  });
+
+  it("leave everybody else their turn behind each page", async () => {
+    const readers = new Readers();
+    await readers.fill();
+    const { store } = readers;
+    const seen: string[] = [];
+    const query = store.query.bind(store);
+    store.query = (asked) => {
+      seen.push("page");
+      return query(asked);
+    };
+    const { defer } = store.clock;
+    store.clock.defer = (callback) =>
+      defer(() => {
+        seen.push("turn");
+        callback();
+      });
+    const reading = readers.read();
+    await store.clock.settle();
+    await reading;
+    assert.equal(seen.join(" "), "page turn page turn page turn page turn page");
+  });
+
+  it("are complete where each change has the one before it forgotten", async () => {
+    const readers = new Readers();
+    await readers.fill();
+    const { store } = readers;
+    await store.command({ type: "keepHistory", changesMax: 0, bytesMax: 0 });
+    let changes = 0;
+    const { defer } = store.clock;
+    store.clock.defer = (callback) =>
+      defer(() => {
+        changes += 1;
+        void store.command(put("b", `${changes}`));
+        callback();
+      });
+    const reading = readers.read();
+    await store.clock.settle();
+    await reading;
+    assert.ok(changes > 1, "nothing was forgotten");
+  });
+
+  it("are not searched from the start for each page where the last key comes first", async () => {
+    const readers = new Readers();
+    await readers.fill();
+    const { store } = readers;
+    let backwards = 0;
+    const query = store.query.bind(store);
+    store.query = (asked) => {
+      if (asked.type === "range" && asked.order.descending) backwards += 1;
+      return query(asked);
+    };
+    const reading = readers.read("", { sortOrder: "DESCEND" });
+    while (readers.answered === 0) await store.clock.settle();
+    const { kvs } = decodeMessage(RangeResponse, encodeMessage(RangeResponse, await reading));
+    assert.deepEqual([kvs[0]!.key, kvs.at(-1)!.key], [bytes(`a${99 + KEYS}`), bytes("a100")]);
+    assert.equal(backwards, 1);
+  });
+
+  it("are kept no longer than until the next one is read", async () => {
+    const { store: { node, clock } } = new Readers();
+    const turns = RangeTurns.at(node);
+    const range = { ...PLAIN_RANGE, keys: { key: bytes("a"), end: bytes("b") } };
+    let readCount = 0;
+    const read = async (revision: number): Promise<void> => {
+      const found = { type: "range", revision, entries: [], more: false, count: 0 } as const;
+      const reading = turns.read(range, { revision, isSorted: true }, () => {
+        readCount += 1;
+        return Promise.resolve(found);
+      });
+      await clock.settle();
+      await reading;
+    };
+    for (const revision of [1, 2, 1, 1]) await read(revision);
+    assert.equal(readCount, 3);
+    assert.equal(clock.waiting, 1);
+  });
+
+  it("wait until clients have read, but not for those who do not", async () => {
+    const readers = new Readers();
+    await readers.fill();
+    const { clock } = readers.store;
+    const node = readers.store.node as { heldBytes: number };
+    node.heldBytes = 2 * RANGES_HELD_BYTES_MAX;
+    const first = readers.read();
+    await clock.settle();
+    for (let look = 0; look < 10; look += 1) {
+      node.heldBytes -= 2 ** 20;
+      await clock.pass(200);
+    }
+    assert.equal(readers.answered, 0);
+    node.heldBytes = 0;
+    await clock.pass(10);
+    await clock.settle();
+    await first;
+
+    node.heldBytes = RANGES_HELD_BYTES_MAX + 1;
+    const second = readers.read();
+    await clock.settle();
+    await clock.pass(3_000);
+    await second;
+    const third = readers.read();
+    await clock.settle();
+    await third;
+    assert.equal(readers.answered, 3);
+  });
+});

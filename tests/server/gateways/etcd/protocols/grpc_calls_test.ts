@@ -1,0 +1,148 @@
+/** How calls of gRPC are answered, and how they end. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  type EtcdCalls,
+  ServedCalls,
+  stream,
+} from "../../../../../src/server/gateways/etcd/etcd_calls.ts";
+import { EtcdError, GRPC_STATUS } from "../../../../../src/server/gateways/etcd/etcd_error.ts";
+import { answerGrpc } from "../../../../../src/server/gateways/etcd/protocols/grpc_calls.ts";
+import { KEY_VALUE_CALLS } from "../../../../../src/server/gateways/etcd/services/key_value_service.ts";
+import { Stopping } from "../../../../../src/server/gateways/etcd/stopping.ts";
+import { PutRequest, PutResponse } from "../../../../../src/core/wire/etcd/key_value_messages.ts";
+import { decodeMessage, encodeMessage } from "../../../../../src/core/wire/protobuf/binary.ts";
+import { ManualCall } from "../manual_call.ts";
+import { StoreClient } from "../store_client.ts";
+
+/** Sends back what comes, or ends with the most bytes that the client takes. */
+const ECHO: EtcdCalls = {
+  streams: {
+    "test.Echo/Most": stream({
+      request: PutRequest,
+      response: PutRequest,
+      open: (_, responses) => {
+        responses.finish(new EtcdError(GRPC_STATUS.unknown, `${responses.messageBytesMax}`));
+        return { message: () => {}, ended: () => {}, cancelled: () => {}, drained: () => {} };
+      },
+    }),
+    "test.Echo/Echo": stream({
+      request: PutRequest,
+      response: PutRequest,
+      open: (_, responses) => ({
+        message: (request) => responses.send(request),
+        ended: () => responses.finish(null),
+        cancelled: () => {},
+        drained: () => {},
+      }),
+    }),
+  },
+};
+
+const PUT = encodeMessage(PutRequest, { key: Uint8Array.of(1), value: Uint8Array.of(2) });
+
+const CALLS: EtcdCalls = { ...KEY_VALUE_CALLS, ...ECHO };
+
+function begin(
+  path: string,
+  headers: Readonly<Record<string, string>> = {},
+  calls: ServedCalls = new ServedCalls(CALLS),
+) {
+  const stopping = new Stopping();
+  const client = new StoreClient();
+  const call = new ManualCall(path, headers);
+  const answer = () => answerGrpc(call, { client, calls, stopping });
+  return { call, stopping, answer, client };
+}
+
+describe("answerGrpc", () => {
+  it("answers one request, or says what is wrong with it", async () => {
+    const put = begin("/etcdserverpb.KV/Put");
+    put.answer();
+    put.call.listener!.message(PUT);
+    await new Promise((resolve) => setTimeout(resolve));
+    assert.equal(decodeMessage(PutResponse, put.call.sent[0]!).header?.revision, 11);
+    assert.equal(put.call.end, "0 ");
+
+    const [unreadable, empty] = [begin("/etcdserverpb.KV/Put"), begin("/etcdserverpb.KV/Put")];
+    for (const { answer } of [unreadable, empty]) answer();
+    unreadable.call.listener!.message(Uint8Array.of(255));
+    empty.call.listener!.message(new Uint8Array(0));
+    await new Promise((resolve) => setTimeout(resolve));
+    assert.match(unreadable.call.end!, /^13 Invalid message/);
+    assert.equal(empty.call.end, "3 etcdserver: key is not provided");
+  });
+
+  it("says which calls there are not", () => {
+    const ends = ["/etcdserverpb.KV/Nothing", "/nobody.Here/Put", "/constructor"].map((path) => {
+      const { call, answer } = begin(path);
+      answer();
+      return call.end;
+    });
+    assert.deepEqual(ends, [
+      "12 unknown method Nothing for service etcdserverpb.KV",
+      "12 unknown service nobody.Here",
+      "12 unknown service constructor",
+    ]);
+  });
+
+  it("counts calls by method, and by how they end", async () => {
+    const calls = new ServedCalls(CALLS);
+    const paths = ["/etcdserverpb.KV/Put", "/etcdserverpb.KV/Put", "/test.Echo/Echo", "/no/thing"];
+    const begun = paths.map((path) => begin(path, {}, calls));
+    for (const { answer } of begun) answer();
+    begun[0]!.call.listener!.message(PUT);
+    begun[1]!.call.listener!.message(Uint8Array.of(255));
+    await new Promise((resolve) => setTimeout(resolve));
+    assert.deepEqual(
+      calls.read().map(({ service, method, isStream, begun, ended }) => {
+        const ends = ended.flatMap((count, status) => count === 0 ? [] : [`${status}: ${count}`]);
+        return [`${service} ${method}`, isStream, begun, ...ends];
+      }),
+      [["etcdserverpb.KV Put", false, 2, "0: 1", "13: 1"], ["test.Echo Echo", true, 1]],
+    );
+  });
+
+  it("refuses who requires a leader while there is none", () => {
+    const { call, answer } = begin("/etcdserverpb.KV/Put", { hasleader: "true" });
+    answer();
+    assert.equal(call.end, "14 etcdserver: no leader");
+  });
+
+  it("ends a stream that requires a leader when there is none for long", async () => {
+    const { call, answer, client } = begin("/test.Echo/Echo", { hasleader: "true" });
+    answer();
+    // A client that has lost its node comes here before the others have elected, and it asks once.
+    await client.clock.pass(2_500);
+    assert.equal(call.end, null);
+    Object.assign(client.node, { leader: { id: 1, address: null } });
+    await client.clock.pass(10_000);
+    assert.equal(call.end, null);
+    Object.assign(client.node, { leader: null });
+    await client.clock.pass(3_500);
+    assert.equal(call.end, "14 etcdserver: no leader");
+  });
+
+  it("knows who takes more than libraries of gRPC do unless they are told to", () => {
+    const ends = [{}, { "client-api-version": "3.4" }].map((headers) => {
+      const { call, answer } = begin("/test.Echo/Most", headers);
+      answer();
+      return call.end;
+    });
+    assert.deepEqual(ends, [`2 ${4 * 1024 * 1024}`, "2 Infinity"]);
+  });
+
+  it("carries streams until they end, or the node stops", () => {
+    const [ended, stopped] = [begin("/test.Echo/Echo"), begin("/test.Echo/Echo")];
+    for (const { call, answer } of [ended, stopped]) {
+      answer();
+      call.listener!.message(PUT);
+      assert.deepEqual(call.sent, [PUT]);
+    }
+    ended.call.listener!.ended();
+    ended.stopping.begin();
+    stopped.stopping.begin();
+    assert.equal(ended.call.end, "0 ");
+    assert.equal(stopped.call.end, "14 etcdserver: server stopped");
+  });
+});

@@ -1,0 +1,93 @@
+/** The service Lease of etcd's API, on the leases of a store. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { PromisedReply } from "../../../../../src/server/gateways/etcd/protocols/promised_reply.ts";
+import { LEASE_CALLS } from "../../../../../src/server/gateways/etcd/services/lease_service.ts";
+import type { EtcdError } from "../../../../../src/server/gateways/etcd/etcd_error.ts";
+import type { LeaseKeepAliveResponse } from "../../../../../src/core/wire/etcd/lease_messages.ts";
+import type { KvCommand } from "../../../../../src/core/wire/messages/kv_messages.ts";
+import { bytes, put } from "../../../../core/state_machine/key_value/watched_replica.ts";
+import { StoreClient, TestResponses } from "../store_client.ts";
+
+class LeaseWorld {
+  readonly client = new StoreClient();
+
+  /** What a call is answered, without the header: or its error. */
+  async call(name: string, request: object): Promise<unknown> {
+    const call = LEASE_CALLS.unary![`etcdserverpb.Lease/Lease${name}`]!;
+    try {
+      const reply = new PromisedReply(call);
+      const { header: _, ...rest } = await reply.ask(this.client, request) as object & {
+        header: unknown;
+      };
+      return rest;
+    } catch (error) {
+      return (error as EtcdError).message.replace("etcdserver: ", "");
+    }
+  }
+
+  /** Keeps leases alive by one stream, and says which had how many seconds. */
+  async keepAlive(...ids: bigint[]): Promise<string[]> {
+    const responses = new TestResponses<LeaseKeepAliveResponse>();
+    const stream = LEASE_CALLS.streams!["etcdserverpb.Lease/LeaseKeepAlive"]!
+      .open(this.client, responses);
+    for (const id of ids) stream.message({ id });
+    stream.ended();
+    while (responses.finished === undefined) await Promise.resolve();
+    assert.equal(responses.finished, null);
+    return responses.sent.map(({ id, ttl }) => `${id}: ${ttl}`);
+  }
+}
+
+describe("etcd's service Lease", () => {
+  it("raises short times, refuses long ones, and ids that are in use", async () => {
+    const world = new LeaseWorld();
+    const grant = (ttl: number, id = 0n) => world.call("Grant", { ttl, id });
+    assert.deepEqual(await grant(-5), { id: 11n, ttl: 2 });
+    assert.deepEqual(await grant(60, -7n), { id: -7n, ttl: 60 });
+    assert.equal(await grant(60, -7n), "lease already exists");
+    assert.equal(await grant(9_000_000_001), "too large lease TTL");
+    assert.deepEqual(await grant(60, 16n), { id: 16n, ttl: 60 });
+    // The next lease would have the index 15, then 16, which is taken: so it gets another one.
+    assert.deepEqual(await grant(9), { id: 15n, ttl: 9 });
+    assert.deepEqual(await grant(9), { id: 17n, ttl: 9 });
+    const ids = [11n, 15n, 17n, -7n, 16n].map((id) => ({ id }));
+    assert.deepEqual(await world.call("Leases", {}), { leases: ids }, "soonest end first");
+  });
+
+  it("tells of a lease and its keys, and of one that is gone without an error", async () => {
+    const world = new LeaseWorld();
+    await world.call("Grant", { ttl: 30, id: 99n });
+    for (const key of ["b", "a"]) {
+      await world.client.command(
+        { ...put(key), lifetime: { type: "lease", leaseId: 11 } } as KvCommand,
+      );
+    }
+    const told = { id: 99n, ttl: 30, grantedTtl: 30 };
+    assert.deepEqual(await world.call("TimeToLive", { id: 99n, keys: false }), {
+      ...told,
+      keys: [],
+    });
+    const keys = ["a", "b"].map(bytes);
+    assert.deepEqual(await world.call("TimeToLive", { id: 99n, keys: true }), { ...told, keys });
+    assert.deepEqual(await world.call("Revoke", { id: 99n }), {});
+    assert.equal(world.client.replica.store.keyCount, 0);
+    assert.equal(await world.call("Revoke", { id: 99n }), "requested lease not found");
+    assert.deepEqual(await world.call("TimeToLive", { id: 99n, keys: true }), { id: 99n, ttl: -1 });
+  });
+
+  it("keeps thousands alive by one stream, and says in order which are gone", async () => {
+    const world = new LeaseWorld();
+    const ids = Array.from({ length: 2_000 }, (_, at) => -BigInt(at + 1));
+    for (const id of ids) await world.call("Grant", { ttl: 10, id });
+    world.client.clock.atMs += 9_000;
+    assert.deepEqual(await world.keepAlive(...ids, 5_000n), [
+      ...ids.map((id) => `${id}: 10`),
+      "5000: 0",
+    ]);
+    world.client.clock.atMs += 9_000;
+    assert.deepEqual(await world.keepAlive(-2_000n), ["-2000: 10"]);
+    world.client.clock.atMs += 9_000;
+    assert.deepEqual(await world.keepAlive(-1n, -2_000n), ["-1: 0", "-2000: 10"]);
+  });
+});

@@ -1,0 +1,195 @@
+/** The services Lock and Election of etcd's API, beside clients that keep the queue themselves. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { ResponseStream, Wait } from "../../../../../src/server/gateways/etcd/etcd_calls.ts";
+import { PromisedReply } from "../../../../../src/server/gateways/etcd/protocols/promised_reply.ts";
+import { ELECTION_CALLS } from "../../../../../src/server/gateways/etcd/services/election_service.ts";
+import { LOCK_CALLS } from "../../../../../src/server/gateways/etcd/services/lock_service.ts";
+import type { Index } from "../../../../../src/base/types.ts";
+import type { KeyValue } from "../../../../../src/core/wire/etcd/key_value_messages.ts";
+import type { LeaderKey } from "../../../../../src/core/wire/etcd/recipe_messages.ts";
+import { type KvCommand, NO_CONDITION } from "../../../../../src/core/wire/messages/kv_messages.ts";
+import {
+  bytes,
+  deletePrefix,
+  textOf,
+} from "../../../../core/state_machine/key_value/watched_replica.ts";
+import { StoreClient, TestResponses } from "../store_client.ts";
+
+const UNARY = { ...LOCK_CALLS.unary, ...ELECTION_CALLS.unary };
+
+/** Clients that call the services, and one that puts keys. */
+class TurnsWorld {
+  readonly client = new StoreClient();
+  /** What has happened since one looked. */
+  #events: string[] = [];
+
+  async grant(): Promise<Index> {
+    const granted = await this.client.command({ type: "leaseGrant", ttlMs: 60_000 });
+    assert.equal(granted.type, "lease");
+    return granted.lease.id;
+  }
+
+  /** Calls, and notes the answer. */
+  call(name: string, path: string, request: object): Wait {
+    const stop = new PromisedReply(UNARY[path]!);
+    const answer = stop.ask(this.client, request);
+    answer.then((response) => {
+      const { key, leader, kv } = response as Record<string, Partial<KeyValue> | undefined>;
+      const place = (leader ?? kv)?.key ?? (key as Uint8Array | undefined) ?? bytes("");
+      const value = kv?.value ?? bytes("");
+      this.#events.push(`${name} ${textOf(place)} ${textOf(value)}`.trim());
+    }, (error: Error) => {
+      this.#events.push(`${name}: ${error === stop.signal.reason ? "I go" : error.message}`);
+    });
+    return stop;
+  }
+
+  lock(name: string, lease: number): Wait {
+    return this.call(name, "v3lockpb.Lock/Lock", { name: bytes("l"), lease: BigInt(lease) });
+  }
+
+  async happened(): Promise<string[]> {
+    await this.client.clock.settle();
+    return this.#events.splice(0);
+  }
+
+  put(key: string, leaseId: Index, value = ""): KvCommand {
+    const lifetime = { type: "lease", leaseId } as const;
+    const put = { key: bytes(key), value: bytes(value), condition: NO_CONDITION, lifetime };
+    return { type: "put", ...put, returnPrevious: false };
+  }
+}
+
+describe("Lock", () => {
+  it("gives one turn after the other, also to those who keep the queue themselves", async () => {
+    const world = new TurnsWorld();
+    const leases = [await world.grant(), await world.grant(), await world.grant()] as const;
+    const keys = leases.map((lease) => `l/${lease.toString(16)}`);
+    world.lock("first", leases[0]);
+    assert.deepEqual(await world.happened(), [`first ${keys[0]}`]);
+    await world.client.command(world.put(keys[1]!, leases[1]));
+    world.lock("third", leases[2]);
+    // Whoever has a place keeps it.
+    world.lock("first again", leases[0]);
+    assert.deepEqual(await world.happened(), [`first again ${keys[0]}`]);
+    world.call("unlocked", "v3lockpb.Lock/Unlock", { key: bytes(keys[0]!) });
+    assert.deepEqual(await world.happened(), ["unlocked"]);
+    await world.client.command({ type: "leaseRevoke", leaseId: leases[1] });
+    assert.deepEqual(await world.happened(), [`third ${keys[2]}`]);
+    assert.equal(world.client.watchCount, 0);
+  });
+
+  it("gives up the place of who waits no more, and says that a place was lost", async () => {
+    const world = new TurnsWorld();
+    const leases = new Map<string, Index>();
+    const stops = new Map<string, Wait>();
+    for (const name of ["holder", "gone", "lost", "next"]) {
+      leases.set(name, await world.grant());
+      stops.set(name, world.lock(name, leases.get(name)!));
+      await world.happened();
+    }
+    stops.get("gone")!.abort();
+    assert.deepEqual(await world.happened(), ["gone: I go"]);
+    await world.client.command({ type: "leaseRevoke", leaseId: leases.get("lost")! });
+    await world.client.command({ type: "leaseRevoke", leaseId: leases.get("holder")! });
+    assert.deepEqual(await world.happened(), [
+      `next l/${leases.get("next")!.toString(16)}`,
+      "lost: etcdserver: requested lease not found",
+    ]);
+  });
+
+  it("grants a lease to those who have none, and refuses one that is not there", async () => {
+    const world = new TurnsWorld();
+    world.lock("one", 0);
+    world.lock("other", 77);
+    assert.deepEqual(await world.happened(), [
+      "other: etcdserver: requested lease not found",
+      "one l/b",
+    ]);
+    world.lock("gone", 0).abort();
+    assert.deepEqual(await world.happened(), ["gone: I go"]);
+    const left = await world.client.query({ type: "leases", afterId: 0, limit: 0 });
+    assert.equal(left.type === "leases" && left.leases.length, 1, "nobody keeps one in vain");
+    await world.client.clock.pass(61_000);
+    await world.client.command(deletePrefix("nothing"));
+    world.lock("other", await world.grant());
+    assert.match((await world.happened()).join(), /^other l/);
+  });
+});
+
+describe("Election", () => {
+  it("has one leader, who says something that others hear in order", async () => {
+    const world = new TurnsWorld();
+    const name = bytes("e");
+    const [a, b] = [await world.grant(), await world.grant()];
+    const responses = new TestResponses<{ kv: { value: Uint8Array } }>();
+    ELECTION_CALLS.streams!["v3electionpb.Election/Observe"]!
+      .open(world.client, responses as unknown as ResponseStream<unknown>)
+      .message({ name });
+    const observed = async (): Promise<string[]> => {
+      await world.happened();
+      return responses.sent.splice(0).map(({ kv }) => textOf(kv!.value!));
+    };
+
+    world.call("leader", "v3electionpb.Election/Leader", { name });
+    assert.deepEqual(await world.happened(), ["leader: election: no leader"]);
+    const campaign = (who: string, lease: Index): void =>
+      void world.call(who, "v3electionpb.Election/Campaign", {
+        name,
+        lease: BigInt(lease),
+        value: bytes(who),
+      });
+    campaign("a", a);
+    assert.deepEqual(await world.happened(), [`a e/${a.toString(16)}`]);
+    campaign("b", b);
+    const leader: LeaderKey = {
+      name,
+      key: bytes(`e/${a.toString(16)}`),
+      rev: 13,
+      lease: BigInt(a),
+    };
+    world.call("says", "v3electionpb.Election/Proclaim", { leader, value: bytes("a2") });
+    world.call("says", "v3electionpb.Election/Proclaim", { leader, value: bytes("a3") });
+    world.call("no key", "v3electionpb.Election/Proclaim", { value: bytes("a4") });
+    assert.deepEqual(await world.happened(), [
+      `no key: "leader" field must be provided`,
+      "says",
+      "says",
+    ]);
+    world.call("leader", "v3electionpb.Election/Leader", { name });
+    assert.deepEqual(await world.happened(), [`leader ${textOf(leader.key)} a3`]);
+    world.call("resigned", "v3electionpb.Election/Resign", { leader });
+    world.call("says", "v3electionpb.Election/Proclaim", { leader, value: bytes("a5") });
+    assert.deepEqual(
+      new Set(await world.happened()),
+      new Set([
+        "resigned",
+        "says: election: not leader",
+        `b e/${b.toString(16)}`,
+      ]),
+    );
+    assert.deepEqual(await observed(), ["a", "a2", "a3", "b"]);
+    const never = { ...leader, rev: -1 };
+    world.call("never", "v3electionpb.Election/Proclaim", { leader: never, value: bytes("a6") });
+    assert.deepEqual(await world.happened(), ["never: election: not leader"]);
+    // Who has lost the lease has lost the place.
+    const ended = { ...leader, lease: 99n };
+    world.call("ended", "v3electionpb.Election/Proclaim", { leader: ended, value: bytes("a7") });
+    assert.deepEqual(await world.happened(), ["ended: election: not leader"]);
+  });
+
+  it("says that a place has a key, as for all keys", async () => {
+    const world = new TurnsWorld();
+    const leader = { name: bytes("l"), key: bytes(""), rev: 1, lease: 0n };
+    world.call("unlock", "v3lockpb.Lock/Unlock", { key: bytes("") });
+    world.call("proclaim", "v3electionpb.Election/Proclaim", { leader, value: bytes("") });
+    world.call("resign", "v3electionpb.Election/Resign", { leader });
+    const refused = "etcdserver: key is not provided";
+    assert.deepEqual(await world.happened(), [
+      `unlock: ${refused}`,
+      `proclaim: ${refused}`,
+      `resign: ${refused}`,
+    ]);
+  });
+});

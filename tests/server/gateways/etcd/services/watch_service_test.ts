@@ -1,0 +1,471 @@
+/** The service Watch of etcd's API, on the watches of a store. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  WATCH_MISSED_REVISIONS_MAX,
+  WATCH_REQUESTS_BYTES_MAX,
+  WATCHES_MISSED_BYTES_MAX,
+} from "../../../../../src/base/limits.ts";
+import {
+  type EtcdError,
+  etcdError,
+  GRPC_STATUS,
+} from "../../../../../src/server/gateways/etcd/etcd_error.ts";
+import { WATCH_CALLS } from "../../../../../src/server/gateways/etcd/services/watch_service.ts";
+import { MissedRoom } from "../../../../../src/server/gateways/etcd/watches/missed_room.ts";
+import type {
+  Event,
+  WatchCreateRequest,
+  WatchResponse,
+} from "../../../../../src/core/wire/etcd/watch_messages.ts";
+import type { KvCommand } from "../../../../../src/core/wire/messages/kv_messages.ts";
+import type { Sendable } from "../../../../../src/core/wire/protobuf/message_type.ts";
+import {
+  bytes,
+  deletePrefix,
+  put,
+  textOf,
+} from "../../../../core/state_machine/key_value/watched_replica.ts";
+import { StoreClient, TestResponses } from "../store_client.ts";
+
+const NOTHING: WatchCreateRequest = {
+  key: bytes(""),
+  rangeEnd: bytes(""),
+  startRevision: 0,
+  progressNotify: false,
+  filters: [],
+  prevKv: false,
+  watchId: 0n,
+  fragment: false,
+};
+const NO_REQUEST = {
+  createRequest: undefined,
+  cancelRequest: undefined,
+  progressRequest: undefined,
+};
+const A_TO_C = { key: bytes("a"), rangeEnd: bytes("c") };
+const EVERYTHING = { rangeEnd: new Uint8Array(1) };
+
+/** `+a=1 v2 (was 0)` or `-a`, as of the last changes. */
+function nameOf({ type, kv, prevKv }: Sendable<Event>): string {
+  const before = prevKv === undefined ? "" : ` was ${textOf(prevKv.value!).slice(0, 3)}`;
+  const now = type === "PUT" ? `+${textOf(kv!.key!)}=${textOf(kv!.value!).slice(0, 3)}` : "";
+  return `${now || `-${textOf(kv!.key!)}`}${before}@${kv!.modRevision}`;
+}
+
+/** `WATCH REVISION:EVENTS` of each message. */
+function countEvents(sent: readonly string[]): string[] {
+  return sent.map((text) => `${/^\S+ \d+/.exec(text)}:${text.split("@").length - 1}`);
+}
+
+/** One stream, and what was sent on it since one looked: `WATCH REVISION what`. */
+class WatchStreamWorld {
+  readonly client = new StoreClient();
+  readonly responses = new TestResponses<WatchResponse>();
+  readonly #stream = WATCH_CALLS.streams!["etcdserverpb.Watch/Watch"]!
+    .open(this.client, this.responses);
+
+  async create(request: Partial<WatchCreateRequest>): Promise<string[]> {
+    this.#stream.message({ ...NO_REQUEST, createRequest: { ...NOTHING, ...request } });
+    return await this.sent();
+  }
+
+  async cancel(watchId: bigint): Promise<string[]> {
+    this.#stream.message({ ...NO_REQUEST, cancelRequest: { watchId } });
+    return await this.sent();
+  }
+
+  async askProgress(): Promise<string[]> {
+    this.#stream.message({ ...NO_REQUEST, progressRequest: {} });
+    return await this.sent();
+  }
+
+  end(): void {
+    this.#stream.cancelled();
+  }
+
+  /** The client has read everything. */
+  drain(): void {
+    this.responses.takesMore = true;
+    this.#stream.drained();
+  }
+
+  async write(...commands: KvCommand[]): Promise<string[]> {
+    for (const command of commands) await this.client.command(command);
+    return await this.sent();
+  }
+
+  async pass(durationMs: number): Promise<string[]> {
+    await this.client.clock.pass(durationMs);
+    return await this.sent();
+  }
+
+  async sent(): Promise<string[]> {
+    this.client.replica.tell();
+    await this.client.clock.settle();
+    return this.responses.sent.splice(0).map((response) => {
+      const { header, watchId, events = [], created, canceled, compactRevision } = response;
+      const words = [
+        created && "created",
+        canceled && "canceled",
+        compactRevision && `compacted to ${compactRevision}`,
+        response.cancelReason,
+        response.fragment && "part",
+        ...(events as readonly Sendable<Event>[]).map(nameOf),
+      ];
+      return [watchId, header!.revision, ...words.filter(Boolean)].join(" ");
+    });
+  }
+}
+
+describe("Watch", () => {
+  it("says from where on it watches, and then tells what changes", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("a", "1"), put("x"));
+    assert.deepEqual(await world.create(A_TO_C), ["0 12 created"]);
+    assert.deepEqual(await world.create({ key: bytes("x"), prevKv: true }), ["1 12 created"]);
+    assert.deepEqual(
+      await world.write(put("b", "2"), put("x", "3"), put("z"), deletePrefix("a")),
+      ["0 13 +b=2@13", "1 14 +x=3 was v@14", "0 16 -a@16"],
+    );
+  });
+
+  it("begins in the past or in the future", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("a", "1"), put("a", "2"));
+    assert.deepEqual(await world.create({ ...EVERYTHING, startRevision: 11 }), [
+      "0 12 created",
+      "0 12 +a=1@11 +a=2@12",
+    ]);
+    assert.deepEqual(await world.create({ ...EVERYTHING, startRevision: 14 }), ["1 12 created"]);
+    assert.deepEqual(await world.write(put("a", "3")), ["0 13 +a=3@13"]);
+    assert.deepEqual(await world.write(put("a", "4")), ["0 14 +a=4@14", "1 14 +a=4@14"]);
+  });
+
+  it("says where what was asked for is no longer kept, also later", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("a"), put("a"), put("a"), { type: "compact", revision: 13 });
+    assert.deepEqual(await world.create({ ...EVERYTHING, startRevision: 12 }), [
+      "0 13 created",
+      "0 13 canceled compacted to 13",
+    ]);
+    assert.deepEqual(await world.create(EVERYTHING), ["1 13 created"]);
+    world.responses.takesMore = false;
+    await world.write(put("a"), put("a"), { type: "compact", revision: 16 });
+    world.responses.takesMore = true;
+    assert.deepEqual(await world.sent(), ["1 16 canceled compacted to 16"]);
+    assert.equal(world.client.watchCount, 0);
+  });
+
+  it("knows watches by ids, which clients may choose", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("x"));
+    assert.deepEqual(await world.create({ ...A_TO_C, watchId: 1n }), ["1 11 created"]);
+    assert.deepEqual(await world.create(A_TO_C), ["0 11 created"]);
+    assert.deepEqual(await world.create(A_TO_C), ["2 11 created"]);
+    assert.deepEqual(await world.create({ ...A_TO_C, watchId: 2n }), [
+      "-1 11 created canceled mvcc: duplicate watch ID provided on the WatchStream",
+    ]);
+    assert.deepEqual(await world.create({ key: bytes("c"), rangeEnd: bytes("c") }), [
+      "-1 11 created canceled mvcc: watcher range is empty",
+    ]);
+    assert.deepEqual(await world.cancel(1n), ["1 11 canceled"]);
+    assert.deepEqual(await world.cancel(1n), []);
+    const large = 2n ** 53n + 1n;
+    const chosen = { key: bytes("c"), watchId: large };
+    assert.deepEqual(await world.create(chosen), [`${large} 11 created`]);
+    assert.deepEqual(await world.cancel(large - 1n), []);
+    assert.deepEqual(await world.cancel(large), [`${large} 11 canceled`]);
+    const told = await world.write(put("a"));
+    assert.deepEqual(new Set(told), new Set(["0 12 +a=v@12", "2 12 +a=v@12"]));
+    world.end();
+    assert.equal(world.client.watchCount, 0);
+    assert.equal(world.client.clock.waiting, 0);
+  });
+
+  it("leaves out what is not wanted", async () => {
+    const world = new WatchStreamWorld();
+    await world.create({ ...EVERYTHING, filters: ["NOPUT"] });
+    await world.create({ ...EVERYTHING, filters: ["NODELETE"] });
+    assert.deepEqual(await world.write(put("a", "1"), deletePrefix("a")), [
+      "1 11 +a=1@11",
+      "0 12 -a@12",
+    ]);
+  });
+
+  it("tells a revision whole, or in parts to those who can join them", async () => {
+    const world = new WatchStreamWorld();
+    const names = Array.from({ length: 20 }, (_, i) => `a${10 + i}`);
+    await world.write(...names.map((name) => put(name, "x".repeat(100_000))));
+    await world.create({ ...EVERYTHING, prevKv: true });
+    await world.create({ ...EVERYTHING, prevKv: true, fragment: true });
+    const told = (await world.write(deletePrefix("a"), put("b", "1")))
+      .map((text) => [text.slice(0, 9).trim(), text.split("@").length - 1]);
+    assert.deepEqual(told.filter(([text]) => (text as string).startsWith("0")), [
+      ["0 31 -a10", 20],
+      ["0 32 +b=1", 1],
+    ]);
+    assert.deepEqual(told.filter(([text]) => (text as string).startsWith("1")), [
+      ["1 31 part", 15],
+      ["1 31 -a25", 5],
+      ["1 32 +b=1", 1],
+    ]);
+  });
+
+  it("tells in one message what was missed, or in parts to those who can join them", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(...Array.from({ length: 20 }, (_, i) => put(`a${i}`, "x".repeat(100_000))));
+    await world.write(put("x"));
+    const past = { ...A_TO_C, startRevision: 11 };
+    assert.deepEqual(countEvents(await world.create(past)), ["0 31:0", "0 30:20"]);
+    const parts = await world.create({ ...past, fragment: true });
+    assert.deepEqual(countEvents(parts), ["1 31:0", "1 30:15", "1 30:5"]);
+    assert.deepEqual(parts.map((text) => text.includes("part")), [false, true, false]);
+  });
+
+  it("tells no more at once than its client takes", async () => {
+    const world = new WatchStreamWorld();
+    world.responses.messageBytesMax = 200_000;
+    const sizes = [60_000, 60_000, 60_000, 30_000, 180_000, 60_000, 300_000, 60_000];
+    await world.write(...sizes.map((size) => put("a", "x".repeat(size))), put("x"));
+    const past = { ...A_TO_C, startRevision: 11 };
+    const inParts = ["0 19:0", "0 13:3", "0 14:1", "0 15:1", "0 16:1", "0 17:1", "0 18:1"];
+    assert.deepEqual(countEvents(await world.create(past)), inParts);
+    assert.deepEqual(countEvents(await world.create({ ...past, fragment: true })), [
+      "1 19:0",
+      "1 18:8",
+    ]);
+    // So too where it is up to date, and the node applies many changes at once.
+    world.client.replica.apply(...sizes.map((size) => put("a", "x".repeat(size))));
+    const told = countEvents(await world.sent()).filter((text) => text.startsWith("0"));
+    assert.deepEqual(told.map((text) => text.split(":")[1]), ["3", "1", "1", "1", "1", "1"]);
+  });
+
+  it("tells no more than some revisions at once", async () => {
+    const world = new WatchStreamWorld();
+    const count = 2 * WATCH_MISSED_REVISIONS_MAX;
+    await world.write(...Array.from({ length: count }, () => put("a")));
+    const told = countEvents(await world.create({ ...A_TO_C, startRevision: 11 }))
+      .map((text) => Number(text.split(":")[1]));
+    assert.equal(told.length, 3);
+    assert.equal(told[1]! + told[2]!, count);
+    assert.ok(
+      told[1]! >= WATCH_MISSED_REVISIONS_MAX && told[1]! < 1.1 * WATCH_MISSED_REVISIONS_MAX,
+    );
+  });
+
+  it("tells what is new without waiting for another change", async () => {
+    const world = new WatchStreamWorld();
+    await world.create(A_TO_C);
+    // So many at once that the node tells of them in slices; the others have nothing for this one.
+    world.client.replica.apply(put("a", "1"), ...Array.from({ length: 2_000 }, () => put("x")));
+    assert.deepEqual(await world.sent(), ["0 11 +a=1@11"]);
+  });
+
+  it("keeps a bounded part of what was missed, until it is read", async () => {
+    const world = new WatchStreamWorld();
+    const { node } = world.client;
+    const others = new MissedRoom(node);
+    const isFree = (): boolean => {
+      const isTaken = others.take(WATCHES_MISSED_BYTES_MAX);
+      others.free();
+      return isTaken;
+    };
+    const names = ["a1", "a2", "a3", "a4", "a5"];
+    await world.write(...names.map((name) => put(name, "x".repeat(60_000))), put("x"));
+    const past = { ...A_TO_C, startRevision: 11 };
+    others.take(WATCHES_MISSED_BYTES_MAX);
+    assert.deepEqual(
+      countEvents(await world.create(past)),
+      ["0 16:0", ...names.map((_, i) => `0 ${11 + i}:1`)],
+    );
+    others.free();
+    assert.deepEqual(countEvents(await world.create(past)), ["1 16:0", "1 15:5"]);
+    assert.ok(isFree());
+    // Its client stops reading with this message.
+    world.responses.send = (response, events) => {
+      world.responses.sent.push({ ...response, ...events?.value });
+      world.responses.takesMore = events === undefined;
+    };
+    assert.deepEqual(countEvents(await world.create(past)), ["2 16:0", "2 15:5"]);
+    assert.ok(!isFree());
+    world.drain();
+    assert.ok(isFree());
+    await world.create(past);
+    assert.ok(!isFree());
+    world.end();
+    assert.ok(isFree());
+  });
+
+  it("has in memory once what many are told at the same time", async () => {
+    const client = new StoreClient();
+    for (let i = 0; i < 1_000; i += 1) await client.command(put(`a${i}`, "x".repeat(1_024)));
+    /** The bytes that wait for so many readers, each of which gets everything. */
+    const heldBytes = async (count: number): Promise<number> => {
+      const waiting = new Set<ArrayBufferLike>();
+      const told: number[] = [];
+      const readers = Array.from({ length: count }, (_, i) => {
+        const responses = new TestResponses<WatchResponse>();
+        responses.takesMore = false;
+        told.push(0);
+        responses.send = (_response, events) => {
+          for (const piece of events?.pieces ?? []) {
+            waiting.add(piece.buffer);
+            told[i]! += piece.length;
+          }
+        };
+        const stream = WATCH_CALLS.streams!["etcdserverpb.Watch/Watch"]!.open(client, responses);
+        const createRequest = { ...NOTHING, ...A_TO_C, startRevision: 11 };
+        stream.message({ ...NO_REQUEST, createRequest });
+        return { responses, stream };
+      });
+      for (const { responses } of readers) responses.takesMore = true;
+      client.replica.tell();
+      await client.clock.settle();
+      for (const { stream } of readers) stream.cancelled();
+      assert.ok(told.every((bytes) => bytes === told[0] && bytes > 1_000 * 1_024));
+      return [...waiting].reduce((sum, { byteLength }) => sum + byteLength, 0);
+    };
+    const one = await heldBytes(1);
+    assert.ok(one < 1.1 * 1_000 * 1_100, `${one} bytes`);
+    assert.equal(await heldBytes(100), one);
+  });
+
+  it("goes on where the node's own watch has ended, without a gap or a double", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("a", "1"));
+    await world.create({ ...EVERYTHING, startRevision: 11 });
+    await world.write(put("a", "2"));
+    world.client.refusal = etcdError("noLeader");
+    world.client.fail(etcdError("noLeader"));
+    assert.deepEqual(await world.write(put("a", "3"), put("a", "4")), []);
+    assert.deepEqual(await world.pass(5_000), []);
+    world.client.refusal = null;
+    assert.deepEqual(await world.pass(100), ["0 14 +a=3@13 +a=4@14"]);
+    world.client.fail(etcdError("permissionDenied"));
+    assert.deepEqual(await world.sent(), [
+      "0 14 canceled rpc error: code = PermissionDenied desc = etcdserver: permission denied",
+    ]);
+  });
+
+  it("ends where its node serves nobody any more, so that clients leave it", async () => {
+    const world = new WatchStreamWorld();
+    await world.create(EVERYTHING);
+    world.client.fail(new Error("The state of this node is wrong"));
+    const { finished } = world.responses;
+    assert.match(`${finished}`, /is wrong/);
+    assert.equal((finished as EtcdError).status, GRPC_STATUS.unavailable);
+  });
+
+  it("answers in the order of the requests, while a watch cannot begin", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("x"));
+    world.client.refusal = etcdError("noLeader");
+    assert.deepEqual(await world.create(A_TO_C), []);
+    assert.deepEqual(await world.create({ ...A_TO_C, watchId: 7n }), []);
+    assert.deepEqual(await world.cancel(7n), []);
+    world.client.refusal = null;
+    assert.deepEqual(await world.pass(100), ["0 11 created", "7 11 created", "7 11 canceled"]);
+    world.client.refusal = etcdError("permissionDenied");
+    assert.match((await world.create(A_TO_C)).join(), /^-1 11 created canceled .*permission/);
+
+    world.client.refusal = etcdError("noLeader");
+    const key = new Uint8Array(WATCH_REQUESTS_BYTES_MAX / 4);
+    for (let i = 0; i < 5; i += 1) await world.create({ key });
+    assert.match(`${world.responses.finished}`, /too many requests/);
+  });
+
+  it("says up to where everything was told, once that is so for all", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("x"));
+    assert.deepEqual(await world.askProgress(), ["-1 11"]);
+    await world.create(A_TO_C);
+    await world.create({ key: bytes("x") });
+    await world.create({ key: bytes("x"), startRevision: 13 });
+    await world.write(put("y"), put("y"));
+    assert.deepEqual(await world.askProgress(), ["-1 13"]);
+    world.responses.takesMore = false;
+    await world.write(put("a", "1"), put("y"));
+    assert.deepEqual(await world.askProgress(), []);
+    world.responses.takesMore = true;
+    assert.deepEqual(await world.sent(), ["0 14 +a=1@14"]);
+    assert.deepEqual(await world.pass(10), ["-1 15"]);
+    assert.equal(world.client.clock.waiting, 0);
+  });
+
+  it("reports no progress below an event that was sent while the request waited", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("x"));
+    await world.create(A_TO_C);
+    // The first watch stays at revision 11 until it retries.
+    world.client.fail(etcdError("noLeader"));
+    await world.create({ key: bytes("x") });
+    world.responses.takesMore = false;
+    assert.deepEqual(await world.askProgress(), []);
+    world.responses.takesMore = true;
+    assert.deepEqual(await world.write(put("x")), ["1 12 +x=v@12"]);
+    assert.deepEqual(await world.pass(200), ["-1 12"]);
+  });
+
+  it("says so behind what the client has written, which a follower has yet to apply", async () => {
+    const world = new WatchStreamWorld();
+    await world.create(A_TO_C);
+    world.client.knownIndex = world.client.replica.index + 2;
+    assert.deepEqual(await world.askProgress(), []);
+    await world.write(put("x"));
+    assert.deepEqual(await world.pass(10), []);
+    await world.write(put("y"));
+    assert.deepEqual(await world.pass(10), [`-1 ${world.client.knownIndex}`]);
+    assert.equal(world.client.clock.waiting, 0);
+  });
+
+  it("tells no watch of progress before its start, from where its client would go on", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("x"));
+    await world.create(A_TO_C);
+    // Its client has heard of revision 12 from a node that is further than this one.
+    await world.create({ ...A_TO_C, startRevision: 13, progressNotify: true });
+    assert.deepEqual(await world.pass(2_000), []);
+    assert.deepEqual(await world.askProgress(), ["0 11"]);
+    await world.write(put("x"));
+    assert.deepEqual(await world.pass(1_000), []);
+    assert.deepEqual(await world.askProgress(), ["0 12"]);
+    await world.write(put("x"));
+    assert.deepEqual(await world.pass(1_000), ["1 13"]);
+    assert.deepEqual(await world.askProgress(), ["-1 13"]);
+  });
+
+  it("tells no event before its start, also where the node's own watch has ended", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("a"));
+    await world.create({ ...A_TO_C, startRevision: 14 });
+    await world.askProgress();
+    world.client.fail(etcdError("noLeader"));
+    await world.pass(100);
+    assert.deepEqual(await world.write(put("a"), put("a"), put("a")), ["0 14 +a=v@14"]);
+  });
+
+  it("refuses a start below 0, and goes on with the stream", async () => {
+    const world = new WatchStreamWorld();
+    await world.write(put("a"));
+    assert.deepEqual(await world.create({ ...A_TO_C, startRevision: -1 }), [
+      "-1 11 created canceled etcdserver: mvcc: required revision has been compacted",
+    ]);
+    assert.deepEqual(await world.create(A_TO_C), ["0 11 created"]);
+  });
+
+  it("tells silent watches from time to time how far they are", async () => {
+    const world = new WatchStreamWorld();
+    await world.create({ ...A_TO_C, progressNotify: true });
+    await world.create(A_TO_C);
+    assert.deepEqual(await world.pass(1_000), ["0 0"]);
+    await world.write(put("a"), put("y"));
+    assert.deepEqual(await world.pass(1_000), []);
+    assert.deepEqual(await world.pass(1_000), ["0 12"]);
+    world.client.refusal = etcdError("noLeader");
+    await world.create({ ...A_TO_C, progressNotify: true });
+    assert.deepEqual(await world.pass(2_000), ["0 12", "0 12"]);
+    world.end();
+    assert.equal(world.client.clock.waiting, 0);
+  });
+});

@@ -1,0 +1,170 @@
+/** A client of etcd's services whose cluster is one store, which does what the test says. */
+import type {
+  Carried,
+  EtcdClient,
+  OpenWatch,
+  ResultTaker,
+  WatchListener,
+} from "../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
+import type {
+  ResponseStream,
+  SharedFields,
+} from "../../../../src/server/gateways/etcd/etcd_calls.ts";
+import { EtcdError, GRPC_STATUS } from "../../../../src/server/gateways/etcd/etcd_error.ts";
+import type { EtcdNode } from "../../../../src/server/gateways/etcd/cluster/etcd_node.ts";
+import { readNews } from "../../../../src/server/gateways/etcd/cluster/cluster_client.ts";
+import type { WatchHandle } from "../../../../src/core/state_machine/machine_watches.ts";
+import type { ResponseHeader } from "../../../../src/core/wire/etcd/key_value_messages.ts";
+import { ENTRY_BYTES_MAX } from "../../../../src/base/limits.ts";
+import {
+  decodeKvResult,
+  encodeKvCommand,
+  encodeKvQuery,
+} from "../../../../src/core/wire/messages/kv_codec.ts";
+import type {
+  KvCommand,
+  KvQuery,
+  KvWatch,
+} from "../../../../src/core/wire/messages/kv_messages.ts";
+import type { Sendable } from "../../../../src/core/wire/protobuf/message_type.ts";
+import { DriverClock } from "../../../core/driver/driver_world.ts";
+import { Replica } from "../../../core/state_machine/key_value/watched_replica.ts";
+
+export class StoreClient implements EtcdClient {
+  readonly replica = new Replica();
+  readonly clock = new DriverClock();
+  readonly node: EtcdNode;
+  /** What each new watch is refused with; null where it begins. */
+  refusal: Error | null = null;
+  knownIndex = 0;
+  readonly #watches = new Map<WatchListener, WatchHandle | null>();
+
+  constructor() {
+    const { replica, clock } = this;
+    const { store } = replica;
+    this.node = {
+      nodeId: 1,
+      leader: null,
+      status: () => {
+        throw new Error("nobody asks for it");
+      },
+      clock,
+      clusterId: 5n,
+      term: 1,
+      leaseIds: store.leaseIds,
+      leaseOf: (key) => store.leaseOf(key),
+      get appliedIndex() {
+        return replica.index;
+      },
+      get lastChange() {
+        return store.history.lastRevision;
+      },
+      watchProgressMs: 1_000,
+      heldBytes: 0,
+      maxRequestBytes: ENTRY_BYTES_MAX,
+      get keptFrom() {
+        return store.history.keptFrom;
+      },
+    };
+  }
+
+  /** How many watches are open. */
+  get watchCount(): number {
+    return this.#watches.size;
+  }
+
+  command(command: KvCommand): Promise<Carried> {
+    return carried((taker) => this.propose(encodeKvCommand(command), taker));
+  }
+
+  propose(command: Uint8Array, taker: ResultTaker): void {
+    this.replica.index += 1;
+    const context = { index: this.replica.index, term: 1, logTimeMs: this.clock.atMs };
+    taker.answered(this.replica.store.apply(command, context));
+    this.replica.tell();
+  }
+
+  ask(query: Uint8Array, _: boolean, taker: ResultTaker): void {
+    taker.answered(this.replica.store.query(query));
+  }
+
+  query(
+    query: KvQuery,
+    { isSerializable = false }: { readonly isSerializable?: boolean } = {},
+  ): Promise<Carried> {
+    return carried((taker) => this.ask(encodeKvQuery(query), isSerializable, taker));
+  }
+
+  watch(watch: KvWatch, listener: WatchListener): OpenWatch {
+    if (this.refusal !== null) {
+      listener.failed(this.refusal);
+      return { close: () => {}, askProgress: () => {} };
+    }
+    const told = (_: unknown, bytes: Uint8Array): void => {
+      const result = readNews(bytes);
+      if (result.type !== "invalid") listener.told(result);
+    };
+    const reader = {
+      get takesMore() {
+        return listener.takesMore;
+      },
+      told,
+      ended: (watches: unknown, bytes: Uint8Array) => {
+        this.#watches.delete(listener);
+        told(watches, bytes);
+      },
+    };
+    this.#watches.set(listener, null);
+    const handle = this.replica.watch(watch, reader);
+    if (this.#watches.has(listener)) this.#watches.set(listener, handle);
+    this.replica.tell();
+    return {
+      close: () => {
+        this.#watches.delete(listener);
+        handle?.end();
+      },
+      askProgress: () => handle?.tellProgress(),
+    };
+  }
+
+  /** The node ends all watches. */
+  fail(error: Error): void {
+    for (const [listener, handle] of [...this.#watches]) {
+      this.#watches.delete(listener);
+      handle?.end();
+      listener.failed(error);
+    }
+  }
+
+  header(revision: number = this.node.lastChange): ResponseHeader {
+    return { clusterId: 5n, memberId: 1n, revision, raftTerm: 1 };
+  }
+}
+
+function carried(ask: (taker: ResultTaker) => void): Promise<Carried> {
+  return new Promise((resolve, reject) => {
+    const answered = (bytes: Uint8Array): void => {
+      const result = decodeKvResult(bytes);
+      if (result.type !== "invalid") resolve(result);
+      else reject(new EtcdError(GRPC_STATUS.invalidArgument, result.message));
+    };
+    ask({ answered, failed: reject });
+  });
+}
+
+/** What a service answers in a stream. */
+export class TestResponses<Response> implements ResponseStream<Response> {
+  takesMore = true;
+  messageBytesMax = Infinity;
+  sent: Sendable<Response>[] = [];
+  /** With what it has ended: null where all went well. */
+  finished: Error | null | undefined;
+
+  send(response: Sendable<Response>, shared?: SharedFields<Response>): void {
+    this.sent.push(Object.assign({}, response, shared?.value));
+  }
+
+  finish(error: Error | null): void {
+    this.finished = error;
+  }
+}

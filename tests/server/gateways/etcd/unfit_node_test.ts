@@ -1,0 +1,158 @@
+/** What clients of etcd's API and probes are told by a node that cannot follow the others. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { AnsweringNode } from "../../../../src/server/node/gateway.ts";
+import { EtcdPort } from "../../../../src/server/gateways/etcd/etcd_port.ts";
+import { Port } from "../../../../src/server/node/port/port.ts";
+import { preloadEtcdPort } from "../../../../src/server/library/gateways.ts";
+import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import type { ByteStream, ListenOptions, Runtime } from "../../../../src/base/runtime/runtime.ts";
+import { EtcdCall } from "../../../../src/tools/simulator/clients/etcd_call.ts";
+import {
+  ETCD_PORT,
+  type SimulatedNode,
+} from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { WatchRequest, WatchResponse } from "../../../../src/core/wire/etcd/watch_messages.ts";
+import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { NO_CONDITION } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { DriverClock } from "../../../core/driver/driver_world.ts";
+import { ClusterWorld } from "../../node/cluster_world.ts";
+
+await preloadEtcdPort();
+
+/** Half as much as a file of the log takes. */
+const VALUE = new Uint8Array(32 * 1024);
+const PUT = encodeKvCommand({
+  type: "put",
+  key: Uint8Array.of(1),
+  value: VALUE,
+  condition: NO_CONDITION,
+  returnPrevious: false,
+});
+
+async function connect(world: ClusterWorld, node: SimulatedNode): Promise<ByteStream> {
+  const { network } = world.world.addMachine(`client-${world.world.scheduler.nowMs}`).boot();
+  const address = { host: node.machine.name, port: ETCD_PORT, timeoutMs: 1_000 };
+  const stream = await world.settle(network.connect(address));
+  assert.ok(!(stream instanceof Error), String(stream));
+  return stream;
+}
+
+/** What is read behind a request, until the node ends the connection. */
+async function ask(world: ClusterWorld, node: SimulatedNode, request: string): Promise<string> {
+  const stream = await connect(world, node);
+  let answer = "";
+  let isOver = false;
+  stream.start({
+    data: (chunk) => void (answer += new TextDecoder().decode(chunk)),
+    closed: () => isOver = true,
+  });
+  const head = `${request} HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\nConnection: close\r\n\r\n`;
+  stream.write(new TextEncoder().encode(head));
+  await world.until(() => isOver, "an end");
+  return answer;
+}
+
+/** A watch of all keys, and with which status it has ended. */
+class Watch {
+  hasBegun = false;
+  status: number | null | undefined = undefined;
+
+  static async open(world: ClusterWorld, node: SimulatedNode): Promise<Watch> {
+    const watch = new Watch();
+    const call = new EtcdCall(await connect(world, node), {
+      path: "etcdserverpb.Watch/Watch",
+      request: WatchRequest,
+      response: WatchResponse,
+      answered: () => watch.hasBegun = true,
+      ended: (status) => watch.status = status,
+    });
+    call.send({ createRequest: { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) } });
+    await world.until(() => watch.hasBegun || watch.status !== undefined, "an answer");
+    return watch;
+  }
+}
+
+describe("a node whose disk is full", () => {
+  it("sends clients of etcd's API to other nodes, until there is room again", async () => {
+    const world = new ClusterWorld(3, {
+      nodeCount: 3,
+      answersEtcd: true,
+      segmentBytes: 2 * VALUE.length,
+      createMachine: () => new KeyValueStore(),
+    });
+    await world.propose(PUT);
+    const follower = world.cluster.nodes.find((node) => node !== world.cluster.leader)!;
+    const watch = await Watch.open(world, follower);
+    assert.equal(watch.hasBegun, true);
+    const { scheduler } = world.world;
+    const pass = (ms: number) => scheduler.run({ untilMs: scheduler.nowMs + ms });
+    // A node that has not caught up since its start has nothing to show.
+    await pass(1_000);
+    const { disk } = follower.machine;
+    disk.faults.capacityBytes = disk.usedBytes;
+    for (let i = 0; i < 500 && watch.status === undefined; i += 1) await world.propose(PUT);
+    // The one with which such clients go on elsewhere.
+    assert.equal(watch.status, 14);
+    assert.equal((await Watch.open(world, follower)).hasBegun, false);
+    assert.equal(await ask(world, follower, "POST /v3/kv/range"), "");
+    // Whoever looks after the node goes on to see it: to start it anew would help nobody.
+    assert.match(await ask(world, follower, "GET /livez"), /^HTTP\/1.1 200/);
+    const alarms = await ask(world, world.cluster.leader!, "POST /v3/maintenance/alarm");
+    assert.match(alarms, new RegExp(`"memberID":"${follower.id}","alarm":"NOSPACE"`));
+    disk.faults.capacityBytes = Infinity;
+    await pass(10_000);
+    assert.equal((await Watch.open(world, follower)).hasBegun, true);
+  });
+
+  it("has programs that read pages speak HTTP/1.1 while calls are sent away", async () => {
+    const clock = new DriverClock();
+    let listening: ListenOptions | null = null;
+    const listen = (options: ListenOptions): Promise<unknown> => {
+      listening = options;
+      return Promise.resolve({ port: 1, close: () => {} });
+    };
+    const runtime = { clock, network: { listen } };
+    const port = new Port(runtime as unknown as Runtime, {
+      nodeId: 1,
+      listen: { host: "a", port: 2 },
+    });
+    const writer = { isFull: false };
+    const running = { driver: { writer, isLeader: false } };
+    const node = { runtime, clock, running, logger: silentLogger, options: {} };
+    const etcd = await EtcdPort.open(port, { host: "a", port: 1 });
+    etcd.serve({ node, requests: {} } as unknown as AnsweringNode);
+    const protocols = async (isFull: boolean): Promise<readonly string[] | undefined> => {
+      writer.isFull = isFull;
+      await clock.pass(1_000);
+      return listening?.protocols?.();
+    };
+    assert.deepEqual(await protocols(false), ["h2", "http/1.1"]);
+    // Clients of gRPC know HTTP/2 alone, and would take a port without it for the wrong one.
+    assert.deepEqual(await protocols(true), ["http/1.1", "h2"]);
+    assert.deepEqual(await protocols(false), ["h2", "http/1.1"]);
+    etcd.stop();
+  });
+});
+
+describe("a node that waits for the others since its start", () => {
+  it("is not to be started anew", async () => {
+    const createMachine = () => new KeyValueStore();
+    const world = new ClusterWorld(4, { nodeCount: 3, answersEtcd: true, createMachine });
+    await world.propose(PUT);
+    const { cluster } = world;
+    for (const node of cluster.nodes) cluster.crash(node, "kill");
+    const [alone] = cluster.nodes;
+    cluster.start(alone!);
+    await world.until(() => alone!.running !== null, "it listens");
+    const pages = ["/livez", "/health?exclude=NOSPACE&serializable=true"];
+    const startMs = world.world.scheduler.nowMs;
+    for (const page of pages) {
+      assert.match(await ask(world, alone!, `GET ${page}`), /^HTTP\/1.1 200/, page);
+    }
+    // Probes wait for a second.
+    assert.ok(world.world.scheduler.nowMs - startMs < 1_000);
+    assert.match(await ask(world, alone!, "GET /readyz"), /^HTTP\/1.1 503/);
+  });
+});

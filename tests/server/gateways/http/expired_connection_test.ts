@@ -1,0 +1,96 @@
+/** Connections of HTTP that outlive the certificate of their client. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { EXPIRED_PATIENCE_MS } from "../../../../src/base/limits.ts";
+import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
+import { Http1Peer, post } from "./http1_peer.ts";
+import { bytesOf, callHeaders, frameOf, Http2Peer, messageOf } from "./http2_peer.ts";
+
+const LEFT_MS = 10_000;
+
+function certified<Peer extends Http1Peer | Http2Peer>(peer: Peer, leftMs = LEFT_MS): Peer {
+  const expiresAtMs = peer.clock.wallMs() + leftMs;
+  Object.assign(peer.stream, { certificate: { commonName: "alice", expiresAtMs } });
+  return peer;
+}
+
+function greeted(): Http2Peer {
+  const peer = certified(new Http2Peer());
+  peer.send(PREFACE, frameOf(FrameType.settings, 0));
+  peer.stream.take();
+  return peer;
+}
+
+describe("a connection of HTTP/2 whose certificate expires", () => {
+  it("says GOAWAY, ends what is endless, and answers what is under way", async () => {
+    const peer = greeted();
+    peer.call(1, "/watch", "").call.isEndless = true;
+    peer.request(3, callHeaders("/put"));
+    peer.send(frameOf(FrameType.data, 3, messageOf("whole, and not ended")));
+    peer.request(5, callHeaders("/put"));
+    await peer.clock.pass(LEFT_MS - 1);
+    assert.deepEqual(await peer.heard(), []);
+    await peer.clock.pass(1);
+    const [goAway, watch, ...others] = await peer.heard();
+    assert.equal(goAway, "goAway 5 code 0");
+    assert.match(watch!, /^1 headers .*grpc-status=14 .*"alice".* expired at .* end$/);
+    assert.deepEqual(others, ["5 reset 7"]);
+    peer.send(frameOf(FrameType.data, 5, messageOf("late"), Flag.endStream));
+    peer.call(7, "/put", "late");
+    assert.deepEqual(peer.calls.map(({ messages }) => messages.length), [1, 1, 0]);
+    await peer.clock.pass(EXPIRED_PATIENCE_MS - 1);
+    assert.equal(peer.stream.isClosed, false);
+    peer.calls[1]!.call.finish(0);
+    assert.match((await peer.heard())[0]!, /^3 headers .*grpc-status=0/);
+    assert.equal(peer.stream.isClosed, true);
+  });
+
+  it("waits for no answer for ever", async () => {
+    const peer = greeted();
+    peer.call(1, "/put", "");
+    await peer.clock.pass(LEFT_MS + EXPIRED_PATIENCE_MS);
+    assert.equal(peer.stream.isClosed, true);
+  });
+});
+
+describe("a connection of HTTP/1.1 whose certificate expires", () => {
+  it("ends with the answer that is under way, once that is sent", async () => {
+    const peer = certified(new Http1Peer());
+    const exchange = peer.send(post("first"));
+    await peer.clock.pass(LEFT_MS);
+    peer.send(post("second"));
+    peer.stream.writeBufferedBytes = 1;
+    exchange.answer(200, "text/plain", bytesOf("done"));
+    assert.match(peer.heard(), /^HTTP\/1.1 200 [^]*connection: close[^]*done$/);
+    await peer.clock.pass(5_000);
+    assert.equal(peer.stream.isClosed, false);
+    peer.stream.writeBufferedBytes = 0;
+    await peer.clock.pass(100);
+    assert.deepEqual([peer.stream.isClosed, peer.exchanges.length], [true, 1]);
+  });
+
+  it("refuses what is endless, or has not come as a whole", async () => {
+    for (const isEndless of [true, false]) {
+      const peer = certified(new Http1Peer());
+      peer.send(post("body").slice(0, isEndless ? undefined : -1)).isEndless = isEndless;
+      await peer.clock.pass(LEFT_MS);
+      assert.match(peer.heard(), /^HTTP\/1.1 503 [^]*"alice".* expired at/);
+      assert.equal(peer.stream.isClosed, true);
+    }
+  });
+
+  it("has a busy client connect anew just before, so that no request crosses the end", async () => {
+    const peer = certified(new Http1Peer((exchange) => exchange.answer(200, "text/plain", "")));
+    peer.send(post(""));
+    assert.doesNotMatch(peer.heard(), /connection: close/);
+    await peer.clock.pass(LEFT_MS - 1_000);
+    peer.send(post(""));
+    assert.match(peer.heard(), /^HTTP\/1.1 200 [^]*connection: close/);
+  });
+
+  it("takes no first request that comes after the end", () => {
+    const peer = certified(new Http1Peer(), 0);
+    peer.send(post(""));
+    assert.deepEqual([peer.stream.isClosed, peer.exchanges.length], [true, 0]);
+  });
+});

@@ -1,0 +1,185 @@
+/** HTTP/1.1 as curl and the clients of JSON gateways speak it. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  FRAME_BYTES_MAX,
+  HELLO_TIMEOUT_MS,
+  HTTP_AHEAD_BYTES_MAX,
+  STOP_GRACE_MS,
+} from "../../../../src/base/limits.ts";
+import type { HttpExchange } from "../../../../src/server/gateways/http/calls.ts";
+import { Http1Peer, post } from "./http1_peer.ts";
+
+const GET = "GET /version HTTP/1.1\r\nHost: node\r\n\r\n";
+
+async function bodyOf(exchange: HttpExchange): Promise<string> {
+  return new TextDecoder().decode(await exchange.body());
+}
+
+describe("Http1Connection", () => {
+  it("answers one request after the other on a connection", async () => {
+    const peer = new Http1Peer();
+    const first = peer.send(post('{"key":"YQ=="}'));
+    assert.deepEqual([first.method, first.path], ["POST", "/v3/kv/range"]);
+    assert.equal(first.header("host"), "node");
+    assert.equal(await bodyOf(first), '{"key":"YQ=="}');
+    first.answer(200, "application/json", "{}");
+    assert.equal(
+      peer.heard(),
+      "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n{}",
+    );
+    peer.send(GET.replace("/version", "http://node/version?pretty")).answer(404, "text/plain", "");
+    assert.equal(peer.exchanges[1]!.path, "/version");
+    assert.match(peer.heard(), /^HTTP\/1.1 404 Not Found\r\n/);
+    assert.equal(peer.complaint, undefined);
+  });
+
+  it("reads requests in whatever pieces they come, and bodies in pieces of their own", async () => {
+    const peer = new Http1Peer();
+    const pieces = "3\r\nabc\r\nA;note=1\r\n0123456789\r\n0\r\nLast: header\r\n\r\n";
+    const text = post(pieces, "transfer-encoding: Chunked\r\n") + post("xyz");
+    for (const character of text) peer.send(character);
+    assert.equal(await bodyOf(peer.exchanges[0]!), "abc0123456789");
+    peer.exchanges[0]!.answer(200, "text/plain", "");
+    assert.equal(await bodyOf(peer.exchanges[1]!), "xyz");
+  });
+
+  it("keeps what is sent ahead until the answer before it is complete", () => {
+    const peer = new Http1Peer();
+    peer.send(GET + GET);
+    assert.equal(peer.exchanges.length, 1);
+    peer.exchanges[0]!.answer(200, "text/plain", "1");
+    assert.equal(peer.exchanges.length, 2);
+    peer.send("x".repeat(HTTP_AHEAD_BYTES_MAX + 1));
+    peer.exchanges[1]!.answer(200, "text/plain", "2");
+    assert.match(peer.heard(), /1HTTP.*connection: close\r\n\r\n2$/s);
+    assert.ok(peer.stream.isClosed);
+  });
+
+  it("answers nothing more to a client that does not read", async () => {
+    const peer = new Http1Peer();
+    peer.stream.writeBufferedBytes = 1e6;
+    peer.send(GET + GET).answer(200, "text/plain", "large");
+    await peer.clock.pass(2 * HELLO_TIMEOUT_MS);
+    assert.deepEqual([peer.exchanges.length, peer.stream.isPaused], [1, true]);
+    peer.stream.writeBufferedBytes = 0;
+    await peer.clock.pass(100);
+    assert.deepEqual([peer.exchanges.length, peer.stream.isPaused], [2, false]);
+    assert.equal(peer.complaint, undefined);
+  });
+
+  it("sends an answer in pieces, and says when its client is gone", async () => {
+    const peer = new Http1Peer();
+    const exchange = peer.send(post("{}"));
+    const events: string[] = [];
+    exchange.listen({
+      cancelled: () => events.push("cancelled"),
+      drained: () => events.push("drained"),
+    });
+    exchange.begin(200, "application/json");
+    exchange.write('{"result":1}\n');
+    exchange.write("");
+    assert.match(peer.heard(), /transfer-encoding: chunked\r\n\r\nd\r\n{"result":1}\n\r\n$/);
+    peer.stream.writeBufferedBytes = 1e6;
+    exchange.write("2");
+    assert.equal(exchange.takesMore, false);
+    peer.stream.writeBufferedBytes = 0;
+    await peer.clock.pass(100);
+    assert.equal(exchange.takesMore, true);
+    peer.stream.end();
+    assert.deepEqual(events, ["drained", "cancelled"]);
+    assert.equal(peer.complaint, null);
+  });
+
+  it("ends what goes on when the node stops, and answers what waits", async () => {
+    const watching = new Http1Peer();
+    watching.send(GET).begin(200, "application/json");
+    watching.heard();
+    await watching.connection.stop();
+    assert.equal(watching.heard(), "0\r\n\r\n");
+    const waiting = new Http1Peer();
+    const exchange = waiting.send(GET);
+    const isOver = waiting.connection.stop();
+    exchange.answer(200, "text/plain", "done");
+    await isOver;
+    assert.match(waiting.heard(), /connection: close\r\n\r\ndone$/);
+    const sending = new Http1Peer();
+    sending.send(post("", "Content-Length: 5\r\n")).answer(404, "text/plain", "");
+    await sending.connection.stop();
+  });
+
+  it("leaves an answer for a request that crosses the end of an idle connection", async () => {
+    const peer = new Http1Peer();
+    peer.send(GET).answer(200, "text/plain", "");
+    peer.heard();
+    void peer.connection.leave("stopped");
+    await peer.clock.pass(STOP_GRACE_MS);
+    assert.match(peer.heard(), /^HTTP\/1.1 408 .*connection: close\r\n\r\nstopped\n$/s);
+    assert.deepEqual([peer.stream.isClosed, peer.complaint], [true, null]);
+  });
+
+  it("says go on to who asks, sends no body for HEAD, and knows HTTP/1.0", () => {
+    const peer = new Http1Peer();
+    peer.send(post("", "Content-Length: 2\r\nExpect: 100-continue\r\n"));
+    assert.equal(peer.heard(), "HTTP/1.1 100 Continue\r\n\r\n");
+    peer.send("{}").answer(200, "text/plain", "");
+    peer.heard();
+    peer.send(GET.replace("GET", "HEAD")).answer(200, "text/plain", "four");
+    assert.match(peer.heard(), /content-length: 4\r\n\r\n$/);
+    const old = "GET / HTTP/1.0\r\n\r\n";
+    peer.send(old.replace("\r\n\r\n", "\r\nConnection: Keep-Alive\r\n\r\n")).answer(200, "a", "b");
+    assert.match(peer.heard(), /connection: keep-alive\r\n\r\nb$/);
+    const last = peer.send(old);
+    last.begin(200, "text/plain");
+    last.write("to the end");
+    last.end();
+    assert.match(peer.heard(), /text\/plain\r\nconnection: close\r\n\r\nto the end$/);
+    assert.ok(peer.stream.isClosed);
+  });
+
+  it("refuses what two programs could read differently, and what is too much", () => {
+    const refusals: [string, RegExp][] = [
+      ["nonsense\r\n", /^HTTP\/1.1 400 .*Malformed HTTP\/1.1 request line\n$/s],
+      ["GET / HTTP/1.1\n", /400 .*without a carriage return/s],
+      ["GET / HTTP/1.1\r\n\r\n", /400 .*The Host header is missing/s],
+      ["GET / HTTP/1.1\r\nHost : a\r\n", /400 .*Malformed header line/s],
+      ["GET / HTTP/1.1\r\nHost: a\r\n b: c\r\n", /400 .*Malformed header line/s],
+      [post("", "Content-Length: -1\r\n"), /400 .*"-1", expected a number/s],
+      [post("", "Content-Length: 1\r\nContent-Length: 2\r\n"), /400 .*"1, 2", expected a number/s],
+      [
+        post("", "Content-Length: 1\r\nTransfer-Encoding: chunked\r\n"),
+        /400 .*not allowed with Content-Length/s,
+      ],
+      [post("", "Transfer-Encoding: gzip, chunked\r\n"), /501 .*expected "chunked"/s],
+      [post("-1\r\n", "Transfer-Encoding: chunked\r\n"), /400 .*has no valid size/s],
+      [
+        post("1\r\nabc\r\n", "Transfer-Encoding: chunked\r\n"),
+        /400 .*longer than its declared size/s,
+      ],
+      [post("", `Content-Length: ${FRAME_BYTES_MAX + 1}\r\n`), /413 .*more than 16777216 bytes/s],
+      [post("FFFFFFFF\r\n", "Transfer-Encoding: chunked\r\n"), /413 /],
+      [post("", `Long: ${"x".repeat(40_000)}\r\n`), /431 .*more than 32768 bytes/s],
+      [post("", "a:\r\n".repeat(10_000)), /431 /],
+    ];
+    for (const [text, answer] of refusals) {
+      const peer = new Http1Peer();
+      peer.send(text);
+      assert.match(peer.heard(), answer);
+      assert.deepEqual([peer.stream.isClosed, typeof peer.complaint], [true, "string"]);
+    }
+  });
+
+  it("does not wait for headers for ever", async () => {
+    const peer = new Http1Peer();
+    peer.send(GET).answer(200, "text/plain", "");
+    await peer.clock.pass(10 * HELLO_TIMEOUT_MS);
+    assert.equal(peer.complaint, undefined, "between two requests there is no hurry");
+    peer.heard();
+    peer.send("GET / HTTP/1.1\r\n");
+    await peer.clock.pass(HELLO_TIMEOUT_MS - 1);
+    peer.send("Host: a\r\n");
+    await peer.clock.pass(1);
+    assert.match(peer.heard(), /^HTTP\/1.1 408 /);
+    assert.ok(peer.stream.isClosed);
+  });
+});

@@ -1,0 +1,356 @@
+/** HTTP/2 as clients of gRPC speak it. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { joinBytes } from "../../../../src/base/bytes.ts";
+import { FRAME_BYTES_MAX, STOP_GRACE_MS, STOP_PATIENCE_MS } from "../../../../src/base/limits.ts";
+import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
+import { toText } from "../../../../src/base/runtime/escaped_text.ts";
+import {
+  blockOf,
+  bytesOf,
+  callHeaders,
+  frameOf,
+  Http2Peer,
+  messageOf,
+  numbers,
+  setting,
+} from "./http2_peer.ts";
+
+const START = "headers :status=200 content-type=application/grpc";
+
+describe("Http2Connection", () => {
+  it("takes a call, and answers with headers, a message and a status", async () => {
+    const peer = Http2Peer.greeted();
+    const { call, events, messages } = peer.call(1, "/etcdserverpb.KV/Range?", "key");
+    assert.equal(call.path, "/etcdserverpb.KV/Range");
+    assert.equal(call.header("te"), "trailers");
+    assert.equal(call.header("authorization"), null);
+    assert.deepEqual(events, ["message of 3", "ended"]);
+    assert.deepEqual(messages, [bytesOf("key")]);
+    call.send(bytesOf("value"));
+    call.finish(0);
+    assert.deepEqual(await peer.heard(), [
+      `1 ${START}`,
+      "1 data 10",
+      "1 headers grpc-status=0 end",
+    ]);
+    assert.equal(peer.stream.writeCount, 2, "the greeting and the answer take a write each");
+  });
+
+  it("answers with one frame where there is no message", async () => {
+    const peer = Http2Peer.greeted();
+    peer.call(1, "/a", "").call.finish(9, "not a leader: 50 % é");
+    const status = "grpc-status=9 grpc-message=not a leader: 50 %25 %C3%A9";
+    assert.deepEqual(await peer.heard(), [`1 ${START} ${status} end`]);
+  });
+
+  it("says what every answer has in a byte, if the client keeps a table for it", async () => {
+    for (const [settings, bytes] of [[[], 12], [setting(1, 0), 44]] as const) {
+      const peer = Http2Peer.greeted(Uint8Array.from(settings));
+      for (const streamId of [1, 3, 5]) {
+        const { call } = peer.call(streamId, "/a", "");
+        call.send(bytesOf(""));
+        call.finish(0);
+        const written = (await peer.heard()).join();
+        assert.equal(
+          written,
+          `${streamId} ${START},${streamId} data 5,${streamId} headers grpc-status=0 end`,
+        );
+      }
+      const { call } = peer.call(7, "/a", "");
+      call.finish(0);
+      await Promise.resolve();
+      assert.equal(peer.stream.take().length, bytes);
+    }
+  });
+
+  it("takes headers in pieces, padding, priorities, and what it does not know", async () => {
+    const peer = Http2Peer.greeted();
+    const block = blockOf(callHeaders("/a"));
+    const first = joinBytes([
+      Uint8Array.of(2),
+      numbers(0),
+      Uint8Array.of(9),
+      block.slice(0, 20),
+      Uint8Array.of(0, 0),
+    ]);
+    const message = messageOf("key");
+    peer.send(
+      frameOf(FrameType.priority, 7, new Uint8Array(5)),
+      frameOf(0x77, 9, bytesOf("anything")),
+      frameOf(FrameType.headers, 1, first, Flag.padded | Flag.priority),
+      frameOf(FrameType.continuation, 1, block.slice(20, 21)),
+      frameOf(FrameType.continuation, 1, block.slice(21), Flag.endHeaders),
+      frameOf(
+        FrameType.data,
+        1,
+        joinBytes([Uint8Array.of(3), message, new Uint8Array(3)]),
+        Flag.padded,
+      ),
+      frameOf(FrameType.headers, 1, blockOf([["x", "y"]]), Flag.endHeaders | Flag.endStream),
+    );
+    assert.deepEqual(peer.calls[0]?.events, ["message of 3", "ended"]);
+    assert.deepEqual(await peer.heard(), []);
+  });
+
+  it("finds the same however the bytes are cut", () => {
+    const message = new Uint8Array(40_000).map((_, i) => i);
+    const data = messageOf(message);
+    const bytes = joinBytes([
+      PREFACE,
+      frameOf(FrameType.settings, 0),
+      frameOf(FrameType.headers, 1, blockOf(callHeaders("/a")), Flag.endHeaders),
+      frameOf(FrameType.data, 1, joinBytes([messageOf("first"), data.slice(0, 3)])),
+      ...[3, 16_003, 32_003].map((at) => frameOf(FrameType.data, 1, data.slice(at, at + 16_000))),
+      frameOf(FrameType.data, 1, messageOf(""), Flag.endStream),
+    ]);
+    for (const chunkBytes of [1, 13, 9_000, bytes.length]) {
+      const peer = new Http2Peer();
+      for (let at = 0; at < bytes.length; at += chunkBytes) {
+        peer.stream.receive(bytes.subarray(at, at + chunkBytes));
+      }
+      assert.deepEqual(peer.calls[0]!.messages, [bytesOf("first"), message, new Uint8Array(0)]);
+      assert.equal(peer.calls[0]!.events.at(-1), "ended");
+    }
+  });
+
+  it("carries messages both ways until both sides have ended", async () => {
+    const peer = Http2Peer.greeted();
+    peer.request(1, callHeaders("/watch"));
+    const { call, events } = peer.calls[0]!;
+    for (const word of ["one", "two"]) {
+      peer.send(frameOf(FrameType.data, 1, messageOf(word)));
+      call.send(bytesOf(word));
+    }
+    assert.deepEqual(await peer.heard(), [`1 ${START}`, "1 data 8", "1 data 8"]);
+    call.finish(14, "server stopped");
+    // The client need not send the rest; what is under way of it goes nowhere.
+    assert.deepEqual(await peer.heard(), [
+      "1 headers grpc-status=14 grpc-message=server stopped end",
+      "1 reset 0",
+    ]);
+    peer.send(frameOf(FrameType.data, 1, messageOf("three"), Flag.endStream));
+    assert.deepEqual(events, ["message of 3", "message of 3"]);
+    assert.deepEqual(await peer.heard(), []);
+  });
+
+  it("tells a call once that nobody waits for it", async () => {
+    const peer = Http2Peer.greeted();
+    const heard = [1, 3, 5].map((id) => peer.call(id, "/a", "").events);
+    peer.send(frameOf(FrameType.resetStream, 1, numbers(8)));
+    assert.deepEqual(heard[0], ["message of 0", "ended", "cancelled"]);
+    peer.calls[0]!.call.send(bytesOf("late"));
+    peer.calls[0]!.call.finish(0);
+    peer.calls[1]!.call.finish(0);
+    assert.equal((await peer.heard()).length, 1);
+    peer.stream.end();
+    assert.deepEqual(heard.map((events) => events.length), [3, 2, 3]);
+    assert.equal(peer.complaint, null);
+  });
+
+  it("counts a call once, with the status that it ends with", async () => {
+    const peer = Http2Peer.greeted();
+    peer.request(1, callHeaders("/a", [["grpc-timeout", "5m"]]), { isEnd: true });
+    for (const id of [3, 5, 7]) peer.call(id, "/a", "");
+    const ends: string[] = [];
+    for (const [at, { call }] of peer.calls.entries()) {
+      call.tally = {
+        traffic: { sentBytes: 0, receivedBytes: 0 },
+        end: (status) => void ends.push(`${at}: ${status}`),
+      };
+    }
+    await peer.clock.pass(5);
+    peer.calls[1]!.call.finish(13);
+    peer.calls[1]!.call.finish(0);
+    peer.send(frameOf(FrameType.resetStream, 5, numbers(8)));
+    peer.stream.end();
+    assert.deepEqual(ends, ["0: 4", "1: 13", "2: 1", "3: 1"]);
+  });
+
+  it("ends a call when its client has said that it waits no longer", async () => {
+    const peer = Http2Peer.greeted();
+    for (const [id, timeout] of [[1, "5S"], [3, "200m"], [5, "100000u"], [7, "soon"]] as const) {
+      peer.request(id, callHeaders("/a", [["grpc-timeout", timeout]]), { isEnd: true });
+    }
+    await peer.clock.pass(199);
+    assert.deepEqual(peer.calls.map(({ events }) => events.at(-1)), [
+      ...["ended", "ended", "cancelled", "ended"],
+    ]);
+    await peer.clock.pass(10_000);
+    assert.deepEqual(peer.calls.map(({ events }) => events.at(-1)), [
+      ...["cancelled", "cancelled", "cancelled", "ended"],
+    ]);
+    assert.match((await peer.heard()).join("\n"), /^5 .*grpc-status=4.*\n3 .*\n1 .*$/);
+    assert.equal(peer.clock.waiting, 0);
+  });
+
+  it("waits for years where a client says so, with timers that runtimes have", async () => {
+    const peer = Http2Peer.greeted();
+    const delays: number[] = [];
+    const { setTimer } = peer.clock;
+    peer.clock.setTimer = (callback, delayMs) => {
+      delays.push(delayMs);
+      return setTimer(callback, delayMs);
+    };
+    peer.request(1, callHeaders("/a", [["grpc-timeout", "99999999H"]]), { isEnd: true });
+    await peer.clock.pass(5 * 24 * 60 * 60 * 1000);
+    assert.deepEqual(peer.calls[0]!.events, ["ended"]);
+    assert.ok(delays.length < 10 && Math.max(...delays) < 2 ** 31, delays.join());
+  });
+
+  it("refuses messages that are compressed, too long or cut", async () => {
+    const peer = Http2Peer.greeted();
+    const tooLong = joinBytes([Uint8Array.of(0), numbers(FRAME_BYTES_MAX + 1)]);
+    const bodies = [Uint8Array.of(1, 0, 0, 0, 0), tooLong, messageOf("whole").slice(0, 7)];
+    for (const [i, body] of bodies.entries()) {
+      peer.request(2 * i + 1, callHeaders("/a"));
+      peer.send(frameOf(FrameType.data, 2 * i + 1, body, Flag.endStream));
+    }
+    assert.deepEqual(peer.calls.map(({ events }) => events), [1, 2, 3].map(() => ["cancelled"]));
+    const statuses = (await peer.heard()).map((line) => /grpc-status=\d+/.exec(line)?.[0]);
+    assert.deepEqual(statuses, ["grpc-status=12", "grpc-status=8", "grpc-status=13"]);
+  });
+
+  it("answers pings and settings at once", async () => {
+    const peer = Http2Peer.greeted();
+    peer.send(frameOf(FrameType.ping, 0, bytesOf("12345678")));
+    const answer = peer.stream.take();
+    assert.equal(toText(answer.slice(9)), "12345678");
+    peer.send(
+      frameOf(FrameType.settings, 0, setting(3, 100)),
+      frameOf(FrameType.settings, 0, new Uint8Array(0), Flag.ack),
+    );
+    assert.deepEqual(await peer.heard(), ["settings ack"]);
+  });
+
+  it("stops when what waits for an answer has it, and ends what would go on", async () => {
+    const peer = Http2Peer.greeted();
+    const unary = peer.call(1, "/a", "");
+    peer.request(3, callHeaders("/watch"));
+    let isOver = false;
+    void peer.connection.stop().then(() => isOver = true);
+    assert.deepEqual(peer.calls[1]!.events, ["cancelled"]);
+    const [goAway, status] = await peer.heard();
+    assert.equal(goAway, "goAway 3 code 0");
+    assert.match(status!, /grpc-status=14/);
+    // Somebody else answers what the client has sent meanwhile.
+    peer.call(5, "/a", "late");
+    assert.equal(peer.calls.length, 2);
+    assert.equal(isOver, false);
+    unary.call.finish(0);
+    assert.match((await peer.heard()).join(), /^1 .*grpc-status=0 end$/);
+    assert.equal(peer.stream.isClosed, true);
+    assert.equal(isOver, true);
+    assert.equal(peer.complaint, null);
+  });
+
+  it("stops at once where all that is left would go on", async () => {
+    const peer = Http2Peer.greeted();
+    peer.request(1, callHeaders("/watch"));
+    const silent = new Http2Peer();
+    silent.send(PREFACE);
+    for (const { connection, clock } of [peer, silent]) {
+      await connection.stop();
+      assert.equal(clock.waiting, 0, "no timer holds up the process");
+    }
+  });
+
+  it("answers what a client sends before it has heard that it is to leave", async () => {
+    const peer = Http2Peer.greeted();
+    peer.request(1, callHeaders("/watch"));
+    peer.calls[0]!.call.isEndless = true;
+    const over = peer.connection.leave("stopped");
+    assert.deepEqual(await peer.heard(), [`goAway ${2 ** 31 - 1} code 0`, "ping"]);
+    peer.request(3, callHeaders("/a"));
+    peer.send(frameOf(FrameType.ping, 0, new Uint8Array(8), Flag.ack));
+    assert.match((await peer.heard()).join(), /^goAway 3 code 0,1 .*grpc-status=14.*stopped/);
+    peer.send(frameOf(FrameType.data, 3, messageOf("late"), Flag.endStream));
+    assert.deepEqual(peer.calls[1]!.events, ["message of 4", "ended"]);
+    assert.equal(peer.stream.isClosed, false);
+    peer.calls[1]!.call.finish(0);
+    await over;
+    assert.match((await peer.heard()).join(), /^3 .*grpc-status=0 end$/);
+    assert.deepEqual([peer.stream.isClosed, peer.clock.waiting], [true, 0]);
+  });
+
+  it("has a client leave that never answers the ping", async () => {
+    const peer = Http2Peer.greeted();
+    void peer.connection.leave("stopped");
+    await peer.clock.pass(STOP_GRACE_MS);
+    assert.equal((await peer.heard()).at(-1), "goAway 0 code 0");
+    assert.deepEqual([peer.stream.isClosed, peer.clock.waiting], [true, 0]);
+  });
+
+  it("counts the bytes of messages each way", () => {
+    const peer = Http2Peer.greeted();
+    peer.request(1, callHeaders("/a"));
+    const traffic = { sentBytes: 0, receivedBytes: 0 };
+    peer.calls[0]!.call.tally = { traffic, end: () => {} };
+    peer.send(frameOf(FrameType.data, 1, messageOf("abc")));
+    peer.calls[0]!.call.send(bytesOf("de"), [bytesOf("fgh")]);
+    assert.deepEqual(traffic, { sentBytes: 5, receivedBytes: 3 });
+  });
+
+  it("stops although a call is never answered", async () => {
+    const peer = Http2Peer.greeted();
+    const { events } = peer.call(1, "/a", "");
+    void peer.connection.stop();
+    await peer.clock.pass(STOP_PATIENCE_MS);
+    assert.equal(events.at(-1), "cancelled");
+    assert.equal(peer.stream.isClosed, true);
+    assert.equal(peer.clock.waiting, 0);
+  });
+});
+
+describe("ExchangeStream", () => {
+  const page = (method: string, path: string) =>
+    [[":method", method], [":scheme", "http"], [":path", path]] as const;
+
+  it("takes requests that are none of gRPC, and answers them", async () => {
+    const peer = Http2Peer.greeted();
+    peer.request(1, [...page("POST", "/v3/kv/put?x=1"), ["content-type", "application/json"]]);
+    const [exchange] = peer.exchanges;
+    assert.equal(`${exchange!.method} ${exchange!.path}`, "POST /v3/kv/put");
+    peer.send(
+      frameOf(FrameType.data, 1, bytesOf(`{"a":`)),
+      frameOf(FrameType.data, 1, bytesOf("1}"), Flag.endStream),
+    );
+    assert.equal(toText(await exchange!.body()), `{"a":1}`);
+    exchange!.answer(200, "application/json", "{}");
+    assert.deepEqual(await peer.heard(), [
+      "1 headers :status=200 content-type=application/json content-length=2",
+      "1 data 2",
+      "1 data 0 end",
+    ]);
+  });
+
+  it("answers HEAD without a body, and in pieces where that is asked for", async () => {
+    const peer = Http2Peer.greeted();
+    peer.request(1, page("HEAD", "/health"), { isEnd: true });
+    peer.exchanges[0]!.answer(200, "text/plain", "ok");
+    peer.request(3, page("GET", "/watch"), { isEnd: true });
+    const exchange = peer.exchanges[1]!;
+    exchange.begin(200, "application/json");
+    exchange.write("one\n");
+    exchange.write("two\n");
+    exchange.end();
+    assert.deepEqual(await peer.heard(), [
+      "1 headers :status=200 content-type=text/plain content-length=2",
+      "1 data 0 end",
+      "3 headers :status=200 content-type=application/json",
+      ...["3 data 4", "3 data 4", "3 data 0 end"],
+    ]);
+  });
+
+  it("rejects a body that is too long, or whose client is gone", async () => {
+    const peer = Http2Peer.greeted();
+    peer.request(1, page("POST", "/a"));
+    peer.request(3, page("POST", "/b"));
+    const bodies = peer.exchanges.map((exchange) => exchange.body());
+    const piece = frameOf(FrameType.data, 1, new Uint8Array(16_384));
+    for (let sent = 0; sent <= FRAME_BYTES_MAX; sent += 16_384) peer.send(piece);
+    await assert.rejects(bodies[0]!, /^Error: The request has more than 16777216 bytes$/);
+    peer.stream.end();
+    await assert.rejects(bodies[1]!, /^Error: The client disconnected$/);
+  });
+});

@@ -1,0 +1,230 @@
+/** Each side sends what the other one takes, and no more. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { getUint32BigEndian, isSameBytes, joinBytes } from "../../../../src/base/bytes.ts";
+import { WATCH_UNREAD_BYTES_MAX } from "../../../../src/base/limits.ts";
+import { Flag, FrameType } from "../../../../src/server/gateways/http/http2/frames.ts";
+import {
+  bytesOf,
+  callHeaders,
+  frameOf,
+  Http2Peer,
+  messageOf,
+  numbers,
+  setting,
+} from "./http2_peer.ts";
+
+const { data, settings, windowUpdate } = FrameType;
+const START = "headers :status=200 content-type=application/grpc";
+
+/** Lets the node send more on a stream, or on the connection. */
+function widen(peer: Http2Peer, streamId: number, bytes: number): void {
+  peer.send(frameOf(windowUpdate, streamId, numbers(bytes)));
+}
+
+describe("Http2Connection", () => {
+  it("knows what it holds of a message that does not end, whatever is answered meanwhile", () => {
+    const peer = Http2Peer.greeted();
+    peer.request(1, callHeaders("/a"));
+    const [{ call } = assert.fail("there is no call")] = peer.calls;
+    const message = messageOf(new Uint8Array(20_000));
+    const heldAfter = (part: Uint8Array): number => {
+      peer.send(frameOf(data, 1, part));
+      call.send(bytesOf("news"));
+      return peer.connection.heldBytes;
+    };
+    assert.ok(heldAfter(message.subarray(0, 15_000)) >= 15_000);
+    assert.ok(heldAfter(message.subarray(15_000)) < 15_000, "it is whole, and answered");
+    peer.stream.writeBufferedBytes = 1e6;
+    assert.ok(peer.connection.heldBytes >= 1e6);
+  });
+});
+
+describe("Http2Sender", () => {
+  it("sends as much of a message as the client takes, and the status behind it", async () => {
+    const peer = Http2Peer.greeted(setting(4, 10));
+    const { call } = peer.call(1, "/a", "");
+    call.send(bytesOf("0123456789"));
+    call.finish(0);
+    assert.deepEqual(await peer.heard(), [`1 ${START}`, "1 data 10"]);
+    widen(peer, 1, 4);
+    assert.deepEqual(await peer.heard(), ["1 data 4"]);
+    widen(peer, 1, 100);
+    assert.deepEqual(await peer.heard(), ["1 data 1", "1 headers grpc-status=0 end"]);
+  });
+
+  it("sends a message in pieces as one, and knows what waits of it", async () => {
+    const rest = [bytesOf("abc"), bytesOf(""), bytesOf("defgh")];
+    for (const window of [100, 7]) {
+      const peer = Http2Peer.greeted(setting(4, window));
+      const { call } = peer.call(1, "/a", "");
+      call.send(bytesOf("01"), rest);
+      await peer.heard();
+      assert.equal(peer.connection.unreadBytes, window === 100 ? 0 : 8);
+      call.finish(0);
+      await peer.heard();
+      assert.equal(peer.connection.unreadBytes, 0, "an answer that is complete");
+    }
+    const peer = Http2Peer.greeted(setting(4, 7));
+    const { call } = peer.call(1, "/a", "");
+    call.send(bytesOf("01"), rest);
+    await Promise.resolve();
+    widen(peer, 1, 100);
+    await Promise.resolve();
+    const sent = new TextDecoder().decode(peer.stream.take());
+    assert.match(sent, /\n01[^a-h]*abcdefgh$/s);
+  });
+
+  it("follows settings that change the windows of open streams, also below nothing", async () => {
+    const peer = Http2Peer.greeted(setting(4, 100));
+    const { call } = peer.call(1, "/a", "");
+    call.send(new Uint8Array(195));
+    assert.deepEqual(await peer.heard(), [`1 ${START}`, "1 data 100"]);
+    peer.send(frameOf(settings, 0, setting(4, 40)));
+    widen(peer, 1, 60);
+    assert.deepEqual(await peer.heard(), ["settings ack"], "the window is 0 again");
+    peer.send(frameOf(settings, 0, setting(4, 70)));
+    assert.deepEqual(await peer.heard(), ["settings ack", "1 data 30"]);
+    peer.send(frameOf(settings, 0, setting(4, 2 ** 20)));
+    assert.deepEqual(await peer.heard(), ["settings ack", "1 data 70"]);
+  });
+
+  it("shares the window of the connection among streams, a frame each", async () => {
+    const peer = Http2Peer.greeted(setting(4, 2 ** 20));
+    for (const id of [1, 3]) {
+      const { call } = peer.call(id, "/a", "");
+      call.send(new Uint8Array(40_000));
+      call.finish(0);
+    }
+    const first = await peer.heard();
+    assert.deepEqual(first, [
+      ...[
+        `1 ${START}`,
+        "1 data 16384",
+        "1 data 16384",
+        "1 data 7237",
+        "1 headers grpc-status=0 end",
+      ],
+      ...[`3 ${START}`, "3 data 16384", "3 data 9146"],
+    ]);
+    const { call } = peer.call(5, "/a", "");
+    call.send(new Uint8Array(20_000));
+    widen(peer, 0, 2 ** 20);
+    assert.deepEqual(await peer.heard(), [
+      `5 ${START}`,
+      ...["3 data 14475", "3 headers grpc-status=0 end", "5 data 16384", "5 data 3621"],
+    ]);
+  });
+
+  it("sends every byte of messages in their order, however small the steps", () => {
+    const peer = Http2Peer.greeted(setting(4, 0));
+    const { call } = peer.call(1, "/a", "");
+    const messages = [3, 0, 2_000, 1, 30_000].map((length, i) =>
+      new Uint8Array(length).fill(i + 1)
+    );
+    for (const message of messages) call.send(message);
+    peer.stream.take();
+    const sent: Uint8Array[] = [];
+    for (let step = 1; step < 30_000; step = Math.ceil(step * 1.7)) {
+      widen(peer, 1, step);
+      const written = peer.stream.take();
+      for (let at = 0; at < written.length;) {
+        const length = getUint32BigEndian(written, at) >>> 8;
+        if (written[at + 3] === data) sent.push(written.subarray(at + 9, at + 9 + length));
+        at += 9 + length;
+      }
+    }
+    assert.ok(isSameBytes(joinBytes(sent), joinBytes(messages.map(messageOf))));
+  });
+
+  it("tells a stream whether its client reads, by its windows and by its socket", async () => {
+    const peer = Http2Peer.greeted(setting(4, 0));
+    widen(peer, 0, 2 ** 30);
+    peer.request(1, callHeaders("/watch"));
+    const { call, events } = peer.calls[0]!;
+    call.send(new Uint8Array(WATCH_UNREAD_BYTES_MAX));
+    assert.equal(call.takesMore, false);
+    widen(peer, 1, 4);
+    assert.deepEqual(events, []);
+    widen(peer, 1, 2);
+    assert.deepEqual(events, ["drained"]);
+    assert.equal(call.takesMore, true);
+
+    peer.stream.writeBufferedBytes = 2 ** 21;
+    widen(peer, 1, 2);
+    assert.equal(call.takesMore, false);
+    assert.equal(peer.stream.isPaused, true, "what it sends meanwhile waits at its side");
+    await peer.clock.pass(100);
+    widen(peer, 1, 100);
+    assert.deepEqual(events, ["drained"]);
+    peer.stream.take();
+    peer.stream.writeBufferedBytes = 0;
+    await peer.clock.pass(5);
+    assert.deepEqual(events, ["drained", "drained"]);
+    assert.equal(peer.stream.isPaused, false);
+    assert.deepEqual(await peer.heard(), ["1 data 100"]);
+  });
+});
+
+describe("RequestRoom", () => {
+  it("lets a client send more before it has to stop", async () => {
+    const peer = Http2Peer.greeted();
+    peer.request(1, callHeaders("/a"));
+    const message = messageOf(new Uint8Array(12 * 2 ** 20));
+    for (let at = 0; at < message.length; at += 16_384) {
+      peer.send(frameOf(data, 1, message.subarray(at, at + 16_384)));
+    }
+    peer.send(frameOf(data, 1, undefined, Flag.endStream));
+    assert.deepEqual(peer.calls[0]!.events, [`message of ${12 * 2 ** 20}`, "ended"]);
+    const windows = await peer.heard();
+    assert.equal(windows[0], "1 window 1048576", "a large one when half of the first is used");
+    assert.equal(windows.filter((line) => line === "1 window 540672").length, 23);
+    assert.equal(windows.filter((line) => line === "0 window 8388608").length, 1);
+  });
+
+  it("has the next one go on when a request is whole, whether it is answered or not", async () => {
+    const peer = Http2Peer.greeted();
+    const first = messageOf(new Uint8Array(40_000));
+    for (let id = 1; id < 100; id += 2) {
+      peer.request(id, callHeaders("/put"));
+      for (const at of [0, 16_000]) peer.send(frameOf(data, id, first.subarray(at, at + 16_000)));
+    }
+    const windowOf = /^\d+ window 10\d+$/;
+    const opened = (await peer.heard()).filter((line) => windowOf.test(line));
+    assert.equal(opened.length, 32);
+    peer.send(...[1, 3, 5].map((id) => frameOf(data, id, first.subarray(32_000), Flag.endStream)));
+    const next = (await peer.heard()).filter((line) => windowOf.test(line));
+    assert.deepEqual(next.map((line) => line.split(" ")[0]), ["65", "67", "69"]);
+  });
+
+  it("has large requests go on one after the other where there are many", async () => {
+    const peer = Http2Peer.greeted();
+    const count = 800;
+    const message = messageOf(new Uint8Array(100_000));
+    const windows = new Map<number, number>();
+    const sent = new Map<number, number>();
+    for (let i = 0; i < count; i += 1) peer.request(2 * i + 1, callHeaders("/put"));
+    // As clients do, each stream sends a frame at a time, as far as its window goes.
+    for (let isMoving = true; isMoving;) {
+      isMoving = false;
+      for (let id = 1; id < 2 * count; id += 2) {
+        const at = sent.get(id) ?? 0;
+        const end = Math.min(message.length, at + 16_384, windows.get(id) ?? 32_768);
+        if (end === at) continue;
+        isMoving = true;
+        const flags = end === message.length ? Flag.endStream : 0;
+        peer.send(frameOf(data, id, message.subarray(at, end), flags));
+        sent.set(id, end);
+        if (flags !== 0) peer.calls[(id - 1) / 2]!.call.finish(0);
+      }
+      for (const line of await peer.heard()) {
+        const [, id, more] = /^(\d+) window (\d+)$/.exec(line) ?? [];
+        if (id !== undefined) {
+          windows.set(Number(id), (windows.get(Number(id)) ?? 32_768) + Number(more));
+        }
+      }
+    }
+    assert.equal(peer.calls.filter(({ events }) => events.at(-1) === "ended").length, count);
+    assert.deepEqual(peer.said, []);
+  });
+});

@@ -1,0 +1,220 @@
+/** Whatever a client does, it costs the node a bounded amount, and the reason is said once. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { joinBytes } from "../../../../src/base/bytes.ts";
+import {
+  CLIENT_REQUEST_BYTES_MAX,
+  CLIENT_REQUESTS_MAX,
+  HELLO_TIMEOUT_MS,
+  HTTP_IDLE_FRAMES_MAX,
+  UNREAD_MS_MAX,
+  WRITE_BUFFER_BYTES_MAX,
+} from "../../../../src/base/limits.ts";
+import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
+import type { LimitName } from "../../../../src/core/observability/limit_reports.ts";
+import {
+  blockOf,
+  bytesOf,
+  callHeaders,
+  frameOf,
+  Http2Peer,
+  integer,
+  messageOf,
+  numbers,
+  setting,
+} from "./http2_peer.ts";
+
+const { data, headers, resetStream, settings, ping, continuation, windowUpdate } = FrameType;
+const AT_ONCE = 512;
+const request = blockOf(callHeaders("/a"));
+
+/** Sends the same again and again, until the node has enough; returns how often about. */
+function repeat(peer: Http2Peer, frames: (round: number) => Uint8Array): number {
+  let round = 0;
+  while (!peer.stream.isClosed && round < 2 ** 20) {
+    peer.send(...Array.from({ length: AT_ONCE }, (_, i) => frames(round + i)));
+    round += AT_ONCE;
+  }
+  return round;
+}
+
+/** What the log and the metrics have. */
+function assertSaid(peer: Http2Peer, limit: LimitName): void {
+  assert.deepEqual(peer.said.map((fields) => fields["limit"]), [limit]);
+  assert.equal(peer.said[0]!["client"], "10.0.0.7");
+  assert.ok(peer.limitReports.counts[limit] >= 1);
+}
+
+describe("Http2Connection, with a hostile client,", () => {
+  it("ends headers that do not end, however little each frame has", async () => {
+    for (const bytes of [0, 1, 16_384]) {
+      const peer = Http2Peer.greeted();
+      peer.send(frameOf(headers, 1, request));
+      repeat(peer, () => frameOf(continuation, 1, new Uint8Array(bytes)));
+      assert.match((await peer.heard()).at(-1)!, /^goAway 0 code 11$/);
+      assertSaid(peer, bytes === 0 ? "http_idle_frames" : "http_headers");
+      assert.equal(peer.complaint, null, "it is said already");
+    }
+  });
+
+  it("refuses few bytes that stand for many headers, and goes on", async () => {
+    const peer = Http2Peer.greeted();
+    const large = [0x40, 1, 0x78, ...integer(0, 7, 4_000), ...new Uint8Array(4_000).fill(0x79)];
+    const bomb = Uint8Array.from([...request, ...large, ...new Uint8Array(12_000).fill(0x80 | 62)]);
+    peer.send(frameOf(headers, 1, bomb, Flag.endHeaders | Flag.endStream));
+    assert.deepEqual(await peer.heard(), ["1 headers :status=431 end"]);
+    assertSaid(peer, "http_headers");
+    // The table is as the client believes.
+    const small = joinBytes([request, Uint8Array.of(0x80 | 62)]);
+    peer.send(frameOf(headers, 3, small, Flag.endHeaders));
+    const [next] = peer.calls;
+    assert.equal(next?.call.header("x")?.length, 4_000);
+  });
+
+  it("keeps no more of a client's headers than its table has", () => {
+    const peer = Http2Peer.greeted();
+    const larger = Uint8Array.from([...integer(0x20, 5, 65_536), ...request]);
+    peer.send(frameOf(headers, 1, larger, Flag.endHeaders));
+    assert.match(peer.complaint!, /table size update to 65536 bytes/);
+  });
+
+  it("ends a connection that resets, pings and sets without an end", async () => {
+    const floods: readonly ((round: number) => Uint8Array)[] = [
+      (round) => {
+        const id = 2 * round + 1;
+        const begin = frameOf(headers, id, request, Flag.endHeaders);
+        return joinBytes([begin, frameOf(resetStream, id, numbers(8))]);
+      },
+      () => frameOf(ping, 0, new Uint8Array(8)),
+      () => frameOf(settings, 0, setting(4, 65_535)),
+      () => frameOf(settings, 0, undefined, Flag.ack),
+      () => frameOf(windowUpdate, 0, numbers(1)),
+      () => frameOf(0x20, 0),
+    ];
+    for (const flood of floods) {
+      const peer = Http2Peer.greeted();
+      const rounds = repeat(peer, flood);
+      assert.ok(Math.abs(rounds - HTTP_IDLE_FRAMES_MAX) <= AT_ONCE, `${rounds} rounds`);
+      assertSaid(peer, "http_idle_frames");
+      assert.equal(peer.clock.waiting, 0);
+    }
+  });
+
+  it("bears pings and small windows that come with calls", () => {
+    const peer = Http2Peer.greeted();
+    const others = [frameOf(ping, 0, new Uint8Array(8)), frameOf(windowUpdate, 0, numbers(5))];
+    const message = messageOf("");
+    for (let i = 0; i < HTTP_IDLE_FRAMES_MAX / 2 + 10; i += 1) {
+      const id = 2 * i + 1;
+      peer.send(
+        frameOf(headers, id, request, Flag.endHeaders),
+        ...[frameOf(data, id, message, Flag.endStream), ...others],
+      );
+      peer.calls[i]!.call.finish(0);
+    }
+    assert.equal(peer.stream.isClosed, false);
+  });
+
+  it("takes so many calls at once, and refuses the next", async () => {
+    const peer = Http2Peer.greeted();
+    for (let i = 0; i <= CLIENT_REQUESTS_MAX; i += 1) {
+      peer.send(frameOf(headers, 2 * i + 1, request, Flag.endHeaders));
+    }
+    assert.equal(peer.calls.length, CLIENT_REQUESTS_MAX);
+    assert.deepEqual(await peer.heard(), [`${2 * CLIENT_REQUESTS_MAX + 1} reset 7`]);
+  });
+
+  it("holds a bounded amount of requests that do not end, and takes others then", () => {
+    const peer = Http2Peer.greeted();
+    const begun = joinBytes([Uint8Array.of(0), numbers(2 ** 24), new Uint8Array(16_379)]);
+    let sent = 0;
+    for (let id = 1; sent < 1.5 * CLIENT_REQUEST_BYTES_MAX; id += 2) {
+      peer.request(id, callHeaders("/a"));
+      peer.send(...new Array<Uint8Array>(64).fill(frameOf(data, id, begun)));
+      sent += 64 * 16_384;
+    }
+    const refused = peer.calls.filter(({ events }) => events.includes("cancelled")).length;
+    assert.ok(refused >= peer.calls.length / 4, `${refused} of ${peer.calls.length} are refused`);
+    assertSaid(peer, "bytes_in_flight");
+    assert.deepEqual(peer.call(9_999, "/a", "next").events, ["message of 4", "ended"]);
+  });
+
+  it("has no large answer wait behind another while all clients hold too much", async () => {
+    const peer = Http2Peer.greeted(setting(4, 0));
+    peer.isCrowded = true;
+    for (const [i, bytes] of [2 ** 20, 2 ** 20, 100].entries()) {
+      const { call } = peer.call(2 * i + 1, "/a", "");
+      call.send(new Uint8Array(bytes));
+      call.finish(0);
+    }
+    assert.deepEqual(peer.calls.map(({ events }) => events.includes("cancelled")), [
+      false,
+      true,
+      false,
+    ]);
+    assert.match((await peer.heard()).join("\n"), /3 headers .*grpc-status=14/);
+  });
+
+  it("holds a bounded amount of answers that nobody reads, each for a while", async () => {
+    const peer = Http2Peer.greeted(setting(4, 0));
+    const answer = new Uint8Array(2 ** 20);
+    const count = 2 * WRITE_BUFFER_BYTES_MAX / answer.length;
+    for (let id = 1; id < 2 * count; id += 2) {
+      const { call } = peer.call(id, "/a", "");
+      call.send(answer);
+      call.finish(0);
+    }
+    const refused = peer.calls.filter(({ events }) => events.includes("cancelled"));
+    assert.equal(refused.length, count / 2);
+    await peer.heard();
+    await peer.clock.pass(UNREAD_MS_MAX);
+    const resets = (await peer.heard()).filter((line) => line.endsWith("reset 2"));
+    assert.equal(resets.length, count / 2);
+    assertSaid(peer, "http_unread_answers");
+    assert.equal(peer.clock.waiting, 0);
+  });
+
+  it("reads nothing more from a client that does not read", async () => {
+    const peer = Http2Peer.greeted();
+    peer.stream.writeBufferedBytes = 2 ** 21;
+    peer.send(frameOf(ping, 0, new Uint8Array(8)));
+    assert.equal(peer.stream.isPaused, true);
+    peer.stream.end();
+    await peer.clock.pass(10);
+    assert.equal(peer.clock.waiting, 0);
+  });
+
+  it("gives a client a while to say hello", async () => {
+    for (const first of [[], bytesOf("PR"), PREFACE.slice(0, 10), PREFACE]) {
+      const peer = new Http2Peer();
+      if (first.length > 0) peer.send(Uint8Array.from(first));
+      await peer.clock.pass(HELLO_TIMEOUT_MS - 1);
+      assert.equal(peer.stream.isClosed, false);
+      await peer.clock.pass(1);
+      assert.equal(peer.stream.isClosed, true);
+      assert.equal(peer.clock.waiting, 0);
+    }
+  });
+
+  it("allocates for what has come, not for what is announced", () => {
+    const peer = Http2Peer.greeted();
+    const announced = messageOf(new Uint8Array(2 ** 24)).slice(0, 6);
+    const constructor = globalThis.Uint8Array;
+    let allocated = 0;
+    globalThis.Uint8Array = new Proxy(constructor, {
+      construct: (target, values: readonly unknown[]) => {
+        if (typeof values[0] === "number") allocated += values[0];
+        return Reflect.construct(target, values) as Uint8Array;
+      },
+    });
+    try {
+      for (let id = 1; id < 200; id += 2) {
+        peer.request(id, callHeaders("/a"));
+        peer.send(frameOf(data, id, announced));
+      }
+    } finally {
+      globalThis.Uint8Array = constructor;
+    }
+    assert.ok(allocated < 100 * 20_000, `${allocated} bytes`);
+  });
+});

@@ -1,0 +1,226 @@
+import { getUint32BigEndian, joinBytes, putUint32BigEndian } from "../../../../src/base/bytes.ts";
+import type {
+  GrpcCall,
+  GrpcListener,
+  HttpExchange,
+} from "../../../../src/server/gateways/http/calls.ts";
+import {
+  acceptHttp,
+  type HttpConnection,
+} from "../../../../src/server/gateways/http/connection.ts";
+import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
+import { HeaderReader } from "../../../../src/server/gateways/http/http2/header_reader.ts";
+import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
+import type { LogFields } from "../../../../src/core/observability/logger.ts";
+import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { DriverClock } from "../../../core/driver/driver_world.ts";
+import { HandStream } from "./hand_stream.ts";
+
+const encoder = new TextEncoder();
+
+/** The bytes of a text. */
+export function bytesOf(text: string): Uint8Array {
+  return encoder.encode(text);
+}
+
+export type Headers = readonly (readonly [name: string, value: string])[];
+
+/** The headers of a call of gRPC. */
+export function callHeaders(path: string, others: Headers = []): Headers {
+  return [
+    [":method", "POST"],
+    [":scheme", "http"],
+    [":path", path],
+    [":authority", "node"],
+    ["content-type", "application/grpc"],
+    ["te", "trailers"],
+    ...others,
+  ];
+}
+
+/** A header block in which every field is written out; see RFC 7541, 6.2.2. */
+export function blockOf(headers: Headers): Uint8Array {
+  const text = (value: string): number[] => {
+    const bytes = bytesOf(value);
+    return [...integer(0, 7, bytes.length), ...bytes];
+  };
+  return Uint8Array.from(headers.flatMap(([name, value]) => [0, ...text(name), ...text(value)]));
+}
+
+/** An integer of RFC 7541, 5.1. */
+export function integer(firstBits: number, bits: number, value: number): number[] {
+  const mask = 2 ** bits - 1;
+  if (value < mask) return [firstBits | value];
+  const rest: number[] = [];
+  for (let left = value - mask;; left = Math.floor(left / 128)) {
+    if (left < 128) return [firstBits | mask, ...rest, left];
+    rest.push((left % 128) | 128);
+  }
+}
+
+/** A frame, made by hand. */
+export function frameOf(
+  type: number,
+  streamId: number,
+  payload: Uint8Array = new Uint8Array(0),
+  flags = 0,
+): Uint8Array {
+  const frame = new Uint8Array(9 + payload.length);
+  putUint32BigEndian(frame, 0, payload.length * 256 + type);
+  frame[4] = flags;
+  putUint32BigEndian(frame, 5, streamId);
+  frame.set(payload, 9);
+  return frame;
+}
+
+/** Numbers of 32 bits. */
+export function numbers(...values: readonly number[]): Uint8Array {
+  const bytes = new Uint8Array(4 * values.length);
+  for (const [i, value] of values.entries()) putUint32BigEndian(bytes, 4 * i, value);
+  return bytes;
+}
+
+/** A setting, as a frame has it. */
+export function setting(name: number, value: number): Uint8Array {
+  return Uint8Array.from([0, name, ...numbers(value)]);
+}
+
+/** A message of gRPC with its five bytes in front. */
+export function messageOf(message: Uint8Array | string): Uint8Array {
+  const bytes = typeof message === "string" ? bytesOf(message) : message;
+  return joinBytes([Uint8Array.of(0), numbers(bytes.length), bytes]);
+}
+
+/** A call as the node has it, with what it has heard. */
+class HeardCall implements GrpcListener {
+  readonly call: GrpcCall;
+  readonly messages: Uint8Array[] = [];
+  readonly events: string[] = [];
+
+  constructor(call: GrpcCall) {
+    this.call = call;
+    call.listen(this);
+  }
+
+  message(bytes: Uint8Array): void {
+    this.messages.push(bytes);
+    this.events.push(`message of ${bytes.length}`);
+  }
+
+  ended(): void {
+    this.events.push("ended");
+  }
+
+  cancelled(): void {
+    this.events.push("cancelled");
+  }
+
+  drained(): void {
+    this.events.push("drained");
+  }
+}
+
+/** A client made by hand, and the node's side of its connection. */
+export class Http2Peer {
+  readonly stream = new HandStream();
+  readonly clock = new DriverClock();
+  readonly calls: HeardCall[] = [];
+  readonly exchanges: HttpExchange[] = [];
+  /** What the log was told of limits. */
+  readonly said: LogFields[] = [];
+  readonly limitReports: LimitReports;
+  /** Undefined while the connection stands; then what the node had to complain of. */
+  complaint: string | null | undefined = undefined;
+  /** Whether other connections hold too much. */
+  isCrowded = false;
+  readonly connection: HttpConnection;
+  readonly #headers = new HeaderReader();
+
+  constructor() {
+    const logger = {
+      ...silentLogger,
+      warn: (_: string, fields: LogFields = {}) => void this.said.push(fields),
+    };
+    this.limitReports = new LimitReports(this.clock, logger);
+    this.connection = acceptHttp(this.stream, {
+      clock: this.clock,
+      limitReports: this.limitReports,
+      isCrowded: () => this.isCrowded,
+      handler: {
+        grpc: (call) => void this.calls.push(new HeardCall(call)),
+        http: (exchange) => void this.exchanges.push(exchange),
+      },
+      closed: (complaint) => void (this.complaint = complaint),
+    });
+  }
+
+  /** A client that has said hello, and has read what the node said. */
+  static greeted(settings: Uint8Array = new Uint8Array(0)): Http2Peer {
+    const peer = new Http2Peer();
+    peer.send(PREFACE, frameOf(FrameType.settings, 0, settings));
+    peer.stream.take();
+    return peer;
+  }
+
+  /** Sends bytes as they are. */
+  send(...pieces: readonly Uint8Array[]): void {
+    this.stream.receive(joinBytes(pieces));
+  }
+
+  /** Begins a request. */
+  request(streamId: number, headers: Headers, { isEnd = false } = {}): void {
+    const flags = isEnd ? Flag.endHeaders | Flag.endStream : Flag.endHeaders;
+    this.send(frameOf(FrameType.headers, streamId, blockOf(headers), flags));
+  }
+
+  /** Sends a whole call with one message; returns it as the node has it. */
+  call(streamId: number, path: string, message: Uint8Array | string): HeardCall {
+    this.request(streamId, callHeaders(path));
+    this.send(frameOf(FrameType.data, streamId, messageOf(message), Flag.endStream));
+    return this.calls.at(-1)!;
+  }
+
+  /** What the node has written since the last call, a line a frame. */
+  async heard(): Promise<string[]> {
+    await Promise.resolve();
+    await Promise.resolve();
+    const bytes = this.stream.take();
+    const lines: string[] = [];
+    for (let at = 0; at < bytes.length;) {
+      const length = getUint32BigEndian(bytes, at) >>> 8;
+      lines.push(this.#describe(bytes.subarray(at, at + 9 + length)));
+      at += 9 + length;
+    }
+    return lines;
+  }
+
+  #describe(frame: Uint8Array): string {
+    const [type, flags] = [frame[3]!, frame[4]!];
+    const streamId = getUint32BigEndian(frame, 5);
+    const payload = frame.subarray(9);
+    const end = (flags & Flag.endStream) !== 0 ? " end" : "";
+    switch (type) {
+      case FrameType.data:
+        return `${streamId} data ${payload.length}${end}`;
+      case FrameType.headers: {
+        const { fields } = this.#headers.read(payload, 0, payload.length);
+        const said = fields.map(({ name, value }) => `${name}=${value}`);
+        return `${streamId} headers ${said.join(" ")}${end}`;
+      }
+      case FrameType.goAway:
+        return `goAway ${getUint32BigEndian(payload, 0)} code ${getUint32BigEndian(payload, 4)}`;
+      case FrameType.resetStream:
+      case FrameType.windowUpdate: {
+        const name = type === FrameType.resetStream ? "reset" : "window";
+        return `${streamId} ${name} ${getUint32BigEndian(payload, 0)}`;
+      }
+      case FrameType.settings:
+      case FrameType.ping: {
+        const name = type === FrameType.ping ? "ping" : "settings";
+        return (flags & Flag.ack) !== 0 ? `${name} ack` : name;
+      }
+      default:
+        return `frame ${type}`;
+    }
+  }
+}

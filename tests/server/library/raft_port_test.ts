@@ -1,0 +1,245 @@
+/** Nodes of several clusters behind one port of a process: who is meant, and what each notices. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { requestReportOf } from "../../../src/client/pending/request_report.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
+import { InvalidRequestError } from "../../../src/base/errors.ts";
+import { clientService } from "../../../src/server/node/port/port.ts";
+import { RaftPort, sharedPortOf } from "../../../src/server/library/raft_port.ts";
+import { Raft } from "../../../src/server/library/raft.ts";
+import type { ClusterFormation } from "../../../src/server/node/raft_options.ts";
+import { silentLogger } from "../../../src/core/observability/logger.ts";
+import type { SimulatedRuntime } from "../../../src/tools/simulator/world/simulated_runtime.ts";
+import type { Hello } from "../../../src/core/wire/messages/hello.ts";
+import { legacyHandshakeCode } from "../../../src/core/wire/messages/legacy_text.ts";
+import { encodePeerMessage } from "../../../src/core/wire/messages/peer_codec.ts";
+import {
+  dial,
+  helloFrom,
+  PORT,
+  replyOf,
+  TransportWorld,
+} from "../../core/transport/transport_world.ts";
+
+const IDS = [1, 2, 3];
+const PEERS = IDS.map((id) => ({ id, address: `node-${id}:${PORT}` }));
+const BOOTSTRAP: ClusterFormation = { kind: "bootstrap" };
+
+/** Machines with a port each, on which groups are started. */
+class GroupsWorld extends TransportWorld {
+  readonly ports: RaftPort[] = [];
+  /** What the nodes of each cluster complain of. */
+  readonly warnings = new Map<string, string[]>();
+  readonly #terminal: SimulatedRuntime = this.boot(9);
+
+  /** Opens the ports of these machines. */
+  async open(ids: readonly number[], options: object = {}): Promise<this> {
+    for (const id of ids) {
+      const listen = `node-${id}:${PORT}`;
+      const opening = RaftPort.open({ runtime: this.boot(id), nodeId: id, listen, ...options });
+      this.ports.push(await this.result(opening));
+    }
+    return this;
+  }
+
+  /** Starts a node of a cluster on a port. */
+  start(
+    port: RaftPort,
+    clusterName: string,
+    formation: ClusterFormation,
+    dataPath = `/data-${clusterName}`,
+  ): Promise<Raft> {
+    const warnings = this.warnings.get(clusterName) ?? [];
+    this.warnings.set(clusterName, warnings);
+    const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
+    return Raft.start({
+      ...{ port, clusterName, dataPath, formation, logger },
+      segmentBytes: 64 * 1024,
+    });
+  }
+
+  /** A client that knows a cluster by its name alone. */
+  store(clusterName: string, timeoutMs = 5_000): KeyValueClient {
+    const endpoints = this.ports.map(({ address }) => address);
+    const options = { runtime: this.#terminal, endpoints, clusterName, timeoutMs };
+    return new KeyValueClient(new RaftClient(options));
+  }
+}
+
+describe("RaftPort", () => {
+  it("lets one group lose its leader again and again, and the other never notices", async () => {
+    const world = await new GroupsWorld("groups").open(IDS);
+    const startAll = (name: string): Promise<Raft[]> =>
+      Promise.all(
+        world.ports.map((port) => world.start(port, name, { kind: "peers", peers: PEERS })),
+      );
+    const calm = await world.result(startAll("calm"));
+    const shaky = await world.result(startAll("shaky"));
+    await world.result(Promise.all([...calm, ...shaky].map((node) => node.ready("leader"))));
+    const { leader, term } = calm[0]!.status();
+    world.warnings.get("calm")!.length = 0;
+    const calmStore = world.store("calm");
+    const shakyStore = world.store("shaky", 60_000);
+
+    for (let round = 1; round <= 5; round += 1) {
+      // Who has just started keeps what it may have promised to a leader.
+      await world.pass(2_000);
+      const fallen = shaky.findIndex(({ isLeader }) => isLeader);
+      const fallsAtMs = world.nowMs;
+      await world.result(shaky[fallen]!.stop({ handOver: false }));
+      // Another one is not elected yet: the calm group answers as ever.
+      await world.result(calmStore.put("round", String(round), { timeoutMs: 100 }));
+      await world.result(shakyStore.put("round", String(-round)));
+      // Its process lives on, and says that the node is gone: nobody waits for an election timeout.
+      assert.ok(world.nowMs - fallsAtMs < 500, `${world.nowMs - fallsAtMs} ms without a leader`);
+      const again = world.start(world.ports[fallen]!, "shaky", { kind: "existing" });
+      shaky[fallen] = await world.result(again);
+      await world.result(shaky[fallen]!.ready("leader"));
+    }
+
+    const status = calm[0]!.status();
+    assert.deepEqual([status.leader, status.term], [leader, term]);
+    assert.deepEqual(world.warnings.get("calm"), []);
+    assert.notDeepEqual(world.warnings.get("shaky"), []);
+    assert.ok(shaky[0]!.status().term >= 6, "each fall is followed by an election");
+    assert.equal(await world.result(calmStore.getText("round")), "5");
+    assert.equal(await world.result(shakyStore.getText("round")), "-5");
+    await world.result(Promise.all(world.ports.map((port) => port.stop())));
+    for (const node of [...calm, ...shaky]) assert.deepEqual(await node.stopped, { error: null });
+  });
+
+  it("lets nodes join by name, and says which clusters there are", async () => {
+    const world = await new GroupsWorld("names").open([1, 2]);
+    const [first, second] = world.ports;
+    await world.result(world.start(first!, "", BOOTSTRAP));
+    await world.result(world.start(first!, "orders", BOOTSTRAP));
+    const join: ClusterFormation = { kind: "join", endpoints: [first!.address], learner: false };
+    const joined = await world.result(world.start(second!, "orders", join));
+    await world.result(joined.ready("leader"));
+    await world.result(new KeyValueClient(joined).put("whose", "orders"));
+    await world.result(world.store("").put("whose", "nobody's"));
+    assert.equal(await world.result(world.store("orders").getText("whose")), "orders");
+    assert.equal(await world.result(world.store("").getText("whose")), "nobody's");
+    await assert.rejects(
+      world.result(world.store("order").put("whose", "?")),
+      (error: Error) => {
+        assert.match(error.message, /"order" was requested, but node \d currently serves/);
+        const { failure } = requestReportOf(error)!.observations[0]!;
+        assert.equal(failure?.code, "cluster_not_on_port");
+        assert.equal(legacyHandshakeCode(failure.detail), "cluster_not_on_port");
+        return true;
+      },
+    );
+    await assert.rejects(
+      world.result(world.start(first!, "orders", BOOTSTRAP, "/another")),
+      /second node of cluster "orders"/,
+    );
+    // It was refused before it became the directory of that cluster.
+    const late = world.start(first!, "late", BOOTSTRAP, "/another");
+    await world.result((await world.result(late)).stop());
+    await world.result(Promise.all(world.ports.map((port) => port.stop())));
+    await assert.rejects(
+      world.result(world.start(first!, "late", BOOTSTRAP)),
+      /its port was stopped/,
+    );
+  });
+
+  it("tells who names a cluster later that it has no name", async () => {
+    const world = await new GroupsWorld("unnamed").open([1]);
+    const [port] = world.ports;
+    const unnamed = await world.result(world.start(port!, "", BOOTSTRAP, "/d"));
+    await world.result(unnamed.stop());
+    await assert.rejects(
+      world.result(world.start(port!, "users", BOOTSTRAP, "/d")),
+      /by the name "users": it was created without a name, so omit clusterName/,
+    );
+    await world.result(port!.stop());
+  });
+
+  it("stops a node that starts meanwhile, too", async () => {
+    const world = await new GroupsWorld("stop").open([1]);
+    const [port] = world.ports;
+    const starting = world.start(port!, "late", BOOTSTRAP);
+    await world.pass(1);
+    await world.result(port!.stop());
+    assert.deepEqual(await (await starting).stopped, { error: null });
+  });
+
+  it("keeps room for the clients of each cluster", async () => {
+    const world = await new GroupsWorld("flood").open([1], { connectionsMax: 40 });
+    const [port] = world.ports;
+    for (const name of ["calm", "flooded"]) await world.result(world.start(port!, name, BOOTSTRAP));
+    const outcomes = await world.result(Promise.allSettled(
+      Array.from({ length: 50 }, () => world.store("flooded", 1_000).put("k", "v")),
+    ));
+    const served = outcomes.filter(({ status }) => status === "fulfilled").length;
+    assert.ok(served > 15 && served < 25, `${served} clients are served`);
+    await world.result(world.store("calm").put("k", "v"));
+    await world.result(port!.stop());
+  });
+
+  it("finds a group by its id first, then by one it had before, then by its name", async () => {
+    const world = await new GroupsWorld("hellos").open([1]);
+    const shared = sharedPortOf(world.ports[0]!);
+    const [blue, green, former] = ["b", "c", "d"].map((digit) => digit.repeat(32));
+    const reply = replyOf(1);
+    const greeted: string[] = [];
+    const offer = (clusterName: string, clusterId: string, formerId = ""): Promise<void> => {
+      const node = { stopped: Promise.resolve(), stop: () => Promise.resolve() };
+      const options = { ...shared.options, dataPath: "/none", clusterName };
+      const started = shared.start(options, async (group) => {
+        group.offer(clientService(({ stream }) => {
+          greeted.push(clusterName);
+          stream.close();
+        }));
+        await group.listen((hello) => ({
+          ...{ ...reply, clusterId, clusterName },
+          refusal: formerId !== "" && hello.clusterId === formerId ? "formerCluster" : "none",
+        }));
+        return node;
+      });
+      return started.then(() => {});
+    };
+    await offer("blue", blue!);
+    await offer("green", green!, former);
+    await assert.rejects(offer("green", ""), InvalidRequestError);
+
+    const dialer = world.boot(2);
+    const greet = async (clusterId: string, clusterName: string): Promise<unknown> => {
+      const end = await world.result(dial(dialer, "node-1"));
+      const hello: Hello = { ...helloFrom(2, 1), role: "client", clusterId, clusterName };
+      end.write(encodePeerMessage({ type: "hello", hello }));
+      await world.until(() => end.isClosed);
+      const [answer] = end.received;
+      return answer?.type === "helloReply" ? answer.reply.refusal : greeted.pop();
+    };
+    assert.equal(await greet(blue!, "renamed"), "blue");
+    assert.equal(await greet(blue!, "green"), "blue");
+    assert.equal(await greet(former!, "blue"), "green");
+    assert.equal(await greet("", "green"), "green");
+    assert.equal(await greet("e".repeat(32), "green"), "green");
+    // Its group may still be starting: whoever is told more than that gives up for good.
+    assert.equal(await greet("e".repeat(32), "red"), "notReady");
+    assert.equal(await greet("", ""), "notReady");
+    await world.result(world.ports[0]!.stop());
+  });
+
+  it("refuses what it cannot mean", async () => {
+    const open = (given: object): Promise<RaftPort> =>
+      RaftPort.open({ nodeId: 1, listen: "127.0.0.1:0", ...given });
+    await assert.rejects(open({ nodeId: 0 }), /nodeId 0/);
+    await assert.rejects(open({ listen: "7238" }), /listen "7238": expected HOST:PORT/);
+    await assert.rejects(open({ connectionsMax: 0 }), /connectionsMax 0/);
+    await assert.rejects(open({ clusterName: "a" }), /clusterName in RaftPort.open: pass it to/);
+    const world = await new GroupsWorld("options").open([1]);
+    const start = (given: object): Promise<Raft> =>
+      Raft.start({ port: world.ports[0]!, dataPath: "/d", formation: BOOTSTRAP, ...given });
+    await assert.rejects(start({ nodeId: 2 }), /nodeId with port: pass it to RaftPort.open/);
+    await assert.rejects(
+      start({ port: 7238 }),
+      /port 7238: expected the result of await RaftPort.open/,
+    );
+    await world.result(world.ports[0]!.stop());
+  });
+});

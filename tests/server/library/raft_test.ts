@@ -1,0 +1,335 @@
+/** A node as a program has it: what it is asked, how long that is waited for, and what it tells. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { describe, it } from "node:test";
+import {
+  AbortedError,
+  NoQuorumError,
+  NotLeaderError,
+  type RaftError,
+} from "../../../src/base/errors.ts";
+import { SESSION_ANSWERS_MAX } from "../../../src/base/limits.ts";
+import { Raft } from "../../../src/server/library/raft.ts";
+import type { NodeOptions } from "../../../src/server/node/raft_options.ts";
+import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
+import type { ApplyContext } from "../../../src/core/state_machine/state_machine.ts";
+import { CounterMachine, decodeSum } from "../../core/state_machine/counter_machine.ts";
+import { WaitingWorld } from "../node/waiting_world.ts";
+
+const ONE = Uint8Array.of(1);
+
+/** Programs with a node each, on virtual time. */
+class ProgramWorld extends WaitingWorld {
+  readonly lines: string[] = [];
+  readonly #machines = new Map<number, SimulatedMachine>();
+
+  /** Starts node `id` of a cluster of so many. */
+  start(id: number, count: number, options: Partial<NodeOptions> = {}): Promise<Raft> {
+    const peers = Array.from({ length: count }, (_, i) => ({
+      id: i + 1,
+      address: `n${i + 1}:7238`,
+    }));
+    const note = (message: string, fields = {}): void =>
+      void this.lines.push(`${message} ${JSON.stringify(fields)}`);
+    const machine = this.#machines.get(id) ?? this.world.addMachine(`n${id}`);
+    this.#machines.set(id, machine);
+    return this.result(Raft.start({
+      runtime: machine.runtime ?? machine.boot(),
+      nodeId: id,
+      dataPath: "/data",
+      listen: { host: `n${id}`, port: 7238 },
+      formation: { kind: "peers", peers },
+      stateMachine: new CounterMachine(),
+      segmentBytes: 64 * 1024,
+      logger: { debug: () => {}, info: () => {}, warn: () => {}, error: note },
+      ...options,
+    }));
+  }
+
+  /** Starts three nodes; the first of them leads. */
+  async three(create = () => new CounterMachine()): Promise<[Raft, Raft, Raft]> {
+    const rafts: Raft[] = [];
+    for (const id of [1, 2, 3]) {
+      rafts.push(await this.start(id, 3, { stateMachine: create() }));
+    }
+    await this.result(Promise.all(rafts.map((raft) => raft.ready())));
+    const leader = rafts.find(({ isLeader }) => isLeader)!;
+    return [leader, ...rafts.filter((raft) => raft !== leader)] as [Raft, Raft, Raft];
+  }
+
+  /** The error that a promise ends with. */
+  async failure(promise: Promise<unknown>): Promise<RaftError> {
+    return await this.result(promise.then(() => assert.fail("it worked"), (error) => error));
+  }
+}
+
+describe("Raft", () => {
+  it("takes commands as a client does, and says who leads where it does not", async () => {
+    const world = new ProgramWorld("propose");
+    const [leader, follower] = await world.three();
+    const first = await world.result(follower.client.propose(ONE));
+    const { commandId } = first;
+    const again = await world.result(leader.propose(ONE, { commandId }));
+    assert.deepEqual(again, { ...first, duplicate: true });
+    assert.deepEqual(await world.result(leader.propose(ONE, commandId)), again);
+    const { code, applied } = await world.failure(follower.propose(ONE));
+    assert.deepEqual([code, applied], ["not_leader", "no"]);
+    const read = await world.result(follower.query(ONE, { consistency: "linearizable" }));
+    assert.equal(read.servedBy, follower.nodeId);
+  });
+
+  it("reports a retry that it rejects as unknown, and still names the leader", async () => {
+    const world = new ProgramWorld("retry");
+    const [leader, follower] = await world.three();
+    const { commandId } = await world.result(leader.propose(ONE));
+    const rejected = await world.failure(follower.propose(ONE, { commandId }));
+    assert.ok(rejected instanceof NotLeaderError);
+    assert.deepEqual([rejected.applied, rejected.commandId], ["unknown", commandId]);
+    assert.equal(rejected.leaderId, leader.nodeId);
+    const signal = AbortSignal.abort();
+    const aborted = await world.failure(leader.propose(ONE, { commandId, signal }));
+    assert.deepEqual([aborted.code, aborted.applied], ["aborted", "unknown"]);
+  });
+
+  it("takes the bytes that it is given, whatever the caller does with them next", async () => {
+    class EchoingCounter extends CounterMachine {
+      override query(query: Uint8Array): Uint8Array {
+        return query;
+      }
+    }
+    const world = new ProgramWorld("buffers");
+    const raft = await world.start(1, 1, { stateMachine: new EchoingCounter() });
+    await world.result(raft.ready());
+    const session = await world.result(raft.client.openSession());
+    // One buffer for all, as programs have it that encode much.
+    const buffer = Buffer.alloc(1);
+    // More than a session sends before the first is answered.
+    const values = Array.from({ length: SESSION_ANSWERS_MAX + 100 }, (_, at) => at % 250);
+    const ask = (send: () => Promise<{ readonly result: Uint8Array }>) =>
+      world.result(Promise.all(values.map((value) => {
+        buffer[0] = value;
+        return send();
+      })));
+    let sum = 0;
+    for (const proposer of [raft, raft.client, session]) {
+      const sums = await ask(() => proposer.propose(buffer));
+      assert.deepEqual(sums.map(({ result }) => decodeSum(result)), values.map((n) => sum += n));
+      const echoes = await ask(() => proposer.query(buffer));
+      assert.deepEqual(echoes.map(({ result }) => result[0]), values);
+    }
+  });
+
+  it("brings a node up to date whatever its machine has done to the commands", async () => {
+    class Scribbler extends CounterMachine {
+      override apply(command: Uint8Array, context: ApplyContext): Uint8Array {
+        const answer = super.apply(command, context);
+        command.fill(0);
+        return answer;
+      }
+    }
+    const world = new ProgramWorld("scribbler");
+    const [leader, follower] = await world.three(() => new Scribbler());
+    await world.result(follower.stop());
+    await world.result(leader.propose(ONE));
+    const again = await world.start(follower.nodeId, 3, { stateMachine: new Scribbler() });
+    await world.result(again.ready());
+    const { result } = await world.result(again.query(new Uint8Array(0), { timeoutMs: 5_000 }));
+    assert.equal(decodeSum(result), 1);
+  });
+
+  it("changes members, leader and log as a client does", async () => {
+    const world = new ProgramWorld("administration");
+    const [leader, { nodeId: id }] = await world.three();
+    await world.result(leader.propose(ONE));
+    const { index } = await world.result(leader.triggerSnapshot());
+    assert.equal(index, leader.status().snapshotIndex);
+    const download = await world.result(leader.client.openSnapshot());
+    assert.deepEqual([download.source.nodeId, download.source.index], [leader.nodeId, index]);
+    download.close();
+    const drained = { action: "demote", id, address: "", instanceId: "" } as const;
+    await world.result(leader.changeMembership([drained], { isDrain: true }));
+    assert.deepEqual(leader.status().drained, [id]);
+    const changes = [{ ...drained, action: "promote" }] as const;
+    await world.result(leader.changeMembership({ changes, force: false }));
+    await world.until(() => leader.status().promotions.length === 0);
+    const { leaderId } = await world.result(leader.transferLeadership({ target: id }));
+    assert.deepEqual([leaderId, leader.isLeader], [id, false]);
+  });
+
+  it("is waited for as long as its program wants", async () => {
+    const world = new ProgramWorld("patience");
+    const raft = await world.start(1, 3);
+    const late = await world.failure(raft.ready("leader", { timeoutMs: 50 }));
+    assert.ok(late instanceof NoQuorumError);
+    assert.equal(
+      late.message,
+      'Not ready after 50 ms, waiting for "leader": ' +
+        "The cluster has not formed yet: waiting for node 2, 3",
+    );
+    const aborter = new AbortController();
+    const waits = [raft.ready("joined", { signal: aborter.signal })];
+    await world.start(2, 3);
+    await world.start(3, 3);
+    await world.result(raft.ready());
+    waits.push(raft.propose(ONE, { signal: aborter.signal }).then(() => {}));
+    aborter.abort(new Error("The user went away"));
+    waits.push(raft.propose(ONE, { signal: aborter.signal }).then(() => {}));
+    const outcomes = await world.result(Promise.allSettled(waits));
+    assert.equal(outcomes[0]!.status, "fulfilled");
+    const errors = outcomes.slice(1).map((outcome) => (outcome as PromiseRejectedResult).reason);
+    assert.ok(errors.every((error) => error instanceof AbortedError));
+    assert.deepEqual(errors.map(({ applied }) => applied), ["unknown", "no"]);
+    assert.equal(errors[0]?.commandId?.length, 16);
+    assert.match((await world.failure(raft.ready("leader", { timeoutMs: NaN }))).message, /NaN/);
+  });
+
+  it("hands over before it stops, unless that takes too long", async () => {
+    const world = new ProgramWorld("stop");
+    const [leader, second, third] = await world.three();
+    const { scheduler } = world.world;
+    const took = async (stop: Promise<void>): Promise<number> => {
+      const startMs = scheduler.nowMs;
+      await world.result(stop);
+      return scheduler.nowMs - startMs;
+    };
+    assert.ok(await took(leader.stop()) < 500);
+    assert.equal(leader.leader, null);
+    const next = [second, third].find(({ isLeader }) => isLeader);
+    assert.ok(next !== undefined, "a leader that stops leaves another one");
+    // Nobody is heard who could lead or confirm this command.
+    const hosts = ["n1", "n2", "n3"];
+    world.world.network.cut({ from: hosts, to: hosts });
+    const command = next.propose(ONE).catch(({ applied }) => applied);
+    await world.pass(1);
+    const slow = next.stop({ timeoutMs: 2_000 });
+    const hurriedMs = await took(next.stop({ timeoutMs: 200 }));
+    assert.ok(Math.abs(hurriedMs - 200) < 50, `stopped after ${hurriedMs} ms`);
+    assert.equal(await command, "unknown");
+    await slow;
+  });
+
+  it("answers what its program has asked by a client before it stops", async () => {
+    const world = new ProgramWorld("last words");
+    const alone = await world.start(4, 1, { formation: { kind: "bootstrap" } });
+    const rafts = [alone, ...await world.three()];
+    for (const raft of rafts) {
+      await world.result(raft.ready());
+      const asked = Array.from({ length: 20 }, () => raft.client.propose(ONE));
+      await world.result(raft.stop());
+      await world.result(Promise.all(asked));
+      if (raft === rafts[2]) break;
+    }
+  });
+
+  it("stops at once together with the others, as there is nobody to lead", async () => {
+    const world = new ProgramWorld("stop all");
+    const rafts = await world.three();
+    for (const raft of rafts) {
+      for (let i = 0; i < 20; i += 1) raft.client.propose(ONE).catch(() => {});
+    }
+    const startMs = world.world.scheduler.nowMs;
+    await world.result(Promise.all(rafts.map((raft) => raft.stop())));
+    const tookMs = world.world.scheduler.nowMs - startMs;
+    assert.ok(tookMs < 300, `it took ${tookMs} ms`);
+  });
+
+  it("starts again with the machine that it had, which serves one node at a time", async () => {
+    const world = new ProgramWorld("machine");
+    const stateMachine = new CounterMachine();
+    let raft = await world.start(1, 1, { stateMachine });
+    await assert.rejects(
+      world.start(2, 2, { stateMachine }),
+      /another node in this program already uses it/,
+    );
+    for (let want = 1; want <= 3; want += 1) {
+      await world.result(raft.ready());
+      const { result } = await world.result(raft.propose(ONE));
+      assert.equal(decodeSum(result), want);
+      await world.result(raft.stop());
+      raft = await world.start(1, 1, { stateMachine });
+    }
+    await world.result(raft.stop());
+  });
+
+  it("stops at the end of its block", async () => {
+    const world = new ProgramWorld("dispose");
+    const raft = await world.start(1, 1);
+    await world.result((async () => {
+      await using own = raft;
+      await own.ready();
+    })());
+    assert.deepEqual(await raft.stopped, { error: null });
+  });
+});
+
+describe("the events of a Raft", () => {
+  it("tell who leads, who belongs, and how far it has applied", async () => {
+    const world = new ProgramWorld("events");
+    const [leader, second, third] = await world.three();
+    const told: unknown[] = [];
+    const appliedAt: number[] = [];
+    for (const raft of [second, third]) {
+      raft.addEventListener("leader", ({ leader, isOwn }) => {
+        told.push([raft.nodeId, leader?.id ?? null, isOwn]);
+      });
+    }
+    second.addEventListener("applied", ({ index }) => appliedAt.push(index));
+    second.addEventListener("members", ({ members }) => {
+      told.push(members.map(({ id, voter }) => `${id} ${voter}`).join());
+    }, { once: true });
+
+    await world.result(Promise.all(Array.from({ length: 500 }, () => leader.propose(ONE))));
+    await world.until(() => appliedAt.at(-1) === leader.status().appliedIndex);
+    assert.ok(appliedAt.length < 100, `${appliedAt.length} events for 500 entries`);
+    assert.deepEqual(told, [], "nothing else has changed");
+
+    await world.result(leader.transferLeadership({ target: third.nodeId }));
+    await world.until(() => second.leader?.id === third.nodeId);
+    await world.pass(1);
+    const byId = (told as [number, number | null, boolean][]).filter(([, id]) => id !== null);
+    assert.deepEqual(
+      byId.toSorted(([a], [b]) => a - b),
+      [
+        [second.nodeId, third.nodeId, false],
+        [third.nodeId, third.nodeId, true],
+      ].toSorted(([a], [b]) => Number(a) - Number(b)),
+    );
+
+    told.length = 0;
+    const remove = { action: "remove", id: leader.nodeId, address: "", instanceId: "" } as const;
+    await world.result(third.changeMembership([remove]));
+    await world.until(() => told.length > 0);
+    const left = [second.nodeId, third.nodeId].toSorted((a, b) => a - b);
+    assert.deepEqual(told, [left.map((id) => `${id} true`).join()]);
+  });
+
+  it("reach the others where a listener fails, and end with the listening", async () => {
+    const world = new ProgramWorld("listeners");
+    const raft = await world.start(1, 1);
+    await world.result(raft.ready());
+    await world.result(raft.propose(ONE));
+    const told: string[] = [];
+    const fail = (): never => {
+      throw new Error("A mistake");
+    };
+    const removed = (): void => void told.push("removed");
+    const aborter = new AbortController();
+    raft.addEventListener("applied", fail);
+    raft.addEventListener("applied", () => Promise.reject(new Error("Another")));
+    raft.addEventListener("applied", removed);
+    raft.removeEventListener("applied", removed);
+    raft.addEventListener("applied", () => void told.push("aborted"), { signal: aborter.signal });
+    aborter.abort();
+    raft.addEventListener("applied", { handleEvent: ({ index }) => void told.push(`${index}`) });
+    const { index } = await world.result(raft.propose(ONE));
+    await world.pass(1);
+    assert.deepEqual(told, [String(index)]);
+    assert.deepEqual(world.lines.map((line) => /(A mistake|Another)/.exec(line)?.[0]), [
+      "A mistake",
+      "Another",
+    ]);
+    raft.addEventListener("leader", ({ leader }) => void told.push(`led by ${leader?.id}`));
+    await world.result(raft.stop());
+    assert.equal(told.at(-1), "led by undefined", "a node that stops leads no more");
+  });
+});

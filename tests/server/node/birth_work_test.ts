@@ -1,0 +1,41 @@
+/** What a new node does to its disk before anybody uses it: counted, not timed. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
+import { SEGMENT_BYTES_DEFAULT, SEGMENT_FIRST_PART } from "../../../src/base/limits.ts";
+import { startNode } from "../../../src/server/library/start_node.ts";
+import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
+import { drain } from "../../kit/microtask_drain.ts";
+import { settle } from "../../kit/settle.ts";
+import { countedRuntime, noWork } from "./counted_work.ts";
+
+const MIB = 2 ** 20;
+const FIRST_BYTES = SEGMENT_BYTES_DEFAULT * SEGMENT_FIRST_PART;
+
+describe("the work of a new node", () => {
+  it("is to write one segment, and another one only when that is in use", async () => {
+    const world = new SimulatedWorld({ seed: 1, drain });
+    const work = noWork();
+    const node = await settle(
+      world,
+      startNode(countedRuntime(world.addMachine("n1").boot(), work), {
+        nodeId: 1,
+        dataPath: "/data",
+        listen: { host: "0.0.0.0", port: 7238 },
+        advertise: "n1:7238",
+        formation: { kind: "bootstrap" },
+      }),
+    );
+    const client = new RaftClient(world.addMachine("client").boot(), { endpoints: ["n1:7238"] });
+    const store = new KeyValueClient(client);
+    await settle(world, store.put("greeting", "hello"));
+    assert.ok(work.fileBytes < FIRST_BYTES + MIB / 16, `${work.fileBytes} bytes`);
+    await settle(world, store.put("large", new Uint8Array(MIB)));
+    // The next segment is prepared beside other work.
+    await settle(world, store.put("greeting", "hello again"));
+    client.close();
+    await settle(world, node.stop());
+    assert.ok(work.fileBytes > FIRST_BYTES + 2 * MIB, `${work.fileBytes} bytes`);
+  });
+});

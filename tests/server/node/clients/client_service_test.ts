@@ -1,0 +1,413 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  AnswerForgottenError,
+  NotLeaderError,
+  OverloadedError,
+  type RaftError,
+  SessionExpiredError,
+} from "../../../../src/base/errors.ts";
+import {
+  CLIENT_REQUEST_BYTES_MAX,
+  CLIENT_REQUESTS_MAX,
+  CONNECTIONS_MAX,
+  FRAME_BYTES_MAX,
+  VALUE_BYTES_MAX,
+  WRITE_BUFFER_BYTES_MAX,
+} from "../../../../src/base/limits.ts";
+import {
+  PAUSE_BYTES,
+  REFUSE_READS_BYTES,
+} from "../../../../src/server/node/clients/client_service_connection.ts";
+import type { ByteStream } from "../../../../src/base/runtime/runtime.ts";
+import { ByteBuilder } from "../../../../src/core/wire/format/byte_builder.ts";
+import { FrameDecoder } from "../../../../src/core/wire/format/frame.ts";
+import {
+  decodeClientMessage,
+  writeClientMessage,
+} from "../../../../src/core/wire/messages/client_codec.ts";
+import { SIGN_OF_LIFE_PROTOCOL } from "../../../../src/core/wire/messages/hello.ts";
+import { isQueryNotice } from "../../../../src/core/wire/messages/query_notice.ts";
+import { plainHello } from "../../../kit/plain_messages.ts";
+import { COMMAND_ID, NOTHING, RawClient, ServiceWorld } from "./client_service_world.ts";
+
+describe("ClientService", () => {
+  it("accepts a hello, and takes the requests that came with it", async () => {
+    const world = await ServiceWorld.start();
+    const dialed = world.dialer.network.connect({ host: "n1", port: 7238, timeoutMs: 1_000 });
+    const connected = dialed.then((stream) => new RawClient(stream));
+    await world.run(10);
+    const client = await connected;
+    client.send({ type: "hello", hello: plainHello }, { type: "status", requestId: 8 });
+    await world.run(10);
+    assert.deepEqual(client.answers, ["statusAnswer 8"]);
+    assert.equal(world.service.connectionCount, 1);
+  });
+
+  it("refuses a hello with the backend's reason, and closes", async () => {
+    const world = await ServiceWorld.start();
+    world.backend.refusal = "wrongCluster";
+    const client = await world.connect();
+    await world.run(2_000);
+    const [message] = client.received;
+    assert.ok(message?.type === "helloReply");
+    assert.equal(message.reply.reason, "not here");
+    assert.equal(client.isClosed, true);
+    assert.equal(world.warnings.length, 1);
+    assert.match(world.warnings[0]!, /^Refused client client:\d+: not here$/);
+    assert.equal(world.service.connectionCount, 0);
+  });
+
+  it("warns of no client that comes before the node is ready", async () => {
+    const world = await ServiceWorld.start();
+    world.backend.refusal = "notReady";
+    const client = await world.connect();
+    await world.run(2_000);
+    assert.equal(client.isClosed, true);
+    assert.deepEqual(world.warnings, []);
+  });
+
+  it("hands requests on with their ids, and answers in any order with one write", async () => {
+    const world = await ServiceWorld.start();
+    const client = await world.connect();
+    client.propose(11, 12);
+    client.query(13);
+    await world.run(10);
+    const [first, second, third] = world.backend.taken;
+    assert.ok(first && second && third);
+    assert.deepEqual([...first.bytes], [11]);
+    assert.deepEqual([...second.commandId], [...COMMAND_ID]);
+    assert.equal(third.freshness?.consistency, "stale");
+    assert.equal(third.freshness?.maxAgeMs, 250);
+    const writes = countWrites(world);
+    const result = new Uint8Array([1, 2]);
+    third.sink.queryAnswered(13, { servedBy: 1, index: 7, ageMs: 3, result });
+    result[0] = 9; // The sink has copied it.
+    second.sink.proposalApplied(12, { index: 7, term: 3, duplicate: true, result });
+    assert.equal(writes(), 0);
+    first.sink.proposalFailed(11, new NotLeaderError(2, "n2:7238"));
+    // The client waits for nothing more: it goes on before the turn ends.
+    assert.equal(writes(), 1);
+    await world.run(10);
+    assert.equal(writes(), 1);
+    assert.deepEqual(client.answers, ["queryAnswer 13", "proposeAnswer 12", "errorAnswer 11"]);
+    const [, query, propose, refusal] = client.received;
+    assert.ok(query?.type === "queryAnswer" && propose?.type === "proposeAnswer");
+    assert.deepEqual([query.servedBy, query.index, query.ageMs, ...query.result], [1, 7, 3, 1, 2]);
+    assert.deepEqual([propose.duplicate, ...propose.result], [true, 9, 2]);
+    assert.ok(refusal?.type === "errorAnswer");
+    assert.equal(refusal.code, "notLeader");
+    assert.deepEqual([refusal.leaderId, refusal.leaderAddress], [2, "n2:7238"]);
+    assert.equal(refusal.logTimeMs, 1234);
+  });
+
+  it("answers what came together and is ready at once with one write", async () => {
+    const world = await ServiceWorld.start();
+    const client = await world.connect();
+    const writes = countWrites(world);
+    world.backend.proposeTo = (_id, result, sink, requestId) => {
+      sink.proposalApplied(requestId, { index: 7, term: 3, duplicate: false, result });
+    };
+    client.propose(1, 2, 3);
+    await world.run(10);
+    assert.deepEqual(client.answers, ["proposeAnswer 1", "proposeAnswer 2", "proposeAnswer 3"]);
+    assert.equal(writes(), 1);
+  });
+
+  it("names the leader with every other error, and keeps what the error concludes", async () => {
+    const world = await ServiceWorld.start();
+    const client = await world.connect();
+    client.propose(1, 2, 3);
+    await world.run(10);
+    const errors: RaftError[] = [
+      new OverloadedError("The log is full"),
+      new AnswerForgottenError("The answer is not kept"),
+      new SessionExpiredError("The session is not there", "unknown"),
+    ];
+    world.backend.taken.forEach(({ sink, requestId }, position) => {
+      const error = errors[position];
+      assert.ok(error !== undefined);
+      sink.proposalFailed(requestId, error);
+    });
+    await world.run(10);
+    const answers = client.received.slice(1).map((message) => {
+      assert.ok(message.type === "errorAnswer" && message.leaderAddress === "n9:7238");
+      return [message.code, message.applied, message.leaderId].join(" ");
+    });
+    const wanted = ["overloaded no 9", "answerForgotten yes 9", "sessionExpired unknown 9"];
+    assert.deepEqual(answers, wanted);
+  });
+
+  it("writes one query notice before queries that can block, and again after a response", async () => {
+    const world = await ServiceWorld.start();
+    world.backend.protocol = SIGN_OF_LIFE_PROTOCOL;
+    const client = await world.connect();
+    client.query(1, 2, 3);
+    await world.run(10);
+    const { sink } = world.backend.taken[0]!;
+    const answer = (requestId: number): void =>
+      sink.queryAnswered(requestId, { servedBy: 1, index: 7, ageMs: 0, result: NOTHING });
+    const stream = world.accepted[0]!;
+    const write = stream.write.bind(stream);
+    let writeCount = 0;
+    stream.write = (bytes) => {
+      writeCount += 1;
+      return write(bytes);
+    };
+    for (const requestId of [1, 2]) {
+      assert.equal(sink.beforeBlockingQuery!(), true);
+      assert.equal(writeCount, 1, "the notice is written before the query runs");
+      answer(requestId);
+    }
+    await world.run(10);
+    sink.beforeBlockingQuery!();
+    await world.run(10);
+    assert.deepEqual(client.received.slice(1).map(isQueryNotice), [true, false, false, true]);
+    client.stream.destroy();
+    await world.run(10);
+    assert.equal(sink.beforeBlockingQuery!(), false);
+  });
+
+  it("shows life to who sends a large request slowly, and knows what that is", async () => {
+    for (const [protocol, shown] of [[2, 0], [SIGN_OF_LIFE_PROTOCOL, 8]] as const) {
+      const world = await ServiceWorld.start();
+      world.backend.protocol = protocol;
+      const client = await world.connect();
+      const command = new Uint8Array(1_000_000);
+      const builder = new ByteBuilder();
+      writeClientMessage(builder, {
+        type: "propose",
+        requestId: 1,
+        commandId: COMMAND_ID,
+        command,
+      });
+      const request = builder.take();
+      for (let sent = 0; sent < request.length; sent += 50_000) {
+        client.stream.write(request.subarray(sent, sent + 50_000));
+        await world.run(100);
+        if (sent === 500_000) {
+          assert.ok(world.memory.heldBytes >= sent, "it counts with the others");
+        }
+      }
+      assert.equal(world.backend.taken.length, 1);
+      assert.ok(client.answers.every((answer) => answer === "queryAnswer 0"), `${client.answers}`);
+      assert.ok(!client.received.some(isQueryNotice));
+      const count = client.answers.length;
+      assert.ok(count >= shown / 2 && count <= shown, `protocol ${protocol}: ${count} signs`);
+    }
+  });
+
+  it("drops answers for a client that is gone (ancestor A10 the other way)", async () => {
+    const world = await ServiceWorld.start();
+    const client = await world.connect();
+    client.propose(1);
+    await world.run(10);
+    client.stream.destroy();
+    await world.run(10);
+    assert.equal(world.service.connectionCount, 0);
+    world.answerAll(NOTHING);
+    await world.run(10);
+    assert.deepEqual(world.warnings, []);
+  });
+
+  it("answers what is done before it closes, and takes no new clients", async () => {
+    const world = await ServiceWorld.start();
+    const client = await world.connect();
+    client.propose(1);
+    await world.run(10);
+    world.answerAll(NOTHING);
+    world.service.close();
+    await world.run(2_000);
+    assert.deepEqual(client.answers, ["proposeAnswer 1"]);
+    assert.equal(client.isClosed, true);
+    const late = await world.connect();
+    const [message] = late.received;
+    assert.ok(message?.type === "helloReply");
+    assert.equal(message.reply.refusal, "notReady");
+  });
+});
+
+describe("ClientService: bounds", () => {
+  it("closes only the connection that sends garbage (trap 55, ancestor A9)", async () => {
+    const world = await ServiceWorld.start();
+    const good = await world.connect();
+    const oversize = new Uint8Array(8);
+    new DataView(oversize.buffer).setUint32(4, FRAME_BYTES_MAX / 8 + 1, true);
+    const flipped = new ByteBuilder();
+    writeClientMessage(flipped, { type: "status", requestId: 1 });
+    const wrongChecksum = flipped.take();
+    wrongChecksum.set(
+      [wrongChecksum[wrongChecksum.length - 1] === 1 ? 2 : 1],
+      wrongChecksum.length - 1,
+    );
+    const second = new ByteBuilder();
+    writeClientMessage(second, { type: "hello", hello: plainHello });
+    const garbage = [
+      new TextEncoder().encode("GET / HTTP/1.1\r\nHost: x\r\n\r\n"),
+      oversize,
+      wrongChecksum,
+      second.take(),
+      new Uint8Array(64).fill(0xff),
+    ];
+    for (const bytes of garbage) {
+      const bad = await world.connect();
+      bad.stream.write(bytes);
+      await world.run(100);
+      assert.equal(bad.isClosed, true);
+    }
+    assert.equal(world.warnings.length, garbage.length);
+    assert.match(world.warnings[0] ?? "", /client:\d+: .*HTTP/);
+    assert.equal(world.service.connectionCount, 1);
+    good.send({ type: "status", requestId: 1 });
+    await world.run(10);
+    assert.deepEqual(good.answers, ["statusAnswer 1"]);
+  });
+
+  it("refuses more requests than it may have unanswered", async () => {
+    const world = await ServiceWorld.start();
+    const client = await world.connect();
+    const ids = Array.from({ length: CLIENT_REQUESTS_MAX + 2 }, (_, index) => index + 1);
+    client.propose(...ids);
+    await world.run(1_000);
+    assert.equal(world.backend.taken.length, CLIENT_REQUESTS_MAX);
+    assert.deepEqual(client.answers, [
+      `errorAnswer ${CLIENT_REQUESTS_MAX + 1}`,
+      `errorAnswer ${CLIENT_REQUESTS_MAX + 2}`,
+    ]);
+    world.answerAll(NOTHING);
+    client.propose(1);
+    await world.run(1_000);
+    assert.equal(world.backend.taken.length, 1);
+  });
+
+  it("refuses a command behind too many bytes of others, until some are answered", async () => {
+    const world = await ServiceWorld.start();
+    const client = await world.connect();
+    const command = new Uint8Array(8 * 1024 * 1024);
+    const send = async (requestId: number): Promise<void> => {
+      client.send({ type: "propose", requestId, commandId: COMMAND_ID, command });
+      await world.run(1_000);
+    };
+    const count = CLIENT_REQUEST_BYTES_MAX / command.length + 1;
+    for (let requestId = 1; requestId <= count + 1; requestId += 1) await send(requestId);
+    assert.deepEqual(client.answers, [`errorAnswer ${count + 1}`]);
+    const [, refusal] = client.received;
+    assert.ok(refusal?.type === "errorAnswer" && refusal.code === "overloaded");
+    assert.match(refusal.message, /bytes of commands are in flight on this connection.*wait for/);
+    world.answerAll(NOTHING);
+    await send(count + 2);
+    assert.equal(world.backend.taken.length, 1);
+  });
+
+  it("refuses more clients than it may have", async () => {
+    const world = await ServiceWorld.start();
+    const streams: string[] = [];
+    for (let i = 0; i <= CONNECTIONS_MAX; i++) {
+      const stream = new NullStream((bytes) => {
+        const decoder = new FrameDecoder();
+        decoder.push(bytes);
+        const frame = decoder.next();
+        const message = frame === null ? null : decodeClientMessage(frame);
+        if (message?.type === "helloReply") streams.push(message.reply.refusal);
+      });
+      world.service.accept({ stream, hello: plainHello, bufferedBytes: NOTHING });
+    }
+    assert.equal(streams.filter((refusal) => refusal === "none").length, CONNECTIONS_MAX);
+    assert.equal(streams.at(-1), "tooManyConnections");
+    world.service.close();
+    assert.equal(world.service.connectionCount, 0);
+  });
+
+  it("does not read on from a client that does not read", async () => {
+    const world = await ServiceWorld.start();
+    const client = await world.connect();
+    client.stream.pause();
+    const large = new Uint8Array(VALUE_BYTES_MAX);
+    client.query(1, 2, 3);
+    await world.run(100);
+    world.answerAll(large);
+    await world.run(100);
+    const [stream] = world.accepted;
+    assert.ok(stream !== undefined && stream.writeBufferedBytes > PAUSE_BYTES);
+    client.query(4, 5);
+    await world.run(1_000);
+    assert.equal(world.backend.taken.length, 0, "nothing was read");
+    client.stream.resume();
+    await world.run(10_000);
+    assert.equal(world.backend.taken.length, 2, "it reads again");
+    assert.deepEqual(client.answers, ["queryAnswer 1", "queryAnswer 2", "queryAnswer 3"]);
+    assert.deepEqual(world.warnings, []);
+  });
+
+  it("hands out no more of its black box than a client reads", async () => {
+    const world = await ServiceWorld.start();
+    const client = await world.connect();
+    client.stream.pause();
+    const count = WRITE_BUFFER_BYTES_MAX / (256 * 1024) + 10;
+    const request = { type: "readBlackBox", requestId: 1, fromStretch: 0 } as const;
+    client.send(...Array.from({ length: count }, () => request));
+    await world.run(100);
+    const waitingBytes = world.accepted[0]!.writeBufferedBytes;
+    assert.ok(waitingBytes > PAUSE_BYTES && waitingBytes < 2 * PAUSE_BYTES, `${waitingBytes}`);
+    assert.deepEqual(world.warnings, []);
+  });
+
+  it("refuses reads whose answers pile up, and cuts off who still does not read", async () => {
+    const world = await ServiceWorld.start();
+    const client = await world.connect();
+    client.stream.pause();
+    const large = new Uint8Array(VALUE_BYTES_MAX);
+    const readsKept = Math.floor(REFUSE_READS_BYTES / VALUE_BYTES_MAX);
+    const ids = Array.from({ length: readsKept + 3 }, (_, index) => index + 1);
+    client.query(...ids);
+    client.propose(...Array.from({ length: 10 }, (_, index) => index + 100));
+    await world.run(100);
+    const proposals = world.backend.taken.splice(ids.length);
+    world.answerAll(large);
+    await world.run(100);
+    const [stream] = world.accepted;
+    assert.ok(stream !== undefined && stream.writeBufferedBytes < WRITE_BUFFER_BYTES_MAX);
+    assert.equal(world.service.connectionCount, 1);
+    // The answers of commands are not refused: they took effect.
+    world.backend.taken.push(...proposals);
+    world.answerAll(large);
+    await world.run(100);
+    assert.equal(world.service.connectionCount, 0);
+    assert.equal(world.warnings.length, 1);
+    assert.match(world.warnings[0] ?? "", /is not reading/);
+  });
+});
+
+/** A stream that swallows what is written. */
+/** Tells how often the only connection was written to since this call. */
+function countWrites({ accepted }: ServiceWorld): () => number {
+  const [stream] = accepted;
+  assert.ok(stream !== undefined);
+  let writes = 0;
+  const write = stream.write.bind(stream);
+  stream.write = (bytes) => {
+    writes++;
+    return write(bytes);
+  };
+  return () => writes;
+}
+
+class NullStream implements ByteStream {
+  readonly remoteAddress = "nobody:1";
+  readonly writeBufferedBytes = 0;
+  readonly #write: (bytes: Uint8Array) => void;
+
+  constructor(write: (bytes: Uint8Array) => void) {
+    this.#write = write;
+  }
+
+  write(bytes: Uint8Array): boolean {
+    this.#write(bytes);
+    return false;
+  }
+  start(): void {}
+  pause(): void {}
+  resume(): void {}
+  close(): void {}
+  destroy(): void {}
+}

@@ -1,0 +1,144 @@
+/** The key-value client in the process of a node: the same as from outside. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { ConditionFailedError } from "../../../../src/client/key_value/key_value_answer.ts";
+import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
+import { requestReportOf } from "../../../../src/client/pending/request_report.ts";
+import { RaftClient } from "../../../../src/client/raft_client.ts";
+import { RaftError } from "../../../../src/base/errors.ts";
+import { PAUSE_BYTES } from "../../../../src/server/node/clients/client_service_connection.ts";
+import { createEmbeddedClient } from "../../../../src/server/node/clients/embedded_client.ts";
+import { ClusterWorld } from "../cluster_world.ts";
+import { CLUSTER_ID, ServiceWorld } from "./client_service_world.ts";
+
+/** Three nodes with a leader. */
+async function ledWorld(seed: number): Promise<ClusterWorld> {
+  const world = new ClusterWorld(seed, { nodeCount: 3 });
+  await world.until(() => world.cluster.leader !== null, "a leader");
+  return world;
+}
+
+/** What a program sees of a few operations. */
+async function outcomes(world: ClusterWorld, store: KeyValueClient, key: string) {
+  const seen: unknown[] = [];
+  const operations = [
+    () => store.put(key, "1"),
+    () => store.put(key, "2", { condition: { type: "absent" } }),
+    () => store.increment(key),
+    () => store.get(key),
+    () => store.get(key, { consistency: "stale" }),
+    () => store.put(key, "x", { commandId: new Uint8Array(3) }),
+    () => store.keepLeaseAlive(1),
+    () => store.delete(key),
+    () => store.increment(key, { amount: 0.5 }),
+  ];
+  for (const operate of operations) {
+    const outcome = await world.settle<object>(operate());
+    if (!(outcome instanceof RaftError)) seen.push(Object.keys(outcome));
+    else {seen.push([
+        outcome.name,
+        outcome.code,
+        outcome.applied,
+        requestReportOf(outcome) !== null,
+      ]);}
+  }
+  return seen;
+}
+
+describe("KeyValueClient in the process of a node", () => {
+  it("has the outcomes and errors of one far away, at the leader and at a follower", async () => {
+    const world = await ledWorld(11);
+    const { cluster } = world;
+    const runtime = world.world.addMachine("client").boot();
+    const client = new RaftClient(runtime, { endpoints: cluster.addresses });
+    const expected = await outcomes(world, new KeyValueClient(client), "far");
+    assert.deepEqual(expected[1], ["ConditionFailedError", "condition_failed", "no", false]);
+    for (const { id, running } of cluster.nodes) {
+      const { raft } = running!;
+      assert.deepEqual(await outcomes(world, new KeyValueClient(raft), `near-${id}`), expected);
+      const read = await world.settle(
+        new KeyValueClient(raft).get("far", { consistency: "stale" }),
+      );
+      assert.ok("servedBy" in read);
+    }
+    client.close();
+  });
+
+  it("asks its own node without a connection, and ends with it", async () => {
+    const world = await ledWorld(12);
+    const follower = world.cluster.nodes.find((node) => node !== world.cluster.leader)!;
+    const { raft, readings } = follower.running!;
+    const store = new KeyValueClient(raft);
+    await world.settle(store.put("a", "1"));
+    // It learns from a heartbeat that it has everything.
+    const { scheduler } = world.world;
+    await scheduler.run({ untilMs: scheduler.nowMs + 1_000 });
+    const read = await world.settle(store.get("a", { consistency: "stale" }));
+    assert.ok("servedBy" in read, String(read));
+    assert.equal(read.servedBy, follower.id);
+    assert.equal(readings().clientConnections, 0);
+    const late = store.put("a", "1");
+    await world.settle(raft.stop());
+    assert.ok("index" in await world.settle(late), "what was asked before is answered");
+    const after = await world.settle(store.get("a"));
+    assert.equal((after as RaftError).code, "shutdown");
+  });
+
+  it("is closed where it is made when the node stops, or later", async () => {
+    const world = await ledWorld(14);
+    const { raft } = world.cluster.nodes[0]!.running!;
+    const stopped = raft.stop();
+    for (const when of ["while it stops", "afterwards"]) {
+      const error = await world.settle(new KeyValueClient(raft).put("a", "1"));
+      assert.ok(error instanceof RaftError, when);
+      assert.deepEqual([error.code, error.applied], ["shutdown", "no"], when);
+      await world.settle(stopped);
+    }
+  });
+
+  it("works for the next who asks where somebody has closed it", async () => {
+    const world = await ledWorld(15);
+    const { raft } = world.cluster.nodes[0]!.running!;
+    const client = raft.client;
+    assert.equal(raft.client, client);
+    client.close();
+    client.close();
+    assert.ok("revision" in await world.settle(new KeyValueClient(raft).put("a", "1")));
+  });
+
+  it("lets go of a client that leaves before it has read its answers", async () => {
+    const started = await ServiceWorld.start();
+    const { backend, node, world: { scheduler } } = started;
+    const here = { address: "here:1", clusterId: CLUSTER_ID };
+    const client = createEmbeddedClient(node, Object.assign(backend, here));
+    const read = () => client.query(new Uint8Array(0), { consistency: "stale" }).catch(() => {});
+    const reads = Array.from({ length: 20 }, read);
+    await started.run(10);
+    assert.equal(backend.taken.length, 20);
+    // So much that the node reads no further request, such as the last one.
+    started.answerAll(new Uint8Array(PAUSE_BYTES / 16));
+    reads.push(read());
+    client.close();
+    await Promise.all(reads);
+    await started.run(100);
+    const { eventCount } = scheduler;
+    await started.run(100);
+    assert.equal(scheduler.eventCount, eventCount, "nobody looks after a client that is gone");
+  });
+
+  it("goes to the next leader when the leader dies, and counts once", async () => {
+    const world = await ledWorld(13);
+    const { cluster } = world;
+    const leader = cluster.leader!;
+    const follower = cluster.nodes.find((node) => node !== leader)!;
+    const store = new KeyValueClient(follower.running!.raft);
+    const counted = Promise.all(Array.from({ length: 20 }, () => store.increment("a")));
+    cluster.crash(leader, "kill");
+    const outcome = await world.settle(counted);
+    assert.ok(!(outcome instanceof Error), String(outcome));
+    assert.deepEqual(outcome.map(({ value }) => value).toSorted((a, b) => a - b).at(-1), 20);
+    const condition = { type: "absent" as const };
+    const refused = await world.settle(store.put("a", "1", { condition }));
+    assert.ok(refused instanceof ConditionFailedError);
+  });
+});

@@ -1,0 +1,57 @@
+/** A client with one request does not wait for the thousands of another. */
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../../src/client/raft_client.ts";
+import { PROPOSALS_BATCH_MAX } from "../../../../src/base/limits.ts";
+import { startNode } from "../../../../src/server/library/start_node.ts";
+import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
+import { drain } from "../../../kit/microtask_drain.ts";
+import { settle } from "../../../kit/settle.ts";
+
+const PEERS = [1, 2, 3].map((id) => ({ id, address: `n${id}:7238` }));
+const FLOOD = 16_000;
+const PATIENCE_MS = 60_000;
+
+/** A cluster with two clients on machines of their own, both connected to the leader. */
+async function startWorld() {
+  const world = new SimulatedWorld({ seed: 1, drain });
+  const starting = PEERS.map(({ id, address }) =>
+    startNode(world.addMachine(`n${id}`).boot(), {
+      nodeId: id,
+      dataPath: "/data",
+      listen: { host: "0.0.0.0", port: 7238 },
+      advertise: address,
+      formation: { kind: "peers", peers: PEERS },
+    })
+  );
+  const nodes = await settle(world, Promise.all(starting));
+  const stores: KeyValueClient[] = [];
+  for (const name of ["flood", "single"]) {
+    const runtime = world.addMachine(name).boot();
+    const options = { endpoints: ["n1:7238"], timeoutMs: PATIENCE_MS };
+    stores.push(new KeyValueClient(new RaftClient(runtime, options)));
+    await settle(world, stores.at(-1)!.put(name, "x"));
+  }
+  return { world, nodes, flood: stores[0]!, single: stores[1]! };
+}
+
+it(
+  "a single put is applied three batches behind a flood at most",
+  async () => {
+    const { world, nodes, flood, single } = await startWorld();
+    let answered = 0;
+    const all = Array.from(
+      { length: FLOOD },
+      (_, i) => flood.put(`k${i}`, "x").then(() => void (answered += 1)),
+    );
+    // Once the first are answered, all have arrived.
+    await world.scheduler.run({ untilMs: Infinity, until: () => answered > 0 });
+    const before = answered;
+    await settle(world, single.put("single", "x"));
+    const between = answered - before;
+    assert.ok(between <= 3 * PROPOSALS_BATCH_MAX, `${between} puts came first`);
+    await settle(world, Promise.all(all));
+    await settle(world, Promise.all(nodes.map((node) => node.stop())));
+  },
+);

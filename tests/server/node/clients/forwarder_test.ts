@@ -1,0 +1,215 @@
+/** What a follower does with the requests of a client that cannot reach the leader. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { OverloadedError } from "../../../../src/base/errors.ts";
+import { Forwarders } from "../../../../src/server/node/clients/forwarder.ts";
+import type { ErrorAnswer } from "../../../../src/core/wire/messages/client_messages.ts";
+import { COMMAND_ID, NOTHING, type RawClient, ServiceWorld } from "./client_service_world.ts";
+
+/** Node 2 that follows node 1, and a client of node 2. */
+async function followerWorld(forwarding: "wanted" | "none" | "done" = "wanted") {
+  const leader = await ServiceWorld.start("n1");
+  leader.backend.leader = { id: 1, address: "n1:7238" };
+  const follower = await ServiceWorld.start("n2", leader.world);
+  follower.backend.nodeId = 2;
+  follower.backend.leader = { id: 1, address: "n1:7238" };
+  const client = await follower.connect({ forwarding });
+  return { leader, follower, client };
+}
+
+/** The last answer, which is an error. */
+function lastError({ received }: RawClient): ErrorAnswer {
+  const answer = received.at(-1);
+  assert.ok(answer?.type === "errorAnswer", `an error, not a ${answer?.type}`);
+  return answer;
+}
+
+const byText = (a: string, b: string) => a < b ? -1 : 1;
+const add = { action: "add", id: 4, address: "n4:7238", instanceId: "" } as const;
+const change = { type: "changeMembership", requestId: 8, changes: [add], force: true } as const;
+
+describe("a follower that is to hand requests on", () => {
+  it("has the leader answer commands, and answers queries itself", async () => {
+    const { leader, follower, client } = await followerWorld();
+    client.propose(5, 6);
+    client.query(7);
+    await follower.run(20);
+    assert.deepEqual(leader.backend.taken.map(({ kind }) => kind), ["propose", "propose"]);
+    assert.deepEqual(leader.backend.taken[0]?.commandId, COMMAND_ID);
+    assert.deepEqual(leader.backend.hellos.map((hello) => hello.forwarding), ["done"]);
+    assert.deepEqual(follower.backend.taken.map(({ kind }) => kind), ["query"]);
+    leader.answerAll(Uint8Array.of(1, 2, 3));
+    await follower.run(20);
+    assert.deepEqual(client.answers, ["proposeAnswer 5", "proposeAnswer 6"]);
+    const answer = client.received.at(-1);
+    assert.ok(answer?.type === "proposeAnswer");
+    assert.deepEqual([answer.index, answer.result], [7, Uint8Array.of(1, 2, 3)]);
+  });
+
+  it("has the leader change the members and hand over, and takes snapshots itself", async () => {
+    const { leader, follower, client } = await followerWorld();
+    client.send({ ...change, isDrain: false });
+    client.send({ type: "transferLeadership", requestId: 9, target: 3 });
+    client.send({ type: "triggerSnapshot", requestId: 10 });
+    await follower.run(20);
+    assert.deepEqual(leader.backend.administered, [["change", [add], true], ["transfer", 3]]);
+    assert.deepEqual(follower.backend.administered, [["snapshot"]]);
+    assert.deepEqual(client.answers.toSorted(byText), [
+      "membershipAnswer 8",
+      "snapshotAnswer 10",
+      "transferAnswer 9",
+    ]);
+  });
+
+  it("gives back what the leader refuses, word by word, with its log time", async () => {
+    const { leader, follower, client } = await followerWorld();
+    client.propose(5);
+    await follower.run(20);
+    leader.backend.logTimeMs = 777_000;
+    for (const { sink, requestId } of leader.backend.taken) {
+      sink.proposalFailed(requestId, new OverloadedError("Cannot take more"));
+    }
+    await follower.run(20);
+    const { requestId, code, applied, message, logTimeMs } = lastError(client);
+    assert.deepEqual([requestId, code, applied], [5, "overloaded", "no"]);
+    assert.deepEqual([message, logTimeMs], ["Cannot take more", 777_000]);
+  });
+
+  it("does not know what became of a request whose answer is lost, nor repeats it", async () => {
+    const { leader, follower, client } = await followerWorld();
+    leader.backend.adminGate = new Promise(() => {});
+    client.propose(5);
+    client.send({ ...change, isDrain: false });
+    await follower.run(20);
+    for (const stream of leader.accepted) stream.destroy();
+    await follower.run(5_000);
+    const errors = client.received.slice(1).map((answer) =>
+      answer.type === "errorAnswer" ? `${answer.code} ${answer.applied}` : answer.type
+    );
+    assert.deepEqual(errors, ["leadershipLost unknown", "leadershipLost unknown"]);
+    assert.equal(leader.backend.taken.length + leader.backend.administered.length, 2);
+    client.propose(6);
+    await follower.run(20);
+    assert.equal(leader.backend.taken.length, 2, "the next request has a new connection");
+  });
+
+  it("says that nothing was applied where it does not reach the leader either", async () => {
+    const { follower, client } = await followerWorld();
+    follower.backend.leader = { id: 1, address: "n1:1" };
+    client.propose(5);
+    await follower.run(20);
+    const { code, applied, message } = lastError(client);
+    assert.deepEqual([code, applied], ["noQuorum", "no"]);
+    assert.match(message, /node 1 at n1:1: connection refused/);
+  });
+
+  it("names a leader of an older program, and does not ask it again for a while", async () => {
+    const { leader, follower, client } = await followerWorld();
+    leader.backend.refusal = "noCommonVersion";
+    for (const requestId of [5, 6]) {
+      client.propose(requestId);
+      await follower.run(20);
+    }
+    assert.equal(leader.backend.hellos.length, 1);
+    assert.equal(leader.backend.hellos[0]?.protocolMin, 4);
+    assert.equal(lastError(client).code, "notLeader");
+    assert.equal(lastError(client).leaderAddress, "n1:7238");
+    leader.backend.refusal = "none";
+    await follower.run(10_000);
+    client.propose(7);
+    await follower.run(20);
+    assert.equal(leader.backend.taken.length, 1);
+  });
+
+  it("follows the leader, and still gives the answers of the former one", async () => {
+    const { leader, follower, client } = await followerWorld();
+    const next = await ServiceWorld.start("n3", leader.world);
+    client.propose(5);
+    await follower.run(20);
+    follower.backend.leader = { id: 3, address: "n3:7238" };
+    client.propose(6);
+    await follower.run(20);
+    leader.answerAll(NOTHING);
+    next.answerAll(NOTHING);
+    await follower.run(20);
+    assert.deepEqual(client.answers.toSorted(byText), ["proposeAnswer 5", "proposeAnswer 6"]);
+    assert.equal(leader.service.connectionCount, 0, "the connection to it has ended");
+  });
+
+  it("gives up a command at a silent leader once another leads, and nothing else", async () => {
+    const { leader, follower, client } = await followerWorld();
+    leader.backend.adminGate = new Promise(() => {});
+    client.propose(5);
+    client.send({ ...change, isDrain: false });
+    await follower.run(300);
+    follower.backend.leader = null;
+    await follower.run(300);
+    assert.deepEqual(client.answers, []);
+    follower.backend.leader = { id: 3, address: "n3:7238" };
+    await follower.run(30);
+    const { requestId, code, applied } = lastError(client);
+    assert.deepEqual([requestId, code, applied], [5, "leadershipLost", "unknown"]);
+    assert.equal(client.answers.length, 1);
+  });
+
+  it("keeps no connection to a former leader that it was asking for a sign of life", async () => {
+    const { leader, follower, client } = await followerWorld();
+    const next = await ServiceWorld.start("n3", leader.world);
+    // A change cannot be repeated, so it waits for the former leader however long that takes.
+    let answerChange = (): void => {};
+    leader.backend.adminGate = new Promise((resolve) => answerChange = resolve);
+    client.send({ ...change, isDrain: false });
+    await follower.run(20);
+    follower.backend.leader = { id: 3, address: "n3:7238" };
+    client.propose(6);
+    await follower.run(900);
+    next.answerAll(NOTHING);
+    // The question is on its way for longer than it takes to answer the request.
+    const latency = { minMs: 200, typicalMs: 200, tailChance: 0, tailMs: 200 };
+    leader.world.network.link("n2", "n1").latency = latency;
+    await follower.run(150);
+    answerChange();
+    await follower.run(1_000);
+    assert.deepEqual(client.answers.toSorted(byText), ["membershipAnswer 8", "proposeAnswer 6"]);
+    assert.equal(leader.service.connectionCount, 0);
+  });
+
+  it("ends its connection to the leader when its last client has gone", async () => {
+    const { leader, follower, client } = await followerWorld();
+    client.propose(5);
+    await follower.run(20);
+    leader.answerAll(NOTHING);
+    await follower.run(20);
+    assert.equal(leader.service.connectionCount, 1);
+    client.stream.close();
+    await follower.run(20);
+    assert.equal(leader.service.connectionCount, 0);
+  });
+});
+
+describe("a forwarder whose clients have gone", () => {
+  it("has a connection for what is left to tidy up, and no longer", async () => {
+    const { leader, follower } = await followerWorld();
+    const { node, release } = new Forwarders(follower.node, follower.backend).take(null);
+    release();
+    const sink = { proposalApplied: () => {}, proposalFailed: () => {} };
+    node.proposeTo(COMMAND_ID, NOTHING, sink, 5);
+    await follower.run(20);
+    assert.equal(leader.service.connectionCount, 1);
+    leader.answerAll(NOTHING);
+    await follower.run(20);
+    assert.equal(leader.service.connectionCount, 0);
+  });
+});
+
+describe("a follower that is not to hand requests on", () => {
+  for (const forwarding of ["none", "done"] as const) {
+    it(`answers them itself (${forwarding})`, async () => {
+      const { leader, follower, client } = await followerWorld(forwarding);
+      client.propose(5);
+      await follower.run(20);
+      assert.equal(follower.backend.taken.length, 1);
+      assert.equal(leader.backend.hellos.length, 0);
+    });
+  }
+});

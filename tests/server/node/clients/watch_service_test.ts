@@ -1,0 +1,50 @@
+/** What a client's watches cost its connection. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { WATCH_ANSWER_BYTES, WATCH_UNREAD_BYTES_MAX } from "../../../../src/base/limits.ts";
+import { CLIENT_REQUESTS_MAX } from "../../../../src/base/limits.ts";
+import { NOTHING, ServiceWorld } from "./client_service_world.ts";
+
+const WATCH = { type: "watch", consistency: "stale", maxAgeMs: 0, watch: NOTHING } as const;
+
+describe("ClientService: watches", () => {
+  it("are told together what is the same for them, and end with their client", async () => {
+    const world = await ServiceWorld.start();
+    const client = await world.connect();
+    client.send({ ...WATCH, requestId: 1 }, { ...WATCH, requestId: 2 });
+    await world.run(10);
+    const { sink } = world.backend.watches.get(1)!;
+    sink.watchTold([{ requestId: 1 }, { requestId: 2 }], Uint8Array.of(7));
+    client.send({ type: "cancelWatch", requestId: 2 });
+    await world.run(10);
+    const told = { type: "watchAnswer", requestId: 1, servedBy: 1, others: [2] };
+    assert.deepEqual(client.received.slice(1), [{ ...told, result: Uint8Array.of(7) }]);
+    client.stream.close();
+    await world.run(10);
+    assert.deepEqual(world.backend.cancelled, [2, null]);
+  });
+
+  it("wait in the history while their client does not read, and count as no request", async () => {
+    const world = await ServiceWorld.start();
+    const client = await world.connect();
+    const ids = Array.from({ length: CLIENT_REQUESTS_MAX + 1 }, (_, i) => i + 1);
+    client.send(...ids.map((requestId) => ({ ...WATCH, requestId })));
+    await world.run(10);
+    const { sink } = world.backend.watches.get(ids.at(-1)!)!;
+    client.stream.pause();
+    let count = 0;
+    const tell = async (): Promise<void> => {
+      for (; sink.takesMore && count < 1_000; count += 1) {
+        sink.watchTold([{ requestId: 1 }], new Uint8Array(WATCH_ANSWER_BYTES));
+        await world.run(1);
+      }
+    };
+    await tell();
+    const unread = count * WATCH_ANSWER_BYTES;
+    assert.ok(unread >= WATCH_UNREAD_BYTES_MAX && count < 1_000, `${unread} bytes wait`);
+    client.stream.resume();
+    await world.run(1_000);
+    assert.equal(client.received.length, 1 + count);
+    assert.ok(sink.takesMore);
+  });
+});

@@ -1,0 +1,88 @@
+/** Nodes whose state machine says no versions, and whose code changes. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueStore, type StateMachine } from "../../../../mod.ts";
+import type { NodeId } from "../../../../src/base/types.ts";
+import { IDS, release, ReleaseWorld, silentRelease } from "../release_world.ts";
+import { addressOf } from "./membership_world.ts";
+
+const notesAt = (world: ReleaseWorld, id: NodeId): string =>
+  world.node(id).raft!.status().notes.join("\n");
+
+/** Three nodes of the release "A". */
+async function firstRelease(seed: string, make: () => StateMachine): Promise<ReleaseWorld> {
+  const world = new ReleaseWorld(seed);
+  const formation = {
+    kind: "peers",
+    peers: IDS.map((id) => ({ id, address: addressOf(id) })),
+  } as const;
+  for (const id of IDS) world.start(id, { formation, stateMachine: make(), version: "A" });
+  await world.settled(IDS);
+  return world;
+}
+
+describe("a node that meets other code", () => {
+  it("warns before it applies, and says so for as long as it holds", async () => {
+    const world = await firstRelease("warns", () => silentRelease(1));
+    await world.send(5);
+    assert.equal(notesAt(world, 3), "");
+    const machine = silentRelease(1);
+    let before: string | null = null;
+    const apply: StateMachine["apply"] = (command, context) => {
+      before ??= world.node(3).text;
+      return machine.apply(command, context);
+    };
+    await world.deploy(3, { ...machine, apply }, { version: "B" });
+    assert.match(
+      before!,
+      /wrote this node's log up to entry.*oldest: 1, newest: 1[^]*runs on node/,
+    );
+    assert.match(
+      notesAt(world, 3),
+      /^state machine code "A" wrote .* "B" replays .*"A" runs on nodes 1, 2/,
+    );
+    assert.match(
+      notesAt(world, 1),
+      /^state machine code "B" runs on node 3, and code "A" on this node/,
+    );
+    for (const id of [1, 2, 3]) await world.deploy(id, silentRelease(1), { version: "B" });
+    assert.doesNotMatch(notesAt(world, 3), /runs on/);
+    assert.match(
+      notesAt(world, 3),
+      /^state machine code "A" wrote this node's log/,
+      "also after another start",
+    );
+    await world.result(world.node(3).raft!.triggerSnapshot());
+    assert.equal(notesAt(world, 3), "");
+  });
+
+  it("says nothing of a release that was taken back before its first command", async () => {
+    const world = await firstRelease("back", () => silentRelease(1));
+    await world.send(5);
+    await world.deploy(3, silentRelease(1), { version: "B" });
+    await world.lead(3);
+    await world.deploy(3, silentRelease(1), { version: "A" });
+    assert.deepEqual(IDS.map((id) => notesAt(world, id)), ["", "", ""]);
+  });
+
+  it("says nothing where the machine says its versions, or is the store", async () => {
+    const world = await firstRelease("said", () => silentRelease(1));
+    await world.send(5);
+    await world.deploy(3, release(1, 1), { version: "B" });
+    assert.deepEqual(IDS.map((id) => notesAt(world, id)), ["", "", ""]);
+    const store = await firstRelease("store", () => new KeyValueStore());
+    await store.deploy(3, new KeyValueStore(), { version: "B" });
+    assert.deepEqual(IDS.map((id) => notesAt(store, id)), ["", "", ""]);
+  });
+
+  it("is named with what it runs, once states differ", async () => {
+    const world = await firstRelease("differ", () => silentRelease(1));
+    await world.send(50);
+    await world.deploy(3, silentRelease(2), { version: "B" });
+    await world.send(1);
+    const alarms: string[] = [];
+    world.node(1).raft!.addEventListener("alarm", ({ alarm }) => alarms.push(alarm.message));
+    await world.until(() => alarms.length > 0);
+    assert.match(alarms[0]!, /node 3 has diverged .* \(A runs on nodes 1, 2; B runs on node 3\)/);
+  });
+});

@@ -1,0 +1,31 @@
+/** The first entry of founders that have agreed: each writes it, whatever its program. */
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { describe, it } from "node:test";
+import { Formation } from "../../../../src/server/node/cluster/formation.ts";
+import type { ThisNode } from "../../../../src/server/node/this_node.ts";
+import { FORMAT_MAX } from "../../../../src/base/types.ts";
+import { encodeConfiguration } from "../../../../src/core/wire/messages/storage_codec.ts";
+
+const members = [1, 2, 3].map((id) => ({
+  id,
+  address: `m${id}:7238`,
+  instanceId: String(id).repeat(32),
+}));
+
+describe("Formation of founders that have agreed", () => {
+  it("has a first entry whose bytes no setting changes, and no later program may", () => {
+    const stateMachine = { machineVersions: { oldest: 2, newest: 3 } };
+    const all = [{ holdFormat: true }, { formatMax: FORMAT_MAX + 1 }, { stateMachine }];
+    for (const [at, { id: nodeId, instanceId }] of members.entries()) {
+      const node = { identity: { nodeId, instanceId, members, isAgreed: true }, options: all[at] };
+      const [first] = new Formation(node as unknown as ThisNode, members).contents().configurations;
+      const bytes = encodeConfiguration(first!.configuration);
+      assert.equal(first!.configuration.format, 8);
+      assert.equal(
+        createHash("sha256").update(bytes).digest("hex").slice(0, 16),
+        "a0b9d3b7438da6f2",
+      );
+    }
+  });
+});

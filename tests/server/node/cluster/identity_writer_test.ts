@@ -1,0 +1,72 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { ROOM_RETRY_MS } from "../../../../src/base/limits.ts";
+import { IdentityWriter } from "../../../../src/server/node/cluster/identity_writer.ts";
+import type { ThisNode } from "../../../../src/server/node/this_node.ts";
+import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { FileError } from "../../../../src/base/runtime/runtime.ts";
+import { NoRoomError } from "../../../../src/core/storage/storage_errors.ts";
+import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
+import { DriverClock } from "../../../core/driver/driver_world.ts";
+import { SAMPLE_IDENTITY } from "../../../core/storage/sample_identity.ts";
+
+const WRITTEN: Identity = { ...SAMPLE_IDENTITY, clusterName: "writer" };
+
+/** A directory whose disk is full as long as a test says so. */
+class Writing {
+  readonly clock = new DriverClock();
+  readonly failures: Error[] = [];
+  error: Error | null = new NoRoomError(512, new FileError("ENOSPC", "identity", "It is full"));
+  tries = 0;
+  readonly directory = {
+    identity: WRITTEN,
+    saveIdentity: async (identity: Identity): Promise<void> => {
+      this.tries += 1;
+      if (this.error !== null) throw this.error;
+      this.directory.identity = identity;
+    },
+  };
+  readonly writer = new IdentityWriter({
+    directory: this.directory,
+    clock: this.clock,
+    logger: silentLogger,
+    owner: { fail: (error: Error) => void this.failures.push(error) },
+  } as unknown as ThisNode);
+}
+
+describe("IdentityWriter", () => {
+  it("waits for room, and keeps the order of the changes", async () => {
+    const writing = new Writing();
+    void writing.writer.save((before) => ({ ...before, clusterName: "first" }));
+    void writing.writer.save((before) => ({
+      ...before,
+      clusterName: `${before.clusterName}, second`,
+    }));
+    await writing.clock.settle();
+    await writing.clock.pass(3 * ROOM_RETRY_MS);
+    assert.equal(writing.directory.identity.clusterName, "writer");
+    assert.ok(writing.tries >= 3, `tried ${writing.tries} times`);
+    writing.error = null;
+    await writing.clock.pass(ROOM_RETRY_MS);
+    assert.equal(writing.directory.identity.clusterName, "first, second");
+    assert.deepEqual([writing.failures, writing.clock.waiting], [[], 0]);
+  });
+
+  it("ends with the node, and leaves no timer behind", async () => {
+    const writing = new Writing();
+    writing.writer.save((before) => before).catch(() => {});
+    await writing.clock.settle();
+    assert.equal(writing.clock.waiting, 1);
+    await writing.writer.settled();
+    assert.deepEqual([writing.clock.waiting, writing.tries], [0, 2]);
+  });
+
+  it("does not try again what failed otherwise", async () => {
+    const writing = new Writing();
+    writing.error = new FileError("EIO", "identity", "It is broken");
+    writing.writer.save((before) => before).catch(() => {});
+    await writing.clock.settle();
+    await writing.clock.pass(3 * ROOM_RETRY_MS);
+    assert.deepEqual([writing.tries, writing.failures], [1, [writing.error]]);
+  });
+});

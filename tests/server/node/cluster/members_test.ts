@@ -1,0 +1,133 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { MembershipView } from "../../../../src/core/consensus/consensus.ts";
+import { Members } from "../../../../src/server/node/cluster/members.ts";
+import type { ThisNode } from "../../../../src/server/node/this_node.ts";
+import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import type { Hello, HelloReply } from "../../../../src/core/wire/messages/hello.ts";
+import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
+import { DriverClock } from "../../../core/driver/driver_world.ts";
+import { configurationOf } from "../../../../src/tools/simulator/cores/log.ts";
+import { SAMPLE_IDENTITY } from "../../../core/storage/sample_identity.ts";
+
+const JOINING: Identity = {
+  ...SAMPLE_IDENTITY,
+  nodeId: 4,
+  instanceId: "4".repeat(32),
+  born: false,
+};
+
+/** Node 4 as its parts see it, with these changes. */
+function membersOf(changes: object): { readonly members: Members; readonly node: ThisNode } {
+  const directory = { identity: JOINING };
+  const node = {
+    options: { nodeId: 4 },
+    storage: { log: { sync: (done: (error: null) => void) => done(null) } },
+    directory,
+    identity: JOINING,
+    clock: new DriverClock(),
+    logger: silentLogger,
+    timing: { electionTimeoutMs: 300 },
+    address: "node-4:7238",
+    leader: null,
+    running: null,
+    transport: { setPeers: () => {}, isConnected: () => false },
+    owner: { membersChanged: () => {}, fail: (error: Error) => assert.fail(error) },
+    ...changes,
+  } as unknown as ThisNode;
+  return { members: new Members(node), node };
+}
+
+/** The node takes part from now on, and its log says this of the members. */
+function run(node: ThisNode, membership: MembershipView): void {
+  node.running = { consensus: { membership, peers: [] } } as unknown as ThisNode["running"];
+}
+
+describe("members", () => {
+  it("a node that joins is born once its log holds durably that it is a member", async () => {
+    const saved: Identity[] = [];
+    const directory = {
+      identity: JOINING,
+      saveIdentity: (identity: Identity) => Promise.resolve(void saved.push(identity)),
+    };
+    let isDurable = (): void => {};
+    const log = { sync: (done: (error: null) => void) => void (isDurable = () => done(null)) };
+    const { members, node } = membersOf({ directory, storage: { log } });
+    const latest = { index: 9, configuration: configurationOf([1, 2, 3], { learners: [4] }) };
+    const membership: MembershipView = {
+      latest,
+      committed: { index: 1, configuration: configurationOf([1, 2, 3]) },
+      hasJoined: true,
+      isRemoved: false,
+    };
+    members.joining();
+    run(node, membership);
+    members.follow();
+    for (let hop = 0; hop < 50; hop += 1) await undefined;
+    assert.deepEqual(saved, [], "a crash now leaves a log that does not know this node");
+    isDurable();
+    for (let hop = 0; hop < 50; hop += 1) await undefined;
+    assert.deepEqual(saved.map(({ born }) => born), [true]);
+  });
+
+  it("a member that has rejoined is dialed again by a node that lags, without a new hello", () => {
+    const { members, node } = membersOf({ directory: { identity: { ...JOINING, joinIndex: 1 } } });
+    const learn = (index: number): void => {
+      const known = { index, configuration: configurationOf([1, 2, 4]) };
+      run(node, { latest: known, committed: known, hasJoined: false, isRemoved: false });
+    };
+    learn(1);
+    const instanceId = "a".repeat(32);
+    assert.throws(() => members.checkInstance(2, instanceId), /another data directory/);
+    const hello = { nodeId: 2, instanceId, address: "node-2:7238", configurationIndex: 9 };
+    members.accepted(hello as Hello);
+    members.lost(2);
+    assert.throws(() => members.checkInstance(2, "b".repeat(32)), /another data directory/);
+    members.checkInstance(2, instanceId);
+    // Once the log is as far, it alone says who has the id.
+    members.lost(2);
+    learn(9);
+    assert.throws(() => members.checkInstance(2, instanceId), /another data directory/);
+  });
+
+  it("a peer that knows this node with another directory is named, and stops nobody", () => {
+    const lines: [string, unknown][] = [];
+    const warn = (message: string, fields?: object) =>
+      void lines.push([message, (fields as { readonly peer?: number }).peer]);
+    const clock = new DriverClock();
+    const { members, node } = membersOf({
+      directory: { identity: { ...JOINING, born: true, joinIndex: 1 } },
+      clock,
+      logger: { ...silentLogger, warn },
+    });
+    const configuration = configurationOf([1, 2, 4]);
+    const told = { index: 1, configuration };
+    members.refused(1, { refusal: "notReady" } as HelloReply);
+    const membership = { latest: told, committed: told, peers: [], isRemoved: false };
+    run(node, { ...membership, hasJoined: false });
+    members.follow();
+    lines.length = 0;
+    const reply = { refusal: "wrongInstance", reason: "another directory" } as HelloReply;
+    for (let round = 0; round < 5; round += 1) {
+      members.refused(2, reply);
+      clock.atMs += 1_000;
+    }
+    assert.deepEqual(lines.map(([, peer]) => peer), [2], "it is said once");
+    assert.match(lines[0]![0], /A peer has this node registered with another data directory/);
+    assert.deepEqual(members.notes.map(({ code }) => code), ["peer_refused"]);
+    assert.match(members.notes[0]!.message, /^node 2 refuses this node, .*another data directory/);
+    members.connected(2);
+    assert.deepEqual(members.notes, []);
+    members.refused(2, reply);
+    assert.equal(lines.length, 2, "it is news again");
+  });
+
+  it("a node that forms a cluster stops at the first such word: it has none yet", async () => {
+    const error = await new Promise<Error>((fail) => {
+      const { members } = membersOf({ owner: { fail } });
+      const reply = { refusal: "wrongInstance", reason: "forgotten", address: "" };
+      members.refused(2, reply as HelloReply);
+    });
+    assert.match(error.message, /Peer 2 rejected this node: forgotten/);
+  });
+});

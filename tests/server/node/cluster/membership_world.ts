@@ -1,0 +1,242 @@
+/** Whole nodes whose members change, each on a simulated machine. */
+import assert from "node:assert/strict";
+import { ChangeInProgressError } from "../../../../src/base/errors.ts";
+import { Raft } from "../../../../src/server/library/raft.ts";
+import type { ClusterFormation } from "../../../../src/server/node/raft_options.ts";
+import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
+import { SafetyCheckers } from "../../../../src/tools/simulator/checkers/safety_checkers.ts";
+import { NodeWatch } from "../../../../src/tools/simulator/cluster/node_watch.ts";
+import type { SimulatedMachine } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
+import type { Address, MemberAction, MemberChange, NodeId } from "../../../../src/base/types.ts";
+import { CounterMachine, decodeSum } from "../../../core/state_machine/counter_machine.ts";
+import { WaitingWorld } from "../waiting_world.ts";
+
+const PORT = 7238;
+
+/** Where node `id` listens unless told otherwise. */
+export function addressOf(id: NodeId): Address {
+  return `node-${id}:${PORT}`;
+}
+
+/** A change of member `id`, at its usual address. */
+export function change(action: MemberAction, id: NodeId, address = addressOf(id)): MemberChange {
+  const hasAddress = ["add", "addLearner", "setAddress"].includes(action);
+  return { action, id, address: hasAddress ? address : "", instanceId: "" };
+}
+
+/** How a node is started; it joins at node 1 unless told otherwise. */
+export interface MemberStart {
+  readonly formation?: ClusterFormation;
+  readonly dataPath?: string;
+  readonly clusterName?: string;
+  readonly port?: number;
+  /** 1 for one entry a message. */
+  readonly appendBytesMax?: number;
+  readonly heartbeatMs?: number;
+  readonly electionTimeoutMs?: number;
+  readonly leaseReads?: boolean;
+  /** 1 for a node that speaks and reads as 0.1.0 does. */
+  readonly formatMax?: number;
+  readonly witness?: boolean;
+  readonly holdFormat?: boolean;
+  readonly holdVersion?: boolean;
+  readonly version?: string;
+  readonly rehearsalBytes?: number;
+  /** Where members may be as well. */
+  readonly otherAddresses?: readonly { readonly id: NodeId; readonly address: Address }[];
+  /** A counter unless given. */
+  readonly stateMachine?: StateMachine;
+  /** A node of another cluster is not checked with those of this one. */
+  readonly isForeign?: boolean;
+}
+
+/** A node of one life. */
+export class MemberNode {
+  readonly id: NodeId;
+  readonly machine: SimulatedMachine;
+  readonly counter: { machine: CounterMachine } = { machine: new CounterMachine() };
+  /** What watches each data directory. */
+  readonly watches = new Map<string, NodeWatch>();
+  raft: Raft | null = null;
+  ended: { readonly error: Error | null } | null = null;
+  lines: string[] = [];
+  life = 0;
+
+  /** Creates a node that does not run. */
+  constructor(id: NodeId, machine: SimulatedMachine) {
+    this.id = id;
+    this.machine = machine;
+  }
+
+  /** What its log lines say, together. */
+  get text(): string {
+    return this.lines.join("\n");
+  }
+
+  /** Why it stopped by itself. */
+  get failure(): string {
+    return this.ended?.error?.message ?? "";
+  }
+
+  /** The sum that its commands have made. */
+  get sum(): number {
+    return decodeSum(this.counter.machine.query(new Uint8Array(0)));
+  }
+}
+
+/** A world of such nodes; safety is checked all the time. */
+export class MembershipWorld extends WaitingWorld {
+  readonly checkers = new SafetyCheckers();
+  readonly nodes = new Map<NodeId, MemberNode>();
+
+  /** The node that leads, in the latest term. */
+  get leader(): MemberNode | null {
+    const leaders = [...this.nodes.values()].filter(({ id, raft, ended }) =>
+      ended === null && raft?.leader?.id === id && raft.status().role === "leader"
+    );
+    return leaders.sort((a, b) => b.raft!.status().term - a.raft!.status().term)[0] ?? null;
+  }
+
+  /** A cluster of node 1, grown by the nodes 2 to `count`. */
+  static async grown(
+    seed: string,
+    count: number,
+    options: MemberStart = {},
+  ): Promise<MembershipWorld> {
+    const world = new MembershipWorld(seed);
+    world.start(1, { ...options, formation: { kind: "bootstrap" } });
+    await world.settled([1]);
+    for (let id = 2; id <= count; id += 1) {
+      world.start(id, options);
+      await world.settled(Array.from({ length: id }, (_, i) => i + 1));
+    }
+    return world;
+  }
+
+  /** Starts node `id` on what its disk holds. */
+  start(id: NodeId, options: MemberStart = {}): MemberNode {
+    const { dataPath = "/data", clusterName, port = PORT, ...rest } = options;
+    const { formation, isForeign = false, ...others } = rest;
+    const node = this.nodes.get(id) ??
+      new MemberNode(id, this.world.addMachine(`node-${id}`));
+    this.nodes.set(id, node);
+    node.machine.crash("kill");
+    const runtime = node.machine.boot();
+    node.life += 1;
+    const { life } = node;
+    node.raft = null;
+    node.ended = null;
+    node.counter.machine = new CounterMachine();
+    const watch = node.watches.get(dataPath) ??
+      new NodeWatch(id, this.checkers, () => this.world.scheduler.eventCount);
+    node.watches.set(dataPath, watch);
+    const note = (message: string, fields: object = {}) =>
+      void node.lines.push(`${message} ${JSON.stringify(fields)}`);
+    const end = (error: Error | null) => {
+      if (node.life === life) node.ended = { error };
+    };
+    Raft.start(runtime, {
+      nodeId: id,
+      dataPath,
+      listen: { host: `node-${id}`, port },
+      formation: formation ?? { kind: "join", endpoints: [addressOf(1)], learner: false },
+      ...(clusterName === undefined ? {} : { clusterName }),
+      stateMachine: node.counter.machine,
+      segmentBytes: 64 * 1024,
+      // What a snapshot covers is forgotten, so that who comes late needs a snapshot.
+      trailingEntries: 0,
+      ...others,
+      logger: {
+        debug: (message, fields) => note(`debug: ${message}`, fields),
+        info: note,
+        warn: note,
+        error: note,
+      },
+      ...(isForeign ? {} : { observer: watch }),
+    }).then((raft) => {
+      if (node.life === life) node.raft = raft;
+      void raft.stopped.then(({ error }) => end(error));
+    }, end);
+    return node;
+  }
+
+  /** The node with this id. */
+  node(id: NodeId): MemberNode {
+    const node = this.nodes.get(id);
+    assert.ok(node !== undefined, `there is no node ${id}`);
+    return node;
+  }
+
+  /** Ends the process of a node. */
+  kill(id: NodeId): void {
+    const node = this.node(id);
+    node.life += 1;
+    node.raft = null;
+    node.machine.crash("kill");
+  }
+
+  /** Cuts node `id` off from these, or mends that. */
+  cut(id: NodeId, others: readonly NodeId[], isMended = false): void {
+    const names = (ids: readonly NodeId[]) => ids.map((other) => `node-${other}`);
+    const selection = { from: names([id]), to: names(others), bothWays: true };
+    if (isMended) this.world.network.mend(selection);
+    else this.world.network.cut(selection);
+  }
+
+  override get story(): string {
+    return [...this.nodes.values()].map(({ id, lines, failure }) =>
+      `node ${id}: ${failure}\n  ${lines.slice(-8).join("\n  ")}`
+    ).join("\n");
+  }
+
+  /** Has the leader change the members, when what is under way is done. */
+  change(...changes: MemberChange[]): Promise<{ configurationIndex: number }> {
+    return this.request({ changes, force: false });
+  }
+
+  /** What {@linkcode MembershipWorld.change} does, forced or not. */
+  async request(
+    request: { readonly changes: readonly MemberChange[]; readonly force: boolean },
+  ): Promise<{ configurationIndex: number }> {
+    for (;;) {
+      await this.until(() => this.leader !== null);
+      try {
+        return await this.result(this.leader!.raft!.changeMembership(request));
+      } catch (error) {
+        if (!(error instanceof ChangeInProgressError)) throw error;
+        await this.pass(50);
+      }
+    }
+  }
+
+  /** Runs until exactly these nodes are voters, at a leader among them and at all of them. */
+  async settled(voters: readonly NodeId[], learners: readonly NodeId[] = []): Promise<void> {
+    const want = JSON.stringify([voters, learners]);
+    await this.untilAtRest(() => {
+      const { leader } = this;
+      if (leader === null || !voters.includes(leader.id)) return false;
+      const { commitIndex } = leader.raft!.status();
+      return [...voters, ...learners].every((id) => {
+        const node = this.nodes.get(id);
+        if (node === undefined || node.raft === null || node.ended !== null) return false;
+        const status = node.raft.status();
+        return membersSeen(node) === want && !status.joint && status.appliedIndex >= commitIndex &&
+          status.leaderId === leader.id;
+      });
+    });
+  }
+
+  /** Proposes a command, and requires that every one of these nodes applies it. */
+  async works(ids: readonly NodeId[]): Promise<void> {
+    const sum = this.leader!.sum + 1;
+    await this.result(this.leader!.raft!.propose(Uint8Array.of(1)));
+    await this.until(() => ids.every((id) => this.node(id).sum === sum));
+  }
+}
+
+/** `[[1,2],[3]]`: the voters and the learners that a node goes by. */
+export function membersSeen({ raft }: MemberNode): string {
+  const { members } = raft!.status();
+  const ids = (voter: boolean) => members.filter((one) => one.voter === voter).map(({ id }) => id);
+  return JSON.stringify([ids(true), ids(false)]);
+}

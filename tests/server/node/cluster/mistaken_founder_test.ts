@@ -1,0 +1,105 @@
+/**
+ * A member whose directory is not mounted founds a cluster anew at its old address: it is the one
+ * that stops, and nobody else ever is.
+ */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { DeniedError } from "../../../../src/base/errors.ts";
+import { FOUNDED_LATELY_MS } from "../../../../src/server/node/cluster/mistaken_founder.ts";
+import type { ClusterFormation } from "../../../../src/server/node/raft_options.ts";
+import { addressOf, change, MembershipWorld, type MemberStart } from "./membership_world.ts";
+
+const ALONE: ClusterFormation = { kind: "bootstrap" };
+/** What a start finds where the disk is not mounted. */
+const UNMOUNTED: MemberStart = { formation: ALONE, dataPath: "/empty", isForeign: true };
+
+function checkStopped(world: MembershipWorld): void {
+  const { ended, failure } = world.node(1);
+  assert.ok(ended?.error instanceof DeniedError, String(ended?.error));
+  assert.match(failure, /Node 1 was started on an empty data directory \("\/empty"\)/);
+  assert.match(failure, /node-[23]:7238 reports that .* already a member of cluster [0-9a-f]{32}/);
+}
+
+describe("a founder that is a member of another cluster", () => {
+  it("stops as soon as that one dials it, stays so, and comes back with its own data", async () => {
+    const world = await MembershipWorld.grown("three", 3);
+    world.start(1, UNMOUNTED);
+    await world.until(() => world.node(1).ended !== null, 5_000);
+    checkStopped(world);
+    const startedMs = world.world.scheduler.nowMs;
+    world.start(1, UNMOUNTED);
+    await world.until(() => world.node(1).ended !== null);
+    checkStopped(world);
+    assert.ok(world.world.scheduler.nowMs - startedMs < 100, "nobody has to tell it again");
+    world.start(1, { formation: ALONE });
+    await world.settled([1, 2, 3]);
+    await world.works([1, 2, 3]);
+  });
+
+  it("stops in a cluster of two, whose other member has the data and goes on", async () => {
+    const world = await MembershipWorld.grown("two", 2);
+    world.start(1, UNMOUNTED);
+    await world.until(() => world.node(1).ended !== null, 10_000);
+    checkStopped(world);
+    await world.pass(30_000);
+    assert.equal(world.node(2).ended, null);
+    world.start(1, { formation: ALONE });
+    await world.settled([1, 2]);
+    await world.works([1, 2]);
+  });
+
+  it("is one as well that was started with a list of itself", async () => {
+    const list: ClusterFormation = { kind: "peers", peers: [{ id: 1, address: addressOf(1) }] };
+    const world = await MembershipWorld.grown("list", 1, { formation: list });
+    world.start(1, { formation: list });
+    world.start(2);
+    await world.settled([1, 2]);
+    world.start(1, { ...UNMOUNTED, formation: list });
+    await world.until(() => world.node(1).ended !== null, 10_000);
+    checkStopped(world);
+  });
+
+  it("goes on where it was removed, which a member that lags does not know yet", async () => {
+    const world = await MembershipWorld.grown("removed", 4);
+    world.kill(4);
+    await world.change(change("remove", 1));
+    await world.until(() => world.node(1).ended !== null);
+    world.start(1, UNMOUNTED);
+    world.start(4);
+    await world.settled([2, 3, 4]);
+    await world.pass(10_000);
+    assert.equal(world.node(1).ended, null);
+  });
+
+  it("goes on where a node that forms a cluster has it in its list", async () => {
+    const world = await MembershipWorld.grown("meant", 1);
+    const peers = [1, 9].map((id) => ({ id, address: addressOf(id) }));
+    world.start(9, { formation: { kind: "peers", peers }, isForeign: true });
+    await world.until(() => world.node(9).ended !== null);
+    await world.pass(5_000);
+    assert.equal(world.node(1).ended, null);
+  });
+
+  it("goes on at an address where another cluster merely looks for a member", async () => {
+    const world = await MembershipWorld.grown("elsewhere", 3);
+    const otherAddresses = [{ id: 1, address: "node-1:7000" }];
+    for (const id of [2, 3]) {
+      world.start(id, { otherAddresses });
+      await world.settled([1, 2, 3]);
+    }
+    world.start(1, { ...UNMOUNTED, port: 7000 });
+    await world.pass(30_000);
+    assert.equal(world.node(1).ended, null);
+  });
+
+  it("goes on once it has served for long: nobody who comes back stops it", async () => {
+    const world = await MembershipWorld.grown("old", 2);
+    world.kill(2);
+    // A long heartbeat interval makes the idle hour cheap to simulate.
+    world.start(1, { ...UNMOUNTED, heartbeatMs: 2_000, electionTimeoutMs: 5_000 });
+    await world.pass(FOUNDED_LATELY_MS);
+    world.start(2);
+    await world.pass(30_000);
+    assert.deepEqual([world.node(1).ended, world.node(2).ended], [null, null]);
+  });
+});

@@ -1,0 +1,50 @@
+/** Members that are started elsewhere find each other, and the cluster learns where they are. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { NodeId } from "../../../../src/base/types.ts";
+import { type MemberNode, MembershipWorld } from "./membership_world.ts";
+
+const PORT = 7300;
+const IDS: readonly NodeId[] = [1, 2, 3];
+
+function addressesSeen({ raft }: MemberNode): string[] {
+  return raft!.status().members.map(({ address }) => address);
+}
+
+describe("members that moved", () => {
+  it("all at once, they find each other by the list of their start", async () => {
+    const world = await MembershipWorld.grown("fleet", 3);
+    for (const id of IDS) world.kill(id);
+    const otherAddresses = IDS.map((id) => ({ id, address: `node-${id}:${PORT}` }));
+    for (const id of IDS) world.start(id, { port: PORT, otherAddresses });
+    await world.settled(IDS);
+    const want = otherAddresses.map(({ address }) => address);
+    await world.until(() =>
+      IDS.every((id) => String(addressesSeen(world.node(id))) === String(want))
+    );
+    await world.works(IDS);
+  });
+
+  it("one alone is found by what it says, and needs no list", async () => {
+    const world = await MembershipWorld.grown("one", 3);
+    world.start(3, { port: PORT });
+    await world.until(() => addressesSeen(world.node(1))[2] === `node-3:${PORT}`);
+    await world.settled(IDS);
+    await world.works(IDS);
+  });
+
+  it("in a cluster of two, they find each other as well", async () => {
+    const world = await MembershipWorld.grown("two", 2);
+    const pair = [1, 2];
+    for (const id of pair) world.kill(id);
+    const otherAddresses = pair.map((id) => ({ id, address: `node-${id}:${PORT}` }));
+    for (const id of pair) world.start(id, { port: PORT, otherAddresses });
+    await world.until(() =>
+      pair.every((id) =>
+        world.node(id).raft !== null &&
+        addressesSeen(world.node(id)).every((address) => address.endsWith(`:${PORT}`))
+      )
+    );
+    assert.equal(world.node(1).ended, null);
+  });
+});

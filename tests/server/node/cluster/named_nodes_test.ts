@@ -1,0 +1,168 @@
+/** A node that has a cluster, and is started with nodes of another one. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
+import { commandFixOf, DeniedError } from "../../../../src/base/errors.ts";
+import { NAMED_NODE_MEMORY_MS } from "../../../../src/base/limits.ts";
+import type { ClusterFormation } from "../../../../src/server/node/raft_options.ts";
+import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { restoreDirectory } from "../../../../src/core/storage/repair/restore_directory.ts";
+import { legacyNoteCode } from "../../../../src/core/wire/messages/legacy_text.ts";
+import {
+  addressOf,
+  type MemberNode,
+  MembershipWorld,
+  type MemberStart,
+} from "./membership_world.ts";
+
+const ALONE: ClusterFormation = { kind: "bootstrap" };
+
+function joining(...ids: number[]): ClusterFormation {
+  return { kind: "join", endpoints: ids.map(addressOf), learner: false };
+}
+
+/** Starts node 7, which is not of the cluster of node 1, and waits until it leads or has ended. */
+async function start(world: MembershipWorld, options: MemberStart): Promise<MemberNode> {
+  const node = world.start(7, { isForeign: true, ...options });
+  await world.until(() => node.ended !== null || node.raft?.leader?.id === 7);
+  return node;
+}
+
+function notesOf({ raft }: MemberNode): string {
+  return raft!.status().notes.join("\n");
+}
+
+/** The node runs, and says both clusters. */
+async function checkWarned(world: MembershipWorld, node: MemberNode, otherId = 1): Promise<void> {
+  await world.until(() => node.ended !== null || node.text.includes("two clusters"));
+  assert.equal(node.failure, "");
+  const both = new RegExp(`${node.raft!.clusterId}.*${world.node(otherId).raft!.clusterId}`);
+  assert.match(notesOf(node), both);
+  assert.match(node.text, both);
+}
+
+describe("a node whose start names another cluster", () => {
+  it("ends where it is alone and never had a command, and nothing else changes", async () => {
+    const world = await MembershipWorld.grown("blank", 2);
+    await start(world, { formation: ALONE });
+    const before = [world.node(1).text, world.node(1).raft!.status().lastIndex];
+    const node = await start(world, { formation: joining(1) });
+    await world.until(() => node.ended !== null);
+    assert.ok(node.ended?.error instanceof DeniedError);
+    assert.match(
+      node.failure,
+      new RegExp(`points to node-1:7238.*${world.node(1).raft!.clusterId}`),
+    );
+    assert.match(
+      commandFixOf(node.ended.error).join("\n"),
+      /without --join.*\n.* --id 7 --data \/data-7 --join node-1:7238 --listen node-7:7238$/,
+    );
+    assert.deepEqual([world.node(1).text, world.node(1).raft!.status().lastIndex], before);
+    assert.equal((await start(world, { formation: { kind: "existing" } })).ended, null);
+    world.start(7, { dataPath: "/data-7" });
+    await world.settled([1, 2, 7]);
+  });
+
+  for (const hasSnapshot of [false, true]) {
+    const where = hasSnapshot ? "a snapshot" : "its log";
+    it(`goes on with a command in ${where}`, async () => {
+      const world = await MembershipWorld.grown("command", 1);
+      const { raft } = await start(world, { formation: ALONE });
+      await world.result(raft!.propose(Uint8Array.of(1)));
+      if (hasSnapshot) await world.result(raft!.triggerSnapshot());
+      await checkWarned(world, await start(world, { formation: joining(1) }));
+    });
+
+    for (const hadKey of [false, true]) {
+      it(`${hadKey ? "goes on with a deleted" : "ends with no"} key in ${where}`, async () => {
+        const world = await MembershipWorld.grown("key", 1);
+        const store = () => ({ stateMachine: new KeyValueStore() });
+        const { raft } = await start(world, { formation: ALONE, ...store() });
+        const client = new KeyValueClient(raft!);
+        if (hadKey) await world.result(client.put("key", "value"));
+        await world.result(client.delete("key"));
+        if (hasSnapshot) await world.result(raft!.triggerSnapshot());
+        const node = await start(world, { formation: joining(1), ...store() });
+        if (hadKey) await checkWarned(world, node);
+        else await world.until(() => node.ended?.error instanceof DeniedError);
+      });
+    }
+  }
+
+  it("goes on where the answer comes before its log is applied", async () => {
+    const world = await MembershipWorld.grown("early", 1);
+    const { raft } = await start(world, { formation: ALONE });
+    await world.result(raft!.propose(Uint8Array.of(1)));
+    const node = world.start(7, { formation: joining(1), isForeign: true });
+    await world.until(() => node.raft !== null);
+    node.machine.disk.stall(1_000);
+    await world.until(() => node.ended !== null || notesOf(node).includes("two clusters"));
+    const { appliedIndex, notes, noteCodes } = node.raft!.status();
+    assert.equal(appliedIndex, 0);
+    assert.deepEqual(noteCodes!.slice(0, 2), ["other_cluster", "other_cluster_fix"]);
+    // Older clients match the text.
+    assert.deepEqual(notes.map(legacyNoteCode), noteCodes);
+    await checkWarned(world, node);
+  });
+
+  it("goes on where it was restored, if only from a backup of nothing", async () => {
+    const world = await MembershipWorld.grown("restored", 1);
+    const store = () => ({ stateMachine: new KeyValueStore() });
+    const { raft, machine } = await start(world, { formation: ALONE, ...store() });
+    await world.result(new KeyValueClient(raft!).delete("key"));
+    await world.result(raft!.triggerSnapshot());
+    const runtime = machine.runtime!;
+    const [name] = await world.result(runtime.files.readDirectory("/data/snapshots"));
+    const backup = { file: `/data/snapshots/${name}`, path: "/new", nodeId: 7, clusterName: "" };
+    await world.result(restoreDirectory(runtime, backup));
+    const node = await start(world, { formation: joining(1), dataPath: "/new", ...store() });
+    await checkWarned(world, node);
+  });
+
+  it("waits for nobody, finds who comes later, and forgets who has gone", async () => {
+    const world = await MembershipWorld.grown("later", 1);
+    await start(world, { formation: ALONE });
+    world.start(8, { formation: joining(7), isForeign: true });
+    await world.until(() => world.node(7).raft!.status().members.length === 2);
+    await world.pass(1_000);
+    world.cut(7, [1]);
+    const { scheduler } = world.world;
+    const startedMs = scheduler.nowMs;
+    const node = world.start(7, { formation: joining(1, 8), isForeign: true });
+    await world.until(() => node.raft !== null);
+    assert.ok(scheduler.nowMs - startedMs < 500, `${scheduler.nowMs - startedMs} ms`);
+    await world.pass(10_000);
+    assert.equal(notesOf(node), "");
+    world.cut(7, [1], true);
+    await checkWarned(world, node);
+    await world.pass(2 * NAMED_NODE_MEMORY_MS);
+    assert.equal(node.lines.filter((line) => line.includes("two clusters")).length, 1);
+    assert.match(notesOf(node), /stop every node of this cluster/);
+    world.kill(1);
+    await world.pass(NAMED_NODE_MEMORY_MS);
+    assert.equal(notesOf(node), "");
+  });
+
+  it("goes on where it names itself, nobody, or an address that it has left", async () => {
+    const world = await MembershipWorld.grown("itself", 1);
+    await start(world, { formation: ALONE });
+    const node = await start(world, { formation: joining(7, 9) });
+    await world.pass(10_000);
+    assert.deepEqual([node.ended, notesOf(node)], [null, ""]);
+    const peers = [{ id: 7, address: addressOf(1) }];
+    await checkWarned(world, await start(world, { formation: { kind: "peers", peers } }));
+  });
+
+  it("is not advised to follow a member that was started on another directory", async () => {
+    const world = await MembershipWorld.grown("stray", 3);
+    world.start(2);
+    world.kill(1);
+    world.start(1, { formation: ALONE, dataPath: "/empty", isForeign: true });
+    const node = world.node(2);
+    await world.until(() => node.text.includes("two clusters"));
+    assert.match(notesOf(node), /fix: node 1 of this cluster is registered at node-1:7238[^\n]*$/);
+    world.start(1, { formation: ALONE });
+    await world.settled([1, 2, 3]);
+    assert.equal(notesOf(node), "");
+  });
+});

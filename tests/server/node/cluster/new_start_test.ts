@@ -1,0 +1,46 @@
+/** What a node is told whose id is in use: no command of it ends a node that is up. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { commandFixOf } from "../../../../src/base/errors.ts";
+import { Raft } from "../../../../src/server/library/raft.ts";
+import type { ClusterFormation } from "../../../../src/server/node/raft_options.ts";
+import { addressOf, MembershipWorld } from "./membership_world.ts";
+
+const JOIN: ClusterFormation = { kind: "join", endpoints: [addressOf(1)], learner: false };
+
+/** What a new machine is told that is started as node 3. */
+async function refusalOf(world: MembershipWorld, formation: ClusterFormation): Promise<string> {
+  const runtime = world.world.addMachine("new").boot();
+  await world.result(runtime.files.makeDirectory("/raft4"));
+  const commandLine = { named: [], flags: ["--state-machine", "my file.ts"] };
+  const options = { nodeId: 3, dataPath: "/raft3", listen: "new:7238", formation, commandLine };
+  const logger = { debug() {}, info() {}, warn() {}, error() {} };
+  const raft = await world.result(Raft.start({ runtime, logger, ...options }));
+  const { error } = await world.result(raft.stopped);
+  return [error!.message, ...commandFixOf(error!)].join("\n");
+}
+
+const OFFER = "raft start --id 4 --data /raft4-2 --join node-1:7238 --listen new:7238 " +
+  "--state-machine 'my file.ts'";
+
+describe("a new machine with an id that is in use", () => {
+  const peers = [{ id: 1, address: addressOf(1) }, { id: 3, address: "new:7238" }];
+  for (const formation of [JOIN, { kind: "peers", peers } as const]) {
+    it(`is told where that node runs, and a free id: ${formation.kind}`, async () => {
+      const said = await refusalOf(await MembershipWorld.grown("up", 3), formation);
+      assert.match(said, /^[^:]*: Node 3 is running at node-3:7238/);
+      assert.ok(said.endsWith(OFFER), said);
+      assert.doesNotMatch(said, /remove|replace/);
+    });
+  }
+
+  it("is not given a command that removes a node which may come back", async () => {
+    const world = await MembershipWorld.grown("down", 3);
+    world.kill(3);
+    await world.pass(5_000);
+    const said = await refusalOf(world, JOIN);
+    assert.match(said, /^[^:]*: Node 3 is registered at node-3:7238 and is unreachable/);
+    assert.ok(said.split("\n")[1]!.endsWith(OFFER), said);
+    assert.doesNotMatch(said, /raft member (?:remove|replace)/);
+  });
+});

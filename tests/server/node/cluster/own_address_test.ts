@@ -1,0 +1,184 @@
+/** A node sets its own address where nobody else could, and leaves it alone everywhere else. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { type AddressInfo, createServer, type Socket } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { Raft } from "../../../../mod.ts";
+import type { Consensus } from "../../../../src/core/consensus/consensus.ts";
+import { ChangeInProgressError, NotLeaderError } from "../../../../src/base/errors.ts";
+import type { Members } from "../../../../src/server/node/cluster/members.ts";
+import { checkAdvertised, OwnAddress } from "../../../../src/server/node/cluster/own_address.ts";
+import type { ThisNode } from "../../../../src/server/node/this_node.ts";
+import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { NetworkError } from "../../../../src/base/runtime/runtime.ts";
+import type { Configuration, Member } from "../../../../src/base/types.ts";
+import { DriverClock } from "../../../core/driver/driver_world.ts";
+import { SAMPLE_IDENTITY } from "../../../core/storage/sample_identity.ts";
+
+const RETRY_MS = 50;
+
+function memberAt(id: number, address: string): Member {
+  return { id, address, instanceId: "ab".repeat(16) };
+}
+
+function configurationOf(...voters: readonly Member[]): Configuration {
+  return { voters, votersOld: [], learners: [], promotions: [], drained: [], format: 1 };
+}
+
+/** Node 1, started at "n1:1", and the changes that it asks for. */
+class Addressed {
+  readonly clock = new DriverClock();
+  isLeader = true;
+  /** What becomes of the next changes; they are done where nothing is said. */
+  readonly outcomes: Error[] = [];
+  readonly asked: unknown[] = [];
+  readonly lines: string[] = [];
+  readonly own: OwnAddress;
+  configuration: Configuration;
+
+  constructor(configuration: Configuration) {
+    this.configuration = configuration;
+    // deno-lint-ignore no-this-alias
+    const world = this;
+    const consensus: Pick<Consensus, "nodeId" | "isLeader" | "configuration"> = {
+      nodeId: 1,
+      get isLeader() {
+        return world.isLeader;
+      },
+      get configuration() {
+        return world.configuration;
+      },
+    };
+    const driver = { changeMembership: (request: unknown) => this.#change(request) };
+    const node = {
+      clock: this.clock,
+      // Nobody can be asked, so the others stay as they are.
+      runtime: { clock: this.clock, network: { connect: () => new Promise(() => {}) } },
+      identity: SAMPLE_IDENTITY,
+      running: { consensus, driver },
+      address: "n1:1",
+      timing: { heartbeatMs: RETRY_MS },
+      logger: { info: (text: string) => void this.lines.push(text) },
+    };
+    const members = { addresses: { elsewhere: [] } };
+    this.own = new OwnAddress(node as unknown as ThisNode, members as unknown as Members);
+  }
+
+  async #change(request: unknown): Promise<void> {
+    this.asked.push(request);
+    const error = this.outcomes.shift();
+    if (error !== undefined) throw error;
+    this.configuration = configurationOf(memberAt(1, "n1:1"));
+  }
+}
+
+describe("OwnAddress", () => {
+  it("is set by the only member, which was restored or has moved", async () => {
+    for (const before of ["", "elsewhere:9"]) {
+      const world = new Addressed(configurationOf(memberAt(1, before)));
+      world.own.check();
+      await world.clock.pass(0);
+      const change = { action: "setAddress", id: 1, address: "n1:1", instanceId: "" };
+      assert.deepEqual(world.asked, [{ changes: [change], force: false }]);
+      assert.equal(world.lines.length, 1);
+      world.own.check();
+      assert.equal(world.asked.length, 1, "it is right now");
+    }
+  });
+
+  it("is left alone where it is right, by others, and where it is for the operator", () => {
+    const right = new Addressed(configurationOf(memberAt(1, "n1:1")));
+    const other = new Addressed(configurationOf(memberAt(2, "")));
+    const follower = new Addressed(configurationOf(memberAt(1, "")));
+    follower.isLeader = false;
+    const moved = new Addressed(configurationOf(memberAt(1, "elsewhere:9"), memberAt(2, "n2:1")));
+    for (const world of [right, other, follower, moved]) {
+      world.own.check();
+      assert.deepEqual(world.asked, []);
+    }
+  });
+
+  it("is set among several members where none is known", () => {
+    const world = new Addressed(configurationOf(memberAt(1, ""), memberAt(2, "n2:1")));
+    world.own.check();
+    assert.equal(world.asked.length, 1);
+  });
+
+  it("is asked for once at a time, and again while another change is under way", async () => {
+    const world = new Addressed(configurationOf(memberAt(1, "")));
+    world.outcomes.push(new ChangeInProgressError("nothing is committed yet"));
+    world.own.check();
+    world.own.check();
+    await world.clock.pass(0);
+    assert.equal(world.asked.length, 1);
+    await world.clock.pass(RETRY_MS - 1);
+    assert.equal(world.asked.length, 1);
+    await world.clock.pass(1);
+    assert.equal(world.asked.length, 2);
+    await world.clock.pass(0);
+    assert.equal(world.lines.length, 1);
+  });
+
+  it("waits for the next election where it leads no longer", async () => {
+    const world = new Addressed(configurationOf(memberAt(1, "")));
+    world.outcomes.push(new NotLeaderError(null, null));
+    world.own.check();
+    await world.clock.pass(0);
+    await world.clock.pass(10 * RETRY_MS);
+    assert.equal(world.asked.length, 1);
+    world.own.check();
+    assert.equal(world.asked.length, 2);
+  });
+});
+
+describe("checkAdvertised", () => {
+  it("warns of a port at which others do not find the node", async () => {
+    const warnings: string[] = [];
+    const check = async (listens: string): Promise<void> => {
+      const node = {
+        runtime: {
+          clock: new DriverClock(),
+          network: { connect: () => Promise.reject(new NetworkError("ECONNREFUSED", "refused")) },
+        },
+        identity: SAMPLE_IDENTITY,
+        address: "n1:1",
+        port: { address: listens },
+        logger: { warn: (text: string) => void warnings.push(text) },
+      };
+      await checkAdvertised(node as unknown as ThisNode, new AbortController().signal);
+    };
+    // The port is the same: nobody is asked.
+    await check("0.0.0.0:1");
+    assert.deepEqual(warnings, []);
+    await check("0.0.0.0:2");
+    assert.deepEqual(warnings, ["This node is unreachable at its advertised address"]);
+  });
+
+  it("looks no more once the node stops, and warns of nothing", async () => {
+    const folder = mkdtempSync(join(tmpdir(), "raft-advertised-"));
+    // Somebody who takes connections and never says a word.
+    const silent = createServer().listen(0, "127.0.0.1");
+    const taken = once(silent, "connection");
+    await once(silent, "listening");
+    const warnings: string[] = [];
+    const raft = await Raft.start({
+      nodeId: 1,
+      dataPath: join(folder, "data"),
+      listen: "127.0.0.1:0",
+      advertise: `127.0.0.1:${(silent.address() as AddressInfo).port}`,
+      formation: { kind: "bootstrap" },
+      segmentBytes: 64 * 1024,
+      logger: { ...silentLogger, warn: (text) => void warnings.push(text) },
+    });
+    const [connection] = await taken as [Socket];
+    const closed = once(connection.resume(), "close");
+    await raft.stop();
+    await closed;
+    silent.close();
+    rmSync(folder, { recursive: true });
+    assert.deepEqual(warnings.filter((text) => text.includes("is unreachable")), []);
+  });
+});

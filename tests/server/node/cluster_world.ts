@@ -1,0 +1,85 @@
+/**
+ * A simulated cluster, waiting in it, and writing to whoever leads.
+ *
+ * @example
+ * ```ts ignore
+ * const world = new ClusterWorld(1, { nodeCount: 3 });
+ * await world.propose(command);
+ * const first = world.cluster.leader!;
+ * world.cluster.crash(first, "kill");
+ * await world.until(() => ![null, first].includes(world.cluster.leader), "another leader");
+ * ```
+ *
+ * @module
+ */
+import assert from "node:assert/strict";
+import {
+  SimulatedCluster,
+  type SimulatedClusterOptions,
+  type SimulatedNode,
+} from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
+import type { NodeId } from "../../../src/base/types.ts";
+import { drain } from "../../kit/microtask_drain.ts";
+
+const PATIENCE_MS = 30_000;
+
+/** What worlds of a simulated cluster extend; all nodes run from the start. */
+export class ClusterWorld {
+  readonly world: SimulatedWorld;
+  readonly cluster: SimulatedCluster;
+
+  /** Starts the nodes of a cluster. */
+  constructor(seed: number | string, options: Omit<SimulatedClusterOptions, "world">) {
+    this.world = new SimulatedWorld({ seed, drain });
+    this.cluster = new SimulatedCluster({ world: this.world, ...options });
+    this.cluster.startAll();
+  }
+
+  /** The node with this id. */
+  node(id: NodeId): SimulatedNode {
+    const node = this.cluster.nodes.find((one) => one.id === id);
+    assert.ok(node !== undefined, `there is no node ${id}`);
+    return node;
+  }
+
+  /** Runs until the condition holds, which it must. */
+  async until(until: () => boolean, what: string): Promise<void> {
+    const { scheduler } = this.world;
+    await scheduler.run({ untilMs: scheduler.nowMs + PATIENCE_MS, until });
+    assert.deepEqual(this.cluster.defects, []);
+    assert.ok(until(), `in ${PATIENCE_MS} ms not: ${what}`);
+  }
+
+  /** What becomes of a promise while the world runs. */
+  async settle<T>(promise: Promise<T>): Promise<T | Error> {
+    let outcome: { readonly value: T | Error } | null = null;
+    promise.then((value) => outcome = { value }, (error) => outcome = { value: error });
+    await this.until(() => outcome !== null, "an outcome");
+    return outcome!.value;
+  }
+
+  /** What a promise gives while the world runs; it must not fail. */
+  async result<T>(promise: Promise<T>): Promise<T> {
+    const outcome = await this.settle(promise);
+    if (outcome instanceof Error) throw outcome;
+    return outcome;
+  }
+
+  /** Lets time pass, and calls `each` after every event. */
+  async pass(durationMs: number, each: () => void = () => {}): Promise<void> {
+    const { scheduler } = this.world;
+    const until = (): boolean => {
+      each();
+      return false;
+    };
+    await scheduler.run({ untilMs: scheduler.nowMs + durationMs, until });
+    assert.deepEqual(this.cluster.defects, []);
+  }
+
+  /** Has whoever leads take this command. */
+  async propose(command: Uint8Array): Promise<void> {
+    await this.until(() => this.cluster.leader !== null, "a leader");
+    await this.result(this.cluster.leader!.running!.raft.propose(command));
+  }
+}

@@ -1,0 +1,203 @@
+/** The leader's machine dies, so that nothing refuses and nothing answers: when writes go on. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
+import { preloadEtcdPort } from "../../../src/server/library/gateways.ts";
+import { EtcdCall } from "../../../src/tools/simulator/clients/etcd_call.ts";
+import {
+  ETCD_PORT,
+  type SimulatedClusterOptions,
+  type SimulatedNode,
+} from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { PutRequest, PutResponse } from "../../../src/core/wire/etcd/key_value_messages.ts";
+import { sliceOf } from "../../kit/slice.ts";
+import { ClusterWorld } from "./cluster_world.ts";
+
+await preloadEtcdPort();
+
+const ELECTION_TIMEOUT_MS = 1_000;
+const HEARTBEAT_MS = 100;
+const BOUND_MS = 1_300;
+const SEEDS = sliceOf(Array.from({ length: 19 }, (_, at) => at + 1), { oneIn: 19 });
+
+type Shape = Omit<SimulatedClusterOptions, "world">;
+type Write = () => Promise<unknown>;
+
+/** A calm cluster with the usual timers, whose leader is about to die. */
+class DeathWorld extends ClusterWorld {
+  readonly #runtime = this.world.addMachine("client").boot();
+
+  static async calm(seed: number, shape: Shape): Promise<DeathWorld> {
+    const timers = { heartbeatMs: HEARTBEAT_MS, electionTimeoutMs: ELECTION_TIMEOUT_MS };
+    const world = new DeathWorld(seed, { ...timers, ...shape });
+    const { cluster } = world;
+    await world.until(() =>
+      cluster.leader !== null && cluster.leader !== cluster.witness &&
+      cluster.nodes.every(({ watch: { configuration } }) =>
+        configuration?.voters.length === shape.nodeCount && configuration.votersOld.length === 0
+      ), "all vote");
+    // The death comes anywhere between two heartbeats, and a witness rests by then.
+    await world.pass((shape.witness ? 3_000 : 200) + seed * 37 % HEARTBEAT_MS);
+    return world;
+  }
+
+  get nowMs(): number {
+    return this.world.scheduler.nowMs;
+  }
+
+  get leader(): SimulatedNode {
+    return this.cluster.leader!;
+  }
+
+  /** The other servers, in the order of their turns. */
+  get heirs(): SimulatedNode[] {
+    return this.cluster.servers.filter((node) => node !== this.leader);
+  }
+
+  /** Writes by this project's client, which reaches all nodes, or one alone. */
+  writer(only?: SimulatedNode): Write {
+    const { cluster } = this;
+    if (only !== undefined) {
+      const to = cluster.nodes.filter((node) => node !== only).map(({ machine }) => machine.name);
+      this.world.network.cut({ from: ["client"], to });
+    }
+    const endpoints = [cluster.addressOf((only ?? this.leader).id)];
+    const client = new RaftClient(this.#runtime, { endpoints, timeoutMs: 10_000 });
+    const store = new KeyValueClient(client);
+    let count = 0;
+    return async () => assert.equal((await store.increment("n")).value, count += 1, "each once");
+  }
+
+  /** Writes by etcd's API at this node. */
+  etcdWriter({ machine }: SimulatedNode): Write {
+    return async () => {
+      const place = { host: machine.name, port: ETCD_PORT, timeoutMs: 1_000 };
+      const stream = await this.#runtime.network.connect(place);
+      await new Promise((answered, reject) => {
+        new EtcdCall(stream, {
+          ...{ path: "etcdserverpb.KV/Put", request: PutRequest, response: PutResponse, answered },
+          ended: (status) => reject(new Error(`The put ended with ${status}`)),
+        }).send({ key: Uint8Array.of(1) }, { isLast: true });
+      });
+    };
+  }
+
+  /** The milliseconds from the leader's death to the answer to a write that begins `afterMs` in. */
+  async outageMs(write: Write, afterMs = 0): Promise<number> {
+    await this.result(write());
+    const diedMs = this.nowMs;
+    this.cluster.crash(this.leader, "power_loss");
+    await this.pass(afterMs);
+    await this.result(write());
+    return this.nowMs - diedMs;
+  }
+
+  /** Holds that against the bound, and against the promise of those who heard the leader last. */
+  async goesOn(write: Write, afterMs = 0): Promise<void> {
+    const tookMs = await this.outageMs(write, afterMs);
+    const isInTime = tookMs >= ELECTION_TIMEOUT_MS && tookMs <= BOUND_MS;
+    assert.ok(isInTime, `it took ${tookMs} ms with seed ${this.world.prng.seed}`);
+  }
+
+  /** Has what goes from one node to another take so long. */
+  delay(from: SimulatedNode, to: SimulatedNode, delayMs: number): void {
+    const latency = { minMs: delayMs, typicalMs: delayMs, tailChance: 0, tailMs: delayMs };
+    this.world.network.link(from.machine.name, to.machine.name).latency = latency;
+  }
+}
+
+/** A test for each seed. */
+function itWith(name: string, shape: Shape, test: (world: DeathWorld) => Promise<void>): void {
+  it(name, async () => {
+    for (const seed of SEEDS) await test(await DeathWorld.calm(seed, shape));
+  });
+}
+
+const THREE: Shape = { nodeCount: 3 };
+const FIVE: Shape = { nodeCount: 5, leaseReads: true };
+
+describe("the death of the leader's machine holds up writes for 1.3 s at most", () => {
+  itWith("of three voters", THREE, (world) => world.goesOn(world.writer()));
+
+  itWith("of two and a witness", { ...THREE, witness: true }, (world) => {
+    return world.goesOn(world.writer());
+  });
+
+  itWith("of five, where only the last in turn can win", FIVE, async (world) => {
+    const { leader, heirs: [first, second, third, last] } = world;
+    const write = world.writer();
+    await world.result(write());
+    world.cluster.crash(first!, "power_loss");
+    await world.result(write());
+    // It alone gets the entry of a write that the leader takes just before it dies.
+    for (const heir of [second!, third!]) {
+      world.world.network.cut({ from: [leader.machine.name], to: [heir.machine.name] });
+    }
+    const { lastIndex } = leader.watch;
+    const written = write();
+    await world.until(() => last!.watch.lastIndex > lastIndex, "the last has the entry");
+    const diedMs = world.nowMs;
+    world.cluster.crash(leader, "power_loss");
+    await world.result(written);
+    assert.equal(world.leader, last);
+    assert.ok(world.nowMs - diedMs <= BOUND_MS, `it took ${world.nowMs - diedMs} ms`);
+  });
+
+  itWith("where promises end one after the other", { ...THREE, leaseReads: true }, (world) => {
+    world.delay(world.leader, world.heirs[1]!, 30);
+    return world.goesOn(world.writer());
+  });
+
+  itWith("for a write that begins just before the election", THREE, (world) => {
+    return world.goesOn(world.writer(), 1_000);
+  });
+
+  itWith("for a client that reaches one follower only", THREE, (world) => {
+    return world.goesOn(world.writer(world.heirs[1]));
+  });
+
+  itWith("for a client of etcd's API", { ...THREE, answersEtcd: true }, (world) => {
+    return world.goesOn(world.etcdWriter(world.heirs[1]!));
+  });
+});
+
+describe("clients that wait for a leader which stands still", () => {
+  itWith("dial nobody for half a second, and then not all at once", THREE, async (world) => {
+    const { leader, heirs: [heir] } = world;
+    const endpoints = [world.cluster.addressOf(leader.id)];
+    const runtime = world.world.addMachine("crowd").boot();
+    const stores = Array.from(
+      { length: 12 },
+      () => new KeyValueClient(new RaftClient(runtime, { endpoints, timeoutMs: 10_000 })),
+    );
+    const putAll = () => Promise.all(stores.map((store) => store.put("key", "value")));
+    await world.result(putAll());
+    await world.result(putAll());
+    const connected = (): number => heir!.running!.readings().clientConnections;
+    assert.equal(connected(), 0);
+    const { process } = leader.machine.runtime!;
+    process.pause();
+    const written = putAll();
+    await world.pass(450);
+    assert.equal(connected(), 0);
+    const dialedMs: number[] = [];
+    await world.pass(400, () => void (dialedMs[connected()] ??= world.nowMs));
+    assert.equal(connected(), stores.length);
+    const spreadMs = dialedMs[stores.length]! - dialedMs.slice(1).find(Number.isFinite)!;
+    assert.ok(spreadMs > 50, `all have dialed within ${spreadMs} ms`);
+    process.resume();
+    await world.result(written);
+  });
+});
+
+describe("turns after the death of the leader's machine", () => {
+  itWith("split no votes on lines that are longer than a turn", THREE, async (world) => {
+    const { leader, heirs: [first, second] } = world;
+    const { term } = leader.running!.status();
+    world.delay(first!, second!, 80);
+    world.delay(second!, first!, 80);
+    await world.outageMs(world.writer());
+    assert.equal(world.leader.running!.status().term, term + 1);
+  });
+});

@@ -1,0 +1,195 @@
+/** A node lets go of its keys before it restores a snapshot: what is seen of it meanwhile. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { AssertionError } from "../../../src/base/assert.ts";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
+import { SEGMENT_BYTES_MIN } from "../../../src/base/limits.ts";
+import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import type { NodeId } from "../../../src/base/types.ts";
+import { encodeKvCommand, encodeKvWatch } from "../../../src/core/wire/messages/kv_codec.ts";
+import {
+  bytes,
+  EVERYTHING,
+  put,
+  Replica,
+  TestReader,
+  textOf,
+} from "../../core/state_machine/key_value/watched_replica.ts";
+import { ClusterWorld } from "./cluster_world.ts";
+
+/** A store that restores when the test lets it. */
+class HeldStore extends KeyValueStore {
+  override dropsState = true;
+  held: { readonly goOn: () => void; readonly fail: (error: Error) => void } | null = null;
+
+  override async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    await new Promise<void>((goOn, fail) => this.held = { goOn, fail });
+    await super.restoreSnapshot(chunks);
+  }
+}
+
+/** Three nodes, of which one is made to need a snapshot. */
+class BehindWorld extends ClusterWorld {
+  constructor(createMachine?: (id: NodeId) => KeyValueStore) {
+    const often = { snapshotEvery: 10, trailingEntries: 2, segmentBytes: SEGMENT_BYTES_MIN };
+    super(1, { nodeCount: 3, ...often, ...createMachine && { createMachine, mustAgree: true } });
+  }
+
+  /** A follower that has the key "first". */
+  async follower(): Promise<SimulatedNode> {
+    await this.propose(encodeKvCommand(put("first", "old")));
+    const node = this.cluster.nodes.find((one) => one !== this.cluster.leader)!;
+    await this.until(() => node.running?.readings().keys === 1, "the follower has the key");
+    return node;
+  }
+
+  /** A client that reaches this node only. */
+  storeAt(node: SimulatedNode): KeyValueClient {
+    const runtime = this.world.addMachine("client").boot();
+    this.world.network.cut({ from: ["client"], to: this.#othersOf(node) });
+    const endpoints = [this.cluster.addressOf(node.id)];
+    return new KeyValueClient(new RaftClient(runtime, { endpoints, timeoutMs: 60_000 }));
+  }
+
+  #othersOf(node: SimulatedNode): string[] {
+    return this.cluster.nodes.filter((one) => one !== node).map(({ machine }) => machine.name);
+  }
+
+  /** Writes so much without a node that it gets a snapshot next. */
+  async leaveBehind(node: SimulatedNode): Promise<void> {
+    const [own, others] = [[node.machine.name], this.#othersOf(node)];
+    const ways = [{ from: own, to: others }, { from: others, to: own }];
+    for (const way of ways) this.world.network.cut(way);
+    const { raft } = this.cluster.leader!.running!;
+    const isMissed = () => raft.status().members.some(({ reachable }) => !reachable);
+    await this.until(isMissed, "the leader goes on without it");
+    await this.propose(encodeKvCommand(put("first", "new")));
+    for (let at = 0; at < 30; at += 1) {
+      await this.propose(encodeKvCommand(put("large", "v".repeat(8192))));
+    }
+    for (const way of ways) this.world.network.mend(way);
+  }
+}
+
+/** A follower that has dropped its state and waits, and what it said of itself before. */
+async function restoring() {
+  const stores = new Map([1, 2, 3].map((id) => [id, new HeldStore()]));
+  const world = new BehindWorld((id) => stores.get(id)!);
+  const node = await world.follower();
+  const store = stores.get(node.id)!;
+  const client = world.storeAt(node);
+  const watch = client.watch("first", { consistency: "stale" });
+  await world.result(watch.ready());
+  const figures = () => {
+    const { keys, quota, raft } = node.running!.readings();
+    const { lastRevision, keptFrom } = store.history;
+    const { hasNeverHadKey, snapshotBytes } = store;
+    const answers = raft!.rememberedAnswers;
+    return { keys, quota, answers, lastRevision, keptFrom, hasNeverHadKey, snapshotBytes };
+  };
+  const before = figures();
+  await world.leaveBehind(node);
+  await world.until(() => store.held !== null, "the follower restores");
+  assert.throws(() => store.stateHash(), AssertionError);
+  return { world, node, store, client, watch, figures, before };
+}
+
+/** The bytes of a snapshot that is drawn to its end. */
+function drawn(snapshot: Iterator<Uint8Array, void>): number[] {
+  return [...{ [Symbol.iterator]: () => snapshot }].flatMap((chunk) => [...chunk]);
+}
+
+describe("a node that restores a snapshot of the leader", () => {
+  it("drops the store that it has made itself, and not that of a program", async () => {
+    const { prototype } = KeyValueStore;
+    const { dropState } = prototype;
+    let count = 0;
+    prototype.dropState = function (this: KeyValueStore): void {
+      count += 1;
+      dropState.call(this);
+    };
+    try {
+      for (const createMachine of [undefined, () => new KeyValueStore()]) {
+        const world = new BehindWorld(createMachine);
+        const node = await world.follower();
+        await world.leaveBehind(node);
+        await world.until(() => node.running!.readings().keys === 2, "it has caught up");
+        assert.equal(node.running!.readings().raft!.snapshots.received, 1);
+        assert.equal(count, 1);
+      }
+    } finally {
+      prototype.dropState = dropState;
+    }
+  });
+
+  it("tells the figures of before, and has reads and watches wait for the new state", async () => {
+    const { world, store, client, watch, figures, before } = await restoring();
+    const asked = [client.get("first", { consistency: "stale" }), watch.next()] as const;
+    let isAnswered = false;
+    void Promise.race(asked).then(() => isAnswered = true);
+    await world.pass(1_500);
+    assert.equal(isAnswered, false);
+    assert.deepEqual(figures(), before);
+    store.held!.goOn();
+    const [item, change] = await world.result(Promise.all(asked));
+    assert.deepEqual([textOf(item!.value), textOf(change.value!.value)], ["new", "new"]);
+    assert.equal(figures().keys, 2);
+    assert.equal(store.watches.count, 1);
+    assert.ok(figures().answers > before.answers);
+  });
+
+  it("ends where that fails", async () => {
+    const { world, node, store } = await restoring();
+    store.held!.fail(new Error("No such bytes"));
+    await world.world.scheduler.run({ untilMs: world.world.scheduler.nowMs + 100 });
+    assert.equal(node.running, null);
+    assert.match(String(node.lastError), /cannot restore the snapshot: No such bytes/);
+  });
+});
+
+describe("KeyValueStore.dropState", () => {
+  it("keeps no change, and throws where keys would be read", () => {
+    const replica = new Replica();
+    const { store } = replica;
+    const open = () => store.watches.open(encodeKvWatch(EVERYTHING), new TestReader(), 1);
+    open();
+    replica.apply(put("a"), put("a", "w"));
+    store.dropState();
+    assert.equal(store.history.end - store.history.start, 0);
+    const reads = [
+      ...[() => store.query(bytes("")), () => store.leaseOf(bytes("a"))],
+      ...[() => store.stateHash(), () => store.takeSnapshot()],
+      ...[open, () => store.watches.follow(), () => store.watches.catchUp()],
+    ];
+    for (const read of reads) assert.throws(read, /read while a snapshot replaces it/);
+  });
+
+  it("leaves rules, quota and leases in force", () => {
+    const replica = new Replica();
+    const { store } = replica;
+    replica.apply({ type: "leaseGrant", ttlMs: 60_000 });
+    const leaseId = replica.index;
+    replica.apply(
+      put("a", "v".repeat(1_000_000)),
+      { type: "setQuota", quotaBytes: 1_000_000 },
+      { type: "setAccess", rules: [{ name: "app", may: "write", prefix: bytes("") }], revision: 0 },
+    );
+    store.dropState();
+    const command = encodeKvCommand(put("b"));
+    assert.match(store.shortage(command)!.message, /the store is full/);
+    assert.equal(store.access.judgeOf(null).command(command)?.may, "write");
+    assert.ok(store.hasLease(leaseId));
+  });
+
+  it("changes nothing of a snapshot that has begun", () => {
+    const replica = new Replica();
+    const { store } = replica;
+    replica.apply(put("a"), put("b"), put("a", "w"));
+    const wanted = drawn(store.takeSnapshot());
+    const begun = store.takeSnapshot();
+    store.dropState();
+    assert.deepEqual(drawn(begun), wanted);
+  });
+});

@@ -1,0 +1,219 @@
+/** Clusters that are upgraded node by node: when they get the next format, and who is refused. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { BadDataError, DeniedError, RefusedError } from "../../../src/base/errors.ts";
+import { readIdentity } from "../../../src/core/storage/directory/identity_file.ts";
+import { FORMAT_MAX, type NodeId } from "../../../src/base/types.ts";
+import {
+  addressOf,
+  change,
+  MembershipWorld,
+  type MemberStart,
+} from "./cluster/membership_world.ts";
+
+const PEERS = [1, 2, 3].map((id) => ({ id, address: addressOf(id) }));
+const FOUNDING: MemberStart = { formation: { kind: "peers", peers: PEERS } };
+/** As 0.1.0. */
+const OLDER: MemberStart = { formatMax: 1 };
+const NEWEST_TWICE = `${FORMAT_MAX},${FORMAT_MAX}`;
+
+/** Three nodes that found a cluster, each started in its own way. */
+async function founded(seed: string, ...ways: readonly MemberStart[]): Promise<MembershipWorld> {
+  const world = new MembershipWorld(seed);
+  for (const { id } of PEERS) world.start(id, { ...FOUNDING, ...ways[id - 1] });
+  await world.settled([1, 2, 3]);
+  await world.pass(1_000);
+  return world;
+}
+
+/** Starts a node again in another way, and waits until all work together. */
+async function restart(world: MembershipWorld, id: NodeId, way: MemberStart = {}): Promise<void> {
+  world.start(id, way);
+  await world.settled([1, 2, 3]);
+  // Long enough for every node to say hello to whoever leads now, and to apply everything.
+  await world.pass(3_000);
+  await world.works([1, 2, 3]);
+}
+
+function formatsOf(world: MembershipWorld, ids: readonly NodeId[] = [1, 2, 3]): number[] {
+  return ids.map((id) => world.node(id).raft!.status().format);
+}
+
+function waits(world: MembershipWorld): [NodeId, string][] {
+  return world.leader!.raft!.status().formatWaits.map(({ id, reason }) => [id, reason]);
+}
+
+describe("the format of a cluster", () => {
+  it("is the newest from the first election on where all founders read it", async () => {
+    const world = await founded("new");
+    assert.deepEqual(formatsOf(world), [FORMAT_MAX, FORMAT_MAX, FORMAT_MAX]);
+    const { configurationIndex, commitIndex } = world.leader!.raft!.status();
+    assert.equal(configurationIndex, 2, "in the place of the first no-op");
+    assert.equal(commitIndex, 2, "so that no index moves");
+    world.kill(1);
+    const runtime = world.node(1).machine.boot();
+    assert.equal((await world.result(readIdentity(runtime, "/data"))).formatVersion, FORMAT_MAX);
+  });
+
+  it("is that of a founder alone from the first entry on", async () => {
+    const world = await MembershipWorld.grown("alone", 1);
+    const { format, configurationIndex } = world.leader!.raft!.status();
+    assert.deepEqual([format, configurationIndex], [FORMAT_MAX, 1]);
+  });
+
+  it("rises with the last of the members that is upgraded, and not before", async () => {
+    const world = await founded("upgrade", OLDER, OLDER, OLDER);
+    await restart(world, 1);
+    await restart(world, 2);
+    assert.deepEqual(formatsOf(world), [1, 1, 1]);
+    if (world.leader!.id === 3) await world.result(world.leader!.raft!.transferLeadership(1));
+    await world.until(() => world.leader !== null && waits(world).length === 1);
+    assert.deepEqual(waits(world), [[3, "it runs an older raft release: upgrade it"]]);
+    await restart(world, 3);
+    assert.deepEqual(formatsOf(world), [FORMAT_MAX, FORMAT_MAX, FORMAT_MAX]);
+    assert.deepEqual(waits(world), []);
+  });
+
+  it("waits for who is away, and for learners", async () => {
+    const world = await founded("away", {}, OLDER, OLDER);
+    await restart(world, 2);
+    world.kill(3);
+    await world.pass(10_000);
+    assert.deepEqual(formatsOf(world, [1, 2]), [1, 1]);
+    assert.match(String(waits(world)), /^3,it is not connected/);
+    world.start(4, { ...OLDER, formation: joining(true) });
+    await world.until(() => world.leader?.raft?.status().members.length === 4);
+    await world.change(change("remove", 3));
+    await world.settled([1, 2], [4]);
+    await world.pass(3_000);
+    assert.deepEqual(formatsOf(world, [1, 2]), [1, 1]);
+    world.start(4);
+    await world.until(() => formatsOf(world, [1, 2]).join() === NEWEST_TWICE);
+  });
+
+  it("is in the data directory before anything of it is in the log", async () => {
+    const world = await founded("order", {}, {}, { holdFormat: true });
+    const { disk } = world.start(3).machine;
+    const calm = disk.faults.metadataLatency;
+    disk.faults.onCall = ({ kind, path }) => {
+      const isIdentity = kind === "open" && path.endsWith("/identity.new");
+      if (isIdentity) disk.faults.metadataLatency = { ...calm, tailChance: 1, tailMs: 3_600_000 };
+      return "ok";
+    };
+    await world.until(() => formatsOf(world, [1, 2]).join() === NEWEST_TWICE);
+    const { configurationIndex } = world.leader!.raft!.status();
+    await world.pass(5_000);
+    const matchIndex = world.leader!.raft!.status().members[2]!.matchIndex;
+    assert.ok(matchIndex < configurationIndex, `${matchIndex} of ${configurationIndex} is durable`);
+    Object.assign(disk.faults, { onCall: null, metadataLatency: calm });
+    await restart(world, 3);
+  });
+
+  it("stays while one node holds it, so that the others can go back", async () => {
+    const world = await founded("hold", OLDER, OLDER, OLDER);
+    await restart(world, 1, { holdFormat: true });
+    await restart(world, 2);
+    await restart(world, 3);
+    assert.deepEqual(formatsOf(world), [1, 1, 1]);
+    await restart(world, 2, OLDER);
+    await restart(world, 1, OLDER);
+    await restart(world, 1);
+    await restart(world, 2);
+    assert.deepEqual(formatsOf(world), [FORMAT_MAX, FORMAT_MAX, FORMAT_MAX]);
+  });
+
+  it("locks older programs out once it has risen, and tells them the way out", async () => {
+    const world = await founded("after");
+    const older = world.start(3, OLDER);
+    await world.until(() => older.ended !== null);
+    assert.ok(older.ended!.error instanceof BadDataError);
+    assert.match(
+      older.failure,
+      new RegExp(
+        `its format version is ${FORMAT_MAX}, but this program supports only versions up to 1`,
+      ),
+    );
+    const joiner = world.start(4, { ...OLDER, formation: joining(false) });
+    await world.until(() => joiner.ended !== null);
+    assert.ok(joiner.ended!.error instanceof DeniedError);
+    assert.match(
+      joiner.failure,
+      /Node 4 runs an older raft.*start it with the release that the other/,
+    );
+    await restart(world, 3);
+  });
+
+  it("is kept from who went back to an older program while the others heard of it", async () => {
+    const world = await founded("went back", {}, {}, { holdFormat: true });
+    if (world.leader!.id !== 1) await world.result(world.leader!.raft!.transferLeadership(1));
+    await world.until(() => world.leader?.id === 1);
+    await world.pass(1_000);
+    world.cut(1, [2]);
+    world.start(3);
+    await world.until(() => formatsOf(world, [1])[0] === FORMAT_MAX);
+    const older = world.start(3, OLDER);
+    await world.pass(100);
+    world.cut(1, [2], true);
+    await world.until(() => formatsOf(world, [2])[0] === FORMAT_MAX);
+    world.kill(1);
+    await world.pass(5_000);
+    assert.equal(older.failure, "");
+    assert.deepEqual(formatsOf(world, [2, 3]), [FORMAT_MAX, 1]);
+    world.start(1);
+    await restart(world, 3);
+  });
+
+  it("rises without the last older member once that one knows that it was removed", async () => {
+    const world = await founded("removed", {}, {}, OLDER);
+    if (world.leader!.id === 3) await world.result(world.leader!.raft!.transferLeadership(1));
+    await world.until(() => world.leader !== null && world.leader.id !== 3);
+    await world.change(change("remove", 3));
+    await world.until(() => world.node(3).ended !== null);
+    assert.match(world.node(3).failure, /Node 3 was removed from its cluster/);
+    await world.until(() => formatsOf(world, [1, 2]).join() === NEWEST_TWICE);
+  });
+
+  it("is not asked to hold what a member cannot read: that is refused by name", async () => {
+    const world = await founded("command", {}, {}, { holdFormat: true });
+    const { machine } = world.leader!.counter;
+    const formatOf = ([first]: Uint8Array) => first === 7 ? 2 : 1;
+    Object.assign(machine, { formatOf, formatOfQuery: formatOf });
+    const { raft } = world.leader!;
+    for (const asked of [raft!.propose(Uint8Array.of(7)), raft!.query(Uint8Array.of(7))]) {
+      await assert.rejects(world.result<unknown>(asked), (error) => {
+        assert.ok(error instanceof RefusedError);
+        assert.match(error.message, /node 3: it is configured to block format upgrades/);
+        assert.deepEqual(error.fix, ["start node 3 without holdFormat"]);
+        return true;
+      });
+    }
+    await world.works([1, 2, 3]);
+  });
+
+  it("is told to the machine at the same entry everywhere, also by a snapshot", async () => {
+    const world = await founded("machine", {}, {}, OLDER);
+    const told = new Map<NodeId, string[]>();
+    const listen = (id: NodeId) => {
+      const { machine } = world.node(id).counter;
+      told.set(id, []);
+      const note = (format: number) => told.get(id)!.push(`${format} at ${world.node(id).sum}`);
+      Object.assign(machine, { useFormat: note });
+    };
+    for (const id of [1, 2]) listen(id);
+    await world.works([1, 2, 3]);
+    world.start(3);
+    listen(3);
+    await world.until(() => [...told.values()].every((lines) => lines.length > 0));
+    assert.equal(new Set([...told.values()].map(String)).size, 1, JSON.stringify([...told]));
+    await world.works([1, 2, 3]);
+    await world.result(world.node(2).raft!.triggerSnapshot());
+    world.start(2);
+    listen(2);
+    await world.settled([1, 2, 3]);
+    assert.match(told.get(2)!.join(), new RegExp(`^${FORMAT_MAX} at `));
+  });
+});
+
+function joining(learner: boolean): MemberStart["formation"] & object {
+  return { kind: "join", endpoints: [addressOf(1), addressOf(2)], learner };
+}

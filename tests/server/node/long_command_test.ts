@@ -1,0 +1,140 @@
+/** A command that takes longer than an election: nodes go on, and nobody sees half of it. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import type { NodeId } from "../../../src/base/types.ts";
+import { ClusterWorld } from "./cluster_world.ts";
+
+const ELECTION_TIMEOUT_MS = 200;
+const KEYS = 100;
+
+function textOf(bytes: Uint8Array): string {
+  return new TextDecoder().decode(bytes);
+}
+
+/** Nodes whose stores do one step at once, and whose other events take milliseconds. */
+class SlowWorld extends ClusterWorld {
+  readonly stores: Map<NodeId, KeyValueStore>;
+
+  constructor(seed: number) {
+    const stores = new Map<NodeId, KeyValueStore>();
+    super(seed, {
+      nodeCount: 3,
+      ...{ heartbeatMs: 50, electionTimeoutMs: ELECTION_TIMEOUT_MS },
+      createMachine: (id) => {
+        const store = new KeyValueStore();
+        store.stepsAtOnce = 1;
+        stores.set(id, store);
+        return store;
+      },
+      mustAgree: true,
+    });
+    this.stores = stores;
+  }
+
+  /** Whether a node has deleted some of the keys, and others not. */
+  isWithin(id: NodeId, changesBefore: number): boolean {
+    const deleted = this.stores.get(id)!.history.end - changesBefore;
+    return deleted > KEYS / 4 && deleted < KEYS / 2;
+  }
+}
+
+describe("a command that is applied in parts", () => {
+  it("holds up no heartbeat, and no read, watch, snapshot or restart sees half of it", async () => {
+    const world = new SlowWorld(1);
+    await world.until(() => world.cluster.leader !== null, "a leader");
+    const leader = world.cluster.leader!;
+    const { raft } = leader.running!;
+    const store = new KeyValueClient(raft);
+    for (let i = 0; i < KEYS; i += 1) await world.result(store.put(`key/${i}`, "1"));
+    const { term } = raft.status();
+    const [first] = world.cluster.nodes.filter((node) => node !== leader);
+    for (const { machine } of world.cluster.nodes) machine.clock.latenessMs = 10;
+
+    const startMs = world.world.scheduler.nowMs;
+    const { end } = world.stores.get(leader.id)!.history;
+    const deleted = store.deletePrefix("key/");
+    await world.until(() => world.isWithin(leader.id, end), "half of the work");
+    // Whoever asks now hears of the state before, or of that behind it.
+    assert.equal(raft.readings().keys, KEYS);
+    const stale = store.list("key/", { consistency: "stale" });
+    const snapshot = raft.triggerSnapshot();
+    await world.until(() => world.isWithin(first!.id, end), "half of it at a follower");
+    world.cluster.crash(first!, "kill");
+    world.cluster.start(first!);
+
+    assert.equal((await world.result(deleted)).count, KEYS);
+    assert.ok(world.world.scheduler.nowMs - startMs > 2 * ELECTION_TIMEOUT_MS);
+    assert.equal((await world.result(stale)).items.length, 0);
+    assert.equal((await world.result(snapshot)).meta.lastIncludedIndex, raft.status().appliedIndex);
+    assert.equal(raft.status().term, term, "no other node stood for election");
+    assert.equal(raft.status().role, "leader");
+  });
+});
+
+describe("a watch", () => {
+  it("hears of a long command little by little, and of all before the next one", async () => {
+    const world = new ClusterWorld(3, { nodeCount: 1 });
+    await world.until(() => world.cluster.leader !== null, "a leader");
+    const { raft } = world.cluster.leader!.running!;
+    const store = new KeyValueClient(raft);
+    // Each entry has the changes before it forgotten.
+    await world.settle(store.keepHistory({ changesMax: 0, bytesMax: 0 }));
+    const count = 3_000;
+    for (let at = 0; at < count; at += 100) {
+      const then = Array.from({ length: 100 }, (_, i) => ({ put: `key/${at + i}`, value: "1" }));
+      await world.settle(store.transaction({ then }));
+    }
+    const watch = store.watchPrefix("key/");
+    await world.settle(watch.ready());
+    const written = Promise.all([store.deletePrefix("key/"), store.put("key/last", "1")]);
+    const { watches } = raft.readings();
+    let [told, mostAtOnce] = [0, 0];
+    await world.until(() => {
+      mostAtOnce = Math.max(mostAtOnce, watches!.toldCount - told);
+      told = watches!.toldCount;
+      return told > count;
+    }, "all is told");
+    assert.ok(mostAtOnce < count / 2, `${mostAtOnce} changes in one turn`);
+    await world.settle(written);
+    const heard = new Set<string>();
+    while (!heard.has("put key/last")) {
+      const next = await world.settle(watch.next());
+      assert.ok(!(next instanceof Error), `${next}`);
+      heard.add(`${next.value!.op} ${textOf(next.value!.key)}`);
+    }
+    assert.equal(heard.size, count + 1);
+    watch.close();
+  });
+});
+
+describe("a read that is answered in parts", () => {
+  it("is of one moment, and writes go on behind it", async () => {
+    const world = new SlowWorld(2);
+    await world.until(() => world.cluster.leader !== null, "a leader");
+    const store = new KeyValueClient(world.cluster.leader!.running!.raft);
+    for (let i = 0; i < KEYS; i += 1) await world.result(store.put(`key/${i}`, "1"));
+    for (const { machine } of world.cluster.nodes) machine.clock.latenessMs = 10;
+    // At each moment one of the two is there; whoever walks while they change may miss both.
+    await world.result(store.put("first", "1"));
+    let isOver = false;
+    const write = async (): Promise<number> => {
+      for (let round = 1;; round += 1) {
+        for (const [next, former] of [["last", "first"], ["first", "last"]] as const) {
+          await store.put(next, "1");
+          await store.delete(former);
+        }
+        if (isOver) return round;
+      }
+    };
+    const writing = write();
+    for (let i = 0; i < 8; i += 1) {
+      const { items } = await world.result(store.list());
+      const names = items.map(({ key }) => textOf(key)).filter((name) => !name.startsWith("key/"));
+      assert.ok(names.length > 0, "a list has neither");
+    }
+    isOver = true;
+    assert.ok(await world.result(writing) > 1);
+  });
+});

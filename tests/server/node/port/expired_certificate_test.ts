@@ -1,0 +1,246 @@
+/** Certificates that have ended, at every port of a node, with the TLS of the runtime at hand. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { connect } from "node:tls";
+import { promisify } from "node:util";
+import { Raft, RaftPort } from "../../../../mod.ts";
+import { joinBytes } from "../../../../src/base/bytes.ts";
+import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
+import { servePages } from "../../../../src/server/pages/page_server.ts";
+import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
+import type { TimerHandle } from "../../../../src/base/runtime/runtime.ts";
+import { SystemClock } from "../../../../src/base/runtime/system_clock.ts";
+import { Credentials } from "../../../../src/core/transport/credentials.ts";
+import { helloOfClient } from "../../../../src/core/transport/dial.ts";
+import { encodeGreeting } from "../../../../src/core/wire/messages/hello_codec.ts";
+import { type CertificateTexts, TestAuthority } from "../../../e2e/kit/certificates.ts";
+import { blockOf, bytesOf, frameOf } from "../../gateways/http/http2_peer.ts";
+
+const DAY_MS = 86_400_000;
+const HOST = "127.0.0.1";
+/** What each port says to one who is let in. */
+const WELCOME = "welcome|etcdcluster";
+const ANSWER = `${WELCOME}|the certificate of [ -~]*`;
+
+/** Real time, but for timers of days, which fire when the test says so. */
+class SkippingClock extends SystemClock {
+  readonly #long = new Set<{ callback: () => void; delayMs: number }>();
+
+  override setTimer(callback: () => void, delayMs: number): TimerHandle {
+    if (delayMs < DAY_MS) return super.setTimer(callback, delayMs);
+    const timer = { callback, delayMs };
+    this.#long.add(timer);
+    return timer;
+  }
+
+  override clearTimer(timer: TimerHandle): void {
+    if (!this.#long.delete(timer as never)) super.clearTimer(timer);
+  }
+
+  skip(days: number): void {
+    for (const timer of [...this.#long].sort((a, b) => a.delayMs - b.delayMs)) {
+      if (timer.delayMs <= days * DAY_MS && this.#long.delete(timer)) timer.callback();
+    }
+  }
+}
+
+/** A port, and what is said there first. */
+interface Door {
+  readonly port: number;
+  readonly question: Uint8Array;
+}
+
+const ours = await TestAuthority.create();
+const own = await ours.issue({ name: "node-1", isForServers: true });
+const HELLO = encodeGreeting({
+  type: "hello",
+  hello: helloOfClient({ clusterId: "", clusterName: "welcome" }),
+});
+const GET = bytesOf("GET /version HTTP/1.1\r\nHost: a\r\n\r\n");
+const GET_2 = joinBytes([
+  PREFACE,
+  frameOf(FrameType.settings, 0),
+  frameOf(
+    FrameType.headers,
+    1,
+    blockOf([[":method", "GET"], [":scheme", "https"], [":path", "/version"]]),
+    Flag.endHeaders | Flag.endStream,
+  ),
+]);
+
+/** Every kind of port; they trust the authority of the node, and these. */
+async function openDoors(authorities: readonly string[]) {
+  const directory = mkdtempSync(join(tmpdir(), "raft-expired-"));
+  const write = (others: readonly string[]): void => {
+    const ca = [own.ca, ...others].join("\n");
+    const files = { "ca.crt": ca, "node.crt": own.certificate, "node.key": own.key };
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
+  };
+  write(authorities);
+  const clock = new SkippingClock();
+  const { name, version, network, files, random } = await detectRuntime();
+  const runtime = { name, version, network, files, random, clock };
+  const shared = { runtime, nodeId: 1, listen: `${HOST}:0`, tls: { directory } };
+  const formation = { kind: "bootstrap" } as const;
+  const cluster = { clusterName: "welcome", formation, segmentBytes: 64 * 1024 };
+  const etcd = { host: HOST, port: 0 };
+  const node = await Raft.start({ ...shared, ...cluster, dataPath: join(directory, "1"), etcd });
+  const port = await RaftPort.open(shared);
+  const group = await Raft.start({ port, ...cluster, dataPath: join(directory, "2") });
+  let pagesAsked = (): Promise<void> => Promise.resolve();
+  const pages = await servePages({ host: HOST, port: 0 }, {
+    ...runtime,
+    tls: new Credentials({ directory }, { ...runtime, holder: "node" }),
+    answer: async (_, { certificate }) => {
+      await pagesAsked();
+      const body = "reason" in certificate! ? certificate.reason : "welcome";
+      return { status: 200, contentType: "text/plain", body, isAskedOften: true };
+    },
+  });
+  await Promise.all([node, group].map((one) => one.ready("leader", { timeoutMs: 30_000 })));
+  const portOf = (address: string | null): number => Number(address!.split(":")[1]);
+  return {
+    clock,
+    doors: [
+      { port: portOf(node.address), question: HELLO },
+      { port: portOf(port.address), question: HELLO },
+      { port: portOf(node.etcdAddress), question: GET },
+      { port: portOf(node.etcdAddress), question: GET_2 },
+      { port: pages.port, question: GET },
+    ],
+    holdPages: (asked: () => Promise<void>): void => void (pagesAsked = asked),
+    trust: async (others: readonly string[]): Promise<void> => {
+      write(others);
+      await Promise.all([node.renewCertificate(), group.renewCertificate()]);
+    },
+    [Symbol.asyncDispose]: async (): Promise<void> => {
+      await Promise.all([node.stop(), port.stop(), pages.close()]);
+      rmSync(directory, { recursive: true });
+    },
+  };
+}
+
+/** Asks at each door, and says what it heard. It runs on Node: a dialer on Deno resumes nothing. */
+const VISITOR = `
+  const { visits, answer } = JSON.parse(process.argv[1]);
+  Promise.all(visits.map(({ question, session, ...options }) => new Promise((resolve, reject) => {
+    const socket = require("node:tls").connect(
+      { ...options, session: session && Buffer.from(session, "base64") },
+      () => socket.write(Buffer.from(question, "base64")),
+    );
+    let heard = "";
+    socket.on("error", reject).on("session", (given) => session = given.toString("base64"));
+    socket.on("data", (chunk) => RegExp(answer).test(heard += chunk) && socket.destroy());
+    socket.on("close", () => resolve({ heard: RegExp(answer).exec(heard)?.[0], session }));
+  }))).then((all) => console.log(JSON.stringify(all)));
+`;
+
+/** Somebody who resumes the session that each door has given last, where it gives one. */
+interface Visitor {
+  readonly texts: CertificateTexts;
+  sessions?: readonly (string | undefined)[];
+}
+
+/** Has each of them connect at each door, and hear the same at all. */
+async function visit(
+  doors: readonly Door[],
+  wanted: readonly (readonly [Visitor, RegExp])[],
+): Promise<void> {
+  const visits = wanted.flatMap(([{ texts: { certificate: cert, key }, sessions }]) =>
+    doors.map(({ port, question }, at) => ({
+      ...{ host: HOST, port, ca: own.ca, cert, key, session: sessions?.[at] },
+      question: Buffer.from(question).toString("base64"),
+    }))
+  );
+  const input = JSON.stringify({ visits, answer: ANSWER });
+  const { stdout } = await promisify(execFile)("node", ["-e", VISITOR, input]);
+  const all: { heard: string; session?: string }[] = JSON.parse(stdout);
+  for (const [visitor, words] of wanted) {
+    const answers = all.splice(0, doors.length);
+    for (const [at, { heard }] of answers.entries()) assert.match(`${at}: ${heard}`, words);
+    visitor.sessions = answers.map(({ session }) => session);
+  }
+}
+
+/** Does something while the clock by which handshakes are judged is so many days ahead. */
+async function later(days: number, act: () => Promise<void>): Promise<void> {
+  const { now } = Date;
+  Date.now = () => now() + days * DAY_MS;
+  try {
+    await act();
+  } finally {
+    Date.now = now;
+  }
+}
+
+const brief = await TestAuthority.create({ name: "brief", toDays: 30 });
+/** Each chain ends in 30 days, at another place. */
+const ending = [
+  await ours.issue({ name: "alice", toDays: 30 }),
+  await (await ours.intermediate(30)).issue({ name: "bob" }),
+  await brief.issue({ name: "carol" }),
+];
+const LET_IN = RegExp(WELCOME);
+
+describe("every port of a node", () => {
+  it("judges the dates of a chain, and its issuer, on new and on resumed connections", async () => {
+    const former = await TestAuthority.create({ name: "former" });
+    const removed: Visitor = { texts: await former.issue({ name: "dave" }) };
+    const unfit: Visitor = { texts: await (await TestAuthority.create()).issue({ name: "eve" }) };
+    // Of the right authority, and refused for what the runtime alone looks at.
+    const misused: Visitor = { texts: await ours.issue({ name: "gus", isForClients: false }) };
+    const stays: Visitor = { texts: await ours.issue({ name: "fred" }) };
+    const visitors = ending.map((texts): Visitor => ({ texts }));
+    await using world = await openDoors([brief.ca, removed.texts.ca]);
+    const foreign = /none of the trusted authorities/;
+    const welcome = [...visitors, removed, stays].map((one) => [one, LET_IN] as const);
+    await visit(world.doors, [...welcome, [unfit, foreign], [misused, /lacks clientAuth/]]);
+    await world.trust([brief.ca]);
+    await visit(world.doors, [[removed, foreign], [unfit, foreign], [misused, /lacks clientAuth/], [
+      stays,
+      LET_IN,
+    ]]);
+    const fresh = ending.map((texts): Visitor => ({ texts }));
+    const refused = [...visitors, ...fresh].map((one) => [one, /expired/] as const);
+    await later(31, () => visit(world.doors, [...refused, [stays, LET_IN]]));
+    // The certificate of an authority that was renewed may stay in the list.
+    const renewed = await TestAuthority.create({ name: "brief", renews: brief });
+    await world.trust([brief.ca, renewed.ca]);
+    await later(31, () => visit(world.doors, [[visitors[2]!, LET_IN]]));
+  });
+
+  it("ends a connection with the first certificate of its chain", async () => {
+    await using world = await openDoors([brief.ca]);
+    let release = (): void => {};
+    const released = new Promise<void>((resolve) => release = resolve);
+    const open = async ({ port, question }: Door, texts: CertificateTexts) => {
+      const { certificate: cert, key } = texts;
+      const socket = connect({ host: HOST, port, ca: own.ca, cert, key });
+      let heard = "";
+      const closed = once(socket, "close").then(() => heard);
+      await new Promise<void>((resolve) => {
+        socket.on("secureConnect", () => socket.write(question));
+        socket.on("data", (chunk) => LET_IN.test(heard += chunk) && resolve());
+        // The answer of the pages is under way when the certificate ends.
+        if (port !== world.doors.at(-1)!.port) return;
+        world.holdPages(() => (resolve(), released));
+      });
+      return { closed };
+    };
+    const connections = [];
+    for (const texts of ending) {
+      for (const door of world.doors) connections.push(await open(door, texts));
+    }
+    world.clock.skip(30);
+    release();
+    const heard = await Promise.all(connections.map(({ closed }) => closed));
+    const told = [/expired at/, /expired at/, LET_IN, /expired at/, /connection: close[^]*welcome/];
+    for (const [at, text] of heard.entries()) assert.match(text, told[at % told.length]!);
+  });
+});

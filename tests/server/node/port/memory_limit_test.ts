@@ -1,0 +1,40 @@
+/** Thousands of connections, each within its own bounds. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { CLIENTS_HELD_BYTES_MAX } from "../../../../src/base/limits.ts";
+import { type Holder, MemoryLimit } from "../../../../src/server/node/port/memory_limit.ts";
+import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
+import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { DriverClock } from "../../../core/driver/driver_world.ts";
+
+const TENTH = CLIENTS_HELD_BYTES_MAX / 10;
+
+describe("MemoryLimit", () => {
+  it("takes the largest connections from the client that holds most, and no more", async () => {
+    const clock = new DriverClock();
+    const reports = new LimitReports(clock, silentLogger);
+    const names: string[] = [];
+    const limit = new MemoryLimit(clock, reports);
+    const connect = (clientName: string, tenths: number): void => {
+      const holder: Holder = {
+        clientName,
+        heldBytes: tenths * TENTH,
+        cut: () => {
+          limit.delete(holder);
+          names.push(`${clientName} ${tenths}`);
+        },
+      };
+      limit.add(holder);
+      limit.begin();
+    };
+    connect("careful", 4);
+    for (const tenths of [1, 2, 3]) connect("greedy", tenths);
+    await clock.pass(1_000);
+    assert.deepEqual([names, limit.isReached], [[], false], "all of it is allowed");
+    connect("greedy", 1);
+    assert.equal(limit.isReached, true);
+    await clock.pass(1_000);
+    assert.deepEqual(names, ["greedy 3"]);
+    assert.equal(reports.counts["bytes_of_clients"], 1);
+  });
+});

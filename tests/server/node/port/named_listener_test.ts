@@ -1,0 +1,160 @@
+/** Listening on names: `localhost`, and a machine's own name where that leads to loopback. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { ROUTE_KEPT_MS, ROUTE_RETRY_MS } from "../../../../src/base/limits.ts";
+import { NamedListener, type Opened } from "../../../../src/server/node/port/named_listener.ts";
+import { TransportWorld } from "../../../core/transport/transport_world.ts";
+import { FakeMachine } from "./fake_machine.ts";
+
+class NameWorld extends TransportWorld {
+  readonly machine = new FakeMachine();
+  readonly exposed: string[] = [];
+  /** Warnings and errors. */
+  readonly said: string[] = [];
+  readonly #clock = this.boot(1).clock;
+
+  constructor() {
+    super("names");
+  }
+
+  get listening(): string[] {
+    return [...this.machine.listening];
+  }
+
+  /** Listens on port 7, as the node that is known at `own` among these. */
+  async listen(
+    host: string,
+    { nodes = [], own = `${host}:7`, port = 7 }: { nodes?: string[]; own?: string; port?: number },
+  ): Promise<NamedListener<Opened>> {
+    const say = (message: string): void => void this.said.push(message);
+    const logger = { debug: () => {}, info: () => {}, warn: say, error: say };
+    const { open, routes } = this.machine;
+    const options = { open, routes, clock: this.#clock, logger };
+    const listener = await NamedListener.open({ host, port }, options);
+    listener.onExposed((address) => this.exposed.push(address));
+    const following = listener.follow({ own, all: () => [own, ...nodes] });
+    await this.pass(ROUTE_RETRY_MS + 1);
+    await following;
+    return listener;
+  }
+}
+
+describe("NamedListener", () => {
+  it("takes both loopbacks for localhost, on one port, as far as there are two", async () => {
+    const world = new NameWorld();
+    const listener = await world.listen("localhost", { port: 0, nodes: ["n2:7"] });
+    assert.deepEqual(world.listening, ["127.0.0.1:40000", "[::1]:40000"]);
+    assert.equal(listener.address, "localhost:40000");
+    await listener.close();
+    world.machine.addresses = ["127.0.0.1"];
+    await world.listen("localhost", {});
+    assert.deepEqual([world.listening, world.exposed, world.said], [["127.0.0.1:7"], [], []]);
+  });
+
+  it("takes neither where another program has one", async () => {
+    const world = new NameWorld();
+    world.machine.listening.add("[::1]:7");
+    await assert.rejects(world.listen("localhost", {}), { code: "EADDRINUSE" });
+    assert.deepEqual(world.listening, ["[::1]:7"]);
+  });
+
+  it("listens toward the others, and on no other interface", async () => {
+    const world = new NameWorld();
+    const listener = await world.listen("n1", { nodes: ["n2:7", "n3:7", "10.0.0.4:7"] });
+    assert.deepEqual(world.listening, ["127.0.1.1:7", "10.0.0.1:7", "[fd00::1]:7"]);
+    assert.deepEqual([world.exposed, world.said], [["10.0.0.1:7", "[fd00::1]:7"], []]);
+    await listener.close();
+    await world.pass(2 * ROUTE_KEPT_MS);
+    assert.deepEqual(world.listening, []);
+  });
+
+  it("stays on loopback where that was meant, or all nodes are there", async () => {
+    const far = { nodes: ["n2:7"] };
+    for (
+      const [host, options] of [
+        ["127.0.1.1", far],
+        ["ip6-localhost", far],
+        ["n1", { ...far, own: "proxy:7" }],
+        ["n1", { nodes: ["n1:8", "localhost:9"] }],
+      ] as const
+    ) {
+      const world = new NameWorld();
+      await world.listen(host, { ...options, nodes: [...options.nodes] });
+      assert.deepEqual([world.listening.length, world.exposed, world.said], [1, [], []], host);
+    }
+  });
+
+  it("takes no other address of its name than that toward the others", async () => {
+    for (const nodes of [[], ["n2:7"]]) {
+      const world = new NameWorld();
+      world.machine.names["n1"] = ["127.0.1.1", "10.9.0.1"];
+      await world.listen("n1", { nodes });
+      assert.deepEqual(world.exposed, nodes.map(() => "10.0.0.1:7"));
+    }
+  });
+
+  it("takes no public address for a node that has a private one", async () => {
+    const exposed = async (addresses: string[]): Promise<string[]> => {
+      const world = new NameWorld();
+      world.machine.addresses = [...world.machine.addresses, "203.0.113.5"];
+      world.machine.names["far"] = addresses;
+      world.machine.routes.sourceFor = () => Promise.resolve("203.0.113.5");
+      await world.listen("n1", { nodes: ["far:7"] });
+      return world.exposed;
+    };
+    for (const own of ["10.8.0.2", "172.31.0.2", "192.168.1.2", "100.64.0.2", "fd12::2"]) {
+      assert.deepEqual(await exposed([own, "198.51.100.2"]), [], own);
+    }
+    assert.deepEqual(await exposed(["172.32.0.2"]), ["203.0.113.5:7"]);
+  });
+
+  it("does not move to another interface where the way to a node is down", async () => {
+    const world = new NameWorld();
+    await world.listen("n1", { nodes: ["n2:7"] });
+    world.machine.routes.sourceFor = () => Promise.resolve("10.9.0.1");
+    await world.pass(2 * ROUTE_KEPT_MS);
+    assert.deepEqual(world.exposed, ["10.0.0.1:7"]);
+  });
+
+  it("takes no address that only the resolver for dials gives the name", async () => {
+    const world = new NameWorld();
+    world.machine.routes.lookUp = () => Promise.resolve(["::1", "10.0.0.1"]);
+    await world.listen("ip6-localhost", {});
+    assert.deepEqual(world.listening, ["[::1]:7"]);
+  });
+
+  it("waits for names, outlasts their failure, and follows the way to them", async () => {
+    const world = new NameWorld();
+    const { names } = world.machine;
+    await world.listen("n1", { nodes: ["late:7"] });
+    assert.match(world.said.join(), /^Other machines cannot reach this node/);
+    assert.deepEqual(world.exposed, []);
+    names["late"] = ["10.0.0.5"];
+    await world.pass(2 * ROUTE_RETRY_MS);
+    delete names["late"];
+    await world.pass(2 * ROUTE_KEPT_MS);
+    assert.deepEqual(world.listening, ["127.0.1.1:7", "10.0.0.1:7"]);
+    names["late"] = ["10.9.0.5"];
+    await world.pass(2 * ROUTE_KEPT_MS);
+    assert.deepEqual(world.listening, ["127.0.1.1:7", "10.9.0.1:7"]);
+  });
+
+  it("is not held up by a name that hangs", async () => {
+    const world = new NameWorld();
+    const { routes } = world.machine;
+    const { lookUp } = routes;
+    routes.lookUp = (host) => host === "n3" ? new Promise(() => {}) : lookUp(host);
+    await world.listen("n1", { nodes: ["n3:7", "n2:7"] });
+    assert.deepEqual(world.exposed, ["10.0.0.1:7"]);
+  });
+
+  it("says once that an address is taken, and takes it when it is free", async () => {
+    const world = new NameWorld();
+    world.machine.listening.add("10.0.0.1:7");
+    await world.listen("n1", { nodes: ["n2:7"] });
+    await world.pass(2 * ROUTE_KEPT_MS);
+    world.machine.listening.delete("10.0.0.1:7");
+    await world.pass(2 * ROUTE_KEPT_MS);
+    assert.deepEqual([world.said.length, world.exposed], [1, ["10.0.0.1:7"]]);
+  });
+});

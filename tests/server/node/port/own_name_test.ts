@@ -1,0 +1,56 @@
+/** Whole nodes whose own name leads to loopback: each way to a cluster tells whom to listen for. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { Raft, RaftPort, type Runtime } from "../../../../mod.ts";
+import { TransportWorld } from "../../../core/transport/transport_world.ts";
+import { FakeMachine } from "./fake_machine.ts";
+
+const peers = [{ id: 1, address: "n1:7" }, { id: 2, address: "n2:7" }];
+
+/** What listens once `start` has a node run; nothing does after its stop. */
+async function listening(
+  start: (runtime: Runtime) => Promise<{ stop(): Promise<void> }>,
+): Promise<string[]> {
+  const world = new TransportWorld("own name");
+  const machine = new FakeMachine();
+  const { name, version, files, clock, random, network: simulated } = world.boot(1);
+  const network: Runtime["network"] = {
+    routes: machine.routes,
+    listen: async (at) => ({ ...await machine.open(at), openFilesMax: null }),
+    connect: (options) => simulated.connect(options),
+  };
+  const node = await world.result(start({ name, version, files, clock, random, network }));
+  const addresses = [...machine.listening];
+  await world.result(node.stop());
+  assert.deepEqual([...machine.listening], []);
+  return addresses;
+}
+
+describe("a node whose name leads to loopback", () => {
+  const node = { nodeId: 1, dataPath: "/data" };
+  const both = ["127.0.1.1:7", "10.0.0.1:7"];
+
+  it("listens toward its peers", async () => {
+    const formation = { kind: "peers", peers } as const;
+    assert.deepEqual(
+      await listening((runtime) => Raft.start({ ...node, runtime, formation })),
+      both,
+    );
+  });
+
+  it("listens toward those that it joins", async () => {
+    const formation = { kind: "join", endpoints: ["n2:7"], learner: false } as const;
+    const start = (runtime: Runtime) => Raft.start({ ...node, runtime, listen: "n1:7", formation });
+    assert.deepEqual(await listening(start), both);
+  });
+
+  it("listens toward the peers of its groups", async () => {
+    const start = async (runtime: Runtime): Promise<RaftPort> => {
+      const port = await RaftPort.open({ runtime, nodeId: 1, listen: "n1:7" });
+      const formation = { kind: "peers", peers } as const;
+      await Raft.start({ port, dataPath: "/data", clusterName: "blue", formation });
+      return port;
+    };
+    assert.deepEqual(await listening(start), both);
+  });
+});

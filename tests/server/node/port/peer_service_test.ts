@@ -1,0 +1,196 @@
+/** The port of a node: what it says of those that it refuses. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { MEMBERS_MAX } from "../../../../src/base/limits.ts";
+import type { Birth } from "../../../../src/server/node/cluster/birth.ts";
+import type { Members } from "../../../../src/server/node/cluster/members.ts";
+import { PeerService } from "../../../../src/server/node/port/peer_service.ts";
+import { Port } from "../../../../src/server/node/port/port.ts";
+import type { ThisNode } from "../../../../src/server/node/this_node.ts";
+import type { LogFields, Logger } from "../../../../src/core/observability/logger.ts";
+import type { SimulatedRuntime } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
+import { HelloRefusedError } from "../../../../src/core/transport/peer_connection.ts";
+import type { Hello, HelloReply } from "../../../../src/core/wire/messages/hello.ts";
+import { encodePeerMessage } from "../../../../src/core/wire/messages/peer_codec.ts";
+import { SAMPLE_IDENTITY } from "../../../core/storage/sample_identity.ts";
+import {
+  dial,
+  type HandEnd,
+  helloFrom,
+  instanceOf,
+  PORT,
+  TransportWorld,
+} from "../../../core/transport/transport_world.ts";
+
+/** A machine that dials node 1, which knows node 2 and nobody else. */
+const FAILED = "Connection to a peer failed";
+
+class PortWorld extends TransportWorld {
+  readonly refusals: LogFields[] = [];
+  readonly alarms: LogFields[] = [];
+  /** The levels at which a failed connection to a peer was logged. */
+  readonly failures: string[] = [];
+  readonly port: Port;
+  readonly #node: ThisNode;
+  readonly #peers: PeerService;
+  readonly #dialer: SimulatedRuntime;
+
+  constructor(seed: string) {
+    super(seed);
+    const { clusterId, clusterName } = helloFrom(1, 2);
+    const logger: Logger = {
+      debug: () => {},
+      info: (message) => {
+        if (message === "Waiting for a peer to become ready") this.failures.push("info");
+      },
+      warn: (message, fields = {}) => {
+        if (message === "Refused a connection") this.refusals.push(fields);
+        if (message === FAILED) this.failures.push("warn");
+      },
+      error: (message, fields = {}) => this.alarms.push({ message, ...fields }),
+    };
+    this.port = new Port(this.boot(1), {
+      nodeId: 1,
+      listen: { host: "0.0.0.0", port: PORT },
+      logger,
+    });
+    const node = {
+      identity: { ...SAMPLE_IDENTITY, clusterId, clusterName, instanceId: instanceOf(1) },
+      options: { nodeId: 1, version: "1.2.3" },
+      address: `node-1:${PORT}`,
+      logTimeMs: 1,
+      uptimeMs: 0,
+      ...{ port: this.port, runtime: this.port.runtime, logger, running: null },
+      timing: { electionTimeoutMs: 1_000 },
+    };
+    const members = {
+      instanceOf: (id: number) => id === 2 ? instanceOf(2) : null,
+      isKnown: () => true,
+      standing: { phase: "running", latestIndex: 1, committedIndex: 1 },
+      format: 1,
+      accepted: () => null,
+      lost: () => {},
+      failed: () => {},
+    } as unknown as Members;
+    this.#node = node as unknown as ThisNode;
+    this.#peers = new PeerService(this.#node, members, {} as Birth);
+    this.port.offer(this.#peers);
+    this.#dialer = this.boot(2);
+  }
+
+  /** The connection to node 2 fails. */
+  fail(error: Error): void {
+    this.#peers.failed(2, error);
+  }
+
+  /** Listens. */
+  listen(): Promise<void> {
+    return this.port.listen((hello) => this.#peers.reply(hello));
+  }
+
+  /** Ends everything. */
+  close(): Promise<void> {
+    this.#node.transport.close();
+    return this.port.close();
+  }
+
+  /** Dials node 1, says hello as node 2 would with these changes, and hears the answer. */
+  async greet(changes: Partial<Hello> = {}): Promise<void> {
+    const end = await this.dial();
+    await this.hello(end, changes);
+    end.stream.destroy();
+  }
+
+  /** Dials node 1 and says nothing. */
+  dial(): Promise<HandEnd> {
+    return this.result(dial(this.#dialer, "node-1"));
+  }
+
+  /** Says hello as node 2 would with these changes, and returns how it is answered. */
+  async hello(end: HandEnd, changes: Partial<Hello>): Promise<string> {
+    end.write(encodePeerMessage({ type: "hello", hello: { ...helloFrom(2, 1), ...changes } }));
+    await this.until(() => end.types.includes("helloReply"));
+    const [reply] = end.received;
+    assert.ok(reply?.type === "helloReply");
+    return reply.reply.refusal;
+  }
+}
+
+async function inWorld(seed: string, body: (world: PortWorld) => Promise<void>): Promise<void> {
+  const world = new PortWorld(seed);
+  await world.result(world.listen());
+  await body(world);
+  await world.result(world.close());
+}
+
+describe("a port with many connections", () => {
+  it("has no place left for clients, but for peers, and says so once", async () => {
+    const world = new PortWorld("crowd");
+    // Of 48 files 32 are for the log and the like, of 16 connections 4 for peers.
+    world.world.network.openFilesMax = 48;
+    await world.result(world.listen());
+    for (let count = 0; count < 12; count += 1) await world.dial();
+    const [one, other] = [await world.dial(), await world.dial()];
+    for (const end of [one, other]) {
+      assert.equal(await world.hello(end, { role: "client" }), "tooManyConnections");
+    }
+    assert.equal(await world.hello(await world.dial(), {}), "none");
+    assert.equal(world.alarms.length, 1);
+    const { message, ...fields } = world.alarms[0]!;
+    assert.match(String(message), /Connection limit reached/);
+    assert.deepEqual(fields, {
+      connectionsMax: 16,
+      clientsMax: 12,
+      openFilesMax: 48,
+      fix: "raise the open file limit of this process (LimitNOFILE, ulimit -n)",
+    });
+    await world.result(world.close());
+  });
+});
+
+describe("a port whose peer refuses it", () => {
+  it("warns of it, but not while the peer is joining", () =>
+    inWorld("joining", (world) => {
+      const reply = { reason: "it is joining", refusal: "notReady" } as HelloReply;
+      world.fail(new HelloRefusedError(reply));
+      world.fail(new HelloRefusedError({ ...reply, reason: "it is 3", refusal: "wrongNode" }));
+      assert.deepEqual(world.failures, ["info", "warn"]);
+      return Promise.resolve();
+    }));
+});
+
+describe("a port that refuses a peer", () => {
+  const replaced = { instanceId: instanceOf(7) };
+
+  it("says so once, however often the peer dials", () =>
+    inWorld("once", async (world) => {
+      for (let times = 0; times < 20; times += 1) await world.greet(replaced);
+      assert.equal(world.refusals.length, 1);
+      assert.equal(world.refusals[0]?.["nodeId"], 2);
+      assert.match(String(world.refusals[0]?.["reason"]), /another data directory/);
+    }));
+
+  it("says so again for another reason, another id, and after it was accepted", () =>
+    inWorld("again", async (world) => {
+      await world.greet(replaced);
+      await world.greet({ targetNodeId: 9 });
+      await world.greet({ nodeId: 3, targetNodeId: 9 });
+      await world.greet(replaced);
+      assert.deepEqual(world.refusals.map(({ nodeId }) => nodeId), [2, 2, 3, 2]);
+      await world.greet();
+      await world.greet(replaced);
+      assert.equal(world.refusals.length, 5);
+    }));
+
+  it("keeps a bounded number of ids in mind", () =>
+    inWorld("bounded", async (world) => {
+      for (let nodeId = 2; nodeId < 2 + MEMBERS_MAX + 1; nodeId += 1) {
+        await world.greet({ nodeId, targetNodeId: 9 });
+      }
+      const before = world.refusals.length;
+      await world.greet({ nodeId: 3, targetNodeId: 9 });
+      assert.equal(world.refusals.length, before);
+      await world.greet({ nodeId: 2, targetNodeId: 9 });
+      assert.equal(world.refusals.length, before + 1);
+    }));
+});

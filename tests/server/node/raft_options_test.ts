@@ -1,0 +1,33 @@
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import {
+  heartbeatsPerAnswerOf,
+  type StartOptions,
+  withListen,
+} from "../../../src/server/node/raft_options.ts";
+
+it("followers answer by turns where a leader still hears them three times in a timeout", () => {
+  const perAnswer = (heartbeatMs: number, electionTimeoutMs: number): number =>
+    heartbeatsPerAnswerOf({ heartbeatMs, electionTimeoutMs, leaseReads: false });
+  assert.deepEqual([perAnswer(100, 600), perAnswer(100, 599)], [2, 1]);
+});
+
+it("a node listens where it is told, or where its peers look for it", () => {
+  const listenAt = (options: Partial<StartOptions>): unknown =>
+    withListen({ nodeId: 2, dataPath: "2", formation: { kind: "bootstrap" }, ...options }).listen;
+  const peers = [{ id: 1, address: "a:1" }, { id: 2, address: "[::1]:2" }];
+  const formation = { kind: "peers", peers } as const;
+  assert.deepEqual(listenAt({ formation }), { host: "::1", port: 2 });
+  assert.deepEqual(listenAt({ formation, listen: "0.0.0.0:2" }), { host: "0.0.0.0", port: 2 });
+  assert.deepEqual(listenAt({ listen: "localhost:0" }), { host: "localhost", port: 0 });
+  const reason = (options: Partial<StartOptions>): string => {
+    try {
+      return String(listenAt(options));
+    } catch (error) {
+      return String(error);
+    }
+  };
+  assert.match(reason({}), /Cannot use listen undefined: expected HOST:PORT, or node 2 in/);
+  assert.match(reason({ formation, nodeId: 3 }), /listen undefined: .* node 3 in formation.peers/);
+  assert.match(reason({ listen: "7238" }), /Cannot use listen "7238"/);
+});

@@ -1,0 +1,83 @@
+/** Revisions that an import has raised, on whole nodes that crash, lag and take snapshots. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { REVISION_LEAP } from "../../../src/base/limits.ts";
+import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import type { NodeId } from "../../../src/base/types.ts";
+import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
+import { addressOf, MembershipWorld, type MemberStart } from "./cluster/membership_world.ts";
+
+const IDS = [1, 2, 3];
+const FORMATION = {
+  kind: "peers",
+  peers: IDS.map((id) => ({ id, address: addressOf(id) })),
+} as const;
+const ABOVE = 5_000;
+const RAISE = encodeKvCommand({ type: "raiseRevision", above: ABOVE, despiteKeys: true });
+
+class StoreWorld extends MembershipWorld {
+  readonly stores = new Map<NodeId, KeyValueStore>();
+
+  get store(): KeyValueClient {
+    return new KeyValueClient(this.leader!.raft!.client);
+  }
+
+  begin(id: NodeId, way: MemberStart = {}): void {
+    const stateMachine = new KeyValueStore();
+    this.stores.set(id, stateMachine);
+    this.start(id, { formation: FORMATION, stateMachine, ...way });
+  }
+}
+
+describe("raised revisions", () => {
+  it("are the same at nodes that come to them by the log, or by a snapshot", async () => {
+    const world = new StoreWorld("raised");
+    for (const id of IDS) world.begin(id);
+    await world.settled(IDS);
+    await world.result(world.store.put("old", "1"));
+    const leader = world.leader!;
+    const [away, replaying] = IDS.filter((id) => id !== leader.id) as [NodeId, NodeId];
+    world.kill(away);
+    await world.result(leader.raft!.client.propose(RAISE));
+    const first = await world.result(world.store.put("new", "1"));
+    assert.equal(first.revision, ABOVE + REVISION_LEAP + 1);
+    // The log forgets whole segments.
+    for (const key of "abc") await world.result(world.store.put(key, new Uint8Array(60_000)));
+    await world.result(leader.raft!.triggerSnapshot());
+    for (const id of [away, replaying, leader.id]) {
+      world.node(id).machine.crash("power_loss");
+      world.begin(id);
+      await world.settled(IDS);
+    }
+    assert.ok(world.node(away).raft!.status().snapshotIndex >= first.index);
+    assert.equal(world.node(replaying).raft!.status().snapshotIndex, 0);
+    const lease = await world.result(world.store.grantLease(100));
+    assert.equal(lease.id, lease.index);
+    const lifetime = { type: "lease", leaseId: lease.id } as const;
+    const last = await world.result(world.store.put("brief", "1", { lifetime }));
+    assert.equal(last.revision - last.index, first.revision - first.index);
+    const stores = [...world.stores.values()];
+    await world.until(() => stores.every(({ history }) => history.lastRevision > last.revision));
+    assert.equal(new Set(stores.map((store) => store.stateHash().value)).size, 1);
+    const before = world.result(world.store.get("old", { revision: ABOVE }));
+    await assert.rejects(before, { keptFrom: ABOVE + REVISION_LEAP });
+  });
+
+  it("are refused while a node is older, or holds the format", async () => {
+    const world = new StoreWorld("held");
+    for (const id of IDS) world.begin(id, { formatMax: 4 });
+    await world.settled(IDS);
+    for (const id of [1, 2]) {
+      world.begin(id, { holdFormat: id === 2 });
+      await world.settled(IDS);
+    }
+    if (world.leader!.id === 3) await world.result(world.leader!.raft!.transferLeadership(1));
+    await world.pass(1_000);
+    const raised = world.result(world.leader!.raft!.client.propose(RAISE));
+    await assert.rejects(
+      raised,
+      /format 4 .*node 2: it is configured to block format upgrades; node 3: it runs an older/,
+    );
+  });
+});

@@ -1,0 +1,88 @@
+/** Large values over a slow line: what is small does not wait for them, and nobody is deposed. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { PROPOSALS_BATCH_MAX } from "../../../src/base/limits.ts";
+import { machineName } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { encodeKvCommand, encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
+import { ClusterWorld } from "./cluster_world.ts";
+
+const ELECTION_TIMEOUT_MS = 1_000;
+
+/** 20 Mbit/s. */
+const BYTES_PER_MS = 2_500;
+
+const GET = encodeKvQuery({ type: "get", key: new TextEncoder().encode("before") });
+
+/** Three nodes with a slow line between every two. */
+class SlowLineWorld extends ClusterWorld {
+  constructor(seed: number) {
+    super(seed, { nodeCount: 3, electionTimeoutMs: ELECTION_TIMEOUT_MS });
+  }
+
+  /** Makes the lines slow once somebody leads. */
+  async slowed(): Promise<void> {
+    await this.propose(put("before", 1));
+    const names = this.cluster.nodes.map(({ id }) => machineName(id));
+    for (const from of names) {
+      for (const to of names.filter((name) => name !== from)) {
+        this.world.network.link(from, to).bytesPerMs = BYTES_PER_MS;
+      }
+    }
+  }
+}
+
+function put(key: string, bytes: number): Uint8Array {
+  return encodeKvCommand({
+    type: "put",
+    key: new TextEncoder().encode(key),
+    value: new Uint8Array(bytes),
+    condition: { type: "none" },
+    returnPrevious: false,
+  });
+}
+
+describe("a slow line", () => {
+  it("carries a value of 8 MB while the leader leads, reads and renews its promises", async () => {
+    const world = new SlowLineWorld(1);
+    await world.slowed();
+    const leader = world.cluster.leader!.running!.raft;
+    const { term } = leader.status();
+    const startMs = world.world.scheduler.nowMs;
+    let isWritten = false;
+    const written = leader.propose(put("large", 8_000_000)).then(() => void (isWritten = true));
+    let reads = 0;
+    let slowestMs = 0;
+    while (!isWritten) {
+      const askedMs = world.world.scheduler.nowMs;
+      const answer = await world.settle(leader.query(GET));
+      slowestMs = Math.max(slowestMs, world.world.scheduler.nowMs - askedMs);
+      assert.ok(!(answer instanceof Error), String(answer));
+      reads += 1;
+    }
+    await world.settle(written);
+    const tookMs = world.world.scheduler.nowMs - startMs;
+    assert.ok(tookMs > 3_000, `the line was slow: ${tookMs} ms`);
+    assert.ok(reads > 10, `${reads} reads`);
+    assert.ok(slowestMs < ELECTION_TIMEOUT_MS / 2, `a read took ${slowestMs} ms`);
+    assert.equal(leader.status().term, term);
+  });
+});
+
+describe("a long line", () => {
+  it("carries as many commands at once as nodes can work on", async () => {
+    const world = new ClusterWorld(2, {
+      ...{ nodeCount: 3, electionTimeoutMs: 3_000 },
+      // All on one connection: to dial another takes two round trips.
+      unreceivedBytesMax: Infinity,
+    });
+    world.world.network.faults.latency = { minMs: 100, typicalMs: 100, tailChance: 0, tailMs: 100 };
+    await world.propose(put("first", 1));
+    const { raft } = world.cluster.leader!.running!;
+    const startMs = world.world.scheduler.nowMs;
+    const all = Array.from({ length: 8 * PROPOSALS_BATCH_MAX }, () => raft.propose(put("k", 1)));
+    const outcome = await world.settle(Promise.all(all));
+    assert.ok(!(outcome instanceof Error), String(outcome));
+    const tookMs = world.world.scheduler.nowMs - startMs;
+    assert.ok(tookMs < 1_000, `8 batches took ${tookMs} ms, and a round trip takes 200`);
+  });
+});

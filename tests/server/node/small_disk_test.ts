@@ -1,0 +1,81 @@
+/** A node whose disk is smaller than what is written to it: its log forgets in time. */
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
+import { RefusedError } from "../../../src/base/errors.ts";
+import { startNode } from "../../../src/server/library/start_node.ts";
+import type { Clock } from "../../../src/base/runtime/runtime.ts";
+import type { DiskFaults } from "../../../src/tools/simulator/world/simulated_disk.ts";
+import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
+import { drain } from "../../kit/microtask_drain.ts";
+import { settle } from "../../kit/settle.ts";
+
+const MIB = 1024 * 1024;
+/** Less than what is written, and less than lies between two snapshots. */
+const CAPACITY_BYTES = 100 * MIB;
+const PUTS = 110;
+const KEYS = 10;
+
+/** A node alone on a disk of so many bytes, and a client that sends whatever is to be sent. */
+async function write(
+  capacityBytes: number,
+  send: (store: KeyValueClient, clock: Clock) => Promise<void>,
+  spoil: (faults: DiskFaults) => void = () => {},
+): Promise<void> {
+  const world = new SimulatedWorld({ seed: 1, drain });
+  const machine = world.addMachine("n1");
+  machine.disk.faults.capacityBytes = capacityBytes;
+  spoil(machine.disk.faults);
+  await settle(
+    world,
+    startNode(machine.boot(), {
+      nodeId: 1,
+      dataPath: "/data",
+      listen: { host: "n1", port: 7238 },
+      formation: { kind: "bootstrap" },
+    }),
+  );
+  const runtime = world.addMachine("client").boot();
+  const client = new RaftClient(runtime, { endpoints: ["n1:7238"] });
+  await settle(world, send(new KeyValueClient(client), runtime.clock), 120_000);
+  client.close();
+}
+
+it("a node on a small disk forgets log in time, where large values are written anew", async () => {
+  await write(CAPACITY_BYTES, async (store) => {
+    await store.keepHistory({ changesMax: 1_000, bytesMax: 4 * MIB });
+    for (let i = 0; i < PUTS; i += 1) {
+      await store.put(`k${i % KEYS}`, new Uint8Array(MIB).fill(1 + i));
+    }
+  });
+});
+
+it("a node keeps room for the snapshot that it writes, however fast its log grows", async () => {
+  const slowSnapshots = (faults: DiskFaults) => {
+    const { syncLatency } = faults;
+    const slow = { ...syncLatency, minMs: 200, typicalMs: 400, tailMs: 400 };
+    faults.onCall = ({ path }) => {
+      faults.syncLatency = path.includes("/snapshots/") ? slow : syncLatency;
+      return "ok";
+    };
+  };
+  let refused = 0;
+  await write(CAPACITY_BYTES, async (store, clock) => {
+    await store.keepHistory({ changesMax: 1_000, bytesMax: 24 * MIB });
+    const putAll = async (from: number) => {
+      for (let i = from; i < PUTS;) {
+        try {
+          await store.put("k", new Uint8Array(MIB).fill(1 + i));
+          i += 8;
+        } catch (error) {
+          if (!(error instanceof RefusedError)) throw error;
+          refused += 1;
+          await new Promise<void>((resolve) => clock.setTimer(resolve, 5_000));
+        }
+      }
+    };
+    await Promise.all(Array.from({ length: 8 }, (_, from) => putAll(from)));
+  }, slowSnapshots);
+  assert.ok(refused > 0, "the log never came near that room");
+});

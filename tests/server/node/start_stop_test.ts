@@ -1,0 +1,87 @@
+/** A program that starts and stops its node again and again keeps nothing of the nodes before. */
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import { it } from "node:test";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { KeyValueClient, Raft } from "../../../mod.ts";
+
+const CYCLES = 10;
+
+/** Frees what nobody holds any more; objects of a promise that has just ended need a few rounds. */
+async function collectGarbage(): Promise<void> {
+  const { Bun } = globalThis as { Bun?: { gc(isSync: boolean): void } };
+  setFlagsFromString("--expose-gc");
+  const collect = Bun === undefined ? runInNewContext("gc") as () => void : () => Bun.gc(true);
+  for (let round = 0; round < 5; round += 1) {
+    await new Promise((resolve) => setTimeout(resolve));
+    collect();
+  }
+}
+
+/** A signal that counts who listens to it. */
+function countedSignal(): { readonly signal: AbortSignal; count: number } {
+  const { signal } = new AbortController();
+  const counted = { signal, count: 0 };
+  const { addEventListener, removeEventListener } = AbortSignal.prototype;
+  signal.addEventListener = (...listening: Parameters<typeof addEventListener>) => {
+    counted.count += 1;
+    addEventListener.apply(signal, listening);
+  };
+  signal.removeEventListener = (...listening: Parameters<typeof removeEventListener>) => {
+    counted.count -= 1;
+    removeEventListener.apply(signal, listening);
+  };
+  return counted;
+}
+
+/** One that nobody closes is found after a minute. */
+const LOOKS_MAX = 6_000;
+
+const skip = process.platform === "linux" ? false : "needs /proc/self/fd";
+
+it("ten nodes, one after the other, leave nothing behind", { skip }, async () => {
+  const folder = mkdtempSync(join(tmpdir(), "raft-cycles-"));
+  const waits = countedSignal();
+  const nodes: WeakRef<Raft>[] = [];
+  const cycle = async (): Promise<void> => {
+    await using raft = await Raft.start({
+      nodeId: 1,
+      dataPath: join(folder, "data"),
+      listen: "127.0.0.1:0",
+      formation: { kind: "bootstrap" },
+      segmentBytes: 64 * 1024,
+    });
+    nodes.push(new WeakRef(raft));
+    raft.addEventListener("applied", () => {});
+    await raft.ready("leader", { signal: waits.signal, timeoutMs: 30_000 });
+    await new KeyValueClient(raft).put("greeting", "hello", { signal: waits.signal });
+  };
+  const count = () => ({
+    files: readdirSync("/proc/self/fd").length,
+    listeners: process.eventNames().reduce((sum, name) => sum + process.listenerCount(name), 0),
+  });
+  try {
+    // The first one loads what all of them share.
+    await cycle();
+    const before = count();
+    for (let done = 0; done < CYCLES; done += 1) await cycle();
+    // A file is open until the system has closed it, which may take its time.
+    for (let looks = 0; count().files > before.files && looks < LOOKS_MAX; looks += 1) {
+      await new Promise((resolve) => setTimeout(resolve, 10));
+    }
+    const after = count();
+    assert.ok(after.files <= before.files, `${before.files} open files became ${after.files}`);
+    assert.ok(after.listeners <= before.listeners, "the process has more listeners");
+    assert.equal(waits.count, 0);
+    await collectGarbage();
+    const kept = nodes.filter((node) => node.deref() !== undefined).length;
+    // An engine may hold the last of them for the function that has just ended.
+    assert.ok(kept <= 2, `${kept} nodes are still in memory`);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+});

@@ -1,0 +1,56 @@
+/** The readiness of a restarted voter that replays its log. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { CatchUp } from "../../../../src/server/node/status/catch_up.ts";
+import type { ThisNode } from "../../../../src/server/node/this_node.ts";
+
+/** A voter with 100 committed entries, none of them applied, and no contact with a leader. */
+function restartedVoter() {
+  const time = { nowMs: 0 };
+  const driver = {
+    appliedIndex: 0,
+    applyLag: { isBehind: true },
+    contact: { ageMs: Infinity, stateAgeMs: Infinity },
+  };
+  const consensus = {
+    nodeId: 1,
+    commitIndex: 100,
+    membership: { hasJoined: true },
+    configuration: { voters: [{ id: 1 }, { id: 2 }, { id: 3 }], votersOld: [] },
+  };
+  const node = {
+    identity: {},
+    clock: { nowMs: () => time.nowMs },
+    timing: { electionTimeoutMs: 1_000 },
+    running: { driver, consensus },
+  };
+  const catchUp = new CatchUp(node as unknown as ThisNode, { isJoining: false });
+  catchUp.begin();
+  return { catchUp, driver, time };
+}
+
+describe("CatchUp", () => {
+  it("is not ready while committed entries are unapplied, even without a leader", () => {
+    const { catchUp, time } = restartedVoter();
+    time.nowMs = 60_000;
+    assert.equal(catchUp.lacksData, true);
+  });
+
+  it("waits three election timeouts for a leader after it applied the known commits", () => {
+    const { catchUp, driver, time } = restartedVoter();
+    driver.appliedIndex = 100;
+    time.nowMs = 2_999;
+    assert.equal(catchUp.lacksData, true);
+    time.nowMs = 3_000;
+    assert.equal(catchUp.lacksData, false);
+  });
+
+  it("stays ready if load makes it fall behind later", () => {
+    const { catchUp, driver } = restartedVoter();
+    driver.contact.ageMs = 0;
+    driver.applyLag.isBehind = false;
+    assert.equal(catchUp.lacksData, false);
+    driver.applyLag.isBehind = true;
+    assert.equal(catchUp.lacksData, false);
+  });
+});

@@ -1,0 +1,59 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { StoreRoom } from "../../../../src/server/node/status/store_room.ts";
+import type { ThisNode } from "../../../../src/server/node/this_node.ts";
+import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { type KvCommand, NO_CONDITION } from "../../../../src/core/wire/messages/kv_messages.ts";
+
+const FULL = "The store is full, and rejects writes";
+
+/** A leader whose store holds 2,000 bytes, and has no quota. */
+function leader() {
+  const said: string[] = [];
+  const say = (text: string) => void said.push(text);
+  const afterApplied = new Set<() => void>();
+  const running = { consensus: { isLeader: true } };
+  const store = new KeyValueStore();
+  store.useFormat(4);
+  const node = { afterApplied, running, logger: { warn: say, info: say } };
+  const room = new StoreRoom(node as unknown as ThisNode, store);
+  let index = 0;
+  const apply = (command: KvCommand) => {
+    store.apply(encodeKvCommand(command), { index: ++index, term: 1, logTimeMs: 1 });
+    afterApplied.forEach((tell) => tell());
+  };
+  const [key, value] = [Uint8Array.of(1), new Uint8Array(2_000)];
+  apply({ type: "put", key, value, condition: NO_CONDITION, returnPrevious: false });
+  return { room, said, afterApplied, store, apply };
+}
+
+describe("StoreRoom", () => {
+  it("has one note code for a nearly full store, and one for a full store", () => {
+    const { room, store, apply } = leader();
+    const codesAt = (share: number): string[] => {
+      apply({ type: "setQuota", quotaBytes: Math.round(store.quota.usedBytes / share) });
+      return room.notes.map(({ code }) => code);
+    };
+    assert.deepEqual([0.1, 0.95, 2].map(codesAt), [[], ["store_nearly_full"], ["store_full"]]);
+  });
+
+  it("looks at entries from when a quota is set until it is gone", () => {
+    const { said, afterApplied, apply } = leader();
+    assert.equal(afterApplied.size, 0);
+    apply({ type: "setQuota", quotaBytes: 1_000 });
+    apply({ type: "setQuota", quotaBytes: 0 });
+    assert.deepEqual(said, [FULL, "Store usage has dropped relative to its quota"]);
+    assert.equal(afterApplied.size, 0);
+  });
+
+  it("heeds a quota that comes in a snapshot", async () => {
+    const [from, to] = [leader(), leader()];
+    from.apply({ type: "setQuota", quotaBytes: 1_000 });
+    await to.store.restoreSnapshot((async function* () {
+      yield* { [Symbol.iterator]: () => from.store.takeSnapshot() };
+    })());
+    to.afterApplied.forEach((tell) => tell());
+    assert.deepEqual(to.said, [FULL]);
+  });
+});

@@ -1,0 +1,47 @@
+/** What a leader logs of its witness, by what it sees at each look. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { RaftStatus } from "../../../../src/core/driver/requests/requests.ts";
+import { UNKNOWN_WITNESS, WitnessWatch } from "../../../../src/server/node/status/witness_watch.ts";
+import type { ThisNode } from "../../../../src/server/node/this_node.ts";
+import type { NodeId } from "../../../../src/base/types.ts";
+
+/** The watch of leader 1 beside server 2 and witness 3; a look returns the lines that it logged. */
+function watching(): (seen: { promotions: NodeId[]; standsInFor: NodeId[] }) => string[] {
+  const lines: string[] = [];
+  const log = (line: string): void => void lines.push(line);
+  const configuration = { witness: 3, voters: [], votersOld: [], learners: [] };
+  let look = (): void => {};
+  let status = {};
+  const node = {
+    clock: { wallMs: () => 0, setTimer: (next: () => void) => look = next },
+    timing: { electionTimeoutMs: 1_000 },
+    logger: { info: log, warn: log, error: log },
+    running: { consensus: { configuration, status: () => ({ configuration, commitIndex: 0 }) } },
+  };
+  const parts = { status: () => status as RaftStatus, peers: () => [] };
+  new WitnessWatch(node as unknown as ThisNode, parts).follow();
+  return ({ promotions, standsInFor }) => {
+    status = {
+      ...{ nodeId: 1, role: "leader", term: 1, promotions, drained: [] },
+      members: [1, 2, 3].map((id) => ({ id, voter: true, reachable: true })),
+      witness: { ...UNKNOWN_WITNESS, id: 3, isCalled: true, standsInFor },
+    };
+    look();
+    return lines.splice(0);
+  };
+}
+
+describe("WitnessWatch", () => {
+  it("takes a vote in the old half of a joint configuration for none that is back", () => {
+    const look = watching();
+    look({ promotions: [], standsInFor: [2] });
+    assert.deepEqual(look({ promotions: [2], standsInFor: [] }), [
+      "A server that missed writes loses its vote until it catches up, so the witness no " +
+      "longer acknowledges writes in its place",
+    ]);
+    assert.deepEqual(look({ promotions: [], standsInFor: [] }), [
+      "A server has caught up and is a voter again",
+    ]);
+  });
+});

@@ -1,0 +1,259 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../../src/client/raft_client.ts";
+import { RaftError, RefusedError } from "../../../../src/base/errors.ts";
+import { startNode } from "../../../../src/server/library/start_node.ts";
+import type { Raft } from "../../../../src/server/library/raft.ts";
+import { alarms } from "../../../../src/core/observability/metric_catalogue.ts";
+import { crc32 } from "../../../../src/base/runtime/checksum.ts";
+import type { FileSystem, Runtime } from "../../../../src/base/runtime/runtime.ts";
+import type { SimulatedDisk } from "../../../../src/tools/simulator/world/simulated_disk.ts";
+import {
+  type SimulatedMachine,
+  SimulatedWorld,
+} from "../../../../src/tools/simulator/world/simulated_runtime.ts";
+import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
+import { SUBDIRECTORIES } from "../../../../src/core/storage/directory/directory_steps.ts";
+import { verifyBackup } from "../../../../src/core/storage/snapshots/snapshot_file.ts";
+import { drain } from "../../../kit/microtask_drain.ts";
+import { settle } from "../../../kit/settle.ts";
+
+const SEGMENT_BYTES = 65_536;
+
+/** A node that leads alone, and a client of it. */
+class LoneNode {
+  readonly world = new SimulatedWorld({ seed: 1, drain });
+  readonly machine: SimulatedMachine = this.world.addMachine("n1");
+  readonly files: FileSystem;
+  readonly store: KeyValueClient;
+  readonly #client: RaftClient;
+  #node!: Raft;
+
+  private constructor() {
+    this.files = this.machine.boot().files;
+    const runtime = this.world.addMachine("client").boot();
+    this.#client = new RaftClient(runtime, { endpoints: ["n1:7238"] });
+    this.store = new KeyValueClient(this.#client);
+  }
+
+  /** Starts it, with a key, beside the directory of another node. */
+  static async start(): Promise<LoneNode> {
+    const lone = new LoneNode();
+    const { runtime } = lone;
+    await lone.begin();
+    const other = await lone.settle(
+      openDataDirectory(runtime, { path: "/other", nodeId: 2, segmentBytes: SEGMENT_BYTES }),
+    );
+    await lone.settle(other.close());
+    await lone.settle(lone.store.put("key", "kept"));
+    return lone;
+  }
+
+  /** Starts it, or starts it again. */
+  async begin(): Promise<void> {
+    const options = {
+      nodeId: 1,
+      dataPath: "/data",
+      segmentBytes: SEGMENT_BYTES,
+      listen: { host: "n1", port: 7238 },
+      formation: { kind: "bootstrap" },
+    } as const;
+    this.#node = (await this.settle(startNode(this.runtime, options))).raft;
+  }
+
+  get node(): Raft {
+    return this.#node;
+  }
+
+  get notes(): string {
+    return this.#node.status().notes.join();
+  }
+
+  /** The alarms that it raises for Prometheus. */
+  get alarms(): readonly string[] {
+    const readings = this.#node.readings();
+    return alarms.filter(({ isRaised }) => isRaised(readings, readings.raft!)).map(({ name }) =>
+      name
+    );
+  }
+
+  get runtime(): Runtime {
+    return this.machine.runtime!;
+  }
+
+  /** Somebody renames a file or directory. */
+  move(from: string, to: string): Promise<void> {
+    return this.settle(this.files.rename(from, to));
+  }
+
+  settle<T>(promise: Promise<T>): Promise<T> {
+    return settle(this.world, promise);
+  }
+
+  async until(isSo: () => boolean): Promise<void> {
+    const { scheduler } = this.world;
+    await scheduler.run({ untilMs: scheduler.nowMs + 60_000, until: isSo });
+    assert.ok(isSo(), `not within a minute: ${isSo}`);
+  }
+
+  /** What a put fails with, or null. */
+  refusal(): Promise<unknown> {
+    const { store } = this;
+    return this.settle(store.put("key", "lost").then(() => null, (error: unknown) => error));
+  }
+
+  async stop(): Promise<void> {
+    this.#client.close();
+    await this.settle(this.#node.stop());
+  }
+}
+
+/** What a data directory holds: the directories in it, and the files with their content. */
+function contentsOf(disk: SimulatedDisk, path: string): Record<string, string | number> {
+  const found: Record<string, string | number> = {};
+  const add = (name: string): void => {
+    found[name] = crc32(disk.content(`${path}/${name}`)!);
+  };
+  for (const name of disk.list(path)) {
+    if (!SUBDIRECTORIES.some((directory) => directory === name)) add(name);
+    else {
+      found[name] = "a directory";
+      for (const file of disk.list(`${path}/${name}`)) add(`${name}/${file}`);
+    }
+  }
+  return found;
+}
+
+async function copyDirectory(files: FileSystem, from: string, to: string): Promise<void> {
+  await files.makeDirectory(to);
+  for (const name of await files.readDirectory(from)) {
+    const isDirectory = SUBDIRECTORIES.some((directory) => directory === name);
+    if (isDirectory) await copyDirectory(files, `${from}/${name}`, `${to}/${name}`);
+    else await copyFile(files, `${from}/${name}`, `${to}/${name}`);
+  }
+}
+
+async function copyFile(files: FileSystem, from: string, to: string): Promise<void> {
+  const [source, copy] = [await files.open(from, "read"), await files.open(to, "create")];
+  const bytes = new Uint8Array(await source.size());
+  await source.read(bytes, 0);
+  copy.write([bytes], 0);
+  await source.close();
+  await copy.close();
+}
+
+describe("A node whose data directory goes while it runs", () => {
+  it("takes no more writes where it was removed, and still has what was written", async () => {
+    const lone = await LoneNode.start();
+    await lone.move("/data", "/gone");
+    await lone.until(() => lone.notes !== "");
+    const refusal = await lone.refusal();
+    assert.ok(refusal instanceof RefusedError, String(refusal));
+    assert.equal(refusal.applied, "no");
+    assert.equal(await lone.settle(lone.store.getText("key")), "kept");
+    assert.match(lone.notes, /"\/data" was removed or renamed while the node was running/);
+    assert.match(lone.notes, /put it back, or back up/);
+    assert.deepEqual(lone.alarms, ["directory_gone"]);
+    await lone.stop();
+    assert.ok(!lone.machine.disk.list("/").includes("data"), "nothing is made anew");
+  });
+
+  it("writes nothing into another one that is in its place", async () => {
+    const lone = await LoneNode.start();
+    const { disk } = lone.machine;
+    const before = contentsOf(disk, "/other");
+    await lone.move("/data", "/gone");
+    await lone.move("/other", "/data");
+    // At once, before anybody has looked.
+    const failure = await lone.settle(
+      lone.node.triggerSnapshot().then(() => null, (error) => error),
+    );
+    assert.ok(failure instanceof RaftError, String(failure));
+    assert.match(
+      failure.message,
+      /"\/data" was replaced by another directory while the node was running/,
+    );
+    const refusal = await lone.refusal();
+    assert.ok(refusal instanceof RefusedError, String(refusal));
+    assert.match(lone.notes, /"\/data" was replaced by another directory/);
+    await lone.stop();
+    assert.deepEqual(contentsOf(disk, "/data"), before);
+  });
+
+  it("is told from a copy of it", async () => {
+    const lone = await LoneNode.start();
+    await lone.settle(copyDirectory(lone.files, "/data", "/copy"));
+    const before = contentsOf(lone.machine.disk, "/copy");
+    await lone.move("/data", "/gone");
+    await lone.move("/copy", "/data");
+    await lone.until(() => lone.notes !== "");
+    assert.match(lone.notes, /"\/data" was replaced by another directory/);
+    await lone.stop();
+    assert.deepEqual(contentsOf(lone.machine.disk, "/data"), before);
+  });
+
+  it("goes on where it comes back, with all that was acknowledged", async () => {
+    const lone = await LoneNode.start();
+    await lone.move("/data", "/gone");
+    // It is written before the node has looked, and counts when the directory is back.
+    const early = lone.store.put("early", "kept");
+    await lone.until(() => lone.notes !== "");
+    await lone.move("/gone", "/data");
+    await lone.until(() => lone.notes === "");
+    assert.deepEqual(lone.alarms, []);
+    await lone.settle(early);
+    // More than what is left of the segment.
+    for (let count = 0; count < 4; count += 1) {
+      await lone.settle(lone.store.put(`late ${count}`, "x".repeat(SEGMENT_BYTES / 2)));
+    }
+    await lone.settle(lone.node.triggerSnapshot());
+    await lone.settle(lone.node.stop());
+    await lone.begin();
+    assert.equal(await lone.settle(lone.store.getText("early")), "kept");
+    assert.equal((await lone.settle(lone.store.getText("late 3")))?.length, SEGMENT_BYTES / 2);
+    await lone.stop();
+  });
+
+  it("goes on at once, however long that took, with what waits for a new segment", async () => {
+    const lone = await LoneNode.start();
+    await lone.move("/data", "/gone");
+    const value = "x".repeat(SEGMENT_BYTES);
+    const early = lone.store.put("early", value, { timeoutMs: 600_000 });
+    await lone.until(() => lone.notes !== "");
+    const { scheduler } = lone.world;
+    await scheduler.run({ untilMs: scheduler.nowMs + 120_000 });
+    await lone.move("/gone", "/data");
+    await settle(lone.world, early, 3_000);
+    assert.equal(lone.notes, "");
+    await lone.stop();
+  });
+
+  it("is saved by whoever asks for it, from memory", async () => {
+    const lone = await LoneNode.start();
+    // The newest snapshot is of all that there is, and out of reach.
+    await lone.settle(lone.node.triggerSnapshot());
+    await lone.move("/data", "/gone");
+    const reader = await lone.settle(lone.node.openSnapshot());
+    const { totalBytes, meta } = reader.snapshot;
+    const first = lone.settle(reader.read(0, 100));
+    const bytes = [await first, await lone.settle(reader.read(100, totalBytes))];
+    assert.equal(bytes[0]!.length + bytes[1]!.length, totalBytes);
+    await lone.settle(reader.close());
+    const file = await lone.settle(lone.files.open("/saved", "create"));
+    file.write(bytes, 0);
+    await lone.settle(file.close());
+    const found = await lone.settle(verifyBackup(lone.runtime, "/saved"));
+    assert.equal(found.meta.lastIncludedIndex, meta.lastIncludedIndex);
+    await lone.stop();
+  });
+
+  it("gets its missing folder of snapshots anew where it is in its place", async () => {
+    const lone = await LoneNode.start();
+    await lone.move("/data/snapshots", "/gone");
+    await lone.settle(lone.node.triggerSnapshot());
+    assert.equal(lone.machine.disk.list("/data/snapshots").length, 1);
+    assert.equal(lone.notes, "");
+    await lone.stop();
+  });
+});

@@ -1,0 +1,93 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  readIdentity,
+  writeIdentity,
+} from "../../../../src/core/storage/directory/identity_file.ts";
+import { beginAside } from "../../../../src/core/storage/repair/old_files.ts";
+import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
+import { CloneWorld, type Host } from "../port/clone_world.ts";
+
+const MIB = 1024 * 1024;
+const FOLDER = `data/replaced-${"a".repeat(32)}`;
+const OTHER_CLUSTER = { clusterId: "b".repeat(32) };
+
+/** Stops a follower, and gives it 1 MiB of quarantined data. */
+async function quarantine(world: CloneWorld, change: Partial<Identity> = {}): Promise<Host> {
+  const host = world.follower;
+  host.machine.crash("kill");
+  const runtime = host.machine.boot(host.name);
+  await world.result((async () => {
+    await beginAside(runtime, "data", { name: FOLDER.slice("data/".length), reason: "removed" });
+    await runtime.files.makeDirectory(`${FOLDER}/log`);
+    await writeIdentity(runtime, FOLDER, { ...await readIdentity(runtime, "data"), ...change });
+    const file = await runtime.files.open(`${FOLDER}/log/segment`, "write");
+    file.write([new Uint8Array(MIB)], 0);
+    await file.close();
+  })());
+  host.machine.crash("kill");
+  return host;
+}
+
+function leaveFree({ machine: { disk } }: Host, bytes: number): void {
+  disk.faults.capacityBytes = disk.usedBytes + bytes;
+}
+
+function isKept({ machine: { disk } }: Host): boolean {
+  return disk.list(FOLDER).includes("log") && disk.list(`${FOLDER}/log`).length > 0;
+}
+
+describe("cleanQuarantine", () => {
+  it("keeps the data while there is space, and deletes it when space runs short", async () => {
+    const world = await CloneWorld.form(3);
+    const host = await quarantine(world);
+    leaveFree(host, 10 * MIB);
+    world.start(host);
+    await world.pass(5_000);
+    assert.ok(isKept(host));
+    leaveFree(host, MIB);
+    await world.until(() => !isKept(host));
+    assert.ok(host.machine.disk.list(FOLDER).includes("identity"));
+  });
+
+  it("deletes nothing until the cluster has a quorum", async () => {
+    const world = await CloneWorld.form(3);
+    const host = await quarantine(world);
+    const others = world.hosts.filter((other) => other !== host);
+    for (const other of others) other.machine.crash("kill");
+    leaveFree(host, MIB);
+    world.start(host);
+    await world.pass(10_000);
+    assert.ok(isKept(host));
+    for (const other of others) world.start(other);
+    await world.until(() => !isKept(host));
+  });
+
+  const unique = { "another cluster": OTHER_CLUSTER, "a diverged state": { deviatesSince: 2 } };
+  for (const [what, change] of Object.entries(unique)) {
+    it(`keeps the data of ${what} until the volume is full`, async () => {
+      const world = await CloneWorld.form(3);
+      const host = await quarantine(world, change);
+      leaveFree(host, MIB);
+      world.start(host);
+      await world.pass(5_000);
+      assert.ok(isKept(host));
+      leaveFree(host, 1024);
+      await world.until(() => !isKept(host));
+    });
+  }
+});
+
+describe("beginAside", () => {
+  it("does not count the data of another cluster towards the limit", async () => {
+    const world = await CloneWorld.form(3);
+    const host = await quarantine(world, OTHER_CLUSTER);
+    const runtime = host.machine.boot(host.name);
+    for (const digit of "123") {
+      await world.pass(10);
+      const name = `replaced-${digit.repeat(32)}`;
+      await world.result(beginAside(runtime, "data", { name, reason: "damaged" }));
+    }
+    assert.ok(isKept(host));
+  });
+});

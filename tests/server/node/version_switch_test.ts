@@ -1,0 +1,279 @@
+/** Clusters whose state machine gets a new version: when it is in force, and who is refused. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  BadDataError,
+  DeniedError,
+  InvalidRequestError,
+  RefusedError,
+} from "../../../src/base/errors.ts";
+import { versionsOf } from "../../../src/core/state_machine/versioned_state_machine.ts";
+import { recoverDirectory } from "../../../src/core/storage/repair/recover_directory.ts";
+import { restoreDirectory } from "../../../src/core/storage/repair/restore_directory.ts";
+import type { NodeId } from "../../../src/base/types.ts";
+import { addressOf, change } from "./cluster/membership_world.ts";
+import { encode, IDS, release, ReleaseWorld, silentRelease } from "./release_world.ts";
+
+const machineAt = (world: ReleaseWorld, id: NodeId) => world.node(id).raft!.status().machine;
+
+const waitsAt = (world: ReleaseWorld, id: NodeId) =>
+  machineAt(world, id)?.waits.map((wait) => `${wait.id}: ${wait.reason}`);
+
+/** A cluster that has added 50 by the first rules, and 10 by the second. */
+async function raised(seed: string): Promise<ReleaseWorld> {
+  const world = await ReleaseWorld.founded(seed, () => silentRelease(1));
+  await world.send(50);
+  for (const id of IDS) await world.deploy(id, release(1, 2));
+  assert.equal(await world.send(50), 60);
+  return world;
+}
+
+const RAISED = { total: 60, upgrades: [2], version: 2 };
+
+describe("the version of a state machine", () => {
+  it("rises with the last member, and older entries keep their rules at a restart", async () => {
+    const world = await ReleaseWorld.founded("rises", () => silentRelease(1));
+    assert.equal(machineAt(world, 1), undefined);
+    for (const id of IDS) {
+      await world.send(50);
+      await world.deploy(id, release(1, 2));
+    }
+    assert.equal(await world.send(50), 160);
+    for (const id of IDS) await world.deploy(id, release(1, 2));
+    for (const id of IDS) assert.deepEqual(await world.read(id), { ...RAISED, total: 160 });
+    const status = { version: 2, oldest: 1, newest: 2, needed: 1, waits: [] };
+    assert.deepEqual(machineAt(world, 2), status);
+  });
+
+  it("upgrades by each version in turn, where one is left out", async () => {
+    const world = await ReleaseWorld.founded("skips", () => release(1, 1));
+    for (const id of IDS) await world.deploy(id, release(1, 3));
+    assert.deepEqual(await world.read(1), { total: 0, upgrades: [2, 3], version: 3 });
+  });
+
+  it("refuses its new commands until then, under a newer and under an older leader", async () => {
+    const world = await ReleaseWorld.founded("early", () => silentRelease(1));
+    await world.deploy(3, release(1, 2));
+    const isEarly = (error: Error) =>
+      error instanceof RefusedError &&
+      /needs version 2.*node 1: its state machine does not support version 2.*node 2: /.test(
+        error.message,
+      );
+    await world.lead(1);
+    assert.equal(waitsAt(world, 1)?.length, 2);
+    await assert.rejects(world.send("double", 3), isEarly);
+    await world.lead(3);
+    await assert.rejects(world.send("double", 1), isEarly);
+    await assert.rejects(world.send(0), {
+      name: "InvalidRequestError",
+      message:
+        /^Zero \(version 1 is active, and the upgrade to the next version is waiting for node 1: /,
+    });
+    for (const id of [1, 2]) await world.deploy(id, release(1, 2));
+    assert.deepEqual([await world.send(0), await world.send(4), await world.send("double")], [
+      0,
+      4,
+      8,
+    ]);
+  });
+
+  it("keeps a new command at its node while all are ready, for one may yet go back", async () => {
+    const world = await ReleaseWorld.founded("ready", () => release(1, 1));
+    for (const id of [1, 3]) await world.deploy(id, release(1, 2));
+    await world.lead(1);
+    world.cut(1, [2]);
+    await world.deploy(2, release(1, 2));
+    assert.deepEqual([machineAt(world, 3)?.version, waitsAt(world, 3)], [1, []]);
+    const sent = world.node(3).raft!.client.propose(encode("double"));
+    for (const id of [1, 2]) world.start(id, { stateMachine: release(1, 1) });
+    world.cut(1, [2], true);
+    await assert.rejects(world.result(sent), { name: "RefusedError", applied: "no" });
+  });
+
+  it("reports a retry that waits for a version in vain as unknown", async () => {
+    const world = await ReleaseWorld.founded("retry", () => release(1, 1));
+    await world.deploy(3, release(1, 2));
+    const commandId = new Uint8Array(16).fill(7, 6);
+    const sent = world.node(3).raft!.client.propose(encode("double"), { commandId });
+    await assert.rejects(world.result(sent), { applied: "unknown", commandId });
+  });
+
+  it("tells of a new command that its node has stopped, as of any other", async () => {
+    const world = await ReleaseWorld.founded("stops", () => release(1, 1));
+    for (const id of [1, 2]) world.kill(id);
+    await world.deploy(3, release(1, 2));
+    const { client } = world.node(3).raft!;
+    const sent = client.propose(encode("double"));
+    world.node(3).machine.disk.failNextSync();
+    for (const id of [1, 2]) world.start(id, { stateMachine: release(1, 1) });
+    await assert.rejects(world.result(sent), { name: "ShutdownError", applied: "no" });
+  });
+
+  it("names who is not ready where an older leader refuses what it does not know", async () => {
+    const older = () => ({ ...silentRelease(1), refusal: () => "Unknown" });
+    const world = await ReleaseWorld.founded("unknown", older);
+    await assert.rejects(world.send("double"), { message: "Unknown" });
+    await world.deploy(3, release(1, 2));
+    await world.lead(1);
+    await assert.rejects(world.send("double"), {
+      message: /^Unknown \(.* is waiting for node 1: /,
+    });
+  });
+
+  it("waits for a learner, and for a member that is gone until it is removed", async () => {
+    const world = await ReleaseWorld.founded("away", () => release(1, 1));
+    const formation = { kind: "join", endpoints: [addressOf(1)], learner: true } as const;
+    await world.deploy(4, release(1, 1), { formation });
+    for (const id of IDS) await world.deploy(id, release(1, 2));
+    assert.match(String(waitsAt(world, 1)), /^4: its state machine does not support version 2/);
+    world.kill(4);
+    await world.pass(10_000);
+    assert.match(String(waitsAt(world, 1)), /^4: it is not connected/);
+    assert.equal(machineAt(world, 1)?.version, 1);
+    await world.change(change("remove", 4));
+    await world.until(() => machineAt(world, 1)?.version === 2);
+  });
+
+  it("waits for an older raft, and for a format that is held", async () => {
+    const world = new ReleaseWorld("format");
+    const formation = { kind: "bootstrap" } as const;
+    await world.deploy(1, release(1, 2), { formation, formatMax: 5 });
+    assert.match(String(waitsAt(world, 1)), /runs an older raft/);
+    await world.deploy(1, release(1, 2), { holdFormat: true });
+    assert.match(String(waitsAt(world, 1)), /--hold-format/);
+    await world.deploy(1, release(1, 2));
+    assert.equal(machineAt(world, 1)?.version, 2);
+  });
+
+  it("is held back by one node, so that the release can be undone", async () => {
+    const world = await ReleaseWorld.founded("held", () => silentRelease(1));
+    for (const id of IDS) await world.deploy(id, release(1, 2), { holdVersion: id === 1 });
+    await world.send(50);
+    assert.match(String(waitsAt(world, 2)), /^1: it was started with --hold-version \(holdVersion/);
+    for (const id of IDS) await world.result(world.node(id).raft!.triggerSnapshot());
+    for (const id of [3, 2, 1]) await world.deploy(id, silentRelease(1));
+    assert.equal(await world.send(50), 100);
+  });
+
+  it("refuses an older program afterwards, also one that joins", async () => {
+    const world = await raised("older");
+    await world.deploy(2, silentRelease(1));
+    const { error } = world.node(2).ended!;
+    assert.ok(error instanceof BadDataError);
+    assert.match(error.message, /requires versions 1 to 2 .* this program has version 1$/);
+    assert.match(error.fix[0]!, /the release that the other nodes run/);
+    await world.deploy(4, release(1, 1));
+    assert.ok(world.node(4).ended?.error instanceof DeniedError);
+    assert.match(world.node(4).failure, /Node 4 supports version 1 .* requires versions 1 to 2/);
+    await world.deploy(2, release(1, 2));
+    assert.deepEqual(await world.read(2), RAISED);
+  });
+
+  it("sends nothing to a member that went back before it heard of the raise", async () => {
+    const world = await ReleaseWorld.founded("back", () => release(1, 1));
+    for (const id of [3, 2]) await world.deploy(id, release(1, 2));
+    await world.lead(2);
+    const { configurationIndex } = world.node(2).raft!.status();
+    world.start(1, { stateMachine: release(1, 2) });
+    await world.until(() => world.node(2).raft!.status().configurationIndex > configurationIndex);
+    await world.deploy(3, release(1, 1));
+    assert.equal(world.node(3).ended, null);
+    assert.equal(machineAt(world, 3)?.version, 1);
+    assert.match(world.node(3).text, /Node 3 runs an older state machine that supports version 1/);
+    await world.deploy(3, release(1, 2));
+    assert.equal(machineAt(world, 3)?.version, 2);
+  });
+
+  for (const isRestarted of [false, true]) {
+    const when = isRestarted ? "that were restarted" : "that run";
+    it(`lets older rules go behind a snapshot, for who joins nodes ${when}`, async () => {
+      const world = await raised("delete");
+      await world.deploy(2, release(2, 2));
+      assert.match(
+        world.node(2).failure,
+        /requires versions 1 to 2 .* this program has version 2$/,
+      );
+      await world.deploy(4, release(2, 2));
+      assert.match(world.node(4).failure, /Node 4 supports version 2 .* requires versions 1 to 2/);
+      await world.deploy(2, release(1, 2));
+      for (const id of IDS) await world.result(world.node(id).raft!.triggerSnapshot());
+      assert.deepEqual(IDS.map((id) => machineAt(world, id)?.needed), [2, 2, 2]);
+      for (const id of isRestarted ? IDS : []) await world.deploy(id, release(2, 2));
+      assert.equal(world.leader!.raft!.status().firstIndex, 1, "the log has all its entries");
+      await world.deploy(4, release(2, 2));
+      assert.deepEqual(await world.read(4), RAISED);
+    });
+  }
+
+  it("is the newest in a new cluster, whose program may lack the first", async () => {
+    const world = await ReleaseWorld.founded("new", () => release(3, 4));
+    assert.equal(await world.send(50), 10);
+    await world.deploy(2, release(3, 4));
+    await world.deploy(4, release(3, 4));
+    for (const id of [2, 4]) {
+      assert.deepEqual(await world.read(id), { total: 10, upgrades: [4], version: 4 });
+      assert.equal(machineAt(world, id)?.needed, 3);
+    }
+  });
+
+  it("needs the version that a cluster began with, whose upgrade has made its state", async () => {
+    const world = await ReleaseWorld.founded("began", () => release(1, 2));
+    await world.send(50);
+    assert.equal(machineAt(world, 2)?.needed, 1);
+    for (const id of [2, 4]) {
+      await world.deploy(id, release(2, 2));
+      assert.match(world.node(id).failure, /requires versions 1 to 2/);
+    }
+  });
+
+  it("takes no command while a new cluster has a version that the program lacks", async () => {
+    const world = new ReleaseWorld("lacks");
+    await world.deploy(1, release(2, 2), { formation: { kind: "bootstrap" }, holdFormat: true });
+    await assert.rejects(world.send(1), /needs version 2.*--hold-format/);
+    await world.deploy(1, release(2, 2));
+    assert.equal(await world.send(1), 1);
+  });
+
+  it("stays with each snapshot and entry when a cluster is recovered or restored", async () => {
+    const world = await ReleaseWorld.founded("recover", () => release(1, 1));
+    await world.send(50);
+    await world.result(world.node(1).raft!.triggerSnapshot());
+    for (const id of IDS) await world.deploy(id, release(1, 2));
+    await world.send(50);
+    await world.result(world.node(2).raft!.client.query(encode(0), { endpoint: addressOf(2) }));
+    await world.result(world.node(2).raft!.triggerSnapshot());
+    await world.pass(1_000);
+    const confirm = world.node(1).raft!.status().cluster!.id;
+    for (const id of IDS) world.kill(id);
+    const boot = (id: NodeId) => world.node(id).machine.boot();
+    await world.result(recoverDirectory(boot(1), { path: "/data", nodeId: 1, confirm }));
+    const file = `/data/snapshots/${world.node(2).machine.disk.list("/data/snapshots")[0]}`;
+    const restored = { file, path: "/new", nodeId: 2, clusterName: "" };
+    await world.result(restoreDirectory(boot(2), restored));
+    await world.deploy(1, release(1, 2), { isForeign: true });
+    await world.deploy(2, release(2, 2), { isForeign: true, dataPath: "/new" });
+    for (const id of [1, 2]) assert.deepEqual(await world.read(id), RAISED);
+  });
+
+  it("is not told to a machine that says none", async () => {
+    const world = new ReleaseWorld("silent");
+    const told: unknown[] = [];
+    const note = (...given: unknown[]) => {
+      told.push(given.slice(1).map((context) => Object.keys(context!)));
+      return encode(0);
+    };
+    const stateMachine = { ...silentRelease(1), apply: note, query: note };
+    await world.deploy(1, stateMachine, { formation: { kind: "bootstrap" } });
+    await world.send(1);
+    await world.read(1);
+    assert.deepEqual(told, [[["index", "term", "logTimeMs"]], [["logTimeMs"]]]);
+  });
+
+  it("is refused where it cannot be meant", () => {
+    const wrong = [2, null, [1, 2], { oldest: 0, newest: 1 }, { oldest: 2, newest: 1 }];
+    for (const machineVersions of [...wrong, { oldest: 1, newest: 20261226 }]) {
+      const machine = { ...silentRelease(1), machineVersions };
+      assert.throws(() => versionsOf(machine), InvalidRequestError);
+    }
+  });
+});

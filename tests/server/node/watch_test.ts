@@ -1,0 +1,153 @@
+/** Watches at whole nodes: each serves them, and goes on with them or says that it cannot. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import type { KeyValueWatch } from "../../../src/client/key_value/key_value_watch.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
+import { SEGMENT_BYTES_MIN } from "../../../src/base/limits.ts";
+import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { ClusterWorld } from "./cluster_world.ts";
+
+const ELECTION_TIMEOUT_MS = 1_000;
+
+/** Three nodes, and a client that writes. */
+class WatchWorld extends ClusterWorld {
+  readonly #written: string[] = [];
+  readonly #store: KeyValueClient;
+
+  constructor(seed: number) {
+    super(seed, {
+      nodeCount: 3,
+      electionTimeoutMs: ELECTION_TIMEOUT_MS,
+      ...{ snapshotEvery: 20, trailingEntries: 5, segmentBytes: SEGMENT_BYTES_MIN },
+    });
+    this.#store = new KeyValueClient(this.clientOf("writer", this.cluster.nodes));
+  }
+
+  /** A client that knows these nodes. */
+  clientOf(name: string, nodes: readonly SimulatedNode[]): RaftClient {
+    const runtime = this.world.addMachine(name).boot();
+    const endpoints = nodes.map(({ id }) => this.cluster.addressOf(id));
+    return new RaftClient({ runtime, endpoints, timeoutMs: 60_000 });
+  }
+
+  /** A client that reaches this node only. */
+  storeAt(node: SimulatedNode): KeyValueClient {
+    const name = `client of ${node.id}`;
+    const others = this.cluster.nodes.filter((other) => other !== node);
+    const client = this.clientOf(name, [node]);
+    this.world.network.cut({ from: [name], to: others.map(({ machine }) => machine.name) });
+    return new KeyValueClient(client);
+  }
+
+  async put(count: number, bytes = 0): Promise<void> {
+    for (let i = 0; i < count; i += 1) {
+      const value = `${this.#written.length} `;
+      await this.result(this.#store.put("key", value.padEnd(bytes)));
+      this.#written.push(value);
+    }
+  }
+
+  /** A watch that misses nothing from now on. */
+  async begun(watch: KeyValueWatch): Promise<KeyValueWatch> {
+    await this.result(watch.ready());
+    return watch;
+  }
+
+  /** Takes as many changes as were written: they are those that were. */
+  async hearAll(watch: KeyValueWatch): Promise<void> {
+    const heard: string[] = [];
+    while (heard.length < this.#written.length) {
+      const next = await this.result(watch.next());
+      heard.push(new TextDecoder().decode(next.value!.value).replace(/ +$/, " "));
+    }
+    assert.deepEqual(heard, this.#written);
+  }
+
+  get follower(): SimulatedNode {
+    return this.cluster.nodes.find((node) => node !== this.cluster.leader)!;
+  }
+
+  /** Cuts a node off from the others; its clients still reach it. */
+  isolate({ machine }: SimulatedNode): void {
+    const others = this.cluster.nodes.map((node) => node.machine.name);
+    const to = others.filter((name) => name !== machine.name);
+    this.world.network.cut({ from: [machine.name], to });
+    this.world.network.cut({ from: to, to: [machine.name] });
+  }
+}
+
+describe("a watch", () => {
+  it("is told by any node, and in the process of one without a connection", async () => {
+    const world = new WatchWorld(1);
+    await world.until(() => world.cluster.leader !== null, "a leader");
+    const watches: KeyValueWatch[] = [];
+    for (const node of world.cluster.nodes) {
+      const outside = world.storeAt(node);
+      const inside = new KeyValueClient(node.running!.raft);
+      for (const store of [outside, inside]) {
+        watches.push(
+          await world.begun(store.watch("key")),
+          await world.begun(store.watchPrefix("")),
+        );
+      }
+      assert.equal(node.running!.readings().watches?.count, 4);
+    }
+    await world.put(3);
+    for (const watch of watches) {
+      await world.hearAll(watch);
+      watch.close();
+    }
+    const counts = () => world.cluster.nodes.map((node) => node.running!.readings().watches!.count);
+    await world.until(() => counts().every((count) => count === 0), "no watch is left");
+  });
+
+  it("goes elsewhere when its node is cut off from the leader", async () => {
+    const world = new WatchWorld(2);
+    await world.put(1);
+    const { follower } = world;
+    const client = world.clientOf("watcher", [follower]);
+    const watch = await world.begun(new KeyValueClient(client).watch("key", { from: 1 }));
+    assert.equal(follower.running!.readings().watches?.count, 1);
+    world.isolate(follower);
+    await world.put(5);
+    const cutOffMs = world.world.scheduler.nowMs;
+    await world.hearAll(watch);
+    assert.ok(world.world.scheduler.nowMs - cutOffMs < 4 * ELECTION_TIMEOUT_MS);
+  });
+
+  it("goes on where a snapshot replaces the state of its node", async () => {
+    const world = new WatchWorld(3);
+    await world.put(1);
+    const { follower } = world;
+    const store = world.storeAt(follower);
+    const watch = await world.begun(store.watch("key", { from: 1, consistency: "stale" }));
+    const isServed = () => follower.running!.readings().watches!.count === 1;
+    assert.ok(isServed());
+    world.isolate(follower);
+    const { raft } = world.cluster.leader!.running!;
+    const isMissed = () =>
+      raft.status().members.some(({ id, reachable }) => id === follower.id && !reachable);
+    await world.until(isMissed, "the leader goes on without it");
+    await world.put(60, 4096);
+    const received = () => follower.running!.readings().raft!.snapshots.received;
+    assert.equal(received(), 0);
+    world.world.network.mendAll();
+    await world.hearAll(watch);
+    assert.equal(received(), 1);
+    assert.ok(isServed(), "by the same node");
+  });
+
+  it("outlives each of the nodes, one after another", async () => {
+    const world = new WatchWorld(4);
+    const client = world.clientOf("watcher", world.cluster.nodes);
+    const watch = await world.begun(new KeyValueClient(client).watch("key"));
+    for (const node of world.cluster.nodes) {
+      await world.put(3);
+      world.cluster.crash(node, "kill");
+      await world.put(3);
+      world.cluster.start(node);
+    }
+    await world.hearAll(watch);
+  });
+});

@@ -1,0 +1,421 @@
+/** Two servers and a witness, as whole nodes: what happens when each is gone, and what it costs. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { stuckEntries } from "../../../src/client/administration/cluster_alarms.ts";
+import {
+  WITNESS_LOOK_MS,
+  WITNESS_PROBE_MS,
+  WITNESS_PROBE_STALL_MS,
+} from "../../../src/base/limits.ts";
+import { type RaftError, RefusedError } from "../../../src/base/errors.ts";
+import { FileError } from "../../../src/base/runtime/runtime.ts";
+import type {
+  SimulatedClusterOptions,
+  SimulatedNode,
+} from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { SnapshotDirectory } from "../../../src/core/storage/snapshots/snapshot_directory.ts";
+import { encodeBase } from "../../../src/core/storage/snapshots/snapshot_format.ts";
+import { WITNESS_FORMAT } from "../../../src/base/types.ts";
+import { encodeKvCommand, encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
+import { NO_CONDITION } from "../../../src/core/wire/messages/kv_messages.ts";
+import { bytesOf, configuration, identity } from "../../core/wire/wire_samples.ts";
+import { addressOf, MembershipWorld, type MemberStart } from "./cluster/membership_world.ts";
+import { ClusterWorld } from "./cluster_world.ts";
+import { release, ReleaseWorld, silentRelease } from "./release_world.ts";
+import { WaitingWorld } from "./waiting_world.ts";
+
+const HEARTBEAT_MS = 100;
+const ELECTION_TIMEOUT_MS = 1_000;
+const KEY = bytesOf("key");
+const GET = encodeKvQuery({ type: "get", key: KEY });
+
+const put = (bytes: number): Uint8Array =>
+  encodeKvCommand({
+    type: "put",
+    key: KEY,
+    value: new Uint8Array(bytes),
+    condition: NO_CONDITION,
+    returnPrevious: false,
+  });
+
+const statusOf = (node: SimulatedNode) => node.running!.status();
+
+/** Two servers and a witness, whose safety is checked all the time. */
+class WitnessWorld extends ClusterWorld {
+  readonly witness: SimulatedNode = this.node(3);
+
+  /** All three vote, something is written, and the witness rests. */
+  static async settled(
+    options: Partial<SimulatedClusterOptions> = {},
+  ): Promise<{ world: WitnessWorld; leader: SimulatedNode; other: SimulatedNode }> {
+    const world = new WitnessWorld("witness", {
+      nodeCount: 3,
+      witness: true,
+      heartbeatMs: HEARTBEAT_MS,
+      electionTimeoutMs: ELECTION_TIMEOUT_MS,
+      segmentBytes: 64 * 1024,
+      snapshotEvery: 20,
+      trailingEntries: 0,
+      ...options,
+    });
+    await world.write();
+    await world.rests();
+    const leader = world.cluster.leader!;
+    return { world, leader, other: world.node(3 - leader.id) };
+  }
+
+  /** Until all three vote, and the witness stores nothing. */
+  async rests(): Promise<void> {
+    await this.until(
+      () =>
+        this.cluster.nodes.every(({ running, watch: { configuration } }) =>
+          running !== null && configuration?.voters.length === 3 &&
+          configuration.votersOld.length === 0
+        ) && this.witness.watch.log.entries.length === 0,
+      "the witness rests",
+    );
+  }
+
+  /** Has a server that leads take so many puts; returns the index of the last one. */
+  async write(count = 1, bytes = 8): Promise<number> {
+    await this.until(() => ![null, this.witness].includes(this.cluster.leader), "a server leads");
+    const { raft } = this.cluster.leader!.running!;
+    let index = 0;
+    for (let left = count; left > 0; left -= 1) {
+      ({ index } = await this.result(raft.propose(put(bytes))));
+    }
+    return index;
+  }
+
+  /** Has a node lose its power. */
+  end(node: SimulatedNode): void {
+    this.cluster.crash(node, "power_loss");
+  }
+
+  /** Starts a node, and waits until it listens. */
+  async start(node: SimulatedNode): Promise<void> {
+    this.cluster.start(node);
+    await this.until(() => node.running !== null, `node ${node.id} runs`);
+  }
+
+  /** Whether the witness has this entry itself, and not by its base. */
+  stores(index: number): boolean {
+    return this.witness.watch.log.entries.some((entry) => entry.index === index);
+  }
+}
+
+describe("two servers and a witness", () => {
+  it("go on without the leader: the other server leads, and the witness stores", async () => {
+    const { world, leader, other } = await WitnessWorld.settled();
+    world.end(leader);
+    assert.ok(world.stores(await world.write()));
+    assert.equal(world.cluster.leader, other);
+  });
+
+  it("go on within two heartbeats without the other server, which says nothing", async () => {
+    const { world, leader, other } = await WitnessWorld.settled();
+    await world.write(30);
+    other.machine.runtime!.process.pause();
+    const sinceMs = world.world.scheduler.nowMs;
+    assert.ok(world.stores(await world.write()));
+    const tookMs = world.world.scheduler.nowMs - sinceMs;
+    // And the syncs of the base and of the entry.
+    assert.ok(tookMs < 2 * HEARTBEAT_MS + 50, `${tookMs} ms`);
+    assert.equal(world.cluster.leader, leader);
+  });
+
+  it("go on as before without the witness", async () => {
+    const { world, leader } = await WitnessWorld.settled();
+    const { term } = statusOf(leader);
+    world.end(world.witness);
+    await world.write();
+    await world.pass(3 * ELECTION_TIMEOUT_MS);
+    await world.write();
+    assert.deepEqual([world.cluster.leader, statusOf(leader).term], [leader, term]);
+  });
+
+  it("give a server that comes back the rest from a witness that has started anew", async () => {
+    const { world, leader, other } = await WitnessWorld.settled();
+    world.end(other);
+    const index = await world.write(30);
+    const { logTimeMs } = statusOf(leader);
+    world.end(leader);
+    world.end(world.witness);
+    await world.start(world.witness);
+    assert.ok(world.stores(index));
+    assert.equal(statusOf(world.witness).witness?.isCalled, true);
+    await world.start(other);
+    assert.ok(await world.write() > index);
+    assert.equal(world.cluster.leader, other);
+    assert.ok(statusOf(other).logTimeMs >= logTimeMs);
+  });
+
+  it("go on at the leader without the line between them; the other has stale reads", async () => {
+    const { world, leader, other } = await WitnessWorld.settled();
+    const line = { from: [leader.machine.name], to: [other.machine.name], bothWays: true };
+    world.world.network.cut(line);
+    await world.pass(4 * ELECTION_TIMEOUT_MS);
+    const index = await world.write();
+    assert.equal(world.cluster.leader, leader);
+    const { raft } = other.running!;
+    const stale = await world.result(raft.query(GET, { consistency: "stale", maxAgeMs: 0 }));
+    assert.ok(stale.index < index);
+    const fresh = raft.query(GET, { consistency: "linearizable", maxAgeMs: 0 });
+    assert.ok(await world.settle(fresh) instanceof Error);
+  });
+
+  it("write nothing without two of the three, and go on when one is back", async () => {
+    const { world, leader, other } = await WitnessWorld.settled();
+    world.end(other);
+    const index = await world.write();
+    world.end(world.witness);
+    assert.ok(await world.settle(leader.running!.raft.propose(put(8))) instanceof Error);
+    await world.start(world.witness);
+    assert.ok(await world.write() > index);
+  });
+});
+
+describe("a witness", () => {
+  it("writes only its probe file at rest, while servers write, compact and are read", async () => {
+    const { world, leader } = await WitnessWorld.settled();
+    await world.pass(ELECTION_TIMEOUT_MS);
+    const calls: string[] = [];
+    world.witness.machine.disk.faults.onCall = ({ kind, path }) => {
+      if (path.endsWith("/write_probe")) return "ok";
+      // It looks now and then whether its directory is in its place.
+      if (!["open", "read", "close"].includes(kind)) calls.push(kind);
+      return "ok";
+    };
+    for (let round = 0; round < 5; round += 1) {
+      await world.write(10, 5_000);
+      await world.result(
+        leader.running!.raft.query(GET, { consistency: "linearizable", maxAgeMs: 0 }),
+      );
+      await world.pass(ELECTION_TIMEOUT_MS);
+    }
+    assert.ok(statusOf(leader).firstIndex > world.witness.watch.lastIndex + 1);
+    assert.deepEqual(calls, []);
+  });
+
+  it("starts anew on its base alone, and stands in", async () => {
+    const { world, leader } = await WitnessWorld.settled();
+    await world.pass(ELECTION_TIMEOUT_MS);
+    const { base } = world.witness.watch;
+    world.end(world.witness);
+    await world.start(world.witness);
+    assert.deepEqual([world.witness.watch.base, world.witness.watch.log.entries], [base, []]);
+    assert.equal(statusOf(world.witness).witness?.storedBytes, 0);
+    world.end(leader);
+    assert.ok(world.stores(await world.write()));
+  });
+
+  for (const [what, options] of [["room", { witnessStoreBytes: 20_000 }], ["disk", {}]] as const) {
+    it(`whose ${what} is used up leaves one voter, and both votes come back`, async () => {
+      const { world, leader, other } = await WitnessWorld.settled(options);
+      const { disk } = world.witness.machine;
+      if (what === "disk") disk.faults.capacityBytes = disk.usedBytes + 300_000;
+      world.end(other);
+      await world.write(100, 5_000);
+      await world.pass(ELECTION_TIMEOUT_MS);
+      const { members, promotions } = statusOf(leader);
+      assert.deepEqual(members.filter(({ voter }) => voter).map(({ id }) => id), [leader.id]);
+      assert.deepEqual(promotions, [other.id]);
+      await world.start(other);
+      await world.rests();
+      world.end(leader);
+      assert.ok(world.stores(await world.write()));
+    });
+  }
+
+  it("takes half of what is free as its room, and tells of a disk that fills at rest", async () => {
+    const { world } = await WitnessWorld.settled();
+    const { disk } = world.witness.machine;
+    const withFree = async (bytes: number) => {
+      disk.faults.capacityBytes = disk.usedBytes + bytes;
+      await world.pass(WITNESS_LOOK_MS);
+      return statusOf(world.witness);
+    };
+    await world.pass(ELECTION_TIMEOUT_MS);
+    await world.pass(WITNESS_PROBE_MS);
+    const full = await withFree(0);
+    assert.match(full.notes.join(), /disk of the witness has only 0B free/);
+    assert.equal(full.witness?.diskFault, "full");
+    const { notes, witness } = await withFree(8_000_000);
+    assert.deepEqual([notes, witness?.storeBytesMax], [[], 4_000_000]);
+  });
+
+  for (
+    const { fault, call, code } of [
+      { fault: "read_only", call: "open", code: "EROFS" },
+      { fault: "full", call: "write", code: "EDQUOT" },
+      { fault: "failing", call: "write", code: "EIO" },
+    ]
+  ) {
+    it(`reports ${code} as ${fault} while idle, until a write succeeds`, async () => {
+      const { world } = await WitnessWorld.settled();
+      const { faults } = world.witness.machine.disk;
+      const reported = () => statusOf(world.witness).witness?.diskFault;
+      if (call === "open") await world.pass(WITNESS_PROBE_MS);
+      else {
+        // The first probe after a start writes a block. The next one does so minutes later.
+        world.end(world.witness);
+        await world.start(world.witness);
+      }
+      faults.onCall = ({ kind, path }) =>
+        kind === call && path.endsWith("/write_probe") ? new FileError(code, path, code) : "ok";
+      await world.pass(WITNESS_PROBE_MS + HEARTBEAT_MS);
+      assert.equal(reported(), fault);
+      await world.pass(WITNESS_PROBE_MS);
+      assert.deepEqual([reported(), statusOf(world.witness).noteCodes], [fault, ["witness_disk"]]);
+      faults.onCall = null;
+      await world.pass(WITNESS_PROBE_MS + HEARTBEAT_MS);
+      assert.deepEqual([reported(), statusOf(world.witness).notes], [undefined, []]);
+    });
+  }
+
+  it("reports a disk that hangs while idle, and starts no second probe", async () => {
+    const { world } = await WitnessWorld.settled();
+    const { disk } = world.witness.machine;
+    await world.pass(ELECTION_TIMEOUT_MS);
+    let syncCount = 0;
+    disk.faults.onCall = ({ kind }) => {
+      if (kind === "sync") syncCount += 1;
+      return "ok";
+    };
+    disk.stall(WITNESS_PROBE_STALL_MS + 2 * WITNESS_PROBE_MS);
+    await world.pass(WITNESS_PROBE_STALL_MS + WITNESS_PROBE_MS);
+    assert.deepEqual([statusOf(world.witness).witness?.diskFault, syncCount], ["stalled", 1]);
+    await world.until(() => statusOf(world.witness).witness?.diskFault === undefined, "recovery");
+  });
+
+  it("writes no block between two write intervals while idle", async () => {
+    const { world } = await WitnessWorld.settled();
+    await world.pass(WITNESS_PROBE_MS);
+    let writeCount = 0;
+    world.witness.machine.disk.faults.onCall = ({ kind }) => {
+      if (kind === "write") writeCount += 1;
+      return "ok";
+    };
+    await world.pass(3 * WITNESS_PROBE_MS);
+    assert.equal(writeCount, 0);
+  });
+
+  it("takes no snapshot, and a server no base", async () => {
+    const world = new WaitingWorld("kinds");
+    const runtime = world.world.addMachine("node").boot();
+    await world.result(runtime.files.makeDirectory("/data"));
+    const store = await world.result(SnapshotDirectory.open(runtime, "/data"));
+    const meta = {
+      snapshotId: identity.instanceId,
+      clusterId: identity.clusterId,
+      lastIncludedIndex: 7,
+      lastIncludedTerm: 2,
+      logTimeMs: 9,
+      configurationIndex: 1,
+      configuration,
+    };
+    const receive = async (file: Uint8Array, isBase: boolean) => {
+      const receiver = await store.receive({ ...meta, totalBytes: file.length, isBase });
+      await receiver.append(0, file);
+      return (await receiver.finish()).meta;
+    };
+    const written = await world.result(store.write(meta, [bytesOf("state")].values()));
+    const reader = await world.result(store.openReader(written));
+    const snapshot = await world.result(reader.read(0, written.totalBytes));
+    await assert.rejects(
+      world.result(receive(snapshot, true)),
+      /a witness does not accept application data/,
+    );
+    const base = encodeBase(meta);
+    await assert.rejects(world.result(receive(base, false)), /it is a witness snapshot/);
+    assert.deepEqual(await world.result(receive(base, true)), { ...meta, isBase: true });
+  });
+});
+
+/** Two servers of the first release of a state machine, and a witness that asks to join them. */
+async function joining(seed: string, second: MemberStart = {}): Promise<ReleaseWorld> {
+  const world = new ReleaseWorld(seed);
+  const { formatMax = WITNESS_FORMAT } = second;
+  const holdFormat = formatMax < WITNESS_FORMAT;
+  world.start(1, { formation: { kind: "bootstrap" }, stateMachine: silentRelease(1), holdFormat });
+  world.start(2, { stateMachine: silentRelease(1), ...second });
+  await world.settled([1, 2]);
+  if (holdFormat) {
+    await world.deploy(1, silentRelease(1));
+    // Only a leader that reads the format can say who else does not.
+    await world.lead(1);
+  }
+  world.start(3, { witness: true, isForeign: true });
+  return world;
+}
+
+const votes = (world: ReleaseWorld): Promise<void> =>
+  world.untilAtRest(() =>
+    [1, 2, 3].every((id) => {
+      const status = world.node(id).raft?.status();
+      return status?.joint === false && status.members.filter(({ voter }) => voter).length === 3;
+    })
+  );
+
+describe("a witness among releases", () => {
+  it("is not waited for by a raise of the version, and stands in after it", async () => {
+    const world = await joining("raise");
+    await votes(world);
+    await world.send(50);
+    for (const id of [1, 2]) await world.deploy(id, release(1, 2));
+    world.start(3, { witness: true, isForeign: true });
+    world.kill(2);
+    assert.equal(await world.send(50), 60);
+  });
+
+  it("does not delay a version upgrade while it is down, and works after it", async () => {
+    const world = await joining("down");
+    await votes(world);
+    await world.send(50);
+    await world.deploy(1, release(1, 2));
+    world.kill(3);
+    await world.deploy(2, release(1, 2));
+    assert.equal(world.node(1).raft!.status().machine?.version, 2);
+    assert.equal(await world.send("double"), 100);
+    world.start(3, { witness: true, isForeign: true });
+    await world.pass(3 * ELECTION_TIMEOUT_MS);
+    world.kill(2);
+    assert.equal(await world.send(50), 110);
+  });
+
+  it("waits until the servers read its format, and says for whom", async () => {
+    const world = await joining("waits", { formatMax: WITNESS_FORMAT - 1 });
+    await world.until(() =>
+      /until the cluster is upgraded to format 7; node 2: /.test(world.node(3).text)
+    );
+    world.start(2, { stateMachine: silentRelease(1) });
+    await votes(world);
+  });
+
+  it("is not taken for one that may have got past an entry, or may serve", async () => {
+    const world = await joining("stuck");
+    await votes(world);
+    await assert.rejects(world.send("double"));
+    await world.pass(ELECTION_TIMEOUT_MS);
+    const { alarms } = world.node(1).raft!.status();
+    assert.match(alarms[0]!.message, /No node has got past that entry/);
+    const statuses = [1, 2, 3].map((id) => world.node(id).raft!.status());
+    assert.deepEqual(stuckEntries(statuses).map(({ unknown }) => unknown), [[]]);
+    await assert.rejects(world.read(1), RefusedError);
+  });
+});
+
+describe("a node that was added as the other kind", () => {
+  for (const [action, witness] of [["addWitness", false], ["add", true]] as const) {
+    it(`by ${action} is told how to start as what it is`, async () => {
+      const world = await MembershipWorld.grown("kind", 2);
+      await world.pass(ELECTION_TIMEOUT_MS);
+      await world.change({ action, id: 3, address: addressOf(3), instanceId: "" });
+      const node = world.start(3, { witness, isForeign: true });
+      await world.until(() => node.ended !== null);
+      const [fix = ""] = (node.ended!.error as RaftError).fix;
+      assert.match(fix, /with an empty directory: start it with/);
+      assert.equal(fix.includes("witness: true"), !witness);
+    });
+  }
+});

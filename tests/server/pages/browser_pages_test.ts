@@ -1,0 +1,44 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { BrowserPages } from "../../../src/server/pages/browser_pages.ts";
+import { PageGuard, rememberFor } from "../../../src/server/pages/page_guard.ts";
+import type { LiveView } from "../../../src/core/wire/messages/live_view.ts";
+
+const TOKEN = "a-token-of-many-characters";
+const readToken = () => Promise.resolve(new TextEncoder().encode(TOKEN));
+
+describe("BrowserPages", () => {
+  it("makes the text of a view once for all who see the same of it", async () => {
+    let written = 0;
+    const notes = { toJSON: () => [`written ${written += 1} times`] };
+    let view = { look: 1, notes, events: [], changes: [] } as unknown as LiveView;
+    const pages = new BrowserPages({
+      guard: new PageGuard(readToken),
+      clock: { wallMs: () => 0 } as never,
+      view: () => Promise.resolve(view),
+    });
+    const look = async (authorization: string): Promise<LiveView> => {
+      const answer = await pages.answer("/live", { authorization, query: "" });
+      return JSON.parse(answer!.body);
+    };
+    const trusted = await look(`Bearer ${TOKEN}`);
+    const stranger = await look("");
+    assert.deepEqual([trusted.events, stranger.events, stranger.takesToken], [[], null, true]);
+    assert.deepEqual(await look(`Bearer ${TOKEN}`), trusted);
+    assert.deepEqual(await look("Bearer wrong"), stranger);
+    assert.equal(written, 2);
+    view = { ...view, look: 2 };
+    assert.equal((await look("")).look, 2);
+  });
+});
+
+describe("rememberFor", () => {
+  it("reads a token anew after that time", async () => {
+    const clock = { atMs: 5, nowMs: () => clock.atMs };
+    let reads = 0;
+    const read = rememberFor(1_000, { clock, read: () => Promise.resolve(Uint8Array.of(++reads)) });
+    assert.deepEqual([await read(), await read()], [Uint8Array.of(1), Uint8Array.of(1)]);
+    clock.atMs += 1_000;
+    assert.deepEqual(await read(), Uint8Array.of(2));
+  });
+});

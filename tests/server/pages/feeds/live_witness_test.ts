@@ -1,0 +1,90 @@
+/** What the page that a witness serves is told of its cluster, on virtual time. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
+import { Raft } from "../../../../src/server/library/raft.ts";
+import { UNKNOWN_WITNESS } from "../../../../src/server/node/status/witness_watch.ts";
+import { ClusterWatcher } from "../../../../src/server/pages/feeds/cluster_watcher.ts";
+import { liveWitnessOf } from "../../../../src/server/pages/feeds/live_witness.ts";
+import type { LiveView } from "../../../../src/core/wire/messages/live_view.ts";
+import { memberOf, statusOf } from "../../../tools/cli/fake_status.ts";
+import { PORT, TransportWorld } from "../../../core/transport/transport_world.ts";
+
+const LOOKS_MAX = 100;
+
+/** Two servers, of which the first leads, and the watcher of their witness. */
+async function openCluster(serverVersion: string) {
+  const world = new TransportWorld("witness");
+  const runtimes = [1, 2, 3].map((id) => world.boot(id));
+  const join = { kind: "join", endpoints: [`node-1:${PORT}`], learner: false } as const;
+  const nodes: Raft[] = [];
+  for (const nodeId of [1, 2, 3]) {
+    nodes.push(
+      await world.result(Raft.start({
+        ...{ nodeId, runtime: runtimes[nodeId - 1]!, dataPath: "/data", segmentBytes: 64 * 1024 },
+        listen: { host: `node-${nodeId}`, port: PORT },
+        formation: nodeId === 1 ? { kind: "bootstrap" } : join,
+        ...nodeId === 3 ? { witness: true, witnessStoreBytes: 4_096 } : { version: serverVersion },
+      })),
+    );
+  }
+  const { clock } = runtimes[2]!;
+  const watcher = new ClusterWatcher({ client: nodes[2]!.client, clock, servedBy: 3 });
+  let seen = 0;
+  const lookUntil = async (isSo: (view: LiveView) => unknown): Promise<LiveView> => {
+    for (let looks = 0;; looks += 1) {
+      const view = await world.result(watcher.view(true, seen));
+      seen = view.look;
+      if (isSo(view)) return view;
+      assert.ok(looks < LOOKS_MAX, `not ${isSo}: ${JSON.stringify(view.witness)}`);
+    }
+  };
+  await lookUntil(({ members, witness }) => members[2]?.isVoter && witness?.isCalled === false);
+  const put = (key: string, value = "") =>
+    world.result(new KeyValueClient(nodes[0]!).put(key, value));
+  return { lookUntil, put, stop: (id: number) => world.result(nodes[id - 1]!.stop()) };
+}
+
+describe("ClusterWatcher at a witness", () => {
+  it("tells the keys of the servers, and of itself from rest to one copy", async () => {
+    const { lookUntil, put, stop } = await openCluster("1.2.3");
+    await put("color");
+    const atRest = await lookUntil(({ changes }) => changes?.[0]?.key === "color");
+    assert.deepEqual(atRest.members.map(({ lag }) => lag), [0, 0, null]);
+    const well = { id: 3, isCalled: false, doing: "idle", risk: null, hasOneCopy: false };
+    assert.deepEqual(atRest.witness, well);
+
+    await stop(2);
+    await put("large", "x".repeat(2_500));
+    const called = await lookUntil(({ alarms }) => alarms.length > 0);
+    assert.match(called.witness!.doing, /^stores 2\.\dKiB of 4KiB for node 2/);
+    assert.match(called.witness!.risk!, /one more failure stops writes$/);
+    assert.deepEqual([called.witness!.isCalled, called.members[2]!.lag], [true, 0]);
+    assert.deepEqual(called.notes, []);
+
+    await put("large", "x".repeat(2_500));
+    const alone = await lookUntil(({ witness, alarms }) =>
+      witness?.hasOneCopy && alarms.length === 1
+    );
+    assert.match(alone.witness!.risk!, /only node 1 has all the data/);
+    assert.deepEqual([alone.alarms, alone.notes], [[alone.witness!.risk], []]);
+  });
+
+  it("asks no keys of servers that run another state machine than its program has", async () => {
+    const { lookUntil } = await openCluster("1.2.3+counter");
+    assert.equal((await lookUntil(() => true)).changes, null);
+  });
+});
+
+describe("liveWitnessOf", () => {
+  it("goes by the witness's own word where nobody leads", () => {
+    const leaderless = { role: "follower", members: [1, 2, 3].map((id) => memberOf(id)) } as const;
+    const witness = { ...UNKNOWN_WITNESS, id: 3 };
+    const own = { ...witness, isCalled: true, storedBytes: 96, storeBytesMax: 4_096 };
+    const told = liveWitnessOf([
+      statusOf({ ...leaderless, nodeId: 1, witness }).status!,
+      statusOf({ ...leaderless, nodeId: 3, witness: own }).status!,
+    ]).witness!;
+    assert.deepEqual([told.isCalled, told.doing], [true, "stores 96B of 4KiB"]);
+  });
+});

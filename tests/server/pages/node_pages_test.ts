@@ -1,0 +1,145 @@
+/** The pages of a node: who is served, who is not, and what a status has. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { NodePages } from "../../../src/server/pages/node_pages.ts";
+import type { NodeReadings } from "../../../src/core/observability/node_readings.ts";
+import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.ts";
+import { memberOf } from "../../tools/cli/fake_status.ts";
+import {
+  nodeReadings as readingsWithOneDown,
+  raftReadings,
+} from "../../core/observability/fake_readings.ts";
+import { sampleOf } from "../../core/observability/prometheus_text.ts";
+
+/** The readings of the leader of three connected nodes. */
+function nodeReadings(fields: Parameters<typeof readingsWithOneDown>[0] = {}): NodeReadings {
+  const members = [1, 2, 3].map((id) => memberOf(id));
+  return readingsWithOneDown({ ...fields, status: { members, ...fields.status } });
+}
+
+function pagesOf(readings: NodeReadings | null): NodePages {
+  const usage = () => ({ residentBytes: 1, cpuSeconds: 1 });
+  return new NodePages({ readings: () => readings, usage });
+}
+
+async function healthOf(readings: NodeReadings | null): Promise<[number, string, string[]]> {
+  const { status, body } = await pagesOf(readings).answer("/health");
+  const health = JSON.parse(body);
+  return [status, health.status, health.reasons];
+}
+
+describe("NodePages", () => {
+  it("answers 200 while the node serves, and says what is wrong all the same", async () => {
+    assert.deepEqual(await healthOf(nodeReadings()), [200, "healthy", []]);
+    const notes = ["no room for more of the log"];
+    const full = nodeReadings({ status: { notes }, raft: raftReadings({ isFull: true }) });
+    assert.deepEqual(await healthOf(full), [200, "degraded", [`node 1: ${notes[0]}`]]);
+  });
+
+  it("answers 503 while it serves nobody", async () => {
+    const alarms = [{ nodeId: 1, index: 7, message: "the state of node 1 differs" }];
+    const deviates = nodeReadings({ status: { alarms }, raft: raftReadings({ deviates: true }) });
+    assert.deepEqual(await healthOf(deviates), [503, "degraded", ["the state of node 1 differs"]]);
+    const restoring = nodeReadings({ raft: raftReadings({ isRestoring: true }) });
+    assert.deepEqual((await healthOf(restoring)).slice(0, 2), [503, "degraded"]);
+    const leaderless = nodeReadings({ status: { role: "follower", leaderId: 0 } });
+    assert.deepEqual(await healthOf(leaderless), [503, "no_quorum", ["no leader"]]);
+    const forming = nodeReadings({
+      status: { role: "follower", leaderId: 0, notes: ["waits for 2"] },
+      raft: null,
+    });
+    const reasons = ["no leader", "node 1: waits for 2"];
+    assert.deepEqual(await healthOf(forming), [503, "no_quorum", reasons]);
+  });
+
+  const witness = { ...UNKNOWN_WITNESS, id: 3 };
+
+  it("has no clients sent to a witness, which is healthy and ready all the same", async () => {
+    const members = [1, 2, 3].map((id) => memberOf(id));
+    const readings = nodeReadings({ status: { nodeId: 3, role: "follower", members, witness } });
+    const reasons = ["this node is a witness and does not serve clients"];
+    assert.deepEqual(await healthOf(readings), [503, "healthy", reasons]);
+    assert.equal((await pagesOf(readings).answer("/readyz")).status, 200);
+  });
+
+  it("says at a server what it means that the witness is gone", async () => {
+    const unreachable = "witness 3 at 127.0.0.1:7258 is unreachable";
+    const reasons = [
+      "the witness is unreachable: if a server fails, writes become unavailable",
+      unreachable,
+    ];
+    const readings = readingsWithOneDown({ status: { witness } });
+    assert.deepEqual(await healthOf(readings), [200, "degraded", reasons]);
+    // Of four servers one may fail all the same.
+    const members = [1, 2, 3, 4, 5].map((id) => memberOf(id, { reachable: id !== 3 }));
+    const ofFive = await healthOf(nodeReadings({ status: { witness, members } }));
+    assert.deepEqual(ofFive[2], ["the witness is unreachable", unreachable]);
+  });
+
+  it("tells no lag of a witness at rest, and at a follower not that it rests", async () => {
+    const members = [1, 2, 3].map((id) => memberOf(id, { matchIndex: 90 }));
+    const told = async (role: "leader" | "follower"): Promise<unknown[]> => {
+      const pages = pagesOf(nodeReadings({ status: { role, members, witness } }));
+      const status = JSON.parse((await pages.answer("/status")).body);
+      return [status.witness.state, status.members[1].lag, status.members[2].lag];
+    };
+    assert.deepEqual(await told("leader"), ["at_rest", 10, 0]);
+    assert.deepEqual(await told("follower"), ["unknown", null, null]);
+  });
+
+  it("is ready without a leader, and alive from its start to its stop", async () => {
+    const probe = (pages: NodePages): Promise<number[]> =>
+      Promise.all(["/readyz", "/livez"].map(async (path) => (await pages.answer(path)).status));
+    const forming = nodeReadings({ status: { leaderId: 0 }, raft: null });
+    assert.deepEqual(await probe(pagesOf(null)), [503, 200]);
+    assert.deepEqual(await probe(pagesOf(forming)), [200, 200]);
+    const stuck = nodeReadings({ raft: raftReadings({ isStuck: true }) });
+    assert.deepEqual(await probe(pagesOf(stuck)), [503, 200]);
+    const stopped = { readings: () => forming, usage: () => null, hasStopped: () => true };
+    assert.deepEqual(await probe(new NodePages(stopped)), [503, 503]);
+  });
+
+  it("says that the node starts, until it is there", async () => {
+    assert.deepEqual((await healthOf(null)).slice(0, 2), [503, "unknown"]);
+    for (const path of ["/metrics", "/status"]) {
+      assert.equal((await pagesOf(null).answer(path)).status, 503, path);
+    }
+  });
+
+  it("knows no other page, and names those it has", async () => {
+    const { status, body } = await pagesOf(nodeReadings()).answer("/secret");
+    assert.equal(status, 404);
+    assert.match(body, /\/metrics.*\/health.*\/status/);
+  });
+
+  it("has metrics of the moment", async () => {
+    const { status, contentType, body } = await pagesOf(nodeReadings()).answer("/metrics");
+    assert.deepEqual([status, contentType], [200, "text/plain; version=0.0.4; charset=utf-8"]);
+    assert.equal(sampleOf(body, "raft_term"), 3);
+  });
+
+  it("has a status with what a node knows of the others", async () => {
+    const { members, leader } = JSON.parse(
+      (await pagesOf(readingsWithOneDown()).answer("/status")).body,
+    );
+    assert.deepEqual(leader, { id: 1, address: "127.0.0.1:7238" });
+    assert.deepEqual(
+      members.map((
+        { id, role, reachable, matchIndex, lag }: Record<string, unknown>,
+      ) => [id, role, reachable, matchIndex, lag]),
+      [[1, "leader", true, 100, 0], [2, "unknown", true, 90, 10], [
+        3,
+        "unknown",
+        false,
+        null,
+        null,
+      ]],
+    );
+    const follower = nodeReadings({ status: { nodeId: 2, role: "follower", leaderId: 1 } });
+    const seen = JSON.parse((await pagesOf(follower).answer("/status")).body).members;
+    assert.deepEqual(
+      seen.map(({ role, matchIndex, lag }: Record<string, unknown>) => [role, matchIndex, lag]),
+      [["leader", null, null], ["follower", 100, null], ["unknown", null, null]],
+    );
+  });
+});

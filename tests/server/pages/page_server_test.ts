@@ -1,0 +1,332 @@
+/** The HTTP server of the pages: what it answers, and what it does not put up with. */
+import assert from "node:assert/strict";
+import * as net from "node:net";
+import * as tls from "node:tls";
+import { afterEach, beforeEach, describe, it } from "node:test";
+import {
+  HTTP_CONNECTIONS_MAX,
+  HTTP_REQUEST_BYTES_MAX,
+  HTTP_REQUEST_MS_MAX,
+  HTTP_UNREAD_MS_MAX,
+} from "../../../src/base/limits.ts";
+import type { Opened } from "../../../src/server/node/port/named_listener.ts";
+import { type Page, type PageRequest, servePages } from "../../../src/server/pages/page_server.ts";
+import { detectRuntime } from "../../../src/base/runtime/detect.ts";
+import { type ListenOptions, NetworkError } from "../../../src/base/runtime/runtime.ts";
+import { Credentials } from "../../../src/core/transport/credentials.ts";
+import { DriverClock } from "../../core/driver/driver_world.ts";
+import { type CertificateTexts, TestAuthority } from "../../e2e/kit/certificates.ts";
+import { HandStream } from "../gateways/http/hand_stream.ts";
+
+const HOST = "127.0.0.1";
+const ANY_PORT = { host: HOST, port: 0 };
+
+const runtime = await detectRuntime();
+
+const authority = await TestAuthority.create();
+const certificate = await authority.issue({ name: "node-1", isForServers: true });
+
+/** Credentials that are these texts, as they are whenever they are read. */
+function credentialsOf(latest: () => CertificateTexts): Credentials {
+  const read = (path: string): Promise<Uint8Array> =>
+    Promise.resolve(new TextEncoder().encode(latest()[path as "ca" | "certificate" | "key"]));
+  const files = () => Promise.resolve({ read, readDirectory: () => Promise.resolve([]) });
+  const source = { caFile: "ca", certificateFile: "certificate", keyFile: "key" };
+  return new Credentials(source, { ...runtime, files, holder: "node" });
+}
+
+/** A connection that has sent `text`, and everything that comes until it is closed. */
+function talk(
+  port: number,
+  text: string,
+  secure: tls.ConnectionOptions | null,
+): { socket: net.Socket; ended: Promise<string> } {
+  const socket = secure === null
+    ? net.connect({ host: HOST, port })
+    : tls.connect({ ca: certificate.ca, ...secure, host: HOST, port });
+  let received = "";
+  const ended = new Promise<string>((resolve) => {
+    socket.on("error", () => {});
+    socket.on("close", () => resolve(received));
+  });
+  socket.on("data", (chunk) => received += chunk.toString());
+  socket.on(secure === null ? "connect" : "secureConnect", () => socket.write(text));
+  return { socket, ended };
+}
+
+for (const secure of [null, {}]) {
+  describe(secure === null ? "servePages" : "servePages with TLS", () => testPages(secure));
+}
+
+function testPages(secure: tls.ConnectionOptions | null): void {
+  const options = secure === null ? {} : { tls: credentialsOf(() => certificate) };
+  let server: Opened;
+  const paths: string[] = [];
+  let asked = (): void => {};
+
+  beforeEach(async () => {
+    paths.length = 0;
+    server = await servePages(ANY_PORT, {
+      ...runtime,
+      ...options,
+      answer: (path, { query }) => {
+        paths.push(path);
+        if (path === "/held") return new Promise(() => asked());
+        if (path === "/broken") return Promise.reject(new Error("it broke"));
+        const body = `page ${path} ${query}ü`;
+        const isAskedOften = path === "/often";
+        return Promise.resolve({ status: 200, contentType: "text/plain", body, isAskedOften });
+      },
+    });
+  });
+
+  afterEach(() => server.close());
+
+  function ask(head: string): Promise<string> {
+    return talk(server.port, `${head}\r\nHost: a\r\nConnection: close\r\n\r\n`, secure).ended;
+  }
+
+  it("answers a GET of a path, with its query apart", async () => {
+    const answer = await ask("GET /health?verbose=1 HTTP/1.1");
+    assert.match(answer, /^HTTP\/1\.1 200 OK\r\n/);
+    assert.match(answer, /content-type: text\/plain\r\n/i);
+    assert.match(answer, /cache-control: no-store\r\n/i);
+    assert.ok(answer.endsWith("page /health verbose=1ü"), answer);
+    assert.deepEqual(paths, ["/health"]);
+  });
+
+  it("waits for no answer when it closes", async () => {
+    const isAsked = new Promise<void>((resolve) => asked = resolve);
+    const answer = ask("GET /held HTTP/1.1");
+    await isAsked;
+    await server.close();
+    assert.equal(await answer, "");
+  });
+
+  it("answers a HEAD with the head of the page alone", async () => {
+    const answer = await ask("HEAD /health HTTP/1.1");
+    assert.match(answer, /^HTTP\/1\.1 200 OK\r\n/);
+    assert.match(answer, /content-length: 15\r\n/i);
+    assert.ok(answer.endsWith("\r\n\r\n"), answer);
+    assert.deepEqual(paths, ["/health"]);
+  });
+
+  it("answers nothing but GET and HEAD", async () => {
+    for (const method of ["POST", "PUT", "DELETE", "OPTIONS"]) {
+      const answer = await ask(`${method} /health HTTP/1.1`);
+      assert.match(answer, /^HTTP\/1\.1 405 /, method);
+      assert.match(answer, /allow: GET, HEAD\r\n/i);
+    }
+    assert.deepEqual(paths, []);
+  });
+
+  it("keeps the connection for a page that is asked for often", async () => {
+    const { socket, ended } = talk(server.port, "GET /often HTTP/1.1\r\nHost: a\r\n\r\n", secure);
+    await new Promise((resolve) => socket.once("data", resolve));
+    socket.write("GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+    assert.match(await ended, /page \/often [^]*page \/health /);
+  });
+
+  it("makes room for whoever comes, of those who have their answers", {
+    skip: secure !== null && "the same without TLS",
+  }, async () => {
+    const held = [];
+    for (let i = 0; i < HTTP_CONNECTIONS_MAX; i += 1) {
+      const one = talk(server.port, "GET /often HTTP/1.1\r\nHost: a\r\n\r\n", secure);
+      held.push(one);
+      await new Promise((resolve) => one.socket.once("data", resolve));
+    }
+    assert.match(await ask("GET /health HTTP/1.1"), /page \/health /);
+    assert.match(await held[0]!.ended, /page \/often /);
+  });
+
+  it("makes room of those who say nothing, too", async () => {
+    const silent = [];
+    for (let i = 0; i < HTTP_CONNECTIONS_MAX; i += 1) {
+      const one = talk(server.port, "", null);
+      silent.push(one);
+      await new Promise((resolve) => one.socket.once("connect", resolve));
+    }
+    assert.match(await ask("GET /health HTTP/1.1"), /page \/health /);
+    assert.equal(await silent[0]!.ended, "");
+  });
+
+  it("says what went wrong where a page fails, and goes on", async () => {
+    assert.match(
+      await ask("GET /broken HTTP/1.1"),
+      /^HTTP\/1\.1 500 [^]*Cannot handle the request: it broke\n$/,
+    );
+    assert.match(await ask("GET / HTTP/1.1"), /^HTTP\/1\.1 200 /);
+  });
+
+  it("refuses what is too long or no HTTP, and closes", async () => {
+    const long = "x".repeat(2 * HTTP_REQUEST_BYTES_MAX);
+    const { ended } = talk(server.port, `GET / HTTP/1.1\r\nX: ${long}`, secure);
+    assert.match(await ended, /^HTTP\/1\.1 431 /);
+    const rubbish = talk(server.port, "\0\0\0\0rubbish\r\n\r\n", secure);
+    assert.match(await rubbish.ended, /^HTTP\/1\.1 400 /);
+    assert.deepEqual(paths, []);
+  });
+
+  it("takes so many connections and no more, and lets go of all when it closes", async () => {
+    const held: Promise<string>[] = [];
+    for (let i = 0; i < HTTP_CONNECTIONS_MAX; i += 1) {
+      // Whoever has not asked yet is not held for long.
+      const isAsked = new Promise<void>((resolve) => asked = resolve);
+      held.push(ask("GET /held HTTP/1.1"));
+      await isAsked;
+    }
+    assert.equal(await ask("GET / HTTP/1.1"), "", "one too many");
+    await server.close();
+    for (const answer of held) assert.equal(await answer, "");
+    server = await servePages({ host: HOST, port: server.port }, {
+      ...runtime,
+      answer: () => Promise.reject(new Error("nobody asks")),
+    });
+  });
+
+  it("rejects where the port is taken, with the address", async () => {
+    const answer = () => Promise.reject(new Error("nobody asks"));
+    const taken = { host: HOST, port: server.port };
+    await assert.rejects(servePages(taken, { ...runtime, answer }), (error) => {
+      assert.ok(error instanceof NetworkError);
+      assert.equal(error.code, "EADDRINUSE");
+      assert.match(error.message, new RegExp(`Cannot listen on "127.0.0.1:${server.port}"`));
+      return true;
+    });
+  });
+}
+
+describe("servePages with TLS", () => {
+  const asked = "GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
+  let server: Opened;
+  let latest: CertificateTexts;
+
+  beforeEach(async () => {
+    latest = certificate;
+    server = await servePages(ANY_PORT, {
+      ...runtime,
+      tls: credentialsOf(() => latest),
+      answer: (_, { certificate }) =>
+        Promise.resolve({
+          status: 200,
+          contentType: "text/plain",
+          body: describeHolder(certificate),
+        }),
+    });
+  });
+
+  afterEach(() => server.close());
+
+  async function holderOf(texts: CertificateTexts | null): Promise<string> {
+    const own = texts === null ? {} : { cert: texts.certificate, key: texts.key };
+    return (await talk(server.port, asked, own).ended).split("\r\n\r\n")[1]!;
+  }
+
+  it("tells who asks, and why a certificate is not believed", async () => {
+    assert.equal(await holderOf(await authority.issue({ name: "alice" })), "alice");
+    assert.equal(await holderOf(null), "the client presented no certificate");
+    const expired = await authority.issue({ name: "bob", toDays: -0.5 });
+    assert.match(await holderOf(expired), /^the certificate of "bob" expired at /);
+    const stranger = await (await TestAuthority.create()).issue({ name: "eve" });
+    assert.match(await holderOf(stranger), /^the certificate of "eve" /);
+  });
+
+  it("shows each connection the latest certificate", async () => {
+    const nameShown = async (): Promise<unknown> => {
+      const { socket, ended } = talk(server.port, asked, {});
+      await new Promise((resolve) => socket.once("secureConnect", resolve));
+      const { subject } = (socket as tls.TLSSocket).getPeerCertificate();
+      await ended;
+      return subject.CN;
+    };
+    assert.equal(await nameShown(), "node-1");
+    latest = await authority.issue({ name: "node-7", isForServers: true });
+    assert.equal(await nameShown(), "node-7");
+  });
+
+  it("says in words that it wants TLS", async () => {
+    const answer = await talk(server.port, asked, null).ended;
+    assert.match(answer, /^HTTP\/1\.1 400 [^]*requires TLS: use https:/);
+  });
+});
+
+describe("a connection of servePages", () => {
+  const GET = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+
+  /** A client made by hand; its pages are answered when the test says so. */
+  async function connect() {
+    const [stream, clock] = [new HandStream(), new DriverClock()];
+    const waiting: ((page: Page) => void)[] = [];
+    const listen = ({ onConnection }: ListenOptions) => {
+      onConnection(stream);
+      return Promise.resolve({ port: 1, openFilesMax: null, close: () => Promise.resolve() });
+    };
+    await servePages(ANY_PORT, {
+      network: { listen, connect: () => assert.fail("nobody dials") },
+      clock,
+      answer: () => new Promise((resolve) => waiting.push(resolve)),
+    });
+    const send = (text: string): void => stream.receive(new TextEncoder().encode(text));
+    const answer = async (): Promise<string> => {
+      waiting.shift()!({ status: 200, contentType: "text/plain", body: "page" });
+      await clock.settle();
+      return new TextDecoder().decode(stream.take());
+    };
+    return { stream, clock, waiting, send, answer };
+  }
+
+  it("ends where it asks nothing in time", async () => {
+    const { stream, clock, send } = await connect();
+    await clock.pass(HTTP_REQUEST_MS_MAX - 1);
+    send("GET / HTTP/1.1\r\n");
+    assert.equal(stream.isClosed, false);
+    await clock.pass(1);
+    assert.equal(stream.isClosed, true);
+  });
+
+  it("stays while its page is made, and ends where it does not ask again in time", async () => {
+    const { stream, clock, send, answer } = await connect();
+    send(GET);
+    await clock.pass(10 * HTTP_REQUEST_MS_MAX);
+    assert.match(await answer(), /keep-alive: timeout=5\r\nconnection: keep-alive\r\n\r\npage$/);
+    await clock.pass(HTTP_REQUEST_MS_MAX - 1);
+    assert.equal(stream.isClosed, false);
+    await clock.pass(1);
+    assert.equal(stream.isClosed, true);
+  });
+
+  it("has one page made at a time, however many it asks for", async () => {
+    const { stream, clock, waiting, send, answer } = await connect();
+    send(GET.repeat(1_000));
+    assert.equal(waiting.length, 1);
+    await answer();
+    await clock.pass(10 * HTTP_REQUEST_MS_MAX);
+    assert.deepEqual([waiting.length, stream.isClosed], [1, false]);
+  });
+
+  it("stays while it reads slowly, and ends where it has stopped", async () => {
+    const { stream, clock, send, answer } = await connect();
+    send(GET.replace("Host", "Connection: close\r\nHost"));
+    stream.writeBufferedBytes = 1_000;
+    await answer();
+    await clock.pass(HTTP_UNREAD_MS_MAX);
+    stream.writeBufferedBytes -= 1;
+    await clock.pass(HTTP_UNREAD_MS_MAX);
+    assert.equal(stream.isClosed, false);
+    await clock.pass(HTTP_REQUEST_MS_MAX);
+    assert.equal(stream.isClosed, true);
+  });
+
+  it("ends with the answer to a request that has a body", async () => {
+    const { stream, send, answer } = await connect();
+    send(GET.replace("Host", "Content-Length: 100\r\nHost"));
+    assert.match(await answer(), /GMT\r\nconnection: close\r\n\r\npage$/);
+    assert.equal(stream.isClosed, true);
+  });
+});
+
+function describeHolder(certificate: PageRequest["certificate"]): string {
+  if (certificate === undefined) return "";
+  return "reason" in certificate ? certificate.reason : certificate.commonName;
+}

@@ -1,0 +1,41 @@
+/** Builders for the facts of the startup decision. */
+import {
+  blankState,
+  type Probe,
+  type ProbeResult,
+  type ProbeSource,
+} from "../../../src/server/startup/startup_facts.ts";
+import type { Member } from "../../../src/base/types.ts";
+import type { Newcomer } from "../../../src/core/wire/messages/newcomer.ts";
+
+export const RESTORE_AFTER_MS = 300_000;
+
+export const addressOf = (number: number): string => `10.0.0.${number}:7238`;
+const instanceOf = (number: number) => String(number).padStart(32, "0");
+
+export function stateOf(number: number, more: Partial<Newcomer> = {}): Newcomer {
+  return { ...blankState(instanceOf(number)), ...more };
+}
+
+export function membersOf(...numbers: number[]): Member[] {
+  return numbers.map((number, at) => ({
+    id: at + 1,
+    address: addressOf(number),
+    instanceId: instanceOf(number),
+  }));
+}
+
+export function probe(
+  number: number,
+  result: ProbeResult,
+  { source = "configured" as ProbeSource, inconclusiveMs = 0 } = {},
+): Probe {
+  return { address: addressOf(number), source, result, inconclusiveMs };
+}
+
+/** An empty node that may create a cluster. */
+export function emptyNode(number: number, more: Partial<Newcomer> = {}, nodeId = 0): ProbeResult {
+  return { kind: "empty", nodeId, address: addressOf(number), state: stateOf(number, more) };
+}
+
+export const UNREACHABLE: ProbeResult = { kind: "unreachable", detail: "timed out" };

@@ -1,0 +1,65 @@
+/**
+ * Which forks are possible, by exhaustive search. docs/reference/failure-scenarios.md states the
+ * result.
+ */
+import assert from "node:assert/strict";
+import { after, describe, it } from "node:test";
+import { sliceOf } from "../../kit/slice.ts";
+import { clearCaches, explore, type Scenario } from "./startup_model.ts";
+
+function subsetsOf(count: number): number[][] {
+  const numbers = Array.from({ length: count }, (_, at) => at + 1);
+  return Array.from({ length: 2 ** count }, (_, bits) => numbers.filter((n) => bits >> n - 1 & 1));
+}
+
+function* scenariosOf(
+  given: Pick<Scenario, "formation" | "machines" | "cutOff">,
+): Generator<Scenario> {
+  const isCut = given.cutOff.length > 0;
+  for (const survivors of subsetsOf(given.machines)) {
+    for (const hasBackup of [false, true]) {
+      for (const mayExpire of isCut ? [false, true] : [false]) {
+        for (const hasPartialDns of isCut && given.formation === "find" ? [false, true] : [false]) {
+          yield { ...given, survivors, hasBackup, mayExpire, hasPartialDns, faults: 1 };
+        }
+      }
+    }
+  }
+}
+
+/** The only conditions under which a second cluster may be created. */
+function mayFork({ hasBackup, mayExpire, hasPartialDns }: Scenario): boolean {
+  return hasBackup ? mayExpire : hasPartialDns;
+}
+
+describe("the startup model", () => {
+  after(clearCaches);
+
+  for (const formation of ["peers", "find"] as const) {
+    for (const machines of [3, 4, 5]) {
+      // A partition and its complement are the same, so the last machine is never cut off.
+      for (const cutOff of subsetsOf(machines - 1)) {
+        const title = `--${formation}, ${machines} machines, cut off: [${cutOff}]`;
+        it(`forks only under the documented conditions: ${title}`, () => {
+          const scenarios = [...scenariosOf({ formation, machines, cutOff })];
+          for (const scenario of sliceOf(scenarios, { oneIn: [1, 13, 127][machines - 3]! })) {
+            const { forks, startsEmpty, converges } = explore(scenario);
+            const name = JSON.stringify(scenario);
+            assert.ok(!forks || mayFork(scenario), `a fork: ${name}`);
+            assert.ok(!startsEmpty || !scenario.hasBackup, `empty beside a backup: ${name}`);
+            assert.ok(converges, `no path to one cluster: ${name}`);
+          }
+        });
+      }
+    }
+  }
+
+  it("finds the forks that remain possible", () => {
+    const split = { machines: 4, survivors: [4], cutOff: [1, 2, 3], faults: 0 };
+    const expired = { ...split, hasBackup: true, mayExpire: true, hasPartialDns: false };
+    const hidden = { ...split, hasBackup: false, mayExpire: false, hasPartialDns: true };
+    assert.ok(explore({ ...expired, formation: "peers" }).forks);
+    assert.ok(explore({ ...expired, formation: "find" }).forks);
+    assert.ok(explore({ ...hidden, formation: "find" }).forks);
+  });
+});

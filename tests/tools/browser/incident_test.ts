@@ -1,0 +1,100 @@
+/** The page of an incident. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { Browser, Page } from "playwright-core";
+import { Axis } from "../../../src/tools/browser/incident/axis.ts";
+import type { Story } from "../../../src/tools/incident/story/story.ts";
+import { timeOfDay } from "../../../src/tools/incident/story/wording.ts";
+import { storyPage } from "../../../src/server/pages/story_page.ts";
+import { killedLeaderFile, storyOf, StoryWorld } from "../incident/story/story_world.ts";
+import { assertOpenToAll } from "./kit/accessibility.ts";
+import { describeInBrowser, type OpenedPage, type OpenOptions, openPage } from "./kit/browser.ts";
+
+const killed = await storyOf(await killedLeaderFile());
+const timeOf = (wanted: string): number =>
+  killed.moments.findLast(({ kind }) => kind === wanted)!.atMs;
+
+function open(browser: Browser, story: Story, options: OpenOptions = {}): Promise<OpenedPage> {
+  return openPage(browser, "incident", { ...options, fill: (text) => storyPage(story, text) });
+}
+
+function isAt(page: Page, atMs: number): Promise<void> {
+  return page.locator("output", { hasText: timeOfDay(killed.startsAtMs + atMs) }).waitFor();
+}
+
+function shows(page: Page, state: string): Promise<void> {
+  return page.locator(".state", { hasText: state }).waitFor();
+}
+
+describeInBrowser("the page of an incident", (test) => {
+  test("opens at the fault, steps to the next leader, and links there", async (browser) => {
+    const { page, close } = await open(browser, killed);
+    await page.locator(".summary", { hasText: "node 1, the leader, ended without a" }).waitFor();
+    await shows(page, "There is no leader. Node 1: down.");
+    await page.getByRole("button", { name: /started an election in term 3/ }).click();
+    await page.keyboard.press("ArrowRight");
+    await shows(page, "is the leader in term 3");
+    await page.getByRole("button", { name: "Copy link to this moment" }).click();
+    assert.equal(new URL(page.url()).hash, `#t=${timeOf("elected")}`);
+    await page.getByRole("button", { name: "Previous event" }).click();
+    await shows(page, "There is no leader");
+    await page.reload();
+    await shows(page, "is the leader in term 3");
+    await assertOpenToAll(page);
+    await close();
+  });
+
+  test("fits the summary, the timeline and the cluster on the first screen", async (browser) => {
+    const world = await StoryWorld.open({ nodeCount: 7 });
+    for (let count = 0; count < 4; count += 1) {
+      world.cluster.crash(world.cluster.leader!, "kill");
+      await world.pass(1_500);
+    }
+    for (const story of [killed, await storyOf(await world.save())]) {
+      const { page, close } = await open(browser, story);
+      await page.locator(".ring .node").first().waitFor();
+      const { y: bottom } = (await page.locator(".time").boundingBox())!;
+      assert.ok(bottom < 720);
+      for (
+        const part of [".headline", ".summary", ".timeline", ".timeline svg", ".cluster", ".ring"]
+      ) {
+        const { y, height } = (await page.locator(part).boundingBox())!;
+        assert.ok(y >= 0 && y + height <= bottom, `${part} ends at ${y + height} of ${bottom}`);
+      }
+      await close();
+    }
+  });
+
+  test("plays across a gap of hours to its end, and back", async (browser) => {
+    const durationMs = 1e7;
+    const recorded = [...killed.recorded, [durationMs - 100, durationMs] as const];
+    const options = { isMoving: true, fragment: `t=${killed.durationMs - 50}` };
+    const { page, close } = await open(browser, { ...killed, durationMs, recorded }, options);
+    await page.keyboard.press("p");
+    await isAt(page, durationMs);
+    await page.getByRole("button", { name: "Play", exact: true }).waitFor();
+    await page.getByLabel("Speed").selectOption("60");
+    await page.keyboard.press("b");
+    await page.keyboard.press("p");
+    await isAt(page, 0);
+    await close();
+  });
+
+  test("shows a name as it is, whatever it holds", async (browser) => {
+    const name = "</script><b>$&é<!--";
+    const nodes = killed.nodes.map((node) => ({ ...node, name }));
+    const { page, close } = await open(browser, { ...killed, nodes });
+    assert.deepEqual(await page.locator(".contents code").allTextContents(), [name, name, name]);
+    await close();
+  });
+});
+
+describe("Axis", () => {
+  it("makes long gaps short, and leads back to the time of each place", () => {
+    const axis = new Axis([[0, 1_000], [1_500, 3_000], [1e7, 1e7 + 1_000]]);
+    assert.deepEqual([axis.length, axis.gaps], [6_000, [[3_000, 1e7]]]);
+    const times = [0, 1_200, 3_000, 1e7, 1e7 + 500];
+    assert.deepEqual(times.map((atMs) => axis.placeOf(atMs)), [0, 1_200, 3_000, 5_000, 5_500]);
+    assert.deepEqual(times.map((atMs) => axis.timeAt(axis.placeOf(atMs))), times);
+  });
+});

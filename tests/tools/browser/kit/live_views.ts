@@ -1,0 +1,258 @@
+/**
+ * A cluster that exists on paper only: what `/live` answers for the tests of the page, and changes
+ * as a test says.
+ *
+ * @module
+ */
+import { type Probe, readSurvey } from "../../../../src/client/health/survey.ts";
+import { assessCluster } from "../../../../src/client/health/verdict.ts";
+import { UNKNOWN_WITNESS } from "../../../../src/server/node/status/witness_watch.ts";
+import type {
+  LiveEvent,
+  LiveMember,
+  LiveView,
+  LiveWitness,
+} from "../../../../src/core/wire/messages/live_view.ts";
+import type { ShownMessage } from "../../../../src/core/wire/messages/node_activity.ts";
+import { memberOf, statusOf } from "../../cli/fake_status.ts";
+
+/** What a paper cluster does. */
+export interface PaperOptions {
+  readonly members?: number;
+  readonly leader?: number;
+  readonly entriesPerSecond?: number;
+}
+
+const REFUSED = "no connection: connection refused";
+const HEARTBEAT_MS = 100;
+const HOUR_MS = 3_600_000;
+
+/** A cluster that is only written down. */
+export class PaperCluster {
+  readonly #startMs = Date.now();
+  readonly #entriesPerSecond: number;
+  readonly #events: LiveEvent[] = [];
+  #look = 0;
+  #term = 7;
+  #firstOfTerm = 1_000;
+  #leader: number | null = null;
+  readonly ids: number[];
+  readonly #silent = new Map<number, string>();
+  #sides: readonly (readonly number[])[];
+  #witness: LiveWitness | null = null;
+  /** What the next answers say besides. */
+  also: Partial<LiveView> = {};
+
+  constructor({ members = 3, leader = 2, entriesPerSecond = 12 }: PaperOptions = {}) {
+    this.ids = Array.from({ length: members }, (_, position) => position + 1);
+    this.#sides = [this.ids];
+    this.#entriesPerSecond = entriesPerSecond;
+    this.#tell("started", [1], "node 1 started, version 0.1.0", HOUR_MS);
+    this.#tell("members", [1], `the members are nodes ${this.ids.join(", ")}`, HOUR_MS - 400);
+    this.#leader = leader;
+    this.#tell("leader", [leader], `node ${leader} became leader, term ${this.#term}`, HOUR_MS / 3);
+  }
+
+  /** Another leader, in a new term; null for an election that goes on. */
+  elect(leader: number | null): void {
+    this.#firstOfTerm = this.#lastIndex();
+    this.#term += 1;
+    this.#leader = leader;
+    if (leader === null) this.#tell("no_leader", [1], "node 1 has no leader");
+    else this.#tell("leader", [leader], `node ${leader} became leader, term ${this.#term}`);
+  }
+
+  /** These answer no more; no node for all answer again. */
+  silence(ids: readonly number[], problem = REFUSED): void {
+    this.#silent.clear();
+    for (const id of ids) this.#silent.set(id, problem);
+    for (const id of ids) {
+      this.#tell("disconnected", [1], `node 1 lost the connection to node ${id}`);
+    }
+  }
+
+  /** Who reaches whom; one side for all. */
+  split(sides: readonly (readonly number[])[]): void {
+    this.#sides = sides;
+  }
+
+  /** The last member is a witness: at rest unless told, and else with the last three entries. */
+  witness(fields: Partial<LiveWitness> = {}): void {
+    const atRest = { isCalled: false, doing: "idle", risk: null, hasOneCopy: false };
+    this.#witness = { id: this.ids.length, ...atRest, ...fields };
+  }
+
+  /** What `/live` answers now. */
+  view(): LiveView {
+    this.#look += 1;
+    const view = {
+      look: this.#look,
+      atMs: Date.now(),
+      clusterName: "orders",
+      servedBy: 1,
+      endpoints: this.ids.slice(0, 3).map(addressOf),
+      members: this.ids.map((id) => this.#asWitness(this.#member(id))),
+      ...(this.#witness && { witness: this.#witness }),
+      alarms: [],
+      notes: [],
+      events: this.#events,
+      changes: this.#changes(),
+      refusal: null,
+      takesToken: false,
+      ...this.also,
+    };
+    const state = readSurvey(view.members.map((member) => probeOf(member, view)));
+    return { ...view, health: assessCluster(state), leaderId: state?.leaderId ?? null };
+  }
+
+  #lastIndex(): number {
+    return 1_200 + Math.floor((Date.now() - this.#startMs) * this.#entriesPerSecond / 1000);
+  }
+
+  #asWitness(member: LiveMember): LiveMember {
+    const { id, status } = member;
+    if (id !== this.#witness?.id || status === null) return member;
+    return this.#witness.isCalled
+      ? { ...member, status: { ...status, firstIndex: status.lastIndex - 2 } }
+      : { ...member, lag: null, status: { ...status, firstIndex: 1_101, lastIndex: 1_100 } };
+  }
+
+  #member(id: number): LiveMember {
+    const address = addressOf(id);
+    const problem = this.#silent.get(id);
+    if (problem !== undefined) {
+      const unknown = { status: null, activity: null, lag: null, ageMs: 4_200 };
+      return { id, address, isVoter: true, problem, ...unknown };
+    }
+    const side = this.#sides.find((side) => side.includes(id)) ?? [id];
+    const reaches = side.filter((other) => other !== id && !this.#silent.has(other));
+    const isLed = this.#leader !== null && side.includes(this.#leader) &&
+      side.length > this.ids.length / 2;
+    const isLeader = isLed && id === this.#leader;
+    const lastIndex = isLed || this.#leader === null ? this.#lastIndex() : this.#firstOfTerm;
+    const lag = isLeader ? 0 : Math.round((id % 3) * this.#entriesPerSecond / 400);
+    const messages = this.#messages({ reaches, isLeader, isLed });
+    return {
+      id,
+      address,
+      isVoter: true,
+      lag: this.#leader === null ? null : this.#lastIndex() - lastIndex + lag,
+      ageMs: 40,
+      problem: null,
+      status: {
+        role: isLeader ? "leader" : isLed ? "follower" : "candidate",
+        term: this.#term,
+        leaderId: isLed ? this.#leader! : 0,
+        commitIndex: lastIndex - lag,
+        appliedIndex: lastIndex - lag,
+        firstIndex: 901,
+        lastIndex: lastIndex - lag,
+        snapshotIndex: 900,
+        reaches,
+        version: "0.1.0",
+        uptimeMs: HOUR_MS + Date.now() - this.#startMs,
+      },
+      activity: {
+        votedFor: this.#leader ?? id,
+        electionTimer: isLeader ? null : { leftMs: 1_100 + id * 70, durationMs: 1_200 + id * 90 },
+        termRuns: [
+          { term: 6, firstIndex: 901 },
+          { term: this.#term - 1, firstIndex: Math.min(1_000, this.#firstOfTerm) },
+          ...(isLed ? [{ term: this.#term, firstIndex: this.#firstOfTerm }] : []),
+        ].filter(({ term }, position, runs) => term !== runs[position + 1]?.term),
+        messages,
+        messageCount: messages.at(-1)?.number ?? 0,
+        commitMs: isLeader ? [1.9, 2.2, 2.4 + (this.#look % 7) / 10, 2.1, 3.1] : [],
+      },
+    };
+  }
+
+  /** One to each peer a heartbeat, and what they answer. */
+  #messages(
+    { reaches, isLeader, isLed }: {
+      readonly reaches: readonly number[];
+      readonly isLeader: boolean;
+      readonly isLed: boolean;
+    },
+  ): ShownMessage[] {
+    const sinceMs = Date.now() - this.#startMs;
+    const beat = Math.floor(sinceMs / HEARTBEAT_MS);
+    const to = isLeader || !isLed ? reaches : [this.#leader!];
+    const kind = !isLed
+      ? "vote"
+      : !isLeader
+      ? "answer"
+      : this.#entriesPerSecond > 0
+      ? "entries"
+      : "heartbeat";
+    return [3, 2, 1, 0].filter((ago) => ago <= beat).flatMap((ago) =>
+      to.map((peer, position): ShownMessage => ({
+        number: (beat - ago) * to.length + position + 1,
+        kind,
+        to: peer,
+        entries: kind === "entries" ? Math.ceil(this.#entriesPerSecond / 10) : 0,
+        firstIndex: kind === "entries" ? this.#lastIndex() : 0,
+        agrees: kind === "answer" ? true : null,
+        ageMs: sinceMs - (beat - ago) * HEARTBEAT_MS,
+      }))
+    );
+  }
+
+  #changes(): LiveView["changes"] {
+    const last = this.#lastIndex();
+    const words = ["packed", "sent", "a".repeat(120), "paid", "open"];
+    return Array.from({ length: 8 }, (_, position) => {
+      const revision = last - 7 + position;
+      const key = `orders/${4_000 + revision % 17}`;
+      return revision % 5 === 0
+        ? { revision, operation: "delete", key, value: null }
+        : { revision, operation: "put", key, value: words[revision % words.length]! };
+    });
+  }
+
+  #tell(name: string, nodes: readonly number[], message: string, agoMs = 0): void {
+    const key = String(this.#events.length);
+    this.#events.push({ key, atMs: Date.now() - agoMs, nodes, name, message });
+  }
+}
+
+function addressOf(id: number): string {
+  return `10.0.0.${id}:7238`;
+}
+
+/** The status that a member of this view would report, as the input of the verdict. */
+function probeOf(
+  { id, address, status, problem }: LiveMember,
+  { members, witness, alarms }: Omit<LiveView, "health" | "leaderId">,
+): Probe {
+  if (status === null) {
+    const code = problem === REFUSED ? "connection_refused" : "no_response";
+    return { id, address, status: null, failure: { code, detail: problem ?? "" } };
+  }
+  const { role, term, leaderId, reaches } = status;
+  const hasOneCopy = witness?.hasOneCopy === true;
+  const reported = statusOf({
+    nodeId: id,
+    role,
+    term,
+    leaderId,
+    members: members.map((one) =>
+      memberOf(one.id, {
+        address: one.address,
+        voter: hasOneCopy ? one.id === leaderId : one.isVoter,
+        reachable: one.id === id || reaches.includes(one.id),
+      })
+    ),
+    alarms: alarms.map((message) => ({ nodeId: 0, index: 1, message })),
+    ...(witness && {
+      witness: {
+        ...UNKNOWN_WITNESS,
+        id: witness.id,
+        isCalled: witness.isCalled,
+        standsInFor: witness.isCalled ? [2] : [],
+        oneCopySinceMs: Number(hasOneCopy),
+      },
+    }),
+  });
+  return { ...reported, address };
+}

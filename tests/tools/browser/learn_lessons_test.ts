@@ -1,0 +1,159 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { perform, proposing } from "../../../src/tools/browser/learn/deeds.ts";
+import { leaderOf } from "../../../src/tools/browser/parts/picture.ts";
+import { lessons } from "../../../src/tools/browser/learn/lessons.ts";
+import { LearnSession } from "../../../src/tools/browser/learn/learn_session.ts";
+import { openTape, tapeFromText } from "../../../src/tools/browser/learn/tape.ts";
+
+function open(id: string): LearnSession {
+  const lesson = lessons.find((lesson) => lesson.id === id)!;
+  return new LearnSession(lesson, openTape(lesson.scenario));
+}
+
+/** Lets time pass until something is so. */
+function passUntil(session: LearnSession, isSo: () => boolean): void {
+  for (let turn = 0; turn < 1_000 && !isSo(); turn++) session.pass(50);
+  assert(isSo());
+}
+
+function leads(session: LearnSession, isOne: (id: number) => boolean = () => true) {
+  return () => isOne(leaderOf(session.facts.picture)?.id ?? 0);
+}
+
+describe("lessons", () => {
+  for (const { id, goal } of lessons) {
+    it(`${id} is not solved by waiting`, () => {
+      const session = open(id);
+      session.pass(20_000);
+      assert.equal(session.isSolved, false);
+      assert.equal(session.facts.violation, null);
+      assert.equal(goal === null, id === "free");
+    });
+  }
+
+  it("elect is solved when node 3 leads", () => {
+    const session = open("elect");
+    passUntil(session, leads(session, (id) => id > 0));
+    session.act({ type: "kill", node: session.node });
+    session.pass(1_500);
+    session.act({ type: "expire", node: 3 });
+    passUntil(session, () => session.isSolved);
+  });
+
+  it("minority is solved by a command that two dead nodes do not have", () => {
+    const session = open("minority");
+    for (const node of [2, 3]) session.act({ type: "kill", node });
+    session.act({ type: "propose", node: 1, text: "x" });
+    assert(!session.isSolved);
+    passUntil(session, () => session.isSolved);
+  });
+
+  it("minority counts nodes that are cut off, and a new leader", () => {
+    const session = open("minority");
+    session.act({ type: "split", nodes: [1, 2] });
+    passUntil(session, leads(session, (id) => id > 2));
+    session.act({ type: "propose", node: session.node, text: "x" });
+    passUntil(session, () => session.isSolved);
+  });
+
+  it("heal is solved by a command and five equal logs", () => {
+    const session = open("heal");
+    passUntil(session, leads(session, (id) => id > 2));
+    session.act({ type: "propose", node: session.node, text: "c" });
+    session.pass(2_000);
+    assert(!session.isSolved);
+    session.act({ type: "heal" });
+    passUntil(session, () => session.isSolved);
+    assert.deepEqual(session.facts.committed, ["blue", "c"]);
+  });
+
+  it("heal is not solved before anybody sends a command", () => {
+    const session = open("heal");
+    session.act({ type: "heal" });
+    session.pass(5_000);
+    assert.deepEqual([session.facts.committed, session.isSolved], [["blue", "red"], false]);
+  });
+
+  it("old-term is solved when node 5 replaces the entry, also a little late", () => {
+    for (const hesitationMs of [0, 30, 1_000]) {
+      const session = open("old-term");
+      assert.deepEqual(session.facts.committed, []);
+      for (const node of [1, 2]) session.act({ type: "kill", node });
+      session.pass(hesitationMs);
+      session.act({ type: "restart", node: 5 });
+      passUntil(session, () => session.isSolved);
+      session.pass(3_000);
+      const told = [...session.notes].map(({ text }) => text).join();
+      assert.doesNotMatch(told, /Node 5 can no longer win/);
+    }
+  });
+
+  it("old-term has the entry committed once one of the new term follows it", () => {
+    const session = open("old-term");
+    session.pass(3_000);
+    assert.deepEqual(session.facts.committed, ["blue"]);
+  });
+
+  it("members is solved by adding first, and by removing first", () => {
+    for (const types of [["add", "remove"], ["remove", "add"]] as const) {
+      const session = open("members");
+      for (const type of types) {
+        session.act({ type, node: type === "add" ? 4 : 3 });
+        session.pass(5_000);
+      }
+      assert.deepEqual(session.facts.voters, [1, 2, 4]);
+      assert(session.isSolved);
+    }
+  });
+});
+
+describe("LearnSession", () => {
+  it("has the marks of what follows the moment that somebody shared", () => {
+    const session = open("minority");
+    session.pass(1_000);
+    session.act({ type: "kill", node: 1 });
+    session.seek(0);
+    const shared = new LearnSession(session.lesson, tapeFromText(session.tape.toText()));
+    assert.equal(shared.facts.actions.length, 0);
+    assert.deepEqual(shared.actions, session.actions);
+    assert.equal(shared.actions.length, 1);
+  });
+
+  it("shows messages that have left, however many wait their turn", () => {
+    const session = open("minority");
+    for (let sent = 0; sent < 100; sent++) perform(proposing, session);
+    session.pass(500);
+    const { length } = session.facts.picture.messages;
+    assert(length > 0 && length < 30, `${length} messages`);
+  });
+
+  it("stays with the node that something was done to", () => {
+    const session = open("minority");
+    session.act({ type: "kill", node: session.node });
+    passUntil(session, leads(session, (id) => id > 1));
+    assert.equal(session.node, 1);
+  });
+
+  it("keeps a command that the asked node does not take", () => {
+    const session = open("minority");
+    session.chosen = 2;
+    session.draft = "blue";
+    perform(proposing, session);
+    assert.equal(session.command, "blue");
+    session.chosen = 1;
+    perform(proposing, session);
+    assert.equal(session.command, "x=3");
+    assert.match(session.facts.happenings.at(-1)!.text, /Node 1 appends "blue"/);
+  });
+
+  it("passes fractions of a millisecond, and sends no empty command", () => {
+    const session = open("minority");
+    const { nowMs } = session.facts;
+    for (let frame = 0; frame < 100; frame++) session.pass(0.25);
+    assert.equal(session.facts.nowMs, nowMs + 25);
+    session.draft = " ";
+    perform(proposing, session);
+    assert.deepEqual(session.actions, []);
+  });
+});

@@ -1,0 +1,257 @@
+import assert from "node:assert/strict";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { describe, it } from "node:test";
+import type { Locator, Page } from "playwright-core";
+import { lessons } from "../../../src/tools/browser/learn/lessons.ts";
+import { isOnThisMachine } from "../../../src/tools/browser/parts/own_machine.ts";
+import { sharedText } from "../browser_unit/shared_text.ts";
+import { sliceOf } from "../../kit/slice.ts";
+import { assertOpenToAll } from "./kit/accessibility.ts";
+import { describeInBrowser, openPage, textOfPage } from "./kit/browser.ts";
+
+type Deed = "Kill" | "Start" | "Expire timer" | "Send command" | "Add as member" | "Remove member";
+
+/** Somebody at the page, with a mouse or with a keyboard. */
+interface Hand {
+  /** Chooses a node and does something to it. */
+  readonly does: (node: number, what: Deed) => Promise<void>;
+  readonly heals: () => Promise<void>;
+  /** Lets three seconds pass, by the line over all the time there is. */
+  readonly waits: () => Promise<void>;
+  readonly opens: (link: Locator) => Promise<void>;
+}
+
+function mouse(page: Page): Hand {
+  const press = (name: string) => page.getByRole("button", { name, exact: true }).click();
+  const line = page.getByLabel("Time", { exact: true }).and(page.locator("input"));
+  return {
+    async does(node, what) {
+      await page.getByRole("button", { name: new RegExp(`^Node ${node}\\b`) }).first().click();
+      await press(what);
+    },
+    heals: () => press("Heal the network"),
+    waits: async () => await line.fill(`${Number(await line.inputValue()) + 3_000}`),
+    opens: (link) => link.click(),
+  };
+}
+
+const keys: Readonly<Record<Deed, string>> = {
+  "Kill": "k",
+  "Start": "k",
+  "Expire timer": "t",
+  "Send command": "c",
+  "Add as member": "m",
+  "Remove member": "m",
+};
+
+function keyboard(page: Page): Hand {
+  async function tabTo(target: Locator, key = "Tab"): Promise<void> {
+    const focused = target.and(page.locator(":focus"));
+    for (let presses = 0; await focused.count() === 0; presses++) {
+      assert(presses < 50, `No way by the keyboard to ${target}`);
+      await page.keyboard.press(key);
+    }
+  }
+  return {
+    async does(node, what) {
+      await page.keyboard.press(`${node}`);
+      await page.keyboard.press(keys[what]);
+    },
+    heals: () => page.keyboard.press("h"),
+    async waits() {
+      await tabTo(page.getByRole("slider"));
+      await page.keyboard.press("PageUp");
+    },
+    async opens(link) {
+      await tabTo(link, "Shift+Tab");
+      await page.keyboard.press("Enter");
+    },
+  };
+}
+
+async function leaderOn(page: Page): Promise<number> {
+  const state = page.getByRole("region", { name: "The cluster" }).getByRole("paragraph");
+  return Number(/Node (\d) is the leader/.exec(await state.innerText())?.[1]);
+}
+
+/** What solves each lesson, given time. */
+const solutions: Readonly<Record<string, (hand: Hand, page: Page) => Promise<void>>> = {
+  elect: (hand) => hand.does(3, "Expire timer"),
+  async minority(hand) {
+    await hand.does(4, "Kill");
+    await hand.does(5, "Kill");
+    await hand.does(1, "Send command");
+  },
+  async heal(hand, page) {
+    await waitUntil(hand, async () => await leaderOn(page) > 2);
+    await hand.does(await leaderOn(page), "Send command");
+    await hand.waits();
+    await hand.heals();
+  },
+  async "old-term"(hand) {
+    await hand.does(1, "Kill");
+    await hand.does(2, "Kill");
+    await hand.does(5, "Start");
+  },
+  async members(hand) {
+    await hand.does(4, "Add as member");
+    await hand.waits();
+    await hand.does(3, "Remove member");
+  },
+};
+
+async function waitUntil(hand: Hand, isSo: () => Promise<boolean>): Promise<void> {
+  for (let waits = 0; !await isSo(); waits++) {
+    assert(waits < 10, "This takes too long");
+    await hand.waits();
+  }
+}
+
+async function solveAll(page: Page, hand: Hand): Promise<void> {
+  for (const { id, question, goal } of lessons) {
+    await page.getByRole("heading", { name: question }).waitFor();
+    if (goal === null) continue;
+    await solutions[id]!(hand, page);
+    const next = page.getByRole("link", { name: "Next:" });
+    await waitUntil(hand, () => next.isVisible());
+    await hand.opens(next);
+  }
+}
+
+/** What was copied last, as somebody would paste it. */
+async function pasted(page: Page): Promise<string> {
+  await page.evaluate("document.body.appendChild(document.createElement('textarea')).focus()");
+  await page.keyboard.press("Control+V");
+  return await page.locator("textarea").last().inputValue();
+}
+
+describe("isOnThisMachine", () => {
+  it("knows files and every name of loopback from what others reach", () => {
+    const own = ["127.0.0.1:9238", "127.1", "localhost", "a.localhost", "[::1]", "0.0.0.0"];
+    const others = ["10.0.0.1:9238", "localhost.example.org", "127.0.0.1.example.org", "[fd00::1]"];
+    const hosts = [...own, "[::ffff:127.0.1.1]", ...others];
+    const isShared = (host: string) => !isOnThisMachine(new URL(`http://${host}/learn`));
+    assert.deepEqual(hosts.filter(isShared), others);
+    assert.ok(isOnThisMachine(new URL("file:///raft-learn.html")));
+  });
+});
+
+describeInBrowser("learn", (test) => {
+  const hands = [
+    { title: "by clicks", hand: mouse, isMoving: true },
+    { title: "by keys alone, also where nothing may move", hand: keyboard, isMoving: false },
+  ];
+  for (const { title, hand, isMoving } of sliceOf(hands, { oneIn: 2 })) {
+    test(`every lesson is solved ${title}`, async (browser) => {
+      const { page, close } = await openPage(browser, "learn", { isMoving });
+      await solveAll(page, hand(page));
+      await close();
+    });
+  }
+
+  test("a key that is held sends one command, and logs are scrolled by keys", async (browser) => {
+    const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
+    await page.keyboard.down("c");
+    await page.keyboard.down("c");
+    await page.getByText('Node 1 appends "x=1"').waitFor();
+    assert.equal(await page.getByText("Node 1 appends").count(), 1);
+    // So many that the logs are wider than the page.
+    for (let sent = 1; sent < 20; sent++) await page.keyboard.press("c");
+    assert.equal(await page.locator(".line line").count(), 2);
+    const time = page.getByRole("slider");
+    await page.keyboard.press("ArrowRight");
+    const before = await time.inputValue();
+    await page.getByRole("group", { name: "Logs" }).press("ArrowLeft");
+    assert.equal(await time.inputValue(), before);
+    await close();
+  });
+
+  test("keeps the ring in place where more is said above it", async (browser) => {
+    const viewport = { width: 360, height: 640 };
+    const { page, close } = await openPage(browser, "learn", { fragment: "minority", viewport });
+    const ring = page.getByRole("group", { name: "Nodes" });
+    const before = await ring.boundingBox();
+    await page.keyboard.press("i");
+    await page.locator(".state").getByText("The network is partitioned").waitFor();
+    assert.deepEqual(await ring.boundingBox(), before);
+    await close();
+  });
+
+  test("is open to all", async (browser) => {
+    const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
+    await solutions["minority"]!(mouse(page), page);
+    for (const summary of await page.locator("summary").all()) await summary.click();
+    await assertOpenToAll(page);
+    await close();
+  });
+
+  test("shares a moment from any folder of a plain web server", async (browser) => {
+    const address = "http://raft.test/a%20b/c/raft.html?d=e";
+    const contentType = "text/html; charset=iso-8859-1";
+    const options = { address, contentType, fragment: "minority" };
+    const { page, close } = await openPage(browser, "learn", options);
+    assert.equal(await page.evaluate("navigator.clipboard"), undefined);
+    assert.equal(await page.getByText("The Raft paper: §").count(), 1);
+    await page.keyboard.press("c");
+    await page.getByRole("button", { name: "Copy link" }).click();
+    await page.getByText("Copied. The link opens the page at this moment.").waitFor();
+    const link = await pasted(page);
+    assert.ok(link.startsWith(`${address}#minority/`), link);
+    await page.goto("about:blank");
+    await page.goto(link);
+    await page.getByText('Node 1 appends "x=1"').waitFor();
+
+    await page.evaluate("document.execCommand = () => false");
+    await page.getByRole("button", { name: "Copy link" }).click();
+    await page.getByText("from the browser's address bar").waitFor();
+    await close();
+  });
+
+  test("says of a link to loopback that it is none for others", async (browser) => {
+    const address = "http://127.0.0.1:29901/learn";
+    const { page, close } = await openPage(browser, "learn", { address });
+    await page.getByRole("button", { name: "Copy link" }).click();
+    await page.getByText("The link works only on this machine").waitFor();
+    await page.getByText("put the file that raft learn writes on any web server").waitFor();
+    await page.getByRole("button", { name: "Copy: #elect/" }).click();
+    await page.getByText("Copied", { exact: true }).waitFor();
+    assert.equal(address + await pasted(page), page.url());
+    await close();
+  });
+
+  test("a file without a server plays, and shares a moment by its address", async (browser) => {
+    const folder = await mkdtemp(join(tmpdir(), "learn-"));
+    const path = join(folder, "learn.html");
+    await writeFile(path, await textOfPage("learn"));
+    const page = await browser.newPage();
+    const complaints: string[] = [];
+    page.on("pageerror", (error) => complaints.push(String(error)));
+    page.on("console", (message) => complaints.push(message.text()));
+    await page.goto(pathToFileURL(path).href);
+    await page.getByRole("button", { name: "Play" }).click();
+    await page.getByText("requests votes in term 1").waitFor();
+    await page.getByRole("button", { name: "Pause" }).click();
+    await page.getByRole("button", { name: "Copy link" }).click();
+    await page.getByText("To publish the page, put this file").waitFor();
+    const [address, moment] = [page.url(), await page.getByRole("slider").inputValue()];
+    assert.notEqual(moment, "0");
+
+    await page.goto("about:blank");
+    await page.goto(address);
+    assert.equal(await page.getByRole("slider").inputValue(), moment);
+
+    await page.goto(address.slice(0, -1));
+    await page.getByRole("alert").filter({ hasText: "This link is incomplete" }).waitFor();
+
+    // The page compares what the world does here with what it did elsewhere.
+    await page.goto(`${pathToFileURL(path).href}#free/${sharedText}`);
+    await page.getByRole("heading", { name: "Can you break it?" }).waitFor();
+    assert.equal(await page.getByRole("alert").count(), 0);
+    await page.close();
+    await rm(folder, { recursive: true });
+    assert.deepEqual(complaints, []);
+  });
+});

@@ -1,0 +1,137 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";
+import { sayRate } from "../../../src/tools/browser/live/measures.ts";
+import { sayMissing } from "../../../src/tools/browser/live/missing_logs.ts";
+import { commandsIn, situationOf } from "../../../src/tools/browser/live/situation.ts";
+import { PaperCluster } from "./kit/live_views.ts";
+
+describe("the state in one sentence", () => {
+  const stories: Record<string, [string, (cluster: PaperCluster) => void]> = {
+    "of a healthy cluster": ["Healthy: node 2 is the leader", () => {}],
+    "where a member is silent": [
+      "Node 2 is the leader, but node 3 is down",
+      (cluster) => cluster.silence([3]),
+    ],
+    "just after the leader died": [
+      "Election in progress",
+      (cluster) => cluster.silence([2]),
+    ],
+    "in an election": ["Election in progress", (cluster) => cluster.elect(null)],
+    "without a majority": [
+      "No quorum: writes are unavailable",
+      (cluster) => cluster.silence([1, 2]),
+    ],
+    "where a member is cut off": [
+      "Node 2 is the leader, but node 3 is cut off",
+      (cluster) => cluster.split([[1, 2], [3]]),
+    ],
+    "where a learner is cut off": [
+      "Node 2 is the leader, but node 3 is cut off",
+      (cluster) => {
+        cluster.split([[1, 2], [3]]);
+        const { members } = cluster.view();
+        cluster.also = { members: members.map((one) => ({ ...one, isVoter: one.id !== 3 })) };
+      },
+    ],
+    "where nobody reaches anybody": [
+      "No quorum: writes are unavailable",
+      (cluster) => cluster.split([[1], [2], [3]]),
+    ],
+    "where there is a note": [
+      "Healthy: node 2 is the leader",
+      (cluster) => cluster.also = { notes: ["a note"] },
+    ],
+    "where there is an alarm": [
+      "Node 2 is the leader, but there is an alarm",
+      (cluster) => cluster.also = { alarms: ["an alarm"] },
+    ],
+    "before there is a cluster": ["No cluster yet", (cluster) => cluster.also = { members: [] }],
+  };
+  for (const [story, [headline, happens]] of Object.entries(stories)) {
+    it(story, () => {
+      const cluster = new PaperCluster();
+      happens(cluster);
+      const view = cluster.view();
+      assert.equal(situationOf(view).headline, headline);
+    });
+  }
+
+  it("says how to start the nodes that a new cluster waits for", () => {
+    const cluster = new PaperCluster();
+    cluster.silence([2, 3]);
+    const { members } = cluster.view();
+    const unborn = members.map((member) => ({
+      ...member,
+      status: member.status && { ...member.status, term: 0 },
+    }));
+    const view = { ...cluster.view(), members: unborn };
+    const { headline, troubles } = situationOf(view);
+    assert.equal(headline, "No cluster yet");
+    const peers = "1=10.0.0.1:7238,2=10.0.0.2:7238,3=10.0.0.3:7238";
+    assert.deepEqual(troubles.map(({ remedies }) => remedies[0]!.command), [
+      `raft start --id 2 --listen 10.0.0.2:7238 --peers ${peers}`,
+      `raft start --id 3 --listen 10.0.0.3:7238 --peers ${peers}`,
+    ]);
+  });
+
+  const faults: Record<string, [string[], (cluster: PaperCluster) => void]> = {
+    "a node that is dead": [["restart 3"], (cluster) => cluster.silence([3])],
+    "one that is paused": [
+      ["resume 3"],
+      (cluster) => cluster.silence([3], "unresponsive for 2005 ms"),
+    ],
+    "one that is cut off": [["heal"], (cluster) => cluster.split([[1, 2], [3]])],
+    "a lost majority": [["restart 1", "restart 2"], (cluster) => cluster.silence([1, 2])],
+  };
+  for (const [fault, [wanted, happens]] of Object.entries(faults)) {
+    it(`answers ${fault} in a demo with the words of its prompt`, () => {
+      const cluster = new PaperCluster();
+      happens(cluster);
+      cluster.also = { servedBy: null };
+      const view = cluster.view();
+      const { troubles } = situationOf(view);
+      const commands = troubles.flatMap(({ remedies }) => remedies.map(({ command }) => command));
+      assert.deepEqual(commands, wanted);
+    });
+  }
+
+  it("does not offer to replace a silent member that another one reaches", () => {
+    const cluster = new PaperCluster();
+    const { members: before } = cluster.view();
+    cluster.silence([3]);
+    const remedies = (members: typeof before): string => {
+      cluster.also = { members };
+      const view = cluster.view();
+      return JSON.stringify(situationOf(view).troubles);
+    };
+    const { members } = cluster.view();
+    assert.match(remedies(members), /member replace 3/);
+    assert.doesNotMatch(remedies([before[0]!, ...members.slice(1)]), /member replace/);
+  });
+
+  it("says of each log that is not shown why", () => {
+    const cluster = new PaperCluster({ members: 5 });
+    cluster.silence([5]);
+    const { members } = cluster.view();
+    cluster.also = {
+      members: members.map((one) => [1, 3].includes(one.id) ? { ...one, activity: null } : one),
+    };
+    const view = cluster.view();
+    assert.deepEqual(sayMissing(view, new LivePicture().take(view, 0, 1)), [
+      "Node 5 has not responded since this page was opened.",
+      "Nodes 1 and 3 run an older version, which does not report log details.",
+    ]);
+  });
+
+  it("counts one entry as one, also where it is rounded to that", () => {
+    const rates = [0, 0.96, 2, null].map(sayRate);
+    assert.deepEqual(rates, ["0 entries/s", "1 entry/s", "2 entries/s", "– entries/s"]);
+  });
+
+  it("finds the command lines in what nodes say", () => {
+    const found = commandsIn('Run "raft recover rejoin --data DIR" on it; or raft status, twice');
+    assert.deepEqual(found, ["raft recover rejoin --data DIR", "raft status"]);
+    assert.deepEqual(commandsIn("it runs an older raft release: upgrade it"), []);
+  });
+});

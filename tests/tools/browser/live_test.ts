@@ -1,0 +1,208 @@
+import assert from "node:assert/strict";
+import type { Browser, Page } from "playwright-core";
+import { sliceOf } from "../../kit/slice.ts";
+import { assertOpenToAll } from "./kit/accessibility.ts";
+import { describeInBrowser, type OpenOptions, openPage } from "./kit/browser.ts";
+import { PaperCluster } from "./kit/live_views.ts";
+
+async function look(
+  browser: Browser,
+  cluster: PaperCluster,
+  options: OpenOptions = {},
+): Promise<{ readonly page: Page; readonly close: () => Promise<void> }> {
+  const answers = (path: string) => path === "/live" ? cluster.view() : undefined;
+  const opened = await openPage(browser, "live", { answers, ...options });
+  await opened.page.getByRole("heading", { level: 2, name: "The cluster" }).waitFor();
+  return opened;
+}
+
+interface Places {
+  readonly fixed: readonly object[];
+  readonly outOfSight: readonly string[];
+}
+
+/** In the page: where the picture is and what is above it, and which nodes are out of sight. */
+const PLACES = `({
+  fixed: [".top", "h1", ".headline p", ".cluster h2", ".drawing"]
+    .map((name) => document.querySelector(name).getBoundingClientRect().toJSON()),
+  outOfSight: [...document.querySelectorAll(".node")].filter((node) => {
+    const { top, left, bottom, right } = node.getBoundingClientRect();
+    return top < 0 || left < 0 || bottom > innerHeight || right > innerWidth;
+  }).map((node) => node.ariaLabel),
+})`;
+
+/** A desk, a telephone, what a browser leaves of a desk, and a telephone on its side. */
+const windows = [[1280, 720], [360, 560], [1280, 560], [740, 340]] as const;
+
+/** The leader dies, then a follower, then the quorum: each with the headline that follows. */
+function* deaths(cluster: PaperCluster): Generator<RegExp> {
+  cluster.silence([2]);
+  cluster.elect(null);
+  yield /Election in progress/;
+  // It stands at the foot of the picture.
+  cluster.elect(3);
+  yield /Node.3 is the leader, but node.2 is down/;
+  const isLarge = cluster.ids.length > 3;
+  cluster.silence(isLarge ? [1, 2] : [1]);
+  yield /Node.3 is the leader, but nodes?.1/;
+  cluster.silence(isLarge ? [1, 2, 4] : [1, 2]);
+  cluster.also = { alarms: ["an alarm"], notes: ["a note"] };
+  yield /No quorum/;
+}
+
+describeInBrowser("the live page", (test) => {
+  const scenes = windows.flatMap(([width, height]) =>
+    [3, 5].map((members) => ({ members, width, height }))
+  );
+  for (const { members, ...viewport } of sliceOf(scenes, { oneIn: 4 })) {
+    const where = `${members} nodes in ${viewport.width}×${viewport.height}`;
+    test(`keeps its picture in place and in sight while nodes die: ${where}`, async (browser) => {
+      const cluster = new PaperCluster({ members });
+      const { page, close } = await look(browser, cluster, { viewport });
+      await page.getByRole("button", { name: "Node 2: leader" }).waitFor();
+      const { fixed } = await page.evaluate<Places>(PLACES);
+      for (const name of deaths(cluster)) {
+        await page.getByRole("heading", { level: 1, name }).waitFor();
+        assert.deepEqual(await page.evaluate(PLACES), { fixed, outOfSight: [] }, `${name}`);
+      }
+      await close();
+    });
+  }
+
+  test("marks a node by a ring, and its focus only for who uses keys", async (browser) => {
+    const { page, close } = await look(browser, new PaperCluster());
+    const focus = `[
+      getComputedStyle(document.activeElement).outlineStyle,
+      getComputedStyle(document.activeElement.querySelector(".mark")).strokeDasharray,
+    ]`;
+    await page.getByRole("button", { name: "Node 1" }).click();
+    assert.deepEqual(await page.evaluate(focus), ["none", "none"]);
+    await page.keyboard.press("ArrowRight");
+    assert.deepEqual(await page.evaluate(focus), ["none", "9px, 5px"]);
+    await close();
+  });
+
+  test("shows a witness as a small disc, and its log while it is called", async (browser) => {
+    const cluster = new PaperCluster({ leader: 1, entriesPerSecond: 0 });
+    cluster.witness();
+    const { page, close } = await look(browser, cluster);
+    const widthOf = async (name: string): Promise<number> =>
+      (await page.getByRole("button", { name }).locator(".body").boundingBox())!.width;
+    const share = await widthOf("Node 3: witness, idle") / await widthOf("Node 2: follower");
+    assert.ok(share < 0.8, `the witness is ${share} of a server`);
+    const logs = page.getByRole("region", { name: "Raft logs" });
+    assert.equal(await logs.getByRole("rowheader").count(), 2);
+    cluster.silence([2]);
+    cluster.witness({ isCalled: true, doing: "stores 1KiB for node 2", risk: "node 2 is away" });
+    await logs.getByText("Node 3, the witness: stores 1KiB for node 2.").waitFor();
+    assert.equal(await logs.getByRole("row", { name: "Node 3" }).locator(".entry").count(), 3);
+    await page.getByRole("button", { name: "Node 3: witness, active" }).click();
+    await page.getByText("Witness state").waitFor();
+    assert.equal(await page.getByText(/raft (transfer|drain) 3/).count(), 0);
+    await close();
+  });
+
+  test("tells who leads, and who does after a leader has died", async (browser) => {
+    const cluster = new PaperCluster({ members: 3, leader: 2 });
+    const { page, close } = await look(browser, cluster);
+    await page.getByRole("heading", { level: 1, name: "Healthy: node 2 is the leader" }).waitFor();
+    cluster.silence([2]);
+    cluster.elect(null);
+    await page.getByRole("heading", { level: 1, name: "Election in progress" }).waitFor();
+    cluster.elect(3);
+    await page.getByRole("heading", { name: "Node 3 is the leader, but node 2 is down" }).waitFor();
+    await page.getByRole("button", { name: "Node 3: leader, term 9" }).waitFor();
+    await page.getByRole("button", { name: "Copy: raft start --id 2" }).waitFor();
+    cluster.silence([]);
+    await page.getByRole("heading", { name: "Healthy: node 3 is the leader" }).waitFor();
+    await close();
+  });
+
+  test("shows the two sides of a split, and that a minority cannot lead", async (browser) => {
+    const cluster = new PaperCluster({ members: 5, leader: 2 });
+    const { page, close } = await look(browser, cluster);
+    cluster.split([[1, 2, 3], [4, 5]]);
+    await page.getByRole("heading", { name: "Node 2 is the leader, but nodes 4 and 5 are cut off" })
+      .waitFor();
+    for (const id of [4, 5]) {
+      await page.getByText(new RegExp(`Voter ${id} .* leader 2 has no connection`)).waitFor();
+    }
+    cluster.split([[1, 2], [3], [4, 5]]);
+    await page.getByRole("heading", { name: "No quorum" }).waitFor();
+    await close();
+  });
+
+  test("copies a command, also where browsers have no clipboard", async (browser) => {
+    const { page, close } = await look(browser, new PaperCluster());
+    assert.equal(await page.evaluate("navigator.clipboard"), undefined);
+    await page.getByRole("button", { name: "Copy: raft top -e 10.0.0.1:7238" }).click();
+    await page.evaluate(
+      "document.body.appendChild(document.createElement('textarea')).id = 'pasted'",
+    );
+    await page.locator("#pasted").focus();
+    await page.keyboard.press("Control+V");
+    assert.equal(await page.locator("#pasted").inputValue(), "raft top -e 10.0.0.1:7238");
+    await close();
+  });
+
+  test("counts on while the time of day stands still", async (browser) => {
+    const cluster = new PaperCluster();
+    let begin = (): void => {};
+    const begun = new Promise<void>((resolve) => begin = resolve);
+    const answers = () => begun.then(() => cluster.view());
+    const { page, close } = await openPage(browser, "live", { answers, spoilsTab: true });
+    await page.clock.setFixedTime(0);
+    begin();
+    await page.getByText(/^\d+ entr(?:y|ies)\/s/).waitFor();
+    await close();
+  });
+
+  test("says that its server is silent, and goes on by itself", async (browser) => {
+    const cluster = new PaperCluster();
+    let isSilent = false;
+    const { page, close } = await look(browser, cluster, {
+      answers: () => isSilent ? new Promise(() => {}) : cluster.view(),
+    });
+    await page.getByRole("button", { name: "Node 2: leader" }).waitFor();
+    const places = await page.evaluate(PLACES);
+    isSilent = true;
+    await page.getByRole("heading", { name: "No response from node 1" }).waitFor();
+    await page.getByRole("region", { name: "To do" }).getByText("status -e 10.0.0.2").waitFor();
+    assert.deepEqual(await page.evaluate(PLACES), places);
+    isSilent = false;
+    await page.getByRole("heading", { name: "node 2 is the leader" }).waitFor();
+    await close();
+  });
+
+  test("takes a token by keys alone, and shows what it opens", async (browser) => {
+    const cluster = new PaperCluster();
+    const { page, close } = await look(browser, cluster, {
+      answers(path, { authorization }) {
+        if (path !== "/live") return undefined;
+        if (authorization === "Bearer open sesame") return cluster.view();
+        const refusal = "This page requires the token from --http-token";
+        return { ...cluster.view(), events: null, changes: null, refusal, takesToken: true };
+      },
+    });
+    await page.getByLabel("Token (from the --http-token file)").waitFor();
+    for (let stops = 0; stops < 30; stops += 1) {
+      await page.keyboard.press("Tab");
+      if (await page.locator("input:focus").count() > 0) break;
+    }
+    await page.keyboard.type("open sesame");
+    await page.keyboard.press("Enter");
+    await page.getByRole("heading", { name: "Events", exact: true }).waitFor();
+    assert.equal(await page.evaluate("document.getAnimations().length"), 0);
+    await close();
+  });
+
+  test("is open to all", async (browser) => {
+    const cluster = new PaperCluster({ members: 5 });
+    cluster.silence([4]);
+    cluster.also = { alarms: ['Run "raft recover rejoin --data DIR"'], notes: ["a note"] };
+    const { page, close } = await look(browser, cluster);
+    await page.getByRole("button", { name: "Node 4" }).click();
+    await assertOpenToAll(page);
+    await close();
+  });
+});

@@ -1,0 +1,81 @@
+/** What the live page makes of a cluster with a witness. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";
+import { sayMissing } from "../../../src/tools/browser/live/missing_logs.ts";
+import {
+  atCluster,
+  type Situation,
+  situationOf as situationIn,
+} from "../../../src/tools/browser/live/situation.ts";
+import { gridOf } from "../../../src/tools/browser/parts/log_grid.ts";
+import type { Picture } from "../../../src/tools/browser/parts/picture.ts";
+import type { LiveWitness } from "../../../src/core/wire/messages/live_view.ts";
+import { PaperCluster } from "./kit/live_views.ts";
+
+/** Node 1 leads, and node 3 is the witness. */
+function clusterOf(witness: Partial<LiveWitness>, silent: readonly number[] = []): PaperCluster {
+  const cluster = new PaperCluster({ leader: 1, entriesPerSecond: 0 });
+  cluster.witness(witness);
+  cluster.silence(silent);
+  return cluster;
+}
+
+function pictureOf(cluster: PaperCluster): Picture {
+  return new LivePicture().take(cluster.view(), 0, 1);
+}
+
+function situationOf(cluster: PaperCluster): Situation {
+  return situationIn(cluster.view());
+}
+
+describe("the live page with a witness", () => {
+  const risk = "the words of health";
+  const stories: readonly (readonly [string, string, PaperCluster])[] = [
+    ["warning", "node 2 is down", clusterOf({ risk, isCalled: true }, [2])],
+    ["warning", "the witness is active", clusterOf({ risk, isCalled: true })],
+    ["warning", "the witness is down", clusterOf({ risk }, [3])],
+    ["alarm", "the data has only one copy", clusterOf({ risk, hasOneCopy: true })],
+  ];
+  for (const [tone, but, cluster] of stories) {
+    it(`says that ${but}, and that no failure is tolerated`, () => {
+      const { troubles: _, ...said } = situationOf(cluster);
+      const meaning = "Writes are available, but one more failure can stop them.";
+      assert.deepEqual(said, { tone, headline: `Node 1 is the leader, but ${but}`, meaning });
+    });
+  }
+
+  it("misses nothing at a witness that rests", () => {
+    const cluster = clusterOf({});
+    const picture = pictureOf(cluster);
+    assert.equal(situationOf(cluster).headline, "Healthy: node 1 is the leader");
+    assert.deepEqual(picture.nodes[2]!.entries, []);
+    assert.deepEqual(sayMissing(cluster.view(), picture), []);
+    const { behind, cells } = gridOf(picture.nodes, 3).rows[2]!;
+    assert.deepEqual([behind, ...cells.map(({ state }) => state)], [0, "none", "none", "none"]);
+  });
+
+  it("draws what a called witness stores, and no snapshot before that", () => {
+    const { cells } = gridOf(pictureOf(clusterOf({ isCalled: true }, [2])).nodes, 4).rows[2]!;
+    const states = ["none", "committed", "committed", "committed"];
+    assert.deepEqual(cells.map(({ state }) => state), states);
+  });
+
+  it("does not call it well that the witness leads", () => {
+    const cluster = clusterOf({ isCalled: true });
+    cluster.elect(3);
+    assert.equal(situationOf(cluster).headline, "The witness is temporary leader");
+  });
+
+  it("offers no server in the place of a witness that is lost", () => {
+    const remedies = situationOf(clusterOf({}, [3])).troubles.flatMap((one) => one.remedies);
+    assert.equal(remedies[1]!.command, "raft member remove 3 -e 10.0.0.1:7238");
+  });
+
+  it("sends commands to a server while one answers", () => {
+    const command = (silent: readonly number[]): string =>
+      atCluster("raft watch", clusterOf({ id: 1 }, silent).view());
+    assert.equal(command([]), "raft watch -e 10.0.0.2:7238");
+    assert.equal(command([2, 3]), "raft watch -e 10.0.0.1:7238");
+  });
+});

@@ -1,0 +1,37 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { gridOf } from "../../../../src/tools/browser/parts/log_grid.ts";
+import { pictures } from "../../../../src/tools/browser/samples/pictures.ts";
+
+/** A letter for each cell, a word for each node. */
+function read(name: string, columnsMax = 40): string[] {
+  const letters = {
+    committed: "C",
+    uncommitted: "u",
+    different: "D",
+    missing: "m",
+    snapshot: "s",
+    none: ".",
+  };
+  return gridOf(pictures[name]!.nodes, columnsMax).rows
+    .map(({ cells }) => cells.map(({ state }) => letters[state]).join(""));
+}
+
+describe("gridOf()", () => {
+  it("tells what the log of the leader has more than others", () => {
+    assert.deepEqual(read("healthy"), ["CCCCCCum", "CCCCCCum", "CCCCCCCu", "CCCCCCmm", "CCCCCmmm"]);
+  });
+
+  it("tells where the log of an old leader differs from that of the new one", () => {
+    assert.deepEqual(read("split"), ["CCCCDDm", "CCCCDDm", "CCCCCCu", "CCCCCCC", "CCCCCCu"]);
+  });
+
+  it("ends with the last entries of long logs", () => {
+    const { indexes, commitIndex } = gridOf(pictures["nine with long logs"]!.nodes, 6);
+    assert.deepEqual([indexes[0], indexes.at(-1), commitIndex], [1_234_579, 1_234_584, 1_234_580]);
+  });
+
+  it("has no column where no node has an entry", () => {
+    assert.deepEqual(gridOf([], 40), { indexes: [], commitIndex: 0, rows: [] });
+  });
+});

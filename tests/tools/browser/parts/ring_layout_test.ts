@@ -1,0 +1,47 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { layOutRing, type RingLayout } from "../../../../src/tools/browser/parts/ring_layout.ts";
+import { pictures } from "../../../../src/tools/browser/samples/pictures.ts";
+
+const widths = [100, 260, 328, 640];
+
+/** The least way from the edge of a node of `ones` to the edge of one of `others`. */
+function gap({ places, radius }: RingLayout, ones: number[], others: number[]): number {
+  const ways = ones.flatMap((one) =>
+    others.filter((other) => other !== one).map((other) => {
+      const [a, b] = [places.get(one)!, places.get(other)!];
+      return Math.hypot(a.x - b.x, a.y - b.y) - 2 * radius;
+    })
+  );
+  return Math.min(...ways);
+}
+
+describe("layOutRing()", () => {
+  for (const [name, { nodes }] of Object.entries(pictures)) {
+    it(`draws all nodes apart and whole: ${name}`, () => {
+      for (const width of widths) {
+        const layout = layOutRing(nodes, width);
+        const ids = nodes.map(({ id }) => id);
+        assert(layout.radius > 0 && gap(layout, ids, ids) > 0);
+        for (const { x, y } of layout.places.values()) {
+          assert(x >= layout.radius && x <= layout.width - layout.radius);
+          assert(y >= layout.radius && y <= layout.height - layout.radius);
+        }
+      }
+    });
+  }
+
+  it("moves the sides of a split apart, and says how many votes each has", () => {
+    const layout = layOutRing(pictures.split!.nodes, 328);
+    assert.deepEqual(layout.sides, [
+      { nodes: [1, 2], votes: 2, allVotes: 5 },
+      { nodes: [3, 4, 5], votes: 3, allVotes: 5 },
+    ]);
+    assert(gap(layout, [1, 2], [3, 4, 5]) > 2 * gap(layout, [3, 4, 5], [3, 4, 5]));
+  });
+
+  it("leaves the ring as it is where a node is silent", () => {
+    const [healthy, election] = [pictures.healthy!, pictures.election!];
+    assert.deepEqual(layOutRing(election.nodes, 328), layOutRing(healthy.nodes, 328));
+  });
+});

@@ -1,0 +1,374 @@
+/** What operators and clients meet in a cluster whose nodes find each other. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { DAMAGED_DIRECTORY_FIX, DAMAGED_IDENTITY_FIX } from "../../../src/base/advice.ts";
+import { withFindAdvice } from "../../../src/tools/cli/commands/start/find_advice.ts";
+import { loadAutopilot } from "../../../src/tools/cli/commands/start/optional_parts.ts";
+import { reportError } from "../../../src/tools/cli/errors/error_report.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
+import { BadDataError } from "../../../src/base/errors.ts";
+import { ClusterWatcher } from "../../../src/server/pages/feeds/cluster_watcher.ts";
+import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
+import { sliceOf } from "../../kit/slice.ts";
+import { FakeHost } from "./fake_host.ts";
+import { LineWorld, type RanLine, type RunningLine } from "./line_world.ts";
+import { nodeAddress, NodeLines } from "./node_lines.ts";
+import { runLine } from "./run_line.ts";
+
+await loadAutopilot();
+
+const FIND = "--find m1,m2,m3 --voters 3 --replace-after 10s";
+
+/** Machines m1, m2 and so on, with the same command. The first three get the ids 1 to 3. */
+class Fleet extends LineWorld {
+  readonly lines = new Map<number, RunningLine>();
+  flags = "";
+  readonly #machines = new Map<number, SimulatedMachine>();
+
+  constructor() {
+    super(1, { nodeCount: 0 });
+    this.endpoints = ["m1:7238", "m2:7238", "m3:7238"];
+  }
+
+  /** So many machines, of which the first leads. */
+  static async of(count: number, flags = ""): Promise<Fleet> {
+    const fleet = new Fleet();
+    fleet.flags = flags;
+    for (let number = 1; number <= count; number += 1) {
+      fleet.up(number);
+      if (number >= 3) await fleet.says(`wait member ${number} caught-up -t 20s`);
+    }
+    await fleet.says("transfer 1");
+    return fleet;
+  }
+
+  up(number: number, data = "data"): void {
+    const machine = this.#machines.get(number) ?? this.world.addMachine(`m${number}`);
+    this.#machines.set(number, machine);
+    const place = `--listen m${number}:7238 --advertise m${number}:7238 --data ${data}`;
+    const line = `start ${FIND} ${place} --insecure ${this.flags}`.trim();
+    this.lines.set(number, this.start(line, machine));
+  }
+
+  kill(number: number): void {
+    this.#machines.get(number)!.crash("kill");
+  }
+
+  /** Sends SIGTERM to these at once, which end with 0; returns the log that all nodes share. */
+  async stop(...numbers: number[]): Promise<string> {
+    const lines = numbers.map((number) => this.lines.get(number)!);
+    for (const { host } of lines) host.signal("SIGTERM");
+    for (const ran of await this.result(Promise.all(lines.map(({ ended }) => ended)))) {
+      textOf(ran, 0);
+    }
+    return [...this.lines.values()].map(({ host }) => host.standardError.text).join("");
+  }
+
+  /** All that a line prints, which ends with this code. */
+  async says(line: string, wanted = 0): Promise<string> {
+    return textOf(await this.run(line), wanted);
+  }
+
+  async voters(): Promise<number[]> {
+    const { members } = JSON.parse((await this.run("member ls -o json")).output);
+    return members.flatMap(({ id, voter }: { id: number; voter: boolean }) => voter ? id : []);
+  }
+}
+
+function textOf({ exit, output, errors }: RanLine, wanted: number): string {
+  assert.equal(exit, wanted, output + errors);
+  return output + errors;
+}
+
+const TRIED = sliceOf([0, 1, 2, 3, 4], { oneIn: 5 });
+let storyCount = 0;
+
+/** A test with a whole cluster: a slice has every fifth. */
+function story(name: string, test: () => Promise<void>): void {
+  if (TRIED.includes(storyCount++ % 5)) it(name, test);
+}
+
+describe("raft leave", () => {
+  story("has the leader hand over, and a spare take its vote in the same change", async () => {
+    const fleet = await Fleet.of(4);
+    await fleet.pass(5_000);
+    assert.match(await fleet.says("leave", 2), /several endpoints/);
+    assert.match(await fleet.says("leave 9", 3), /node 9 is not a member/);
+    assert.match(
+      await fleet.says("leave -e m1:7238"),
+      /node 1 at m1:7238 has left the cluster: node 4 replaces it as a voter/,
+    );
+    assert.deepEqual(await fleet.voters(), [2, 3, 4]);
+    const events = await fleet.says("events");
+    assert.match(
+      events,
+      /became leader, term[^]*^(\S+) +node 4 became a voter\n\1 +node 1 was removed/m,
+    );
+    const ended = textOf(await fleet.outcome(fleet.lines.get(1)!), 8);
+    assert.match(ended, /fix: +to rejoin with a new id, restart the node with the same/);
+    assert.doesNotMatch(ended, /raft start --id/);
+    fleet.up(1);
+    await fleet.says("wait member 5 caught-up -t 20s");
+    assert.match(await fleet.says("events"), /node 5 rejoined with this new id because node 1 is/);
+  });
+
+  story("passes over a spare that is drained, or whose disk is full", async () => {
+    const fleet = await Fleet.of(6);
+    await fleet.says("drain 4");
+    const { disk } = fleet.lines.get(5)!.machine;
+    disk.faults.capacityBytes = disk.usedBytes;
+    for (let count = 0; count < 4; count += 1) await fleet.says(`put a ${"x".repeat(30_000)}`);
+    await fleet.pass(2_000);
+    assert.match(await fleet.says("status"), /node 5.*room/);
+    assert.match(await fleet.says("leave 3"), /node 6 replaces it as a voter/);
+  });
+
+  story("changes nothing where the quorum would be lost, or nobody is left", async () => {
+    const fleet = await Fleet.of(3);
+    fleet.kill(3);
+    await fleet.pass(6_000);
+    assert.match(await fleet.says("leave 1", 10), /quorum would be lost[^]*start node 3 first/);
+    assert.match(await fleet.says("leader"), /^1 /);
+    assert.match(await fleet.says("leave 3"), /has one fewer voter/);
+    await fleet.says("leave 2");
+    assert.match(await fleet.says("leave 1", 10), /last voter/);
+    await fleet.pass(2_000);
+    assert.match(
+      await fleet.says("health", 4),
+      /the cluster has 1 voter of 3: no spare is available/,
+    );
+    assert.match(await fleet.says("status"), /note: node 1: the cluster has 1 voter of 3/);
+  });
+
+  story("does not guess who is behind an endpoint that is not the node's own", async () => {
+    const world = new NodeLines(1);
+    world.startNode(1, "--bootstrap --advertise elsewhere:7238");
+    await world.document("wait leader");
+    const said = textOf(await world.run("leave"), 2);
+    assert.match(said, /node-1:7238 may route to several nodes[^]*raft leave 1 -e node-1:7238/);
+  });
+});
+
+describe("raft start --leave-on-stop", () => {
+  story("gives the vote to a spare, and ends with 0", async () => {
+    const fleet = await Fleet.of(4, "--leave-on-stop");
+    assert.match(await fleet.stop(1), /Left the cluster/);
+    assert.deepEqual(await fleet.voters(), [2, 3, 4]);
+  });
+
+  story("ends all in time that are stopped at once, and they can be started again", async () => {
+    const fleet = await Fleet.of(4, "--leave-on-stop");
+    await fleet.says("put a kept");
+    const startMs = fleet.nowMs;
+    const said = await fleet.stop(1, 2, 3, 4);
+    assert.ok(fleet.nowMs - startMs < 4_500, `took ${fleet.nowMs - startMs} ms`);
+    assert.match(said, /Stopping without leaving the cluster/);
+    for (const number of [1, 2, 3, 4]) fleet.up(number);
+    await fleet.says("wait healthy --voters 3 -t 25s");
+    assert.match(await fleet.says("get a"), /^kept/);
+  });
+
+  story("says so, and stops in the shortest time, where nobody leads", async () => {
+    const fleet = await Fleet.of(3, "--leave-on-stop --stop-timeout 1s");
+    fleet.kill(1);
+    fleet.kill(3);
+    assert.match(await fleet.stop(2), /Stopping without leaving the cluster.*raft leave 2/);
+  });
+
+  story("works for a node that was given its id, too", async () => {
+    const world = new NodeLines(1);
+    world.startNode(1, "--bootstrap");
+    const flags = `--listen ${nodeAddress(2)} --insecure --join ${nodeAddress(1)} --leave-on-stop`;
+    const second = world.start(`start --id 2 ${flags}`, world.world.addMachine("node-2"));
+    await world.document("wait healthy --voters 2 -t 20s");
+    // It waits for a client that hangs, and hears of its removal meanwhile.
+    const slow = world.start(`status --watch -e ${nodeAddress(2)}`);
+    await world.pass(500);
+    slow.machine.runtime!.process.pause();
+    second.host.signal("SIGTERM");
+    const said = textOf(await world.outcome(second), 0);
+    assert.match(said, /This node was removed/);
+    assert.doesNotMatch(said, /\berror\b|Node is stopping because of an error/i);
+    await world.document("wait healthy --voters 1");
+  });
+});
+
+describe("a cluster with spares", () => {
+  story("shows them as such, and takes a dead one for a dead learner", async () => {
+    const fleet = await Fleet.of(4);
+    assert.match(await fleet.says("status"), /^4 +m4:7238 +spare +no +yes/m);
+    assert.match(await fleet.says("member ls"), /^3 +m3:7238 +yes +server\n4 +m4:7238 +no +spare/m);
+    assert.match(await fleet.says("top --count 1"), /^4 +m4:7238 +spare/m);
+    assert.match((await fleet.run("doctor")).output, /m4:7238 responded as spare/);
+    assert.match(await fleet.says("wait member 4 voter -t 1s", 4), /node 4 is a spare/);
+    for (const line of ["status", "member ls", "top --count 1"]) {
+      const { members } = JSON.parse((await fleet.run(`${line} -o json`)).output);
+      const spares = members.map(({ spare }: { spare?: true }) => spare);
+      assert.deepEqual(spares, [undefined, undefined, undefined, true], line);
+    }
+    fleet.kill(4);
+    assert.match(
+      await fleet.says("health", 4),
+      /- spare 4 at m4:7238 is down: [^]* raft member remove 4\n$/,
+    );
+    await fleet.says("wait healthy -t 20s");
+    const events = await fleet.says("events");
+    assert.match(events, /node 4 at m4:7238 was added to the cluster, as a spare/);
+    assert.match(events, /Z +removed a learner, because node 4 has been silent for more than 10s/);
+  });
+
+  story("has one that was drained be a spare again", async () => {
+    const fleet = await Fleet.of(4);
+    await fleet.says("drain 4");
+    assert.match(await fleet.says("status"), /node 4 is drained/);
+    assert.match(await fleet.says("undrain 4"), /node 4 is a spare/);
+    await fleet.says("wait healthy");
+    assert.match(await fleet.says("member ls"), /^4 +m4:7238 +no +spare/m);
+    assert.match(await fleet.says("events"), /node 4 is no longer drained: it is a spare again/);
+  });
+
+  story("says once that a dead voter waits for one, whoever leads", async () => {
+    const fleet = await Fleet.of(3);
+    const waits = /node 3 has been silent for more than 10s: no spare is available/g;
+    fleet.kill(3);
+    for (const leader of [1, 2]) {
+      await fleet.says(`transfer ${leader}`);
+      await fleet.pass(15_000);
+      assert.equal((await fleet.says("health", 4)).match(waits)?.length, 1);
+    }
+    assert.equal((await fleet.says("status")).match(waits)?.length, 1);
+    fleet.up(4);
+    await fleet.says("wait healthy -t 20s");
+    const events = await fleet.says("events");
+    assert.equal(events.match(waits)?.length, 1, events);
+    assert.match(events, /Z +replaced node 3 with spare 4, because node 3 has been silent/);
+  });
+
+  story("keeps a dead voter and the heir of its address apart", async () => {
+    const fleet = await Fleet.of(3);
+    fleet.kill(3);
+    fleet.up(3, "empty");
+    await fleet.says("wait member 4 caught-up");
+    const trouble = /voter 3 at m3:7238 is down: node 4 now uses its address/;
+    const status = await fleet.says("status -e m3:7238");
+    assert.match(status, /^3 +m3:7238 +unknown +yes +NO.*\n4 +m3:7238 +spare +no +yes/m);
+    assert.match(status, trouble);
+    assert.match(await fleet.says("health", 4), trouble);
+    assert.match((await fleet.run("doctor")).output, /raft leave 3/);
+    await fleet.says("put a 1 -e m3:7238");
+    const runtime = fleet.world.addMachine("program").boot();
+    const client = new RaftClient({ runtime, endpoints: ["m3:7238"] });
+    const all = await fleet.result(client.statusOfAll());
+    assert.deepEqual(all.map(({ id, voter, status }) => [id, voter, status?.nodeId]), [
+      ...[[1, true, 1], [2, true, 2], [3, true, undefined], [4, false, 4]],
+    ]);
+    const watcher = new ClusterWatcher({ client, clock: runtime.clock, servedBy: 1 });
+    const { members } = await fleet.result(watcher.view(false));
+    assert.deepEqual(members.map(({ status }) => status !== null), [true, true, false, true]);
+    assert.equal(members[3]!.isSpare, true);
+    watcher.close();
+    client.close();
+    fleet.kill(1);
+    assert.match(await fleet.says("put a 2 -t 3s", 6), /2 of 3 voters are needed, 1 responded/);
+  });
+
+  story("says what brings it back where two of three disks are lost", async () => {
+    const fleet = await Fleet.of(3);
+    await fleet.says("put a kept");
+    await fleet.says("wait member 3 caught-up");
+    for (const number of [1, 2]) fleet.kill(number);
+    for (const number of [1, 2]) fleet.up(number, "empty");
+    await fleet.pass(5_000);
+    for (const said of [await fleet.says("health", 6), await fleet.says("status")]) {
+      assert.match(said, /the node at m1:7238 has no id yet: the cluster has no leader/);
+      assert.match(said, /start 1 of nodes 1, 2 with its existing data[^]*raft recover plan DIR/);
+    }
+    const { clusterId } = JSON.parse((await fleet.run("status -o json")).output);
+    await fleet.stop(3);
+    const apply = `recover apply --data data --id 3 --confirm ${clusterId}`;
+    const recovered = await fleet.outcome(fleet.start(apply, fleet.lines.get(3)!.machine));
+    assert.match(
+      textOf(recovered, 0),
+      /run with --find instead: use the same start command as before/,
+    );
+    fleet.up(3);
+    await fleet.says("wait healthy --voters 3 -t 25s");
+    assert.match(await fleet.says("get a"), /^kept/);
+  });
+});
+
+describe("a newcomer", () => {
+  story("tells a client what it waits for", async () => {
+    const fleet = new Fleet();
+    fleet.up(1);
+    await fleet.pass(2_000);
+    for (const line of ["put a 1 -t 1s", "status", "health"]) {
+      assert.match(await fleet.says(line, 5), /no id yet: m2:7238 is unreachable, and may be/);
+    }
+  });
+});
+
+describe("raft start --self-repair", () => {
+  story("asks for the name of the cluster where that was in a damaged identity", async () => {
+    const fleet = await Fleet.of(3, "--self-repair --cluster shop");
+    fleet.kill(3);
+    fleet.lines.get(3)!.machine.disk.corrupt({ path: "data/identity", offset: 40, mask: 1 });
+    fleet.flags = "--self-repair";
+    fleet.up(3);
+    await fleet.pass(2_000);
+    const { text } = fleet.lines.get(3)!.host.standardError;
+    assert.match(text, /if this node belongs to that cluster, start it with --cluster shop/);
+  });
+});
+
+describe("withFindAdvice", () => {
+  it("has a damaged node start as before, and not by an id", () => {
+    for (const fix of [DAMAGED_DIRECTORY_FIX, DAMAGED_IDENTITY_FIX]) {
+      const report = reportError(withFindAdvice(new BadDataError("It is bad", fix), "d"));
+      assert.deepEqual([report.exit, report.message], [9, "It is bad"]);
+      assert.match(
+        report.fix.join("\n"),
+        /raft recover rejoin[^]*rename "d" and restart this node/,
+      );
+      assert.doesNotMatch(report.fix.join("\n"), /member replace|raft start --id/);
+    }
+  });
+});
+
+describe("the flags by which a node finds the others", () => {
+  const refusals: Readonly<Record<string, RegExp>> = {
+    "": /without --id or --find/,
+    "--find a": /--find without --expect/,
+    "--id 1 --expect 3": /--expect without --find/,
+    "--id 1 --voters 3": /--voters without --find/,
+    "--find a --expect 3 --replace-after 1m": /--replace-after without --voters/,
+    "--find a --voters 3 --id 2": /--id with --find[^]*--data raft-data\/2/,
+    "--find a --voters 3 --expect 5": /--expect 5 with --voters 3[^]*omit --expect/,
+    "--find a --voters 3 --bootstrap": /--bootstrap with --find/,
+    "--find a --voters 3 --peers 1=a:1": /--peers with --find/,
+    "--find a --voters 3 --join a:1": /--join with --find/,
+    "--find a --voters 3 --replace-after 2s": /at least 3 times --election-timeout/,
+    "--find a --voters 3 --listen 127.0.0.1:0": /port 0 with --find/,
+    "--find a --voters 3 --advertise 0.0.0.0:1": /wildcard/,
+    "--find a --voters 10": /--voters/,
+    "--find http://a --voters 3": /it is a URL/,
+  };
+  for (const [flags, message] of Object.entries(refusals)) {
+    it(`are refused as "${flags}"`, async () => {
+      assert.match(textOf(await new Fleet().run(`start ${flags}`.trim()), 2), message);
+    });
+  }
+
+  it("are known to raft config check", async () => {
+    const check = async (settings: object): Promise<string> => {
+      const host = new FakeHost();
+      host.files.set("raft.json", JSON.stringify(settings));
+      const { exit, output, errors } = await runLine(["config", "check", "raft.json"], { host });
+      return `${exit} ${output}${errors}`;
+    };
+    const all = { find: "a,b", expect: 3, voters: 3, replaceAfter: "1m", selfRepair: true };
+    assert.match(await check({ ...all, leaveOnStop: true }), /^0 .*6 settings, all valid/);
+    assert.match(await check({ ...all, id: 1 }), /would reject .*--id with --find/);
+    assert.match(await check({ ...all, find: "a b:x" }), /would reject .*"b:x"/);
+  });
+});

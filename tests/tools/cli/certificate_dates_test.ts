@@ -1,0 +1,135 @@
+/** Nodes and clients whose certificates are not valid by their clocks, on virtual time. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { type CertificateFacts, NetworkError } from "../../../src/base/runtime/runtime.ts";
+import { LineWorld } from "./line_world.ts";
+
+const MINUTE_MS = 60_000;
+
+/** From when to when, in minutes from the start of the line. */
+type Span = readonly [number, number];
+const VALID: Span = [-9, 999];
+const EARLY: Span = [3, 999];
+const LATE: Span = [-9, -1];
+
+/** What the files say; a test changes it. */
+interface Files {
+  name?: string;
+  own?: Span;
+  authority?: Span;
+  isKeyWrong?: boolean;
+}
+
+const START = "start --id 1 --listen node-1:7238 --bootstrap --ready-file ready";
+
+/** Runs a line on a machine with such files. */
+async function running(line: string, files: Files) {
+  const world = new LineWorld(1, { nodeCount: 0 });
+  world.endpoints = ["node-1:7238"];
+  const machine = world.world.addMachine("node-1");
+  const { files: disk, clock } = machine.boot();
+  await world.settle((async () => {
+    for (const [name, label] of [["crt", "CERTIFICATE"], ["key", "PRIVATE KEY"]] as const) {
+      const file = await disk.open(name, "create");
+      const text = `-----BEGIN ${label}-----\nAAAA\n-----END ${label}-----\n`;
+      await file.write([new TextEncoder().encode(text)], 0);
+    }
+  })());
+  const startMs = clock.wallMs();
+  machine.crash("kill");
+  const factsOf = (commonName: string, [from, to]: Span = VALID): CertificateFacts => ({
+    ...{ commonName, organization: "", units: [], hosts: ["node-1"], isForServers: true },
+    ...{ startsAtMs: startMs + from * MINUTE_MS, expiresAtMs: startMs + to * MINUTE_MS },
+  });
+  const started = world.start(`${line} --tls-ca crt --tls-cert crt --tls-key key`, machine);
+  machine.runtime!.network.examineTls = () => {
+    if (files.isKeyWrong) return Promise.reject(new NetworkError("ERR_TLS_OPTIONS", "wrong key"));
+    const [own, authority] = [
+      factsOf(files.name ?? "node-1", files.own),
+      factsOf("CA", files.authority),
+    ];
+    const { expiresAtMs } = own;
+    return Promise.resolve({ own, authority, expiresAtMs, isTrusted: true, signers: [authority] });
+  };
+  const { host } = started;
+  const states: string[] = [];
+  Object.assign(host, {
+    notifyServiceManager: (state: string) => Promise.resolve(states.push(state)),
+  });
+  const isReady = (): boolean => host.files.contents.has("ready");
+  return { world, started, host, states, isReady, log: () => host.standardError.text };
+}
+
+describe("awaitValidCertificate", () => {
+  it("starts a node when the time of its certificate, or of its authority, has come", async () => {
+    for (const files of [{ own: EARLY }, { authority: EARLY }]) {
+      const { world, states, isReady, log } = await running(START, files);
+      await world.pass(2.5 * MINUTE_MS);
+      assert.equal(isReady(), false);
+      assert.equal(
+        log().match(/Startup is delayed.*not valid before.*may be wrong: it shows/g)?.length,
+        3,
+      );
+      assert.match(
+        states.at(-1)!,
+        /^STATUS=startup is delayed until the node's certificate is valid/,
+      );
+      await world.pass(0.6 * MINUTE_MS);
+      assert.equal(isReady(), true);
+      assert.match(states.at(-1)!, /^READY=1/);
+    }
+  });
+
+  it("waits for a renewal, also while the files do not fit each other", async () => {
+    for (
+      const [part, fix] of [["own", /tls issue 1 --renew/], [
+        "authority",
+        /tls ca --renew/,
+      ]] as const
+    ) {
+      const files: Files = { [part]: LATE };
+      const { world, isReady, log } = await running(START, files);
+      await world.pass(5_000);
+      assert.match(log(), fix);
+      Object.assign(files, { [part]: VALID, isKeyWrong: true });
+      await world.pass(5_000);
+      assert.match(log(), /Startup is delayed.*wrong key/);
+      assert.equal(isReady(), false);
+      files.isKeyWrong = false;
+      await world.pass(5_000);
+      assert.equal(isReady(), true);
+    }
+  });
+
+  it("hears SIGHUP meanwhile, and ends with 0 at SIGTERM", async () => {
+    const { world, started, host, isReady, log } = await running(START, { own: LATE });
+    await world.pass(5_000);
+    host.signal("SIGHUP");
+    await world.pass(100);
+    assert.match(log(), /SIGHUP/);
+    host.signal("SIGTERM");
+    const { exit, tookMs } = await world.outcome(started);
+    assert.deepEqual([exit, tookMs < 5_300, isReady()], [0, true, false]);
+  });
+
+  it("does not wait for what neither time nor a renewal mends", async () => {
+    for (const [files, code] of [[{ name: "node-2" }, 8], [{ isKeyWrong: true }, 2]] as const) {
+      const { world, started, log } = await running(START, { ...files, own: EARLY });
+      assert.equal((await world.outcome(started)).exit, code);
+      assert.doesNotMatch(log(), /Startup is delayed|Stopped waiting/);
+    }
+  });
+});
+
+describe("doubtClock", () => {
+  it("tells the time to a client that reaches nobody and has no valid certificate", async () => {
+    for (const line of ["get key", "status", "wait leader", "health"]) {
+      for (const own of [EARLY, LATE, VALID]) {
+        const { world, started } = await running(line, { own });
+        const { output, errors } = await world.outcome(started);
+        const said = output + errors;
+        assert.equal(/may be wrong: it\s+shows\s+\d{4}/.test(said), own !== VALID, said);
+      }
+    }
+  });
+});

@@ -1,0 +1,117 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { viewCluster, voteOf } from "../../../../src/tools/cli/cluster/cluster_view.ts";
+import { DeniedError } from "../../../../src/base/errors.ts";
+import { memberOf, silentNode, statusOf } from "../fake_status.ts";
+import { survey } from "../../../client/health/sample_states.ts";
+import { runLine } from "../run_line.ts";
+import { clusterOf, follower, leader, members, whole } from "../sample_cluster.ts";
+
+describe("viewCluster", () => {
+  it("joins what members say of themselves with what the leader knows", () => {
+    const view = viewCluster([leader, follower, silentNode(3)]);
+    assert.deepEqual(view.leader, { id: 1, address: "127.0.0.1:7238" });
+    assert.deepEqual(
+      view.members.map(({ id, role, reachable, matchIndex, lag, version }) =>
+        [id, role, reachable, matchIndex, lag, version].join(" ")
+      ),
+      [
+        "1 leader true 100 0 1.2.3",
+        "2 follower true 90 10 1.2.3",
+        "3 unknown false 50 50 1.0.0",
+      ],
+    );
+    assert.equal(view.voterCount, 3);
+  });
+
+  it("believes the leader of the highest term", () => {
+    const old = statusOf({ nodeId: 1, role: "leader", members, term: 3 });
+    const fresh = statusOf({ nodeId: 2, role: "leader", members, term: 4 });
+    assert.equal(viewCluster([old, fresh]).leader?.id, 2);
+    assert.equal(viewCluster([old, fresh]).term, 4);
+  });
+
+  it("does not believe a leader that somebody has a higher term than", () => {
+    const old = statusOf({ nodeId: 1, role: "leader", members, term: 3 });
+    const candidate = statusOf({ nodeId: 2, role: "candidate", members, term: 4 });
+    assert.equal(viewCluster([old, candidate]).leader, null);
+  });
+
+  it("names the leader that a node follows and this client does not reach", () => {
+    const view = viewCluster([silentNode(1), follower, silentNode(3)]);
+    assert.deepEqual(view.leader, { id: 1, address: "127.0.0.1:7238" });
+    assert.deepEqual(view.members.map(({ role }) => role), ["leader", "follower", "unknown"]);
+  });
+
+  it("shows a node that is in nobody's configuration", () => {
+    const stranger = statusOf({ nodeId: 9, role: "learner", members: [], term: 0 });
+    const view = viewCluster([...whole, stranger]);
+    assert.deepEqual(view.members.map(({ id }) => id), [1, 2, 3, 9]);
+    assert.equal(view.voterCount, 3);
+  });
+
+  it("shows no lag for a member that the leader has not reached in its term", () => {
+    const listed = [memberOf(1), memberOf(2, { reachable: false, matchIndex: 0 })];
+    const view = viewCluster([statusOf({ nodeId: 1, role: "leader", members: listed })]);
+    assert.deepEqual([view.members[1]!.matchIndex, view.members[1]!.lag], [null, null]);
+  });
+
+  it("shows that a voter without a configuration has no vote yet", () => {
+    const waiting = statusOf({ nodeId: 2, role: "follower", configurationIndex: 0, term: 0 });
+    assert.deepEqual(viewCluster([leader, waiting]).members.map(voteOf), ["yes", "soon", "yes"]);
+  });
+
+  it("fails where nobody answers, and says so for each", () => {
+    const silence = {
+      message: "no endpoint responded",
+      why: ["127.0.0.1:7238  connection refused"],
+    };
+    assert.throws(() => viewCluster([silentNode(1)]), silence);
+    const denied = { ...silentNode(1), error: new DeniedError("Wrong cluster") };
+    assert.throws(() => viewCluster([denied]), /refused by every endpoint/);
+  });
+});
+
+describe("raft status", () => {
+  it("has the fields of the contract", async () => {
+    const { output } = await runLine(["status", "-o", "json"], { cluster: clusterOf(whole) });
+    const document = JSON.parse(output);
+    assert.deepEqual(
+      Object.keys(document).slice(0, 6),
+      ["cluster", "clusterId", "leader", "term", "commitIndex", "members"],
+    );
+    assert.deepEqual(Object.keys(document.members[0]).slice(0, 8), [
+      "id",
+      "address",
+      "role",
+      "voter",
+      "reachable",
+      "matchIndex",
+      "lag",
+      "version",
+    ]);
+  });
+
+  it("shows who does not answer, and ends with 5 where nobody does", async () => {
+    const { output } = await runLine(["status"], { cluster: clusterOf(survey({ down: [3] })) });
+    assert.match(output, /3 +127\.0\.0\.1:7258 +unknown +yes +NO/);
+    assert.equal((await runLine(["status"], { cluster: clusterOf([silentNode(1)]) })).exit, 5);
+  });
+
+  it("shows the age of the newest backup, and when a replacement is due", async () => {
+    const everyMs = 600_000;
+    const replacements = [{ id: 3, dueInMs: 44_100, hasSpare: true }];
+    const cluster = clusterOf(survey({
+      down: [3],
+      fields: {
+        1: { replacements, backup: { ageMs: null, everyMs } },
+        2: { backup: { ageMs: 180_400, everyMs } },
+      },
+    }));
+    const { output } = await runLine(["status"], { cluster });
+    assert.match(output, /^last backup: 3m ago/m);
+    assert.match(output, /node 3 in 45s/);
+    const document = JSON.parse((await runLine(["status", "--json"], { cluster })).output);
+    assert.deepEqual([document.backup.ageMs, document.replacements], [180_400, replacements]);
+  });
+});

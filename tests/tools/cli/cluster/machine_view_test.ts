@@ -1,0 +1,104 @@
+/** What the command line says of versions, of other code, and of stuck nodes. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { OTHER_CODE_FIX, stuckMessage, UNREACHED } from "../../../../src/base/advice.ts";
+import { reportError } from "../../../../src/tools/cli/errors/error_report.ts";
+import type { MemberStatus } from "../../../../src/client/administration/ask_every_member.ts";
+import { RefusedError } from "../../../../src/base/errors.ts";
+import type { StatusAnswer } from "../../../../src/core/wire/messages/client_messages.ts";
+import {
+  legacyErrorArgs,
+  legacyErrorCode,
+} from "../../../../src/core/wire/messages/legacy_text.ts";
+import { silentNode, statusOf } from "../fake_status.ts";
+import { survey, verdictOf } from "../../../client/health/sample_states.ts";
+import { runLine } from "../run_line.ts";
+import { clusterOf, members, whole } from "../sample_cluster.ts";
+
+const node = (nodeId: number, fields: Partial<StatusAnswer>): MemberStatus =>
+  statusOf({ nodeId, role: nodeId === 1 ? "leader" : "follower", members, ...fields });
+
+const status = async (statuses: MemberStatus[], ...flags: string[]): Promise<string> =>
+  (await runLine(["status", ...flags], { cluster: clusterOf(statuses) })).output;
+
+describe("the versions of a state machine", () => {
+  const machine = { version: 2, oldest: 1, newest: 3, needed: 2, waits: [] };
+
+  it("are shown with whom the next one waits for, and who needs an older one", async () => {
+    const statuses = [
+      node(1, {
+        machine: { ...machine, waits: [{ id: 3, reason: UNREACHED, code: "unreachable" }] },
+      }),
+      node(2, { machine: { ...machine, needed: 1 } }),
+      silentNode(3),
+    ];
+    const text = await status(statuses);
+    assert.match(
+      text,
+      /state machine version 2\n[^]*MACHINE +NEEDS\n.* 1-3 +2\n.* 1-3 +1\n.* - +-\n/,
+    );
+    assert.match(text, /version 3 waits for node 3: .*raft member remove 3/);
+    assert.match(
+      text,
+      /of node 2 .* version 1 on; before you delete that code, take a new snapshot: raft snapshot trigger 2\n/,
+    );
+    assert.match(text, /cannot determine .* required by node 3/);
+    const { needed, neededBy, unknown } = JSON.parse(await status(statuses, "--json")).machine;
+    assert.deepEqual([needed, neededBy, unknown], [null, [2], [3]]);
+  });
+
+  it("are not spoken of where it says none", async () => {
+    assert.doesNotMatch(await status(whole) + await status(whole, "--json"), /machine/i);
+  });
+});
+
+describe("other code", () => {
+  it("is told with one way out, and leaves the cluster healthy", async () => {
+    const statuses = [1, 2, 3].map((id) =>
+      node(id, {
+        version: `1.2.3+bank.0000000${id}`,
+        // The third is of an older program.
+        ...(id < 3 && { code: `way ${id} bank`, warnings: [`of ${id}; ${OTHER_CODE_FIX}`] }),
+      })
+    );
+    assert.deepEqual(verdictOf(statuses).findings, []);
+    assert.match(await status(statuses), /note: node 1: of 1\nnote: node 2: of 2\nnote: if the/);
+  });
+});
+
+describe("stuck nodes", () => {
+  const stuck = (nodeId: number, reason: string): MemberStatus =>
+    node(nodeId, stuckFields(nodeId, reason));
+  const stuckFields = (nodeId: number, reason: string, passed: number[] = []) => ({
+    appliedIndex: 6,
+    alarms: [{ nodeId, index: 7, message: "its own words" }],
+    stuck: [{ nodeId, index: 7, reason, passed }],
+  });
+
+  it("are told once, with the most that anybody knows", () => {
+    const fields = { 1: stuckFields(1, "Why"), 2: stuckFields(2, "Why, from ann", [3]) };
+    const health = verdictOf(survey({ down: [3], fields }));
+    assert.equal(health.status, "no_quorum");
+    const alarms = health.reasons.filter((reason) => /that entry/.test(reason));
+    assert.match(alarms.join("\n"), /^Nodes 1, 2 are stuck. Why, from ann. Node 3 has got past.*$/);
+  });
+
+  it("leave a cluster degraded in which another one serves", () => {
+    const { status, reasons } = verdictOf([...whole.slice(0, 2), stuck(3, "Why")]);
+    assert.equal(status, "degraded");
+    assert.match(reasons[0]!, /^Node 3 is stuck. Why. Nodes 1, 2 have got past/);
+  });
+
+  it("fail a request as nodes do that are down", () => {
+    for (const [passed, unknown] of [[[], []], [[], [2, 3]], [[2], []]]) {
+      const message = stuckMessage([1], {
+        reason: "No. Never",
+        passed: passed!,
+        unknown: unknown!,
+      });
+      const coded = { reasonCode: legacyErrorCode(message), reasonArgs: legacyErrorArgs(message) };
+      const { exit, why, fix } = reportError(new RefusedError(message, [], coded));
+      assert.deepEqual([exit, `Node 1 is stuck. ${why[0]}. ${fix[0]}`], [6, message]);
+    }
+  });
+});

@@ -1,0 +1,62 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  benchKey,
+  commonPrefix,
+  OwnKeys,
+  putBenchKey,
+} from "../../../../../src/tools/cli/commands/bench/bench_keys.ts";
+import { FakeCluster } from "../../fake_cluster.ts";
+
+const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
+
+describe("benchKey", () => {
+  it("is k and the number in 15 digits", () => {
+    assert.equal(text(benchKey(0)), "k000000000000000");
+    assert.equal(text(benchKey(9_070)), "k000000000009070");
+    assert.equal(text(benchKey(999_999_999_999_999)), "k999999999999999");
+  });
+});
+
+describe("putBenchKey", () => {
+  it("leaves nothing of the key that was there, and all around it", () => {
+    const target = new TextEncoder().encode("<k123456789012345>");
+    putBenchKey(target, 1, 42);
+    assert.equal(text(target), "<k000000000000042>");
+  });
+});
+
+describe("OwnKeys", () => {
+  it("takes away what it wrote, but not what was there before", async () => {
+    const { items, keyValue } = new FakeCluster();
+    await keyValue.put("k000000000000007", "old");
+    await keyValue.put("other", "old");
+    const { signal } = new AbortController();
+    const keys = new OwnKeys({ keyValue, timeoutMs: 1_000, signal });
+    await keys.write({ count: 300, valueBytes: 8 });
+    assert.equal(items.size, 301);
+    await keys.remove();
+    assert.deepEqual([...items.keys()], ["k000000000000007", "other"]);
+  });
+
+  it("ends early where it is stopped, and knows what it has written by then", async () => {
+    const cluster = new FakeCluster();
+    const stop = new AbortController();
+    cluster.onAsk = (count) => count >= 10 && stop.abort();
+    const { items, keyValue } = cluster;
+    const keys = new OwnKeys({ keyValue, timeoutMs: 1_000, signal: stop.signal });
+    await keys.write({ count: 100_000, valueBytes: 8 });
+    assert.ok(items.size > 0 && items.size < 1_000, `${items.size} keys`);
+    await keys.remove();
+    assert.equal(items.size, 0);
+  });
+});
+
+describe("commonPrefix", () => {
+  it("stands before the keys of the benchmark and no others", () => {
+    assert.equal(commonPrefix(1), "k000000000000000");
+    assert.equal(commonPrefix(10), "k00000000000000");
+    assert.equal(commonPrefix(10_000), "k00000000000");
+    assert.equal(commonPrefix(10_001), "k0000000000");
+  });
+});

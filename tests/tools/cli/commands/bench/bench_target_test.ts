@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  BENCH_KEY_BYTES,
+  benchKey,
+} from "../../../../../src/tools/cli/commands/bench/bench_keys.ts";
+import {
+  keyedGets,
+  keyedPuts,
+  KeyedRequests,
+} from "../../../../../src/tools/cli/commands/bench/bench_target.ts";
+import { encodeKvCommand, encodeKvQuery } from "../../../../../src/core/wire/messages/kv_codec.ts";
+import { NO_CONDITION } from "../../../../../src/core/wire/messages/kv_messages.ts";
+
+const put = (keyNumber: number, value: Uint8Array): Uint8Array =>
+  encodeKvCommand({
+    type: "put",
+    key: benchKey(keyNumber),
+    value,
+    condition: NO_CONDITION,
+    returnPrevious: false,
+  });
+
+describe("keyedPuts", () => {
+  it("gives the commands that the codec encodes", () => {
+    const value = new Uint8Array(13).fill(7);
+    const puts = keyedPuts(value);
+    for (const keyNumber of [123_456, 5]) {
+      assert.deepEqual(puts.forSlot(0, keyNumber), put(keyNumber, value));
+    }
+  });
+});
+
+describe("keyedGets", () => {
+  it("gives the queries that the codec encodes", () => {
+    const gets = keyedGets();
+    for (const keyNumber of [123_456, 5]) {
+      const query = encodeKvQuery({ type: "get", key: benchKey(keyNumber) });
+      assert.deepEqual(gets.forSlot(3, keyNumber), query);
+    }
+  });
+});
+
+describe("KeyedRequests", () => {
+  it("leaves the request of one slot alone while another writes its own", () => {
+    const requests = new KeyedRequests(new Uint8Array(BENCH_KEY_BYTES), 0);
+    const first = requests.forSlot(0, 1);
+    requests.forSlot(1, 2);
+    assert.deepEqual(first, benchKey(1));
+  });
+});

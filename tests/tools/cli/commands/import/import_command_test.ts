@@ -1,0 +1,262 @@
+/**
+ * `raft import` of what others export. The document of etcd is one that etcdctl 3.4 has printed;
+ * that of consul is written by hand, as its documentation shows it.
+ */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { InvalidRequestError, NoQuorumError } from "../../../../../src/base/errors.ts";
+import { encodeKvResult } from "../../../../../src/core/wire/messages/kv_codec.ts";
+import { NEWER_COMMAND } from "../../../../../src/core/wire/messages/legacy_text.ts";
+import { FakeCluster } from "../../fake_cluster.ts";
+import { FakeHost } from "../../fake_host.ts";
+import { type Ran, runLine } from "../../run_line.ts";
+
+const ETCD = '{"header":{"cluster_id":8081478078360215188,"member_id":4434235373138524259,' +
+  '"revision":7,"raft_term":2},"kvs":[' +
+  '{"key":"YmluYXJ5","create_revision":5,"mod_revision":5,"version":1,"value":"/wAB"},' +
+  '{"key":"ZW1wdHk=","create_revision":3,"mod_revision":3,"version":1},' +
+  '{"key":"bGVhc2Vk","create_revision":6,"mod_revision":6,"version":1,"value":"eA==",' +
+  '"lease":4063270087352081930}],"count":3}\n';
+
+const CONSUL = `[
+\t{
+\t\t"key": "web/",
+\t\t"flags": 0,
+\t\t"value": ""
+\t},
+\t{
+\t\t"key": "web/a \\"{[ä",
+\t\t"flags": 42,
+\t\t"value": "aGVsbG8="
+\t}
+]
+`;
+
+/** Imports a text, which comes in pieces of 7 bytes. */
+async function importText(
+  text: string | Uint8Array,
+  flags: readonly string[] = [],
+): Promise<Ran> {
+  const host = new FakeHost();
+  host.standardInput.bytes = typeof text === "string"
+    ? new TextEncoder().encode(text)
+    : text.slice();
+  return await runLine(["import", ...flags], { host });
+}
+
+async function keysOf({ cluster }: Ran): Promise<string[]> {
+  const { output } = await runLine(["ls", "--values"], { cluster });
+  return output.trimEnd().split("\n").map((line) => line.trimEnd());
+}
+
+function utf16(text: string): Uint8Array {
+  const units = Uint16Array.from(`\ufeff${text}`.split(""), (unit) => unit.charCodeAt(0));
+  return new Uint8Array(units.buffer);
+}
+
+/** A line of `raft export` with such a lease. */
+function leased(key: string, lease: string): string {
+  return `{"key":"${key}","value":"1","lease":${lease},"ttlMs":30000}\n`;
+}
+
+describe("raft import of leases", () => {
+  const chosen = '{"id":7,"etcdId":"694d91c6ea7e0a07","ttlMs":60000}';
+
+  it("grants those anew that clients of etcd's API know, and no others", async () => {
+    const cluster = new FakeCluster();
+    cluster.propose = cluster.leases.propose as FakeCluster["propose"];
+    const lines = leased("a", chosen) + leased("b", chosen) + leased("c", "8");
+    for (const time of ["first", "again"]) {
+      const host = new FakeHost();
+      host.standardInput.bytes = new TextEncoder().encode(lines);
+      const { output, errors } = await runLine(["import"], { host, cluster });
+      assert.equal(output, "imported 3 keys\n", time);
+      assert.match(
+        errors,
+        /^1 of the keys belonged to leases, and now have a TTL equal to the remaining lease time\n$/,
+      );
+    }
+    const { output } = await runLine(["lease", "ls"], { cluster });
+    assert.match(output, /^\d+ {2}30s of 1m left {2}2 keys {2}etcd: 694d91c6ea7e0a07\n$/);
+  });
+
+  it("gives their keys the time that is left where the cluster is older", async () => {
+    const cluster = new FakeCluster();
+    cluster.propose = () => Promise.reject(new InvalidRequestError(NEWER_COMMAND));
+    const host = new FakeHost();
+    host.standardInput.bytes = new TextEncoder().encode(leased("a", chosen));
+    const { output, errors } = await runLine(["import"], { host, cluster });
+    assert.equal(output, "imported 1 key\n");
+    assert.match(errors, /^1 of the keys belonged to leases/);
+  });
+
+  it("names the line whose lease cannot be granted", async () => {
+    const cluster = new FakeCluster();
+    cluster.propose = () => Promise.reject(new NoQuorumError("Nobody answers"));
+    const host = new FakeHost();
+    const lines = '{"key":"x","value":""}\n' + leased("a", chosen) + leased("b", chosen);
+    host.standardInput.bytes = new TextEncoder().encode(lines);
+    const { errors } = await runLine(["import"], { host, cluster });
+    assert.match(errors, /line 2 was not imported.*Nobody answers.*1 key was imported/s);
+  });
+
+  it("says what to do where another lease has such a number", async () => {
+    const cluster = new FakeCluster();
+    const result = encodeKvResult({ type: "leaseIdTaken", revision: 8, etcdId: 7n }).slice();
+    const outcome = { index: 8, term: 1, duplicate: false, result, commandId: new Uint8Array(16) };
+    cluster.propose = () => Promise.resolve(outcome);
+    const host = new FakeHost();
+    const lease = '{"id":7,"etcdId":"0000000000000007","ttlMs":60000}';
+    host.standardInput.bytes = new TextEncoder().encode(leased("a", lease));
+    const { errors } = await runLine(["import"], { host, cluster });
+    assert.match(
+      errors,
+      /line 1 was not imported: cannot import etcd lease 7: .*raft lease show 7\n/s,
+    );
+  });
+
+  it("says what is wrong with one", async () => {
+    for (
+      const [lease, wanted] of [
+        ["{}", /the etcdId of its lease is missing, expected 16 hexadecimal digits/],
+        ['{"etcdId":"x","ttlMs":1}', /the etcdId of its lease is "x"/],
+        ['{"etcdId":"1"}', /the ttlMs of its lease is missing, expected a positive integer/],
+      ] as const
+    ) {
+      const { exit, errors } = await importText(leased("a", lease));
+      assert.equal(exit, 2);
+      assert.match(errors, wanted);
+    }
+  });
+});
+
+describe("raft import of others' exports", () => {
+  it("takes what etcdctl get prints, and says that leases are lost", async () => {
+    const ran = await importText(ETCD);
+    assert.equal(ran.output, "imported 3 keys\n");
+    assert.match(ran.errors, /^1 of the keys belonged to leases, whose TTL is not in the file/);
+    assert.deepEqual(await keysOf(ran), ["binary  base64:/wAB", "empty", "leased  x"]);
+  });
+
+  it("takes what consul kv export prints, and says that flags are lost", async () => {
+    const ran = await importText(CONSUL);
+    assert.equal(ran.output, "imported 2 keys\n");
+    assert.equal(ran.errors, "1 of the keys had Consul flags, which were not imported\n");
+    assert.deepEqual(await keysOf(ran), ["web/", 'web/a "{[ä  hello']);
+  });
+
+  it("takes consul's HTTP API as well, and several documents in a row", async () => {
+    const lock = '{"LockIndex":1,"Key":"lock","Flags":0,"Value":null,"Session":"adf4238a"}';
+    const ran = await importText(`[${lock}]\n[]\n${CONSUL}`);
+    assert.equal(ran.output, "imported 3 keys\n");
+    assert.match(ran.errors, /^1 of the keys belonged to leases/);
+  });
+
+  it("takes each as Windows saves it", async () => {
+    for (const text of [ETCD, CONSUL, '{"key":"a","value":"ä😀"}\r\n{"key":"b","value":""}\r\n']) {
+      const wanted = await keysOf(await importText(text));
+      assert.deepEqual(await keysOf(await importText(`\ufeff${text}`)), wanted);
+      assert.deepEqual(await keysOf(await importText(utf16(text))), wanted);
+    }
+  });
+
+  it("takes UTF-16 without a mark, in both orders", async () => {
+    const little = utf16(ETCD).subarray(2);
+    for (const bytes of [little, little.map((_, at) => little[at ^ 1]!)]) {
+      assert.equal((await importText(bytes)).output, "imported 3 keys\n");
+    }
+  });
+
+  it("takes one object of keys and texts, however it is laid out", async () => {
+    const map = { count: "1", "app/url": "http://ü", key: "k", ["__proto__"]: "" };
+    const pretty = `\n${JSON.stringify(map, null, 2).replaceAll("\n", "\r\n")}`;
+    const { key: _, ...inOneLine } = map;
+    const keys = ["__proto__", "app/url    http://ü", "count      1", "key        k"];
+    for (const text of [pretty, utf16(pretty)]) {
+      assert.deepEqual(await keysOf(await importText(text)), keys);
+    }
+    assert.deepEqual(await keysOf(await importText(JSON.stringify(inOneLine))), keys.slice(0, 3));
+  });
+
+  it("imports nothing of an object that holds more than texts, and says what to do", async () => {
+    const refused: readonly (readonly [string, RegExp])[] = [
+      ['{"a":"1","b":{"c":"2"}}', /"b": its value is an object[^]*jq -c 'paths/],
+      ['{"a":"1","n":1.0}', /"n": its value is a number[^]*map_values/],
+      ['{"a":"1","":"2"}', /its key has 0 bytes/],
+      ['{\n"a": "1",\n"b": ', /Cannot import the document/],
+      ['{\n"key": "a",\n"value": "1"\n}', /jq -c \. FILE/],
+      ['{\n"key": "a",\n"value": "1"\n}\n{\n"key": "b",\n"value": "1"\n}', /jq -c \. FILE/],
+      ['{"items":[],"more":false}', /raft export \| raft import/],
+      ['{"kye":"a","value":"1"}', /did you mean "key"/],
+    ];
+    for (const [text, message] of refused) {
+      const { exit, errors, cluster } = await importText(text);
+      assert.deepEqual([exit, cluster.items.size], [2, 0], text);
+      assert.match(errors, message);
+    }
+  });
+
+  it("takes an empty one", async () => {
+    for (const text of ["", "[]", '{"header":{"revision":1}}']) {
+      assert.equal((await importText(text)).output, "imported 0 keys\n", text);
+    }
+  });
+
+  it("says at which key a document is cut off or wrong", async () => {
+    const cases: [string | Uint8Array, RegExp][] = [
+      [ETCD.slice(0, 240), /key 2 cannot be imported.*truncated.*1 key was imported/s],
+      [ETCD.slice(0, -13), /key 4 cannot be imported.*truncated.*3 keys were imported/s],
+      [ETCD.replace("},{", "}{"), /key 2 cannot be imported/],
+      [
+        CONSUL.replace("aGVsbG8=", "hello"),
+        /key 2 cannot be imported.*"value" field is not valid base64/s,
+      ],
+      ['[{"key":"a","value":"test"}]', /key 1 cannot be imported.*no "flags".*raft export/s],
+      ["[1, 2]", /key 1 cannot be imported/],
+      [`${ETCD}{"key":"a","value":"b"}`, /key 4 cannot be imported.*3 keys were imported/s],
+      [ETCD + CONSUL, /key 4 cannot be imported.*3 keys were imported/s],
+      [utf16(CONSUL).subarray(0, -1), /key 3 cannot.*not valid utf-16le.*2 keys were imported/s],
+      [utf16(CONSUL).subarray(0, -21), /key 2 cannot.*not valid utf-16le.*1 key was imported/s],
+      [
+        utf16('{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n').subarray(0, -9),
+        /line 2 cannot.*not valid utf-16le.*1 key was imported/s,
+      ],
+    ];
+    for (const [text, wanted] of cases) {
+      const { exit, errors } = await importText(text);
+      assert.equal(exit, 2, errors);
+      assert.match(errors, wanted);
+    }
+  });
+
+  it("refuses keys without their values, unless it is told that they are empty", async () => {
+    // As etcdctl get --keys-only -w json prints it.
+    const keys = ETCD.replace(/,"value":"[^"]*"/g, "");
+    const { exit, errors } = await importText(keys);
+    assert.equal(exit, 2);
+    assert.match(errors, /none of the first 3 keys has a value, .*etcdctl get --keys-only.*--yes/s);
+    const cut = await importText(keys.slice(0, -30));
+    assert.match(cut.errors, /key 3 cannot be imported.*truncated.*nothing was imported/s);
+    const ran = await importText(keys, ["--yes"]);
+    assert.equal(ran.output, "imported 3 keys\n");
+    assert.deepEqual(await keysOf(ran), ["binary", "empty", "leased"]);
+  });
+
+  it("says of files that are no export how to get one", async () => {
+    const page = new Uint8Array(64);
+    page.set([0xed, 0xda, 0x0c, 0xed], 16);
+    const cases: [string | Uint8Array, RegExp][] = [
+      [Uint8Array.of(0x1f, 0x8b, 8, 0), /gzip-compressed.*zcat FILE \| raft import/s],
+      [page, /etcd snapshot or database.*etcdutl snapshot restore.*--from-etcd.*member\/snap\/db/s],
+      ["meta.json\0\0", /Consul snapshot.*consul snapshot restore FILE, .*consul kv export/s],
+      ["snapshot\x01", /a raft snapshot.*raft export --snapshot FILE \| raft import/s],
+      ["greeting\nhello\n", /starts with greet.*: expected JSON.*etcdctl get --prefix "" -w json/s],
+      ['\n"ClusterID" : 48\n', /starts with "Clust.*: expected JSON/],
+    ];
+    for (const [text, wanted] of cases) {
+      const { exit, errors } = await importText(text);
+      assert.equal(exit, 2, errors);
+      assert.match(errors, wanted);
+    }
+  });
+});

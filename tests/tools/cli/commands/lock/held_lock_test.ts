@@ -1,0 +1,274 @@
+/** What becomes of a lock, and of the program that runs with it, when something happens to both. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { SignalName } from "../../../../../src/base/runtime/process.ts";
+import { replaceCluster } from "../../../../server/node/replace_cluster.ts";
+import { LineWorld, type Program, type RunningLine } from "../../line_world.ts";
+
+const TTL_MS = 6_000;
+
+/** How late a look at the time may be, which is taken 50 times in the life of a lease. */
+const LOOK_MS = TTL_MS / 50 + 10;
+
+/** A program at work with lock "a"; another line waits for the lock. */
+async function working(seed: number, isDeaf = false) {
+  // These tests wait for leases, and idle heartbeats would take most of their CPU time.
+  const world = new LineWorld(seed, { heartbeatMs: 400 });
+  world.isDeaf = isDeaf;
+  await world.formed();
+  const line = `lock a --ttl ${TTL_MS}ms -- work`;
+  const holder = world.start(line);
+  await world.until(() => world.programs.length === 1, "somebody at work");
+  const next = world.start(line);
+  await world.pass(1_000);
+  assert.equal(world.programs.length, 1, "the other one waits");
+  return { world, holder, next, work: world.programs[0]! };
+}
+
+/** When a program heard a signal first. */
+function heardAt({ heard }: Program, signal: SignalName): number {
+  return heard.find((one) => one.signal === signal)?.atMs ?? Infinity;
+}
+
+const fates: Readonly<Record<string, (world: LineWorld, holder: RunningLine) => void>> = {
+  killed: (_, { machine }) => machine.crash("kill"),
+  stopped: (_, { machine }) => machine.runtime!.process.pause(),
+  "cut off": (world, holder) => world.cutOff(holder),
+};
+
+describe("raft lock -- CMD", () => {
+  for (const [fate, befall] of Object.entries(fates)) {
+    it(`has one at work at a time where the holder is ${fate}, and CMD hears nothing`, async () => {
+      const { world, holder, next, work } = await working(1, true);
+      const befellMs = world.nowMs;
+      befall(world, holder);
+      await world.until(() => world.programs.length === 2, "the next one at work");
+      const [, successor] = world.programs as [Program, Program];
+      const [askedMs, killedMs] = [heardAt(work, "SIGTERM"), heardAt(work, "SIGKILL")];
+      // Renewed each quarter of its time; asked to end with a third left, killed with a tenth.
+      const isTold = fate === "killed";
+      const earliestMs = isTold ? 0 : TTL_MS * (2 / 3 - 1 / 4);
+      const latestMs = isTold ? LOOK_MS : TTL_MS * 2 / 3 + LOOK_MS;
+      const askedAfterMs = askedMs - befellMs;
+      assert.ok(askedAfterMs >= earliestMs && askedAfterMs <= latestMs, `after ${askedAfterMs} ms`);
+      assert.equal(work.endedAtMs, killedMs);
+      const spareMs = successor.startedAtMs - killedMs;
+      assert.ok(spareMs >= TTL_MS / 10 - LOOK_MS, `killed ${spareMs} ms before the next began`);
+      assert.ok(successor.startedAtMs - befellMs <= TTL_MS * 1.1);
+      const tokens = [work, successor].map(({ environment }) =>
+        Number(environment["RAFT_LOCK_TOKEN"])
+      );
+      assert.ok(tokens[0]! < tokens[1]!);
+
+      successor.end(7);
+      assert.equal((await world.outcome(next)).exit, 7);
+      if (fate === "killed") return;
+      holder.machine.runtime?.process.resume();
+      const { exit, errors } = await world.outcome(holder);
+      assert.deepEqual([exit, /lock "a" was lost/.test(errors)], [123, true]);
+    });
+  }
+
+  for (const [fate, befall] of Object.entries(fates)) {
+    it(`says so where the holder is ${fate}, and CMD runs as another user`, async () => {
+      const { world, holder, work } = await working(1);
+      const said = holder.host.standardError;
+      work.isOfOtherUser = true;
+      await world.pass(2_000);
+      assert.match(
+        said.text,
+        /^process 77 \(sudo\) runs as another user, so raft may be unable to stop it if/,
+      );
+      befall(world, holder);
+      await world.until(() => said.text.includes("sudo kill 77"), "a word of it");
+      assert.match(
+        said.text,
+        /cannot stop process 77 [^]*lock "a" was lost, so the process may run at/,
+      );
+      assert.equal(world.programs.length, 1, "before the next one begins");
+      await world.pass(TTL_MS);
+      assert.equal(said.text.match(/error:/g)!.length, 1);
+    });
+  }
+
+  it("begins CMD as soon as there is a quorum again, however long there was none", async () => {
+    for (const outageMs of [TTL_MS * 0.6, TTL_MS * 0.8, TTL_MS * 2]) {
+      const world = new LineWorld(5);
+      await world.formed();
+      const down = world.cluster.nodes.slice(1);
+      for (const node of down) world.cluster.crash(node, "kill");
+      const [put, lock] = ["put k v -t 1m", `lock a --ttl ${TTL_MS}ms --wait 1m -- work`]
+        .map((line) => world.start(line));
+      await world.pass(outageMs);
+      world.cluster.start(down[0]!);
+      await world.outcome(put!);
+      await world.pass(TTL_MS / 4);
+      assert.equal(world.programs.length, 1, `after ${outageMs} ms`);
+      world.programs[0]!.end(0);
+      assert.equal((await world.outcome(lock!)).exit, 0);
+    }
+  });
+
+  it("says how to wait for a leader that does not come in time", async () => {
+    const world = new LineWorld(6);
+    await world.formed();
+    for (const node of world.cluster.nodes.slice(1)) world.cluster.crash(node, "kill");
+    await world.pass(3_000);
+    for (const line of ["lock a", "elect a", "once a --within 1m"]) {
+      const { exit, errors, tookMs } = await world.run(`${line} -- work`);
+      assert.deepEqual([exit, Math.round(tookMs / 1000)], [125, 5]);
+      assert.match(errors, /wait longer for a leader.*--wait 10m/);
+    }
+  });
+
+  it("kills CMD at once where the lock is broken, and the next one gets it", async () => {
+    const { world, holder, next, work } = await working(2, true);
+    const brokenMs = world.nowMs;
+    const answer = await world.run("lock break a --confirm a -o json");
+    assert.deepEqual([answer.exit, JSON.parse(answer.output).isGivenUp], [0, true]);
+    await world.until(() => world.programs.length === 2, "the next one at work");
+    const [, successor] = world.programs as [Program, Program];
+    assert.ok(work.endedAtMs <= successor.startedAtMs);
+    assert.ok(successor.startedAtMs - brokenMs < 100, "nobody waits for a lease to end");
+    assert.equal((await world.outcome(holder)).exit, 123);
+    successor.end(0);
+    assert.equal((await world.outcome(next)).exit, 0);
+  });
+
+  it("keeps the lock as long as it works, and gives it to the next one at its end", async () => {
+    const { world, holder, next, work } = await working(3);
+    await world.pass(10 * TTL_MS);
+    assert.deepEqual([world.programs.length, work.heard], [1, []]);
+    const endedMs = world.nowMs;
+    work.end(3);
+    assert.equal((await world.outcome(holder)).exit, 3);
+    await world.until(() => world.programs.length === 2, "the next one at work");
+    assert.ok(world.nowMs - endedMs < 100, "nobody waits for a lease to end");
+    world.programs[1]!.end(0);
+    assert.equal((await world.outcome(next)).exit, 0);
+  });
+
+  it("goes on where the process that watches CMD stood still while the lock was kept", async () => {
+    const { world, holder, work } = await working(4);
+    const partner = world.world.machines.find(({ name }) => name.endsWith("partner"))!;
+    partner.runtime!.process.pause();
+    await world.pass(3 * TTL_MS);
+    // What it reads first is old: the news is behind it.
+    partner.runtime!.process.resume();
+    await world.pass(TTL_MS);
+    assert.deepEqual(work.heard, []);
+    work.end(5);
+    assert.equal((await world.outcome(holder)).exit, 5);
+  });
+});
+
+describe("raft lock", () => {
+  it("goes to those who wait, in order, as soon as it is free", async () => {
+    const world = new LineWorld(5);
+    await world.formed();
+    const holder = world.start("lock queue --ttl 1h");
+    const waiting: RunningLine[] = [];
+    for (let count = 0; count < 3; count += 1) {
+      await world.pass(100);
+      waiting.push(world.start("lock queue --ttl 1h -- work"));
+    }
+    await world.pass(100);
+    assert.equal(world.programs.length, 0);
+    holder.host.signal("SIGTERM");
+    assert.equal((await world.outcome(holder)).exit, 0);
+    for (const [i, line] of waiting.entries()) {
+      await world.until(() => world.programs.length === i + 1, `worker ${i + 1}`);
+      world.programs[i]!.end(i);
+      assert.equal((await world.outcome(line)).exit, i);
+    }
+  });
+
+  it("says who has it, and is refused with a code of its own", async () => {
+    const world = new LineWorld(6);
+    await world.formed();
+    const holder = world.start("lock taken -o json");
+    const { standardOutput } = holder.host;
+    await world.until(() => standardOutput.text !== "", "the lock");
+    const { token } = JSON.parse(standardOutput.text);
+    const { locks } = JSON.parse((await world.run("lock ls -o json")).output);
+    assert.deepEqual(
+      locks.map(({ name, holder }: { name: string; holder: { host: string } }) => [
+        name,
+        holder.host,
+      ]),
+      [["taken", holder.machine.name]],
+    );
+
+    const refused = await world.run("lock taken --try -o json -- true");
+    assert.equal(refused.exit, 124);
+    assert.match(JSON.parse(refused.errors).error.why[0], new RegExp(`process 4711.*${token}`));
+    const unsaid = await world.run("lock taken --try -q -- true");
+    assert.deepEqual([unsaid.exit, unsaid.output, unsaid.errors], [124, "", ""]);
+    const { exit, tookMs } = await world.run("lock taken --wait 50ms");
+    assert.ok(exit === 4 && tookMs >= 50 && tookMs < 70, `exit ${exit} after ${tookMs} ms`);
+    assert.equal((await world.run("lock break taken")).exit, 10);
+    assert.deepEqual(world.programs, []);
+
+    holder.host.signal("SIGINT");
+    assert.equal((await world.outcome(holder)).exit, 0);
+    assert.equal((await world.run("lock show taken")).exit, 3);
+  });
+});
+
+describe("raft elect", () => {
+  it("elects one after another, and tells who leads", async () => {
+    const world = new LineWorld(7);
+    await world.formed();
+    const observer = world.start("elect observe primary");
+    const { standardOutput } = observer.host;
+    for (const [i, value] of ["one", "two"].entries()) {
+      const leader = world.start(`elect primary --value ${value} -- serve`);
+      await world.until(() => standardOutput.text.endsWith(`${value}\n`), value);
+      await world.until(() => world.programs.length === i + 1, "a leader at work");
+      world.programs[i]!.end(0);
+      assert.equal((await world.outcome(leader)).exit, 0);
+    }
+    assert.equal(standardOutput.text, "one\ntwo\n");
+    observer.host.signal("SIGINT");
+    assert.equal((await world.outcome(observer)).exit, 0);
+    const { exit, tookMs } = await world.run("elect observe primary --timeout 1s");
+    assert.deepEqual([exit, tookMs], [0, 1_000], "it looks for as long as it is told");
+  });
+});
+
+describe("raft lease keep ID -- CMD", () => {
+  it("keeps a lease that is there as long as CMD works, and leaves it to its time", async () => {
+    const world = new LineWorld(8);
+    await world.formed();
+    const id = (await world.run("lease grant 3s")).output.trim();
+    const keeper = world.start(`lease keep ${id} -- work`);
+    await world.pass(10_000);
+    assert.deepEqual(world.programs[0]!.heard, []);
+    world.programs[0]!.end(5);
+    assert.equal((await world.outcome(keeper)).exit, 5);
+    assert.equal((await world.run(`lease show ${id}`)).exit, 0);
+    await world.pass(3_000);
+    assert.equal((await world.run(`lease show ${id}`)).exit, 3);
+    assert.equal((await world.run(`lease keep ${id} -- work`)).exit, 125);
+  });
+});
+
+describe("a holder whose cluster was replaced", () => {
+  for (const line of ["lock a", "elect a", "once a --within 1h"]) {
+    it(`stops the command of raft ${line} long before the lease ends`, async () => {
+      const world = new LineWorld(9, { heartbeatMs: 400 });
+      world.isDeaf = true;
+      await world.formed();
+      const holder = world.start(`${line} --ttl 1h -- work`);
+      await world.until(() => world.programs.length === 1, "the command to start");
+      await replaceCluster(world);
+      const replacedMs = world.nowMs;
+      assert.equal((await world.outcome(holder)).exit, 123);
+      const work = world.programs[0]!;
+      const [askedMs, killedMs] = [heardAt(work, "SIGTERM"), heardAt(work, "SIGKILL")];
+      assert.ok(askedMs - replacedMs < 2_000, `SIGTERM after ${askedMs - replacedMs} ms`);
+      const graceMs = killedMs - askedMs;
+      assert.ok(graceMs > 1_000 && graceMs < 3_000, `SIGKILL after ${graceMs} ms`);
+    });
+  }
+});

@@ -1,0 +1,57 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { InvalidRequestError } from "../../../../src/base/errors.ts";
+import { encodeKvResult } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { FakeCluster } from "../fake_cluster.ts";
+import { FakeHost } from "../fake_host.ts";
+import { runLine } from "../run_line.ts";
+
+const NO_TEXT = new Uint8Array([0, 255, 10, 128]);
+
+/** The cluster answers with what it is given. */
+describe("raft propose and raft query", () => {
+  it("print exactly the bytes of the answer, however the command came", async () => {
+    const host = new FakeHost();
+    host.files.contents.set("order", NO_TEXT);
+    host.standardInput.bytes = NO_TEXT;
+    for (const command of ["propose", "query"]) {
+      assert.equal((await runLine([command, "5"])).output, "5");
+      assert.equal((await runLine([command, "--literal", "@order"])).output, "@order");
+      host.standardOutput.chunks.length = 0;
+      await runLine([command, "@order"], { host });
+      await runLine([command, "-"], { host });
+      assert.deepEqual(host.standardOutput.chunks, [NO_TEXT, NO_TEXT]);
+    }
+  });
+
+  it("have an answer that is no text as base64 in their document", async () => {
+    const host = new FakeHost();
+    host.files.contents.set("order", NO_TEXT);
+    const { output } = await runLine(["propose", "@order", "-o", "json"], { host });
+    const answer = { result: "AP8KgA==", encoding: "base64", index: 10, term: 3, duplicate: false };
+    assert.deepEqual(JSON.parse(output), answer);
+    host.standardOutput.chunks.length = 0;
+    await runLine(["propose", "@order", "--field", "result"], { host });
+    assert.deepEqual(host.standardOutput.chunks, [NO_TEXT]);
+    const stale = await runLine(["query", "n", "-o", "json", "--consistency", "stale"]);
+    assert.deepEqual(JSON.parse(stale.output), { result: "n", servedBy: 1, index: 10, ageMs: 7 });
+  });
+
+  it("say that the key-value store does not understand: its answer is for programs", async () => {
+    const host = new FakeHost();
+    const answer = encodeKvResult({ type: "invalid", message: "The command cannot be decoded" });
+    host.files.contents.set("answer", answer);
+    for (const command of ["propose", "query"]) {
+      const { exit, output, errors } = await runLine([command, "@answer"], { host });
+      assert.deepEqual([exit, output], [2, ""]);
+      assert.match(errors, /runs the key-value store/);
+    }
+  });
+
+  it("say what the machine has against a command", async () => {
+    const cluster = new FakeCluster();
+    cluster.error = new InvalidRequestError("want: FROM TO AMOUNT");
+    const { exit, errors } = await runLine(["propose", "x"], { cluster });
+    assert.deepEqual([exit, errors.split("  ")[0]], [2, "error: want: FROM TO AMOUNT"]);
+  });
+});

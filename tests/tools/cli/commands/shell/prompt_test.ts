@@ -1,0 +1,44 @@
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import { describe, it } from "node:test";
+import { runtimeCommand } from "../../../../kit/runtime_command.ts";
+import { needsTool } from "../../../../kit/tools.ts";
+
+const skip = process.platform === "linux" ? needsTool("script") : "needs script(1) of Linux";
+
+/** What the person types once the terminal shows a text. */
+const DIALOGUE = [
+  // The line before, which an earlier shell has kept.
+  [/raft> /, "\x1b[A\r"],
+  // Before the next prompt it would end the command.
+  [/unknown_outcome[^]*raft> /, "\x03"],
+  [/Ctrl-D or type exit to quit/, "\x04"],
+] as const;
+
+describe("the prompt of raft shell", () => {
+  it("knows earlier lines, outlives Ctrl-C, says how to leave, and does", { skip }, async () => {
+    const home = mkdtempSync(join(tmpdir(), "raft-home-"));
+    writeFileSync(join(home, ".raft_history"), "error 7\n");
+    const command = [...runtimeCommand("cli.ts"), "shell"].map((word) => `'${word}'`).join(" ");
+    const terminal = spawn("script", ["-qec", command, "/dev/null"], {
+      env: { ...process.env, HOME: home },
+    });
+    const left = [...DIALOGUE];
+    let shown = "";
+    terminal.stdout.on("data", (bytes) => {
+      shown += bytes;
+      const next = left[0];
+      if (next === undefined || !next[0].test(shown)) return;
+      left.shift();
+      terminal.stdin.write(next[1]);
+    });
+    const exit = await new Promise((resolve) => terminal.once("exit", resolve));
+    terminal.stdin.destroy();
+    rmSync(home, { recursive: true });
+    assert.deepEqual([exit, left], [0, []], shown);
+  });
+});

@@ -1,0 +1,45 @@
+/** The revision that a restore and a recovery tell, where an import has raised revisions far. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { INDEX_LEAP } from "../../../../../src/base/limits.ts";
+import { CommandGate } from "../../../../../src/core/state_machine/exactly_once/command_gate.ts";
+import { COMMAND_ID_BYTES } from "../../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { EntryKind } from "../../../../../src/base/types.ts";
+import { encodeKvCommand } from "../../../../../src/core/wire/messages/kv_codec.ts";
+import { Replica } from "../../../../core/state_machine/key_value/watched_replica.ts";
+import { runLine } from "../../run_line.ts";
+import { DataWorld, putEntry } from "../log/data_world.ts";
+
+const RAISE = { type: "raiseRevision", above: 3 * INDEX_LEAP, despiteKeys: true } as const;
+
+function chunksOf({ store }: Replica): Uint8Array[] {
+  const snapshot = new CommandGate(store).takeSnapshot();
+  return Array.from({ [Symbol.iterator]: () => snapshot }, (chunk) => chunk.slice());
+}
+
+describe("the newest revision that is told after a far raise", () => {
+  for (const way of ["restore", "recovery from a snapshot", "recovery from the log"]) {
+    it(`is that of the new cluster: ${way}`, async () => {
+      const id = putEntry("k", "v").payload.subarray(0, COMMAND_ID_BYTES);
+      const payload = Uint8Array.of(...id, ...encodeKvCommand(RAISE));
+      const world = await DataWorld.create([[{ kind: EntryKind.command, payload }]], 3);
+      try {
+        const replica = new Replica();
+        replica.index = 1;
+        replica.apply(RAISE);
+        const file = way.endsWith("log") ? "" : await world.writeSnapshot(2, chunksOf(replica));
+        const words = way === "restore"
+          ? ["snapshot", "restore", file, "--data", `${world.path}/new`]
+          : ["recover", "apply", "--confirm", "test", "--data", world.path];
+        const { exit, output, errors } = await runLine([...words, "--id", "1", "-o", "json"]);
+        assert.equal(exit, 0, errors);
+        const { revision } = JSON.parse(output);
+        replica.store.renumber(revision);
+        assert.equal(replica.store.history.lastRevision, revision);
+        assert.equal(revision, 4 * INDEX_LEAP + 2);
+      } finally {
+        await world.dispose();
+      }
+    });
+  }
+});

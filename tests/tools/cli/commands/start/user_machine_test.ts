@@ -1,0 +1,96 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { CommandContext } from "../../../../../src/tools/cli/command.ts";
+import {
+  loadUserMachine,
+  type UserMachine,
+} from "../../../../../src/tools/cli/commands/start/user_machine.ts";
+import type { StateMachine } from "../../../../../src/core/state_machine/state_machine.ts";
+import type { VersionedStateMachine } from "../../../../../mod.ts";
+import { encodeKvCommand } from "../../../../../src/core/wire/messages/kv_codec.ts";
+import { NO_CONDITION } from "../../../../../src/core/wire/messages/kv_messages.ts";
+import { FakeHost } from "../../fake_host.ts";
+
+class Echo implements StateMachine {
+  apply(command: Uint8Array): Uint8Array {
+    return command.slice();
+  }
+  query(query: Uint8Array): Uint8Array {
+    return query.slice();
+  }
+  *takeSnapshot(): Generator<Uint8Array, void> {}
+  restoreSnapshot(): Promise<void> {
+    return Promise.resolve();
+  }
+}
+
+/** Loads the state machine of a file with this default export. */
+function load(exported: unknown): Promise<UserMachine> {
+  return loadBy(() => Promise.resolve({ default: exported }), "lib/my.echo.ts");
+}
+
+function loadBy(
+  importing: () => Promise<Readonly<Record<string, unknown>>>,
+  path = "lib/my.echo.ts",
+): Promise<UserMachine> {
+  const host = new FakeHost();
+  host.files.set(path, "text");
+  host.modules.set(path, importing);
+  const program = { version: "1.2.3", commit: "", library: () => Promise.resolve({}) };
+  return loadUserMachine({ host, program } as unknown as CommandContext, path);
+}
+
+describe("a state machine of the user's own", () => {
+  it("is a class, a function that makes one, or an object", async () => {
+    const made = new Echo();
+    for (const exported of [Echo, () => new Echo(), () => Promise.resolve(new Echo()), made]) {
+      const { stateMachine, version } = await load(exported);
+      assert.ok(stateMachine instanceof Echo);
+      // The name and the checksum of the file: a node that runs another one shows.
+      assert.equal(version, "1.2.3+my-echo.3b8ba7c7");
+    }
+  });
+
+  it("is told what is wrong with all else", async () => {
+    const wrong: readonly (readonly [exported: unknown, says: RegExp])[] = [
+      [undefined, /^Cannot use lib\/my\.echo\.ts as the state machine: it has no default export$/],
+      [5, /default export of .* as a state machine: it evaluates to 5$/],
+      [{ apply: () => {} }, /: it has no query\(\) method$/],
+      [() => "no", /: it evaluates to "no"$/],
+    ];
+    for (const [exported, says] of wrong) {
+      await assert.rejects(load(exported), { name: "UsageError", message: says });
+    }
+    const thrower = (): never => {
+      throw new Error("no licence");
+    };
+    const message = "Cannot load the state machine lib/my.echo.ts: no licence";
+    await assert.rejects(load(thrower), { name: "UsageError", message });
+    await assert.rejects(loadBy(async () => thrower()), { name: "UsageError", message });
+  });
+
+  it("is told the version in force when it judges a command", async () => {
+    const refusal = (_: Uint8Array, context: unknown): string => JSON.stringify(context);
+    const { stateMachine } = await load(Object.assign(new Echo(), { refusal }));
+    const told = (stateMachine as VersionedStateMachine).refusal!(new Uint8Array(1), {
+      version: 2,
+    });
+    assert.equal(told, '{"version":2}');
+  });
+
+  it("is spared the commands of the key-value store, as one may throw on each node", async () => {
+    const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
+    const put = { type: "put", key: encode("a"), value: encode("1") } as const;
+    const command = encodeKvCommand({ ...put, condition: NO_CONDITION, returnPrevious: false });
+    const { stateMachine } = await load(
+      class extends Echo {
+        refusal(bytes: Uint8Array): string | null {
+          return bytes.length === 1 ? null : "too long";
+        }
+      },
+    );
+    assert.match(stateMachine.refusal!(command)!, /not the key-value store: use raft propose/);
+    assert.equal(stateMachine.refusal!(encode("5")), null);
+    assert.equal(stateMachine.refusal!(encode("55")), "too long");
+  });
+});

@@ -1,0 +1,290 @@
+/** `raft tls …`: what it makes, what it leaves alone, and what it finds wrong. */
+import assert from "node:assert/strict";
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { parseCertificates } from "../../../../../src/tools/cli/commands/tls/certificate.ts";
+import { judgeCertificate } from "../../../../../src/tools/cli/commands/tls/judge_certificate.ts";
+import { systemMachine } from "../../../../../src/base/runtime/shared/system_machine.ts";
+import { SystemUserFiles } from "../../../../../src/base/runtime/shared/system_user_files.ts";
+import { TestAuthority } from "../../../../e2e/kit/certificates.ts";
+import { needsTool } from "../../../../kit/tools.ts";
+import { FakeHost } from "../../fake_host.ts";
+import { type Ran, runLine } from "../../run_line.ts";
+import { ForeignAuthority, foreignCertificates, openssl } from "./foreign_certificates.ts";
+
+const skip = { skip: needsTool("openssl") };
+
+/** A folder, and command lines that work with its files. */
+class Desk {
+  readonly folder = mkdtempSync(join(tmpdir(), "raft-tls-"));
+
+  path(...names: readonly string[]): string {
+    return join(this.folder, ...names);
+  }
+
+  read(...names: readonly string[]): string {
+    return readFileSync(this.path(...names), "utf8");
+  }
+
+  /** Runs `raft tls …`; the authority is in `tls`. */
+  run(words: string): Promise<Ran> {
+    const host = Object.assign(new FakeHost(), {
+      files: new SystemUserFiles(),
+      machine: systemMachine,
+    });
+    return runLine(["tls", ...words.replaceAll("@", `${this.folder}/`).split(" ")], { host });
+  }
+
+  /** Runs one that has to succeed. */
+  async make(words: string): Promise<Ran> {
+    const ran = await this.run(words);
+    assert.equal(ran.exit, 0, ran.errors);
+    return ran;
+  }
+
+  /** What a check says of each thing that it looks at, the gravest first. */
+  async check(words: string): Promise<{ exit: number; problems: string }> {
+    const { exit, output } = await this.run(`check ${words} -o json`);
+    const { checks } = JSON.parse(output) as { checks: { status: string; message: string }[] };
+    const problems = checks.filter(({ status }) => status !== "ok").map(({ message }) => message);
+    return { exit, problems: problems.join("; ") };
+  }
+}
+
+/** A test with a folder of its own, in which there is an authority. */
+function itAtDesk(name: string, body: (desk: Desk) => Promise<void>, options = {}): void {
+  it(name, options, async () => {
+    const desk = new Desk();
+    try {
+      await desk.make("ca --cluster prod --out @tls");
+      await body(desk);
+    } finally {
+      rmSync(desk.folder, { recursive: true });
+    }
+  });
+}
+
+describe("raft tls", () => {
+  itAtDesk("makes what openssl verifies by the letter", async (desk) => {
+    await desk.make("issue 1 --san 10.0.0.1,db1.example:7238,[::2] --ca @tls");
+    await desk.make("client alice --role writer --ca @tls");
+    const files = [desk.path("tls/node-1/node.crt"), desk.path("tls/alice/client.crt")];
+    const authority = ["-CAfile", desk.path("tls/ca.crt")];
+    openssl("verify", "-x509_strict", ...authority, ...files);
+    openssl("verify", "-x509_strict", ...authority, "-purpose", "sslserver", files[0]!);
+    const [node, client] = files.map((file) =>
+      openssl("x509", "-in", file, "-noout", "-subject", "-ext", "subjectAltName")
+    );
+    assert.match(node!, /O = prod, CN = node-1/);
+    assert.match(node!, /IP Address:10\.0\.0\.1, DNS:db1\.example, IP Address:0:0:0:0:0:0:0:2/);
+    assert.match(client!, /O = prod, OU = writer, CN = alice/);
+  }, skip);
+
+  itAtDesk("lets only the owner read keys, and replaces nothing", async (desk) => {
+    await desk.make("issue 1 --ca @tls");
+    const files = ["tls/ca.crt", "tls/ca.key", "tls/node-1/node.crt", "tls/node-1/node.key"];
+    const before = files.map((file) => desk.read(file));
+    for (
+      const line of ["ca --out @tls", "issue 1 --ca @tls", "issue 1 --ca @tls --out @tls/node-1"]
+    ) {
+      assert.equal((await desk.run(line)).exit, 10, line);
+    }
+    assert.deepEqual(files.map((file) => desk.read(file)), before);
+    for (const file of files.filter((name) => name.endsWith(".key"))) {
+      assert.equal(statSync(desk.path(file)).mode & 0o777, 0o600, file);
+    }
+  });
+
+  itAtDesk("renews with the same names, role and key", async (desk) => {
+    await desk.make("issue 1 --san 10.0.0.1 --ca @tls --valid 2d");
+    await desk.make("client alice --role reader --ca @tls");
+    const key = desk.read("tls/node-1/node.key");
+    const node = JSON.parse((await desk.make("issue 1 --renew --ca @tls -o json")).output);
+    assert.deepEqual(node.files, ["node.crt"]);
+    assert.deepEqual(node.hosts, ["10.0.0.1", "localhost", "127.0.0.1", "::1"]);
+    assert.ok(Date.parse(node.expires) > Date.now() + 300 * 86_400_000);
+    const client = JSON.parse((await desk.make("client alice --renew --ca @tls -o json")).output);
+    assert.equal(client.role, "reader");
+    assert.equal(desk.read("tls/node-1/node.key"), key);
+    await desk.make("issue 1 --renew --new-key --ca @tls");
+    assert.notEqual(desk.read("tls/node-1/node.key"), key);
+    await desk.make("ca --renew --out @tls");
+    assert.deepEqual(await desk.check("@tls/node-1"), { exit: 0, problems: "" });
+  });
+
+  itAtDesk("goes on trusting the authority that another one replaces", async (desk) => {
+    await desk.make("issue 1 --ca @tls");
+    await desk.make("ca --cluster prod --out @new");
+    await desk.make("issue 1 --renew --ca @new --out @tls/node-1");
+    const trusted = desk.read("tls/node-1/ca.crt");
+    assert.equal(trusted, desk.read("new/ca.crt") + desk.read("tls/ca.crt"));
+    assert.deepEqual(await desk.check("@tls/node-1"), { exit: 0, problems: "" });
+  });
+
+  itAtDesk("refuses what nobody can mean, and says the way out", async (desk) => {
+    const refused: readonly (readonly [string, number, RegExp])[] = [
+      ["client node-2 --ca @tls", 2, /raft tls issue 2/],
+      ["client a/b --ca @tls", 2, /--out DIR/],
+      ["client alice --role admin --ca @tls", 2, /reader, writer, operator/],
+      ["issue 1 --san 0.0.0.0 --ca @tls", 2, /wildcard address/],
+      ["issue 1 --san 10.0.0 --ca @tls", 2, /not an IPv4 address/],
+      ["issue 1 --ca @elsewhere", 3, /raft tls ca/],
+      ["issue 1 --renew --ca @tls", 3, /Cannot renew.*does not exist/],
+    ];
+    for (const [line, exit, message] of refused) {
+      const ran = await desk.run(line);
+      assert.equal(ran.exit, exit, line);
+      assert.match(ran.errors, message);
+    }
+  });
+});
+
+describe("raft tls check", () => {
+  itAtDesk("takes certificates as others make them", async (desk) => {
+    for (const { maker, root, certificate, key } of foreignCertificates(desk.folder, [1, 2, 3])) {
+      const folder = desk.path(maker);
+      mkdirSync(folder.replaceAll(" ", "-"));
+      const write = (name: string, text: string): void =>
+        writeFileSync(join(folder.replaceAll(" ", "-"), name), text, { mode: 0o600 });
+      write("ca.crt", root);
+      write("tls.crt", certificate);
+      write("tls.key", key);
+      const found = await desk.check(`@${maker.replaceAll(" ", "-")}`);
+      assert.deepEqual(found, { exit: 0, problems: "" }, maker);
+    }
+  }, skip);
+
+  itAtDesk("finds what the other side would refuse", async (desk) => {
+    const authority = ForeignAuthority.create(desk.path("own"), "root");
+    const between = authority.intermediate("between");
+    const usual = "subjectAltName = DNS:localhost\n";
+    const subject = "/CN=node-1";
+    const cases: readonly (readonly [string, { certificate: string; key: string }, RegExp])[] = [
+      [
+        "clients",
+        authority.issue({ subject, extensions: `${usual}extendedKeyUsage=clientAuth` }),
+        /for clients only/,
+      ],
+      [
+        "servers",
+        authority.issue({ subject, extensions: `${usual}extendedKeyUsage=serverAuth` }),
+        /for servers only/,
+      ],
+      [
+        "no host",
+        authority.issue({ subject, extensions: "keyUsage=digitalSignature" }),
+        /has no host name/,
+      ],
+      [
+        "no signature",
+        authority.issue({ subject, extensions: `${usual}keyUsage=keyEncipherment` }),
+        /not allowed to sign/,
+      ],
+      ["short key", authority.issue({ subject, key: "short" }), /too short: RSA with 1024 bits/],
+      ["expired", authority.issue({ subject, days: 0 }), /expired/],
+      [
+        "stranger",
+        ForeignAuthority.create(desk.path("other"), "stranger").issue({ subject }),
+        /"CN=stranger", which issued .* is missing/,
+      ],
+      [
+        "same name",
+        ForeignAuthority.create(desk.path("third"), "root").issue({ subject }),
+        /different key .* "CN=root"/,
+      ],
+      [
+        "no chain",
+        { ...between.issue({ subject }), certificate: desk.read("own/leaf-ec.crt") },
+        /"CN=between", which issued .* is missing/,
+      ],
+    ];
+    mkdirSync(desk.path("node"));
+    writeFileSync(desk.path("node/ca.crt"), authority.certificate);
+    for (const [name, { certificate, key }, message] of cases) {
+      writeFileSync(desk.path("node/node.crt"), certificate);
+      writeFileSync(desk.path("node/node.key"), key, { mode: 0o600 });
+      const { exit, problems } = await desk.check("@node");
+      assert.match(problems, message, name);
+      assert.equal(exit, 8, name);
+    }
+  }, skip);
+
+  itAtDesk("takes an intermediate authority without its root, and none beside it", async (desk) => {
+    const root = await TestAuthority.create({ name: "root" });
+    const servers = await root.intermediate(300, { name: "servers" });
+    const check = async (signer: TestAuthority, more = "") => {
+      const directory = await signer.node(desk.path("node"), 1);
+      writeFileSync(join(directory, "ca.crt"), servers.ca);
+      writeFileSync(join(directory, "node.crt"), `\n${more}`, { flag: "a" });
+      return await desk.check("@node");
+    };
+    assert.equal((await check(servers)).exit, 0);
+    assert.equal((await check(servers, root.ca)).exit, 0);
+    for (const other of [root, await root.intermediate(300, { name: "servers" })]) {
+      assert.equal((await check(other, root.ca)).exit, 8);
+    }
+  });
+
+  itAtDesk("says what the clock shows where a certificate is not valid", async (desk) => {
+    const authority = await TestAuthority.create();
+    for (const [fromDays, toDays] of [[1, 9], [-9, -1]] as const) {
+      await authority.node(desk.path("node"), 1, { fromDays, toDays });
+      const { exit, output } = await desk.run("check @node");
+      assert.equal(exit, 8);
+      assert.match(output, /clock of this machine may be wrong: it shows/);
+    }
+  });
+
+  itAtDesk("finds that a node is reached by a name that it has not proved", async (desk) => {
+    await desk.make("issue 1 --san db1.example,*.db.example --ca @tls");
+    const shown = parseCertificates(desk.read("tls/node-1/node.crt"));
+    const judge = async (address: string): Promise<string> => {
+      const options = { name: "node", nowMs: Date.now(), address };
+      return (await judgeCertificate(shown, null, options)).map(({ status }) => status).join();
+    };
+    assert.equal(await judge("db1.example:7238"), "ok");
+    assert.equal(await judge("two.db.example:7238"), "ok");
+    assert.equal(await judge("db2.example:7238"), "ok,problem");
+  });
+
+  itAtDesk(
+    "finds files that are missing, open to others, or in each other's place",
+    async (desk) => {
+      await desk.make("issue 1 --ca @tls");
+      await desk.make("issue 2 --ca @tls");
+      copyFileSync(desk.path("tls/node-2/node.key"), desk.path("tls/node-1/node.key"));
+      assert.match((await desk.check("@tls/node-1")).problems, /does not match node\.crt/);
+      copyFileSync(desk.path("tls/node-2/node.key"), desk.path("tls/node-2/node.crt"));
+      assert.match((await desk.check("@tls/node-2")).problems, /it is a private key/);
+      rmSync(desk.path("tls/node-2/node.crt"));
+      assert.equal((await desk.check("@tls/node-2")).exit, 3);
+      writeFileSync(desk.path("open.key"), desk.read("tls/ca.key"), { mode: 0o644 });
+      assert.match((await desk.check("@open.key")).problems, /other users can read/);
+    },
+  );
+});
+
+describe("raft tls host", () => {
+  itAtDesk("names no id, also for a host that is called like a node", async (desk) => {
+    await desk.make("host node-1,10.0.0.1 --ca @tls --valid 1h");
+    const { output } = await desk.run("check @tls/host-node-1");
+    assert.match(output, /any node of "prod" for node-1, 10\.0\.0\.1, localhost/);
+    const renewed = JSON.parse((await desk.make("host node-1 --renew --ca @tls -o json")).output);
+    assert.deepEqual(renewed.hosts.slice(0, 2), ["node-1", "10.0.0.1"]);
+    assert.deepEqual([renewed.name, renewed.files], ["host-node-1", ["node.crt"]]);
+    const shown = parseCertificates(desk.read("tls", "host-node-1", "node.crt"));
+    const nowMs = shown[0]!.expiresAtMs;
+    const [expired] = await judgeCertificate(shown, null, { name: "node.crt", nowMs });
+    assert.match(expired!.fix[0]!, /raft tls host node-1 --renew/);
+  });
+});

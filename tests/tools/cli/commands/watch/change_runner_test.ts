@@ -1,0 +1,110 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  ChangeRunner,
+  type ExecMode,
+} from "../../../../../src/tools/cli/commands/watch/change_runner.ts";
+import { detectRuntime } from "../../../../../src/base/runtime/detect.ts";
+import type {
+  GroupOptions,
+  ProcessGroup,
+  SignalName,
+} from "../../../../../src/base/runtime/process.ts";
+import { FakeHost } from "../../fake_host.ts";
+import { changeOf } from "../../fake_watches.ts";
+
+/** Programs that end when a test says so. */
+class HandHost extends FakeHost {
+  readonly runs: { readonly options: GroupOptions; readonly end: (exit: number) => void }[] = [];
+  readonly signals: SignalName[] = [];
+
+  override startGroup(options: GroupOptions): ProcessGroup {
+    let end = (_exit: number): void => {};
+    const ended = new Promise<number>((resolve) => void (end = resolve));
+    this.runs.push({ options, end });
+    const signal = (name: SignalName): void => void this.signals.push(name);
+    return { id: "7", ended, isAlive: () => true, outOfReach: () => [], signal };
+  }
+
+  /** The keys of the changes that there was a run for. */
+  get keys(): unknown[] {
+    return this.runs.map(({ options }) => options.environment["RAFT_WATCH_KEY"]);
+  }
+}
+
+const { clock } = await detectRuntime();
+/** What was begun goes as far as it can. */
+const settle = () => new Promise<void>((resolve) => clock.setTimer(resolve, 1));
+
+/** Gives three changes to a runner as fast as it takes them, and ends the run for the first. */
+async function run(mode: ExecMode) {
+  const host = new HandHost();
+  const said: number[] = [];
+  const ended = (exit: number): void => void said.push(exit);
+  const command = ["program"];
+  const runner = new ChangeRunner({ host, clock, command, mode, withPrevious: false, ended });
+  const given = (async () => {
+    for (const line of ["1 put a x", "2 put b x", "3 delete c"]) await runner.take(changeOf(line));
+  })();
+  await settle();
+  assert.deepEqual(host.keys, ["a"]);
+  host.runs[0]!.end(mode === "restart" ? 143 : 1);
+  await settle();
+  return { host, runner, given, said };
+}
+
+describe("ChangeRunner", () => {
+  it("tells the program of the change", async () => {
+    const { host } = await run("latest");
+    const { environment, input } = host.runs[1]!.options;
+    const told = { KEY: "c", VALUE: "", OP: "del", REVISION: "3" };
+    const variables = Object.entries(told).map(([name, value]) => [`RAFT_WATCH_${name}`, value]);
+    assert.deepEqual(environment, Object.fromEntries(variables));
+    const line = new TextDecoder().decode(input as Uint8Array);
+    assert.equal(line, '{"op":"del","key":"c","revision":3}\n');
+  });
+
+  it("runs it for each change, one after the other", async () => {
+    const { host, runner, given, said } = await run("queue");
+    assert.deepEqual(host.keys, ["a", "b"]);
+    host.runs[1]!.end(0);
+    await settle();
+    host.runs[2]!.end(7);
+    await given;
+    assert.deepEqual(host.keys, ["a", "b", "c"]);
+    assert.equal((await runner.end()).exit, 7);
+    assert.deepEqual(said, [1, 0, 7]);
+  });
+
+  it("skips changes that others have followed", async () => {
+    const { host, runner, given } = await run("latest");
+    await given;
+    assert.deepEqual([host.keys, host.signals], [["a", "c"], []]);
+    const end = runner.end();
+    host.runs[1]!.end(0);
+    assert.equal((await end).exit, 0);
+  });
+
+  it("ends it for the next change, and says nothing of that", async () => {
+    const { host, said } = await run("restart");
+    assert.deepEqual([host.keys, host.signals, said], [["a", "c"], ["SIGTERM"], []]);
+  });
+
+  it("leaves no program behind that only the next change would have ended", async () => {
+    const { host, runner } = await run("restart");
+    runner.breakOff();
+    assert.deepEqual(host.signals, ["SIGTERM", "SIGTERM"]);
+    const end = runner.end();
+    host.runs[1]!.end(143);
+    await end;
+    assert.equal(host.runs.length, 2);
+  });
+
+  it("gives up where it cannot be run", async () => {
+    const { host, runner } = await run("queue");
+    host.runs[1]!.end(127);
+    await settle();
+    assert.equal(runner.isOver, true);
+    assert.equal((await runner.end()).exit, 127);
+  });
+});

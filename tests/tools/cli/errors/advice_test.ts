@@ -1,0 +1,38 @@
+/** The advice in messages names existing commands, and library messages name none. */
+import assert from "node:assert/strict";
+import { readdirSync, readFileSync } from "node:fs";
+import { describe, it } from "node:test";
+import { catalogue } from "../../../../src/tools/cli/catalogue.ts";
+
+const LITERAL = /"(?:[^"\\\n]|\\.)*"|`(?:[^`\\]|\\.)*`/g;
+
+/** The texts in the sources, or in some of them, without comments. */
+function texts(isMeant = (_name: string): boolean => true): string[] {
+  return readdirSync("src", { recursive: true, encoding: "utf8" })
+    .filter((name) =>
+      name.endsWith(".ts") && !/^tools.(?:simulator|testing)/.test(name) && isMeant(name)
+    )
+    .flatMap((name) => {
+      const code = readFileSync(`src/${name}`, "utf8").replace(/^ *(\/\/|\*|\/\*).*$/gm, "");
+      return code.match(LITERAL) ?? [];
+    });
+}
+
+describe("advice", () => {
+  it("names no command that does not exist", () => {
+    const names = new Set(["help", "itself", ...catalogue.map(({ name }) => name.split(" ")[0])]);
+    const named = texts().flatMap((text) => [...text.matchAll(/: raft ([a-z]+)\b/g)]);
+    assert.ok(named.length > 10, `found ${named.length} commands`);
+    assert.deepEqual(named.filter(([, name]) => !names.has(name ?? "")).map(([text]) => text), []);
+  });
+
+  it("names commands and flags in one place below the command line", () => {
+    // Pages show command lines to people.
+    const speaksInCommands =
+      /^\w+.(?:advice|backup|browser|cli|config|runtime|pages.generated)|^client.health|_catalogue|_advice/;
+    const below = texts((name) => !speaksInCommands.test(name));
+    const names = catalogue.map(({ name }) => name).join("|");
+    const isNaming = new RegExp(`\\braft (?:${names})\\b|(?<![\\w-])--[a-z]`);
+    assert.deepEqual(below.filter((text) => isNaming.test(text)), []);
+  });
+});

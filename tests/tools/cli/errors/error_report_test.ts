@@ -1,0 +1,357 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { AssertionError } from "../../../../src/base/assert.ts";
+import {
+  errorDocument,
+  formatErrorText,
+  reportError,
+} from "../../../../src/tools/cli/errors/error_report.ts";
+import { CommandFailure } from "../../../../src/tools/cli/errors/exit_codes.ts";
+import { createStyle } from "../../../../src/tools/cli/output/style.ts";
+import type { ProbeFailureCode } from "../../../../src/client/connections/probe_failure.ts";
+import { RequestReport } from "../../../../src/client/pending/request_report.ts";
+import { UsageError } from "../../../../src/core/config/usage_error.ts";
+import {
+  AnswerForgottenError,
+  BadDataError,
+  ChangeInProgressError,
+  DeniedError,
+  InvalidRequestError,
+  LeadershipLostError,
+  NoQuorumError,
+  NotFoundError,
+  NotLeaderError,
+  OverloadedError,
+  RefusedError,
+  RequestExpiredError,
+  RevisionCompactedError,
+  StaleReadError,
+  StorageError,
+  TooLargeError,
+  UnknownOutcomeError,
+  UnreachableError,
+} from "../../../../src/base/errors.ts";
+import type { ReasonCode } from "../../../../src/base/reason_codes.ts";
+import { FileError, LockedError, NetworkError } from "../../../../src/base/runtime/runtime.ts";
+import { NoRoomError } from "../../../../src/core/storage/storage_errors.ts";
+
+const report = new RequestReport({
+  observations: [
+    { address: "a:1", id: 1, nodeId: 1, voter: true, reached: true, text: "follower, term 42" },
+    { address: "b:2", id: 2, nodeId: 2, voter: true, reached: false, text: "connection refused" },
+    { address: "c:3", id: 3, nodeId: 3, voter: true, reached: false, text: "connection refused" },
+  ],
+  commandId: new Uint8Array(16).fill(0xab),
+  attempts: 1,
+  elapsedMs: 5000,
+});
+
+describe("reportError", () => {
+  it("counts no voter that waits to be taken in, but where all of them found a cluster", () => {
+    const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
+    const [first, ...others] = report.observations;
+    const waiting = others.map((other) => ({ ...other, reached: true, waits: true }));
+    const some = new RequestReport({ ...fields, observations: [first!, ...waiting] });
+    assert.equal(
+      some.why[0],
+      "2 of 3 voters are needed, 1 responded within 5s, and 2 cannot vote until a leader admits them",
+    );
+    const all = [{ ...first!, waits: true }, ...waiting];
+    const forming = new RequestReport({ ...fields, observations: all });
+    assert.equal(forming.why[0], "2 of 3 voters are needed, 3 responded within 5s");
+    const notes = ["The cluster has not formed yet: waiting for node 3"];
+    const lacking = waiting.map((other) => ({ ...other, notes }));
+    const started = new RequestReport({
+      ...fields,
+      observations: [report.observations[1]!, ...lacking],
+    });
+    assert.equal(started.why[0], notes[0]);
+  });
+
+  it("calls no leader missing that answered, but not in time", () => {
+    const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
+    const leader = { ...report.observations[0]!, isLeader: true, text: "leader, term 42" };
+    const cause = new RequestReport({ ...fields, observations: [leader] });
+    const read = reportError(new NoQuorumError("x", { cause }));
+    assert.deepEqual([read.exit, read.message], [6, "the leader did not respond in time"]);
+    assert.match(read.fix[0]!, /--timeout 1m/);
+    const write = reportError(new NoQuorumError("x", { cause }), { isWrite: true });
+    assert.match(write.message, /^the leader did not respond in time: your write was not applied$/);
+    const down = new RequestReport({ ...fields, observations: [leader, report.observations[1]!] });
+    assert.match(reportError(new NoQuorumError("x", { cause: down })).message, /^no leader/);
+    const applying = reportError(new NoQuorumError("entry 9 was not applied here"));
+    assert.equal(applying.message, "the cluster did not respond in time");
+    assert.deepEqual(applying.why, ["entry 9 was not applied here"]);
+  });
+
+  it("asks whether they reach each other where enough voters answer and none leads", () => {
+    const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
+    const [first, second, third] = report.observations;
+    const observations = [first!, { ...second!, reached: true, text: "candidate" }, third!];
+    const apart = new RequestReport({ ...fields, observations });
+    const made = reportError(new NoQuorumError("x", { cause: apart }), { isWrite: true });
+    assert.equal(
+      made.why[0],
+      "2 of 3 voters are needed, 2 responded within 5s, but none of them is the leader",
+    );
+    assert.deepEqual(made.fix, [
+      "check that nodes 1 and 2 can reach each other: they are enough to elect a leader",
+      "start node 3, then try again",
+    ]);
+  });
+
+  it("blames no address where a node answers that has other clusters, or is not ready", () => {
+    const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
+    const told = (code: ProbeFailureCode) => {
+      const observations = [{ ...report.observations[1]!, failure: { code, detail: "x" } }];
+      const cause = new RequestReport({ ...fields, observations });
+      const { exit, message, fix } = reportError(new UnreachableError("x", { cause }));
+      return [exit, message, fix[0]];
+    };
+    assert.deepEqual(told("cluster_not_on_port"), [
+      5,
+      "no node serves the requested cluster: nothing was applied",
+      "select an existing cluster with --cluster NAME or RAFT_CLUSTER",
+    ]);
+    assert.deepEqual(told("not_ready").slice(0, 2), [
+      5,
+      "no node is ready: nothing was applied",
+    ]);
+    const other = told("wrong_protocol");
+    assert.match(
+      String(other[2]),
+      /^this port belongs to another program, or .* --http or --etcd port/,
+    );
+  });
+
+  it("says what to do about a refusal by its reason", () => {
+    const cases = [
+      ["tls_required", /^connect with a client certificate: --tls-dir DIR/],
+      ["tls_unsupported", /^omit --tls-dir/],
+      ["untrusted_authority", /^use a certificate from the cluster's certificate authority/],
+      ["certificate_not_yet_valid", /^compare the clocks/],
+      ["wrong_cluster", /^correct or omit --cluster/],
+      [undefined, /^check the endpoint, node id, cluster name and certificate/],
+    ] as const;
+    for (const [reasonCode, fix] of cases) {
+      assert.match(reportError(new DeniedError("x", { reasonCode })).fix[0] ?? "", fix);
+      const failure = { code: "denied", detail: "x", ...(reasonCode && { reasonCode }) } as const;
+      const observations = [{ ...report.observations[1]!, failure }];
+      const cause = new RequestReport({ ...report, observations });
+      assert.match(reportError(new DeniedError("x", { cause })).fix[0] ?? "", fix);
+    }
+  });
+
+  it("shows the failure and the advice of a stuck node separately", () => {
+    const coded = { reasonCode: "node_stuck", reasonArgs: ["failure", "advice"] } as const;
+    const errors = [new RefusedError("x", [], coded), new UnknownOutcomeError("x", coded)];
+    assert.deepEqual(
+      errors.map((error) => reportError(error)).map(({ exit, why, fix }) => [exit, why, fix[0]]),
+      [[6, ["failure"], "advice"], [7, ["failure"], "advice"]],
+    );
+  });
+
+  it("says what the clock shows where a refusal is for dates", () => {
+    const fixOf = (reasonCode: ReasonCode): string =>
+      reportError(new DeniedError("x", { reasonCode })).fix.join();
+    const clock = /the clock of this machine may be wrong: it shows \d{4}-.*Z/;
+    const dates = [
+      "certificate_not_yet_valid",
+      "certificate_expired",
+      "authority_expired",
+    ] as const;
+    for (const code of dates) assert.match(fixOf(code), clock);
+    assert.doesNotMatch(fixOf("untrusted_authority"), clock);
+  });
+
+  it("lists the nodes for an overload only if some are unreachable", () => {
+    const healthy = new RequestReport({
+      ...report,
+      observations: report.observations.map((one) => ({
+        ...one,
+        reached: true,
+        isLeader: one.id === 1,
+      })),
+    });
+    const whyOf = (cause: RequestReport): readonly string[] =>
+      reportError(new OverloadedError("x", { cause })).why;
+    assert.equal(whyOf(healthy).length, 1);
+    assert.deepEqual(whyOf(report).slice(1), report.why);
+  });
+
+  it("gives every error its exit code", () => {
+    const cases: readonly (readonly [Error, number, string])[] = [
+      [new UsageError("x"), 2, "no"],
+      [new CommandFailure("x", { exit: 3 }), 3, "no"],
+      [new UnreachableError("x"), 5, "no"],
+      [new NoQuorumError("x"), 6, "no"],
+      [new NotLeaderError(null, null), 6, "no"],
+      [new OverloadedError("x"), 6, "no"],
+      [new StaleReadError("x"), 6, "no"],
+      [new RevisionCompactedError(7), 3, "no"],
+      [new UnknownOutcomeError("x"), 7, "unknown"],
+      [new LeadershipLostError("x"), 7, "unknown"],
+      [new AnswerForgottenError("x"), 1, "yes"],
+      [new DeniedError("x"), 8, "no"],
+      [new BadDataError("x", ["y"]), 9, "no"],
+      [new StorageError("x"), 9, "no"],
+      [new LockedError("DIR/LOCK", 12), 9, "no"],
+      [new TooLargeError("x"), 10, "no"],
+      [new RequestExpiredError("x"), 10, "unknown"],
+      [new RefusedError("x", []), 10, "no"],
+      [new ChangeInProgressError("x"), 4, "no"],
+      [new NotFoundError("x"), 3, "no"],
+      [new FileError("ENOENT", "f", "x"), 3, "no"],
+      [new FileError("EACCES", "f", "x"), 8, "no"],
+      [new FileError("EPERM", "f", "x"), 8, "no"],
+      [new FileError("EROFS", "f", "x"), 8, "no"],
+      [new FileError("ENOSPC", "f", "x"), 10, "no"],
+      [new FileError("EDQUOT", "f", "x"), 10, "no"],
+      [new FileError("EMFILE", "f", "x"), 1, "no"],
+      [new FileError("ENFILE", "f", "x"), 1, "no"],
+      [new FileError("EIO", "f", "x"), 9, "no"],
+      [new FileError("EISDIR", "f", "x"), 9, "no"],
+      [new StorageError("x", { cause: new FileError("ENOSPC", "f", "y") }), 10, "no"],
+      [new StorageError("x", { cause: new FileError("EROFS", "f", "y") }), 8, "no"],
+      [new StorageError("x", { cause: new FileError("EIO", "f", "y") }), 9, "no"],
+      [new NoRoomError(1, new FileError("EDQUOT", "f", "y")), 10, "no"],
+      [new BadDataError("x", [], { cause: new FileError("ENOENT", "f", "y") }), 9, "no"],
+      [new NetworkError("EADDRINUSE", "x"), 1, "no"],
+      [new AssertionError("x"), 1, "no"],
+      [new TypeError("x"), 1, "no"],
+    ];
+    for (const [error, exit, applied] of cases) {
+      const made = reportError(error);
+      assert.deepEqual([made.exit, made.applied], [exit, applied], error.name);
+    }
+  });
+
+  it("says which nodes to start where there is no quorum", () => {
+    const made = reportError(new NoQuorumError("x", { cause: report }), { isWrite: true });
+    assert.equal(made.message, "no leader: your write was not applied");
+    const read = reportError(new NoQuorumError("x", { cause: report }));
+    assert.match(read.fix.join("\n"), /--consistency stale/);
+    assert.match(made.why[0] ?? "", /2 of 3 voters are needed, 1 responded within 5s/);
+    assert.match(made.fix[0] ?? "", /start node 2 or 3/);
+    assert.equal(made.retryable, true);
+    const learner = {
+      address: "d:4",
+      id: 4,
+      nodeId: 4,
+      voter: false,
+      reached: false,
+      text: "refused",
+    };
+    const cause = new RequestReport({
+      ...report,
+      observations: [...report.observations, learner],
+    });
+    const known = reportError(new NoQuorumError("x", { cause }));
+    assert.match(known.fix[0] ?? "", /start node 2 or 3,/, "a learner is no quorum");
+  });
+
+  it("has nobody start nodes where only the way to the leader is closed", () => {
+    const [follower, ...others] = report.observations;
+    const observations = [{ ...follower!, leaderId: 2 }, ...others];
+    const cause = new RequestReport({ ...report, observations });
+    const made = reportError(new NoQuorumError("x", { cause }), { isWrite: true });
+    assert.equal(
+      made.message,
+      "the leader is unreachable from this client: your write was not applied",
+    );
+    assert.match(made.why[0]!, /1 of 3 voters responded .* cannot reach their leader, node 2/);
+    assert.match(made.fix[0]!, /^allow connections from this machine to node 2 at b:2/);
+    assert.doesNotMatch(made.fix.join("\n"), /start/);
+  });
+
+  it("says what the one who refuses advises", () => {
+    const fix = ["start it with an empty data directory"];
+    assert.deepEqual(reportError(new DeniedError("Node 2 was removed", { fix })).fix, fix);
+    assert.match(
+      reportError(new DeniedError("x")).fix.join(),
+      /check the endpoint, node id, cluster name and certificate/,
+    );
+    // Others that could not be reached have nothing to do with it.
+    assert.deepEqual(reportError(new InvalidRequestError("x", { cause: report })).why, []);
+  });
+
+  it("prints the request id where the outcome is unknown", () => {
+    const made = reportError(new UnknownOutcomeError("x", { cause: report }));
+    assert.equal(made.requestId, `raft-${"ab".repeat(16)}`);
+    assert.match(made.fix.join("\n"), /--request-id raft-(ab){16}:/);
+    assert.deepEqual(errorDocument(made).error["requestId"], made.requestId);
+  });
+
+  it("says that a write was applied where only its answer is gone", () => {
+    const made = reportError(new AnswerForgottenError("too large", { cause: report }), {
+      isWrite: true,
+    });
+    assert.equal(made.message, "your write was applied, but its result is no longer available");
+    assert.equal(made.why[0], "too large");
+    assert.match(made.fix.join("\n"), /do not repeat the write/);
+    const { error } = errorDocument(made);
+    assert.deepEqual([error["applied"], error["retryable"]], ["yes", false]);
+  });
+
+  it("asks for a report of what should not happen, with the place", () => {
+    const made = reportError(new TypeError("x is not a function"));
+    assert.equal(made.message, "TypeError: x is not a function");
+    assert.match(made.fix.join("\n"), /please report it/);
+    assert.ok(made.why.length > 0);
+  });
+
+  it("takes what is not an Error", () => {
+    assert.match(reportError("text").message, /text/);
+  });
+});
+
+describe("errorDocument", () => {
+  it("has the fields of the contract", () => {
+    const { error } = errorDocument(reportError(new NoQuorumError("x", { cause: report })));
+    assert.deepEqual(Object.keys(error), [
+      "code",
+      "exit",
+      "applied",
+      "message",
+      "why",
+      "fix",
+      "retryable",
+    ]);
+    assert.equal(error["code"], "no_quorum");
+  });
+});
+
+describe("reportError for a command that returns the code of a program", () => {
+  const command = { isWrite: false, returnsProgramCode: true };
+
+  it("has a code of its own, and says the reason by its name", () => {
+    const { exit, code } = reportError(new NoQuorumError("nobody leads"), command);
+    assert.deepEqual([exit, code], [125, "no_quorum"]);
+  });
+
+  it("leaves the codes that are made for that", () => {
+    const { exit, code } = reportError(new CommandFailure("held", { exit: 124 }), command);
+    assert.deepEqual([exit, code], [124, "not_acquired"]);
+  });
+});
+
+describe("formatErrorText", () => {
+  it("shows what, why and fix in columns", () => {
+    const text = formatErrorText({
+      exit: 6,
+      code: "no_quorum",
+      applied: "no",
+      message: "no leader: your write was not applied",
+      why: ["2 of 3 voters are needed", "1 a:1  follower"],
+      fix: ["start node 2 or 3"],
+      retryable: true,
+    }, createStyle(false));
+    assert.equal(
+      text,
+      "error: no leader: your write was not applied                      [no_quorum, exit 6]\n" +
+        "  why:  2 of 3 voters are needed\n" +
+        "        1 a:1  follower\n" +
+        "  fix:  start node 2 or 3\n",
+    );
+  });
+});

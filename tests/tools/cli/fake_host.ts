@@ -1,0 +1,245 @@
+import type {
+  AppendFile,
+  ChildProcess,
+  FileStream,
+  GroupOptions,
+  HostProcess,
+  InputStream,
+  LineEditor,
+  LineEditorOptions,
+  LinePipe,
+  MachineFacts,
+  ModuleSum,
+  OutputStream,
+  Partner,
+  PartnerLine,
+  ProcessGroup,
+  ProcessUsage,
+  SignalName,
+  UserFiles,
+  UserModuleOptions,
+} from "../../../src/base/runtime/process.ts";
+import { FileError } from "../../../src/base/runtime/runtime.ts";
+
+const decoder = new TextDecoder();
+
+/** Keeps what was written. */
+class FakeOutput implements OutputStream {
+  isTerminal = false;
+  columns = 80;
+  readerIsGone = false;
+  readonly chunks: Uint8Array[] = [];
+
+  write(bytes: Uint8Array | string): Promise<void> {
+    this.chunks.push(typeof bytes === "string" ? new TextEncoder().encode(bytes) : bytes.slice());
+    return Promise.resolve();
+  }
+
+  get text(): string {
+    return this.chunks.map((chunk) => decoder.decode(chunk)).join("");
+  }
+
+  get lines(): string[] {
+    return this.text.split("\n").filter((line) => line !== "");
+  }
+}
+
+/** Input that is known in advance. */
+export class FakeInput implements InputStream {
+  isTerminal = false;
+  isClosed = false;
+  isPipe = false;
+  bytes = new Uint8Array();
+
+  async *chunks(): AsyncIterable<Uint8Array> {
+    for (let position = 0; position < this.bytes.length; position += 7) {
+      yield await Promise.resolve(this.bytes.subarray(position, position + 7));
+    }
+  }
+
+  onEnd(callback: () => void, _data?: (chunk: Uint8Array) => void): void {
+    callback();
+  }
+}
+
+/** Files in memory. */
+class FakeFiles implements UserFiles {
+  readonly contents = new Map<string, Uint8Array>();
+
+  absolute(path: string): string {
+    return path.startsWith("/") ? path : `/here/${path}`;
+  }
+
+  read(path: string): Promise<Uint8Array> {
+    const bytes = this.contents.get(path);
+    if (bytes !== undefined) return Promise.resolve(bytes);
+    return Promise.reject(new FileError("ENOENT", path, `Cannot read "${path}": no such file`));
+  }
+
+  async *chunks(path: string): AsyncIterable<Uint8Array> {
+    yield await this.read(path);
+  }
+
+  isStream(): Promise<boolean> {
+    return Promise.resolve(false);
+  }
+
+  openStream(): Promise<FileStream> {
+    throw new Error("There are no pipes in a unit test");
+  }
+
+  replace(path: string, text: string): Promise<void> {
+    this.set(path, text);
+    return Promise.resolve();
+  }
+
+  remove(path: string): Promise<void> {
+    this.contents.delete(path);
+    return Promise.resolve();
+  }
+
+  openAppend(path: string): AppendFile {
+    return {
+      append: (text) => this.set(path, decoder.decode(this.contents.get(path)) + text),
+      close: () => {},
+    };
+  }
+
+  makeDirectory(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  makeTemporaryDirectory(prefix: string): Promise<string> {
+    return Promise.resolve(`/tmp/${prefix}1`);
+  }
+
+  removeDirectory(): void {}
+
+  set(path: string, text: string): void {
+    this.contents.set(path, new TextEncoder().encode(text));
+  }
+}
+
+/** A process that is not there. */
+export class FakeHost implements HostProcess {
+  readonly pid = 4711;
+  readonly machineName: string = "machine";
+  readonly isAtTerminal = false;
+  arguments: readonly string[] = [];
+  environment: Record<string, string | undefined> = {};
+  /** How far the clock of the process was moved on. */
+  aheadMs = 0;
+  readonly ownCommand = ["raft"];
+  readonly standardInput = new FakeInput();
+  readonly standardOutput = new FakeOutput();
+  readonly standardError = new FakeOutput();
+  readonly files = new FakeFiles();
+  /** What importing each file gives. */
+  readonly modules = new Map<string, () => Promise<Readonly<Record<string, unknown>>>>();
+  readonly machine: MachineFacts = {
+    diskSpace: () => Promise.resolve({ freeBytes: 50e9, totalBytes: 100e9 }),
+    ownership: () => Promise.resolve({ isOwn: true, mode: 0o700 }),
+    openFilesMax: () => Promise.resolve(65_536),
+  };
+  exitCode: number | null = null;
+  /** Whether the process was asked to end once its output is taken. */
+  endsOnceWritten = false;
+  /** A real one would not be there any more. */
+  #hasEnded = false;
+  readonly #signals = new Map<SignalName, Set<() => void>>();
+
+  nowMs(): number {
+    return performance.now() + this.aheadMs;
+  }
+
+  usage(): ProcessUsage {
+    return { residentBytes: 64 * 2 ** 20, cpuSeconds: 1.5 };
+  }
+
+  /** What other programs answer. */
+  requestHttp: HostProcess["requestHttp"] = () => {
+    throw new Error("There is no other program in a unit test");
+  };
+
+  notifyServiceManager(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  setExitCode(code: number): void {
+    if (!this.#hasEnded) this.exitCode = code;
+  }
+
+  exitNow(code: number): void {
+    this.setExitCode(code);
+    this.#hasEnded = true;
+  }
+
+  endWithin(): void {}
+
+  endOnceWritten(): void {
+    this.endsOnceWritten = true;
+  }
+
+  onSignal(signal: SignalName, callback: () => void): () => void {
+    const callbacks = this.#signals.get(signal) ?? new Set();
+    this.#signals.set(signal, callbacks.add(callback));
+    return () => callbacks.delete(callback);
+  }
+
+  /** Delivers a signal. */
+  signal(name: SignalName): void {
+    for (const callback of this.#signals.get(name) ?? []) callback();
+  }
+
+  /** Told that nobody reads the output any more. */
+  readonly unread = new Set<() => void>();
+
+  onReaderGone(callback: () => void): () => void {
+    this.unread.add(callback);
+    return () => this.unread.delete(callback);
+  }
+
+  onExit(): () => void {
+    return () => {};
+  }
+
+  importModule({ path }: UserModuleOptions): Promise<Readonly<Record<string, unknown>>> {
+    return this.modules.get(path)!();
+  }
+
+  sumModule(): Promise<ModuleSum> {
+    return Promise.resolve({ way: "fake", sum: 0x3b8ba7c7 });
+  }
+
+  spawn(): ChildProcess {
+    throw new Error("Nothing is spawned in a unit test");
+  }
+
+  startGroup(_options: GroupOptions): ProcessGroup {
+    throw new Error("Nothing is started in a unit test");
+  }
+
+  killGroup(_id: string): void {}
+
+  startPartner(): Partner {
+    throw new Error("Nothing is started in a unit test");
+  }
+
+  partnerLine(): PartnerLine {
+    throw new Error("Nobody has started a unit test");
+  }
+
+  uptimeMs(): number {
+    return this.nowMs();
+  }
+
+  suspend(): void {}
+
+  openLineEditor(_options: LineEditorOptions): Promise<LineEditor> {
+    throw new Error("There is no terminal in a unit test");
+  }
+
+  openLinePipe(): Promise<LinePipe> {
+    throw new Error("There is no terminal in a unit test");
+  }
+}

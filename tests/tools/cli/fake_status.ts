@@ -1,0 +1,45 @@
+import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
+import { UnreachableError } from "../../../src/base/errors.ts";
+import type { StatusAnswer } from "../../../src/core/wire/messages/client_messages.ts";
+import { nodeStatusOf, type StatusMember } from "../../../src/core/wire/messages/node_status.ts";
+import { plainStatus } from "../../kit/plain_messages.ts";
+
+/** A member as a node lists it. */
+export function memberOf(id: number, fields: Partial<StatusMember> = {}): StatusMember {
+  const address = `127.0.0.1:${7228 + 10 * id}`;
+  return { id, address, voter: true, reachable: true, matchIndex: 0, version: "1.2.3", ...fields };
+}
+
+/** What a node says of itself; a cluster of one unless told. */
+export function statusOf(
+  fields: Partial<StatusAnswer> & Pick<StatusAnswer, "nodeId" | "role">,
+): MemberStatus {
+  const { nodeId } = fields;
+  const status = nodeStatusOf({
+    ...plainStatus,
+    term: 3,
+    leaderAddress: "127.0.0.1:7238",
+    clusterId: "c".repeat(32),
+    commitIndex: 100,
+    appliedIndex: 100,
+    lastIndex: 100,
+    logTimeMs: 0,
+    leaderContactAgeMs: 5,
+    members: [memberOf(nodeId)],
+    version: "1.2.3",
+    uptimeMs: 1000,
+    ...fields,
+  });
+  const { address } = memberOf(nodeId);
+  const answered = { status, error: null, failure: null, roundTripMs: 1, clockAheadMs: 0 };
+  return { address, id: nodeId, nodeId, voter: true, ...answered };
+}
+
+/** A node that does not answer. */
+export function silentNode(nodeId: number): MemberStatus {
+  const { address } = memberOf(nodeId);
+  const error = new UnreachableError(`Cannot ask ${address}: connection refused`);
+  const failure = { code: "connection_refused", detail: "connection refused" } as const;
+  const unanswered = { status: null, error, failure, roundTripMs: null, clockAheadMs: null };
+  return { address, id: nodeId, nodeId, voter: null, ...unanswered };
+}

@@ -1,0 +1,115 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { describe, it } from "node:test";
+import { catalogue } from "../../../../src/tools/cli/catalogue.ts";
+import { helpPage } from "../../../../src/tools/cli/line/help.ts";
+import { createStyle } from "../../../../src/tools/cli/output/style.ts";
+import { needsTool } from "../../../kit/tools.ts";
+import { runLine } from "../run_line.ts";
+
+const style = createStyle(false);
+
+describe("help", () => {
+  it("renders every page without a missing value", async () => {
+    const topics = [
+      [],
+      ["flags"],
+      ["exit-codes"],
+      ["restart"],
+      ["wait"],
+      ...catalogue.map(({ name }) => [name]),
+    ];
+    for (const topic of topics) {
+      const page = await helpPage(topic, { catalogue, style });
+      assert.equal(page.includes("undefined"), false, topic.join(" "));
+    }
+  });
+
+  it("lists every command under a heading", async () => {
+    const page = await helpPage(["all"], { catalogue, style });
+    for (const { name } of catalogue) assert.ok(page.includes(`  ${name} `), name);
+    assert.match(page, /^GETTING STARTED$/m);
+  });
+
+  it("shows defaults and variables of flags", async () => {
+    const page = await helpPage(["flags"], { catalogue, style });
+    assert.match(
+      page,
+      /-t, --timeout DUR +Timeout for the whole command \(default: 5s; RAFT_TIMEOUT\)/,
+    );
+  });
+
+  it("does not show what is hidden", async () => {
+    const page = await helpPage(["start"], { catalogue, style });
+    assert.equal(page.includes("stop-with-input"), false);
+  });
+
+  it("is the same by command and by flag", async () => {
+    const byCommand = (await runLine(["help", "put"])).output;
+    assert.equal((await runLine(["put", "--help"])).output, byCommand);
+    assert.match(byCommand, /usage: raft put KEY VALUE \[FLAG…\]/);
+  });
+
+  it("names the nearest topic", async () => {
+    const { exit, errors } = await runLine(["help", "exit-code"]);
+    assert.equal(exit, 2);
+    assert.match(errors, /did you mean raft help exit-codes/);
+  });
+});
+
+describe("completion", () => {
+  it("has every command and flag, for each shell", async () => {
+    for (const shell of ["bash", "zsh", "fish"]) {
+      const { output } = await runLine(["completion", shell]);
+      for (const { name } of catalogue) assert.ok(output.includes(name.split(" ")[0]!), name);
+      assert.ok(output.includes("if-absent") && output.includes("consistency"), shell);
+      assert.equal(output.includes("undefined"), false);
+    }
+  });
+
+  it("completes in bash", { skip: needsTool("bash") }, async () => {
+    const { output } = await runLine(["completion", "bash"]);
+    const complete = (line: string): string[] => {
+      const words = line.split(" ");
+      const script = `${output}
+COMP_WORDS=(${words.map((word) => `"${word}"`).join(" ")}); COMP_CWORD=${words.length - 1}
+_raft raft "${words.at(-1)}" "${words.at(-2)}"; printf '%s\\n' "\${COMPREPLY[@]}"`;
+      const bash = spawnSync("bash", ["-c", script], { encoding: "utf8" });
+      assert.equal(bash.stderr, "");
+      return bash.stdout.split("\n").filter((word) => word !== "");
+    };
+    assert.deepEqual(complete("raft sta"), ["start", "status"]);
+    assert.deepEqual(complete("raft wait l"), ["leader"]);
+    assert.deepEqual(complete("raft help ex"), ["export", "exit-codes"]);
+    assert.deepEqual(complete("raft help wait l"), ["leader"]);
+    assert.deepEqual(complete("raft put k v --if-a"), ["--if-absent"]);
+    assert.deepEqual(complete("raft get k -o j"), ["json"]);
+    assert.deepEqual(complete("raft bench p"), ["put"]);
+    // Files, also behind a flag, and behind the @ of a value; a key is none.
+    assert.deepEqual(complete("raft import package.j"), ["package.json"]);
+    assert.deepEqual(complete("raft start --data sr"), ["src"]);
+    assert.deepEqual(complete("raft put k @sr"), ["@src/"]);
+    assert.deepEqual(complete("raft get package.j"), []);
+    // A program stands behind --, and files with it.
+    assert.deepEqual(complete("raft lock s"), ["show"]);
+    assert.deepEqual(complete("raft lock x -- package.j"), ["package.json"]);
+  });
+
+  it("completes values, and tells what flags do, in zsh", { skip: needsTool("zsh") }, async () => {
+    const { output } = await runLine(["completion", "zsh"]);
+    const complete = (word: string): string => {
+      // What the completion system of an interactive shell would offer.
+      const script = `compdef() {}; compset() {}; _files() { print files }
+compadd() { shift; print -- $@ }; _describe() { print -l -- \${(P)4} }
+${output}
+words=(raft start "${word}"); CURRENT=3; _raft`;
+      return spawnSync("zsh", ["-f", "-c", script], { encoding: "utf8" }).stdout.trim();
+    };
+    assert.equal(complete("--data=sr"), "files");
+    assert.equal(complete("--output="), "text json table");
+    assert.equal(complete("--id="), "");
+    const flags = complete("--").split("\n");
+    assert.ok(flags.includes("--data:Data directory") && flags.includes("--help:Show help"));
+    assert.equal(flags.filter((flag) => flag.startsWith("--cluster:")).length, 1);
+  });
+});

@@ -1,0 +1,60 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { type Catalogue, declareCommand } from "../../../../src/tools/cli/command.ts";
+import { parseCommandLine, type ParsedLine } from "../../../../src/tools/cli/line/parser.ts";
+import { program, settings, text, toggle } from "../../../../src/core/config/settings.ts";
+import type { UsageError } from "../../../../src/core/config/usage_error.ts";
+
+/** One that runs a program, and one whose name goes on. */
+const commands = ["hold", "hold ls"].map((name) =>
+  declareCommand({
+    name,
+    summary: "",
+    description: "",
+    examples: {},
+    arguments: name === "hold ls" ? settings({}) : settings({
+      name: text({ placeholder: "NAME", summary: "" }),
+      command: program({ summary: "" }),
+    }),
+    options: settings({ try: toggle({ summary: "" }) }),
+    run: () => Promise.reject(new Error("not to be run")),
+  })
+);
+const catalogue: Catalogue = commands.map((command) => ({
+  name: command.name,
+  heading: "",
+  load: () => Promise.resolve(command),
+}));
+
+function parse(line: string): Promise<ParsedLine> {
+  return parseCommandLine(line.split(" "), catalogue);
+}
+
+describe("parser of a command that runs a program", () => {
+  it("leaves all behind -- to the program, its flags too", async () => {
+    const { argumentValues, optionFlags } = await parse("hold a --try -- rm --try -- b");
+    assert.deepEqual(argumentValues, { name: "a", command: ["rm", "--try", "--", "b"] });
+    assert.deepEqual(optionFlags, { try: true });
+  });
+
+  it("knows that there is none", async () => {
+    assert.deepEqual((await parse("hold a")).argumentValues, { name: "a" });
+  });
+
+  it("refuses one without --, or nothing behind it", async () => {
+    await assert.rejects(parse("hold a rm b"), (error: UsageError) => {
+      assert.match(error.message, /Unexpected argument "rm"/);
+      assert.match(error.fix.join(), /raft hold … -- rm/);
+      return true;
+    });
+    await assert.rejects(parse("hold a --"), /Missing command after --/);
+    // A variable that nobody has set.
+    await assert.rejects(parseCommandLine(["hold", "a", "--", ""], catalogue), /Missing command/);
+  });
+
+  it("tells a command from the longer name of another one", async () => {
+    assert.equal((await parse("hold ls")).command?.name, "hold ls");
+    assert.equal((await parse("hold -o json ls")).command?.name, "hold ls");
+    assert.equal((await parse("hold a -- ls")).command?.name, "hold");
+  });
+});

@@ -1,0 +1,205 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { catalogue } from "../../../../src/tools/cli/catalogue.ts";
+import { parseCommandLine, type ParsedLine } from "../../../../src/tools/cli/line/parser.ts";
+import { UsageError } from "../../../../src/core/config/usage_error.ts";
+
+function parse(line: string): Promise<ParsedLine> {
+  return parseCommandLine(line.split(" ").filter((word) => word !== ""), catalogue);
+}
+
+async function refusal(line: string): Promise<UsageError> {
+  try {
+    await parse(line);
+  } catch (error) {
+    assert.ok(error instanceof UsageError, String(error));
+    return error;
+  }
+  throw new Error(`"${line}" was understood`);
+}
+
+describe("parser", () => {
+  it("finds the command and its arguments", async () => {
+    const { command, argumentValues } = await parse("put greeting hello");
+    assert.equal(command?.name, "put");
+    assert.deepEqual(argumentValues, { key: "greeting", value: "hello" });
+  });
+
+  it("takes global flags before and behind the command", async () => {
+    const { globalFlags } = await parse("-o json get k -e 10.0.0.1:7 --timeout 1s");
+    assert.deepEqual(globalFlags, { output: "json", endpoints: "10.0.0.1:7", timeoutMs: "1s" });
+  });
+
+  it("lets a command mean its own by a global flag, wherever that stands", async () => {
+    assert.deepEqual((await parse("get k --cluster blue")).globalFlags, { cluster: "blue" });
+    for (const line of ["start --cluster blue", "--cluster blue start"]) {
+      const { globalFlags, optionFlags } = await parse(line);
+      assert.deepEqual([globalFlags, optionFlags], [{}, { cluster: "blue" }]);
+    }
+  });
+
+  it("adds up a list flag that is given twice and replaces any other", async () => {
+    const { globalFlags } = await parse("get k -e a:1 -t 1s -e b:2 -t 2s");
+    assert.deepEqual(globalFlags, { endpoints: "a:1,b:2", timeoutMs: "2s" });
+  });
+
+  it("finds a command of two words, with flags between", async () => {
+    const { command, globalFlags, optionFlags } = await parse("wait -o json healthy --voters 3");
+    assert.equal(command?.name, "wait healthy");
+    assert.deepEqual(globalFlags, { output: "json" });
+    assert.deepEqual(optionFlags, { voters: "3" });
+  });
+
+  it("takes a negative number as an argument", async () => {
+    assert.deepEqual((await parse("incr k -5")).argumentValues, { key: "k", by: "-5" });
+  });
+
+  it("takes everything behind -- as arguments", async () => {
+    const { argumentValues } = await parse("put -- --key --value");
+    assert.deepEqual(argumentValues, { key: "--key", value: "--value" });
+  });
+
+  it("takes a single dash as an argument", async () => {
+    assert.deepEqual((await parse("put k -")).argumentValues, { key: "k", value: "-" });
+  });
+
+  it("names the nearest command", async () => {
+    const error = await refusal("stauts");
+    assert.match(error.message, /Unknown command "stauts"/);
+    assert.match(error.fix.join("\n"), /did you mean raft status\?/);
+  });
+
+  it("names the nearest flag", async () => {
+    const error = await refusal("put k v --if-absnt");
+    assert.match(error.message, /Unknown flag "--if-absnt" for raft put/);
+    assert.match(error.fix.join("\n"), /did you mean --if-absent\?/);
+  });
+
+  it("names the flag that other programs call otherwise", async () => {
+    const cases = {
+      "start --id 1 --port 7238": "--listen HOST:PORT",
+      "start --id 1 --data-dir d": "--data DIR",
+      "start --name n1": "--id N",
+      "get k --host a": "--endpoints HOST:PORT,…",
+      "get --prefix jobs/": "raft ls PREFIX --values",
+      "ls --prefix=jobs/": "raft ls PREFIX",
+    };
+    for (const [line, meant] of Object.entries(cases)) {
+      assert.equal((await refusal(line)).fix[0], `did you mean ${meant}?`, line);
+    }
+  });
+
+  it("says how a command is written whose argument was given as a flag", async () => {
+    const cases = {
+      "log info --dir d": "raft log info DIR",
+      "log verify --data-dir=d": "raft log verify DIR",
+      "recover plan --data-dir d": "raft recover plan DIR…",
+      "put --key k --value v": "raft put KEY VALUE [FLAG…]",
+      "drain --node 3": "raft drain ID",
+    };
+    for (const [line, meant] of Object.entries(cases)) {
+      assert.equal(
+        (await refusal(line)).fix[0],
+        `pass the value as an argument, without the flag: ${meant}`,
+        line,
+      );
+    }
+  });
+
+  it("refuses an unknown flag in front of the command", async () => {
+    assert.match((await refusal("--ouput json get k")).fix.join("\n"), /did you mean --output\?/);
+  });
+
+  it("refuses a value for a switch", async () => {
+    assert.match((await refusal("put k v --if-absent=yes")).message, /takes no value/);
+  });
+
+  it("refuses a flag without its value", async () => {
+    assert.match((await refusal("get k --timeout")).message, /--timeout needs a value/);
+  });
+
+  it("refuses an argument too many", async () => {
+    assert.match((await refusal("get a b")).message, /Unexpected argument "b"/);
+  });
+
+  it("refuses half a command and says what may follow", async () => {
+    assert.match(
+      (await refusal("wait")).fix.join("\n"),
+      /leader, healthy, safe-to-stop, key, absent, index/,
+    );
+    assert.match((await refusal("wait leder")).fix.join("\n"), /did you mean raft wait leader/);
+  });
+
+  it("turns --help into a topic wherever it stands", async () => {
+    assert.deepEqual((await parse("--help")).helpTopic, []);
+    assert.deepEqual((await parse("put --help")).helpTopic, ["put"]);
+    assert.deepEqual((await parse("wait --help")).helpTopic, ["wait"]);
+    assert.deepEqual((await parse("wait leader -h")).helpTopic, ["wait", "leader"]);
+  });
+
+  it("shows help where there are no words, and the version for --version", async () => {
+    assert.equal((await parse("")).command, null);
+    for (const line of ["--version", "--version --timeout x", "-o json --config none --version"]) {
+      const { command, globalFlags } = await parse(line);
+      assert.deepEqual([command?.name, globalFlags], ["version", {}], "whatever else is there");
+    }
+  });
+
+  it("takes -v alone for a question for the version, and keeps the other flags", async () => {
+    const { command, globalFlags } = await parse("-v -o json");
+    assert.equal(command?.name, "version");
+    assert.deepEqual(globalFlags, { output: "json" });
+    assert.equal((await parse("-v --help")).command, null);
+    assert.deepEqual((await parse("-v get k")).globalFlags, { verbose: true });
+  });
+
+  it("says how it is done for which there is no command", async () => {
+    for (const word of ["stop", "kill", "shutdown", "quit"]) {
+      const fix = (await refusal(word)).fix.join("\n");
+      assert.match(fix, /to stop a node, stop its process with Ctrl-C/);
+      assert.doesNotMatch(fix, /did you mean/);
+    }
+    assert.match((await refusal("restart")).fix.join("\n"), /raft help restart/);
+  });
+
+  it("knows dashes and quotes that nobody has typed", async () => {
+    const cases = {
+      "—version": "--version",
+      "get k –-json": "--json",
+      "get k −o=json": "-o=json",
+      "put k “b c”": "plain quotes",
+    };
+    for (const [line, meant] of Object.entries(cases)) {
+      assert.match(
+        (await refusal(line)).fix[0] ?? "",
+        new RegExp(`type plain .*${meant}|${meant}`),
+      );
+    }
+  });
+
+  it("knows a list of addresses that has a space in it", async () => {
+    const { fix } = await refusal("get k -e 10.0.0.1:7238, 10.0.0.2:7238");
+    assert.match(fix[0] ?? "", /with commas and no spaces/);
+  });
+});
+
+describe("catalogue", () => {
+  it("has commands whose declarations carry their names", async () => {
+    for (const { name, load } of catalogue) {
+      const command = await load();
+      assert.equal(command.name, name);
+      assert.ok(command.summary.length > 0, name);
+      assert.ok(Object.keys(command.examples).length > 0, `raft ${name} has no example`);
+    }
+  });
+
+  it("has examples that can be parsed", async () => {
+    for (const { load } of catalogue) {
+      for (const line of Object.keys((await load()).examples)) {
+        const own = /raft ([^|>;&)"]*)/.exec(line)?.[1] ?? "";
+        const words = own.replace(/<.*/, "").replaceAll("'", "").split(" ");
+        await parseCommandLine(words.filter((word) => word !== ""), catalogue);
+      }
+    }
+  });
+});

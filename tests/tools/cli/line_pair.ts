@@ -1,0 +1,56 @@
+import type { PartnerLine } from "../../../src/base/runtime/process.ts";
+import type { SimulatedProcess } from "../../../src/tools/simulator/world/simulated_process.ts";
+
+/** One end of a line between two processes of a simulated world. */
+class LineEnd implements PartnerLine {
+  readonly #owner: SimulatedProcess;
+  readonly #arrived: Uint8Array[] = [];
+  #isOver = false;
+  #wake: () => void = () => {};
+  other!: LineEnd;
+
+  constructor(owner: SimulatedProcess) {
+    this.#owner = owner;
+    owner.onCrash(() => this.close());
+  }
+
+  write(text: string): void {
+    this.other.#receive(new TextEncoder().encode(text));
+  }
+
+  close(): void {
+    this.other.#receive(null);
+  }
+
+  async *chunks(): AsyncIterable<Uint8Array> {
+    for (;;) {
+      const chunk = this.#arrived.shift();
+      if (chunk !== undefined) yield chunk;
+      else if (this.#isOver) return;
+      else await new Promise<void>((resolve) => this.#wake = resolve);
+    }
+  }
+
+  /** Takes bytes, or the end, once its process runs. */
+  #receive(chunk: Uint8Array | null): void {
+    this.#owner.schedule(() => {
+      if (chunk === null) this.#isOver = true;
+      else this.#arrived.push(chunk);
+      this.#wake();
+    }, 0);
+  }
+}
+
+/** A line between a guard and its partner, which ends with either of the two. */
+export class LinePair {
+  readonly first: PartnerLine;
+  readonly second: PartnerLine;
+
+  constructor(one: SimulatedProcess, other: SimulatedProcess) {
+    const [first, second] = [new LineEnd(one), new LineEnd(other)];
+    first.other = second;
+    second.other = first;
+    this.first = first;
+    this.second = second;
+  }
+}

@@ -1,0 +1,234 @@
+/**
+ * Command lines against a cluster of whole nodes, all of it on virtual time: what a line says after
+ * which time, and what becomes of the programs that it runs, is exact.
+ *
+ * @example
+ * ```ts ignore
+ * const world = new LineWorld(1);
+ * await world.formed();
+ * for (const { machine } of world.cluster.nodes) machine.runtime!.process.pause();
+ * const { exit, tookMs } = await world.run("get key --timeout 500ms");
+ * ```
+ *
+ * @module
+ */
+import { doubtClock } from "../../../src/tools/cli/certificate_dates.ts";
+import { runGuardPartner } from "../../../src/tools/cli/child/guard_partner.ts";
+import { connectCluster } from "../../../src/tools/cli/cluster/cluster.ts";
+import { LineSession } from "../../../src/tools/cli/line_session.ts";
+import type {
+  GroupOptions,
+  NamedProcess,
+  Partner,
+  ProcessGroup,
+  SignalName,
+} from "../../../src/base/runtime/process.ts";
+import {
+  machineName,
+  type SimulatedClusterOptions,
+} from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import type {
+  SimulatedMachine,
+  SimulatedRuntime,
+} from "../../../src/tools/simulator/world/simulated_runtime.ts";
+import { ClusterWorld } from "../../server/node/cluster_world.ts";
+import { FakeHost } from "./fake_host.ts";
+import { LinePair } from "./line_pair.ts";
+import { loadedCatalogue } from "./loaded_catalogue.ts";
+
+/** The exit code of a program that a signal has ended. */
+const codes: Partial<Record<SignalName, number>> = { SIGKILL: 137, SIGTERM: 143 };
+
+/** A program behind `--`, which works until a signal or the test ends it. */
+export class Program implements ProcessGroup {
+  readonly id: string;
+  readonly ended: Promise<number>;
+  readonly environment: GroupOptions["environment"];
+  /** What it has heard, and when. */
+  readonly heard: { readonly signal: SignalName; readonly atMs: number }[] = [];
+  readonly startedAtMs: number;
+  endedAtMs = Infinity;
+  /** Whether it takes no signals. */
+  isOfOtherUser = false;
+  readonly #world: LineWorld;
+  #end: (code: number) => void = () => {};
+
+  constructor(world: LineWorld, { environment }: GroupOptions) {
+    this.#world = world;
+    this.id = String(world.programs.length);
+    this.environment = environment;
+    this.startedAtMs = world.nowMs;
+    this.ended = new Promise((resolve) => this.#end = resolve);
+  }
+
+  isAlive(): boolean {
+    return this.endedAtMs === Infinity;
+  }
+
+  signal(signal: SignalName): void {
+    if (!this.isAlive() || this.isOfOtherUser) return;
+    this.heard.push({ signal, atMs: this.#world.nowMs });
+    if (signal === "SIGTERM" && this.#world.isDeaf) return;
+    const code = codes[signal];
+    if (code !== undefined) this.end(code);
+  }
+
+  outOfReach(): NamedProcess[] {
+    return this.isAlive() && this.isOfOtherUser ? [{ pid: 77, name: "sudo" }] : [];
+  }
+
+  /** It ends by itself. */
+  end(code: number): void {
+    this.endedAtMs = this.#world.nowMs;
+    this.#end(code);
+  }
+}
+
+/** A process of the world. */
+class VirtualHost extends FakeHost {
+  override readonly machineName: string;
+  /** Resolves where it ends at once. */
+  readonly endedAtOnce: Promise<number>;
+  readonly #world: LineWorld;
+  readonly #runtime: SimulatedRuntime;
+  #end: (code: number) => void = () => {};
+
+  constructor(world: LineWorld, { name, runtime }: SimulatedMachine) {
+    super();
+    this.#world = world;
+    this.#runtime = runtime!;
+    this.machineName = name;
+    this.endedAtOnce = new Promise((resolve) => this.#end = resolve);
+  }
+
+  override nowMs(): number {
+    return this.#runtime.clock.nowMs();
+  }
+
+  override uptimeMs(): number {
+    return this.#world.nowMs;
+  }
+
+  override exitNow(code: number): void {
+    super.exitNow(code);
+    this.#end(code);
+    this.#runtime.process.crash("kill");
+  }
+
+  override signal(name: SignalName): void {
+    this.#runtime.process.deliver(() => super.signal(name));
+  }
+
+  override startGroup(options: GroupOptions): ProcessGroup {
+    const program = new Program(this.#world, options);
+    this.#world.programs.push(program);
+    return program;
+  }
+
+  override killGroup(id: string): void {
+    this.#world.programs[Number(id)]?.signal("SIGKILL");
+  }
+
+  override startPartner(): Partner {
+    const machine = this.#world.world.addMachine(`${this.machineName} partner`);
+    const { process, clock } = machine.boot();
+    const host = new VirtualHost(this.#world, machine);
+    const pair = new LinePair(this.#runtime.process, process);
+    host.partnerLine = () => pair.second;
+    host.standardError.write = (bytes) => this.standardError.write(bytes);
+    const ended = new Promise<void>((resolve) =>
+      process.onCrash(() => this.#runtime.process.schedule(resolve, 0))
+    );
+    void runGuardPartner(host, clock);
+    return { line: pair.first, ended };
+  }
+}
+
+/** How a command line ended, and what it printed. */
+export interface RanLine {
+  readonly exit: number;
+  readonly output: string;
+  readonly errors: string;
+  /** Virtual milliseconds. */
+  readonly tookMs: number;
+}
+
+/** A command line on a machine of its own. */
+export interface RunningLine {
+  readonly host: FakeHost;
+  readonly machine: SimulatedMachine;
+  readonly ended: Promise<RanLine>;
+}
+
+/** Nodes, and machines on which commands are typed. */
+export class LineWorld extends ClusterWorld {
+  /** Everything that lines have run, in order. */
+  readonly programs: Program[] = [];
+  /** Whether programs go on when they are asked to end. */
+  isDeaf = false;
+  /** Whom lines ask: the nodes of the cluster unless told otherwise. */
+  endpoints: readonly string[] = this.cluster.addresses;
+  /** What else lines find in their environment. */
+  environment: Readonly<Record<string, string>> = {};
+  #lineCount = 0;
+
+  constructor(seed: number, options: Partial<SimulatedClusterOptions> = {}) {
+    super(seed, { nodeCount: 3, ...options });
+  }
+
+  /** Virtual time. */
+  get nowMs(): number {
+    return this.world.scheduler.nowMs;
+  }
+
+  /** Resolves once every node has met the others, and one leads. */
+  async formed(): Promise<void> {
+    await this.until(() => this.cluster.hasFormed && this.cluster.leader !== null, "a cluster");
+  }
+
+  /** Starts a command line that knows all nodes, on a machine of its own unless told otherwise. */
+  start(line: string | readonly string[], machine = this.#newMachine()): RunningLine {
+    const runtime = machine.boot();
+    const host = new VirtualHost(this, machine);
+    host.environment = { ...this.environment, RAFT_ENDPOINTS: this.endpoints.join(",") };
+    const session = new LineSession({
+      host,
+      catalogue: loadedCatalogue,
+      program: { version: "1.2.3", commit: "abc", library: () => Promise.resolve({}) },
+      detect: () => Promise.resolve(runtime),
+      connect: connectCluster,
+      doubtClock,
+    });
+    const startMs = this.nowMs;
+    const words = typeof line === "string" ? line.split(" ") : line;
+    const ran = session.run(words, { print: true }).then(({ exit }) => exit);
+    const ended = Promise.race([ran, host.endedAtOnce]).then((exit) => {
+      // As the system does it for who has ended: nothing of it is left on the network.
+      runtime.process.crash("kill");
+      const { standardOutput: { text: output }, standardError: { text: errors } } = host;
+      return { exit, output, errors, tookMs: this.nowMs - startMs };
+    });
+    return { host, machine, ended };
+  }
+
+  #newMachine(): SimulatedMachine {
+    this.#lineCount += 1;
+    return this.world.addMachine(`line-${this.#lineCount}`);
+  }
+
+  /** How a line ends. */
+  outcome({ ended }: RunningLine): Promise<RanLine> {
+    return this.result(ended);
+  }
+
+  /** Runs a command line to its end. */
+  run(line: string | readonly string[]): Promise<RanLine> {
+    return this.outcome(this.start(line));
+  }
+
+  /** Has nothing pass between a line and the cluster any more. */
+  cutOff({ machine }: RunningLine): void {
+    const nodes = this.cluster.nodes.map(({ id }) => machineName(id));
+    this.world.network.cut({ from: [machine.name], to: nodes, bothWays: true });
+  }
+}

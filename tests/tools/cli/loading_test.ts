@@ -1,0 +1,103 @@
+/**
+ * What a command line loads before it does anything. This is most of what a short command takes.
+ */
+import { buildSync } from "esbuild";
+import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { describe, it } from "node:test";
+import { fileURLToPath } from "node:url";
+
+const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
+
+/** What every command line loads, and what those load besides that talk to a cluster. */
+const program = ["src/tools/cli/main.ts", "src/base/runtime/shared/system_process.ts"];
+const always = ["cli.ts", ...program, "src/base/runtime/detect.ts"];
+const connected = [...always, "src/tools/cli/cluster/cluster.ts"];
+
+/** The parts that only nodes need, and the commands that run a node, or read or save files. */
+const nodeParts = new RegExp(
+  "^src/[a-z]+/(?:consensus|driver|gateways|library|node|observability|simulator|testing|" +
+    "storage(?!/directory/etcd_directory)|transport(?!/(?:backoff|certificate_expiry|credentials|" +
+    "dial|node_identity|pem_file|secured_network|tls_refusal)))/",
+);
+const loadsNodeParts =
+  /^incident|\b(?:backup|start|simulate|doctor|export|log|recover|rehearse|restore|snapshot)_command\.ts$/;
+
+/** The files of the commands. */
+const files = readdirSync(join(root, "src/tools/cli/commands"), {
+  recursive: true,
+  encoding: "utf8",
+})
+  .filter((file) => file.endsWith("_command.ts"));
+
+/** The import graph of the program. esbuild reads it much faster than the TypeScript parser. */
+const { inputs } = buildSync({
+  absWorkingDir: root,
+  entryPoints: ["cli.ts"],
+  bundle: true,
+  packages: "external",
+  platform: "node",
+  format: "esm",
+  write: false,
+  metafile: true,
+}).metafile;
+
+/** The files and packages that a file loads immediately: its static imports, except types. */
+function importsOf(path: string): readonly string[] {
+  const input = inputs[path];
+  assert.ok(input !== undefined, `${path} is not part of the program`);
+  return input.imports.filter(({ kind }) => kind !== "dynamic-import").map(({ path }) => path);
+}
+
+/** Files and packages that are loaded with these files. */
+function closureOf(paths: readonly string[]): Set<string> {
+  const found = new Set<string>();
+  const visit = (path: string): void => {
+    if (found.has(path)) return;
+    found.add(path);
+    if (path.endsWith(".ts")) importsOf(path).forEach(visit);
+  };
+  paths.forEach(visit);
+  return found;
+}
+
+/** The path of a file of commands. */
+function pathOf(file: string): string {
+  return `src/tools/cli/commands/${file}`;
+}
+
+/** The paths that match, in their order. */
+function matching(paths: Iterable<string>, pattern: RegExp): string[] {
+  return [...paths].filter((path) => pattern.test(path)).sort((a, b) => a < b ? -1 : 1);
+}
+
+describe("what a command line loads", () => {
+  it("is no command but those of its own noun", () => {
+    const commands = /^src\/tools\/cli\/commands\/.*_command\.ts$/;
+    assert.deepEqual(matching(closureOf(always), commands), []);
+    for (const own of files.map(pathOf)) {
+      assert.deepEqual(matching(closureOf([...connected, own]), commands), [own]);
+    }
+  });
+
+  it("is no part of a node where it is a client", () => {
+    for (const file of files) {
+      if (loadsNodeParts.test(file)) continue;
+      const parts = matching(closureOf([...connected, pathOf(file)]), nodeParts);
+      assert.deepEqual(parts, [], file);
+    }
+  });
+
+  it("is not what makes certificates, before one is made or judged", () => {
+    const paths = closureOf([...connected, ...files.map(pathOf)]);
+    assert.deepEqual(matching(paths, /^@peculiar|^reflect-metadata/), []);
+  });
+
+  it("is little for version: nothing of a node", () => {
+    const paths = closureOf([...always, pathOf("help_command.ts")]);
+    assert.deepEqual(matching(paths, nodeParts), []);
+    assert.deepEqual(matching(paths, /^src\/core\/wire\//), ["src/core/wire/messages/hello.ts"]);
+    assert.deepEqual(matching(paths, /^(?!src\/|node:|cli\.ts)/), ["commander", "zod/mini"]);
+  });
+});

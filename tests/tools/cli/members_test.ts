@@ -1,0 +1,145 @@
+/** A cluster that grows, changes its nodes and shrinks by command lines, while clients write. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
+import { nodeAddress, NodeLines } from "./node_lines.ts";
+
+/** Adds one again and again; every time that was acknowledged counts. */
+class Counter {
+  readonly #store: KeyValueClient;
+  readonly #pause: () => Promise<void>;
+  #isOver = false;
+  readonly #ended: Promise<void>;
+  #acknowledged = 0;
+
+  constructor(world: NodeLines, endpoints: readonly string[]) {
+    const runtime = world.world.addMachine("counter").boot();
+    this.#store = new KeyValueClient(new RaftClient(runtime, { endpoints, timeoutMs: 60_000 }));
+    this.#pause = () => new Promise((resolve) => void runtime.clock.setTimer(resolve, 1));
+    this.#ended = this.#count();
+  }
+
+  async #count(): Promise<void> {
+    while (!this.#isOver) {
+      await this.#store.increment("counter");
+      this.#acknowledged += 1;
+      await this.#pause();
+    }
+  }
+
+  /** Ends it, and compares what was acknowledged with what is there. */
+  async assertKept(world: NodeLines): Promise<void> {
+    // The writes continue after the last change.
+    await world.pass(100);
+    this.#isOver = true;
+    assert.equal(await world.settle(this.#ended), undefined);
+    assert.ok(this.#acknowledged > 100, `${this.#acknowledged} times`);
+    assert.equal((await world.run("get counter")).output, String(this.#acknowledged));
+  }
+}
+
+/** As many nodes as ids, the first of which has founded the cluster. */
+async function grown(seed: number, ids: readonly number[]): Promise<NodeLines> {
+  const world = new NodeLines(seed);
+  const [founder, ...others] = ids;
+  world.startNode(founder!, "--bootstrap --cluster blue");
+  await world.document("wait leader");
+  for (const id of others) join(world, id);
+  await world.document(`wait healthy --voters ${ids.length} --timeout 20s`);
+  return world;
+}
+
+function join(world: NodeLines, id: number, flags = "") {
+  return world.startNode(id, `--join ${world.endpoints.join(",")} --cluster blue${flags}`);
+}
+
+async function voters(world: NodeLines): Promise<number[]> {
+  const { members } = await world.document("member ls");
+  return members.filter(({ voter }: { voter: boolean }) => voter).map(({ id }: { id: number }) =>
+    id
+  );
+}
+
+describe("a cluster whose members change", () => {
+  it("takes nodes in, hands over, drains and replaces them, and loses nothing", async () => {
+    const world = await grown(1, [1, 2, 3]);
+    const counter = new Counter(world, world.endpoints);
+    assert.deepEqual(await voters(world), [1, 2, 3]);
+
+    const added = await world.document(`member add 4 ${nodeAddress(4)} --learner`);
+    assert.match(added.next, /^raft start --id 4 .* --join .* --learner --cluster blue$/);
+    join(world, 4, " --learner");
+    await world.document("wait member 4 caught-up");
+    assert.deepEqual(await voters(world), [1, 2, 3]);
+    await world.document("member promote 4");
+    await world.document("wait member 4 voter");
+
+    assert.equal((await world.document("transfer 4")).leader.id, 4);
+    await world.document("drain 4");
+    assert.notEqual((await world.document("leader")).id, 4);
+    assert.deepEqual(await voters(world), [1, 2, 3]);
+    await world.document("undrain 4");
+    await world.document("wait member 4 voter");
+
+    // Its disk is lost; what was thought so comes back.
+    world.stopNode(2);
+    await world.document(`member replace 2 5 ${nodeAddress(5)}`);
+    join(world, 5);
+    await world.document("wait member 5 voter");
+    assert.deepEqual(await voters(world), [1, 3, 4, 5]);
+    const back = await world.outcome(world.startNode(2));
+    assert.equal(back.exit, 8);
+    assert.match(back.errors, /removed from/);
+    await counter.assertKept(world);
+  });
+
+  it("goes on without its leader where that is removed", async () => {
+    const world = await grown(2, [1, 2, 3, 4]);
+    const { id } = await world.document("leader");
+    await world.document(`member remove ${id}`);
+    await world.document(`wait member ${id} gone`);
+    await world.until(() => !world.isUp(id), "the removed node to end");
+    // Its directory remembers: it asks nobody, and is told what to do.
+    const { exit, errors } = await world.outcome(world.startNode(id));
+    assert.equal(exit, 8);
+    assert.match(errors, new RegExp(`Node ${id} was removed from cluster "blue"`));
+    assert.match(errors, new RegExp(`fix: .*raft start --id ${id} --data NEW --join`));
+    assert.notEqual((await world.document("leader")).id, id);
+    assert.equal((await voters(world)).length, 3);
+  });
+
+  it("refuses to lose the quorum", async () => {
+    const world = await grown(3, [1, 2, 3]);
+    const { id: leader } = await world.document("leader");
+    const [down, other] = [1, 2, 3].filter((id) => id !== leader);
+    world.stopNode(down!);
+    const refused = await world.run(`member remove ${other} -o json`);
+    assert.equal(refused.exit, 10);
+    const { applied, why, fix } = JSON.parse(refused.errors).error;
+    assert.equal(applied, "no");
+    assert.match(why.join("\n"), /1 of 2 voters would be reachable, and 2 are needed/);
+    assert.match(fix.join("\n"), new RegExp(`raft member remove ${other} --force`));
+    assert.equal((await voters(world)).length, 3);
+  });
+
+  it("has the next leader answer a command that is repeated as the one before did", async () => {
+    const world = await grown(4, [1, 2, 3]);
+    await world.document("put told aaaa");
+    const put = `put told bbbb --previous --request-id raft-${"0".repeat(31)}1`;
+    const told = await world.document(put);
+    const { id } = await world.document("leader");
+    await world.document(`transfer ${id % 3 + 1}`);
+    const again = await world.document(put);
+    assert.equal(told.previous.value, "aaaa");
+    assert.deepEqual([again.previous, again.revision], [told.previous, told.revision]);
+  });
+
+  it("takes a snapshot where it is told to", async () => {
+    const world = await grown(5, [1]);
+    const { id, index } = await world.document("snapshot trigger");
+    const { members: [member] } = await world.document("status");
+    assert.equal(member.id, id);
+    assert.ok(index > 0 && member.snapshotIndex >= index, `${member.snapshotIndex} of ${index}`);
+  });
+});

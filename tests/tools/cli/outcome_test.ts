@@ -1,0 +1,126 @@
+/**
+ * Commands of a cluster in trouble: each ends with its deadline, to the millisecond, and says
+ * truthfully what became of a write.
+ */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { LineWorld, type RanLine } from "./line_world.ts";
+
+/** A cluster that serves; its leader, and the others. */
+async function serving(seed: number) {
+  const world = new LineWorld(seed);
+  await world.formed();
+  assert.equal((await world.run("put before value")).exit, 0);
+  // By some heartbeats a node knows how old its state is.
+  await world.pass(1_000);
+  const leader = world.cluster.leader!;
+  return { world, leader, followers: world.cluster.nodes.filter((node) => node !== leader) };
+}
+
+function pause(nodes: readonly SimulatedNode[]): void {
+  for (const { machine } of nodes) machine.runtime!.process.pause();
+}
+
+function resume(nodes: readonly SimulatedNode[]): void {
+  for (const { machine } of nodes) machine.runtime!.process.resume();
+}
+
+/** The error of a line that printed it as JSON, and nothing else. */
+function errorOf({ output, errors }: RanLine) {
+  assert.equal(output, "");
+  return JSON.parse(errors).error;
+}
+
+describe("a deadline", () => {
+  it("is kept while no node answers, though each takes what is sent", async () => {
+    const { world } = await serving(1);
+    pause(world.cluster.nodes);
+    for (const line of ["put key value", "get key", "status"]) {
+      const { exit, tookMs } = await world.run(`${line} --timeout 500ms`);
+      assert.deepEqual([line, exit, tookMs], [line, 5, 500]);
+    }
+  });
+
+  it("is kept by a leader whose followers hang, which answers what it can alone", async () => {
+    const { world, leader, followers } = await serving(2);
+    pause(followers);
+    for (const [line, exit] of [["put key value", 7], ["get before", 6], ["status", 0]] as const) {
+      const ran = await world.run(`${line} --timeout 300ms`);
+      assert.equal(ran.exit, exit, `${line}: ${ran.errors}`);
+      assert.ok(ran.tookMs <= 300, `${ran.tookMs} ms`);
+      if (line === "status") assert.match(ran.output, new RegExp(`leader.*${leader.id}`));
+    }
+  });
+});
+
+describe("one node of three alive", () => {
+  for (const role of ["leader", "follower"] as const) {
+    it(`refuses a write for certain where it was the ${role}`, async () => {
+      const { world, leader, followers } = await serving(3);
+      const survivor = role === "leader" ? leader : followers[0]!;
+      const dead = world.cluster.nodes.filter((node) => node !== survivor);
+      for (const node of dead) world.cluster.crash(node, "kill");
+      await world.until(() => survivor.running!.raft.leader === null, "nobody to lead");
+
+      const stale = await world.run("get before --consistency stale -o json");
+      assert.equal(JSON.parse(stale.output).servedBy, survivor.id);
+      const answer = await world.run("put key value --timeout 1s -o json");
+      assert.equal(answer.exit, 6);
+      const { code, exit, applied, retryable, why } = errorOf(answer);
+      assert.deepEqual([code, exit, applied, retryable], ["no_quorum", 6, "no", true]);
+      assert.match(why[0], /2 of 3 voters are needed, 1 responded/);
+      for (const { id } of world.cluster.nodes) {
+        const reason = why.find((line: string) => line.includes(world.cluster.addressOf(id)));
+        assert.match(reason, id === survivor.id ? /no leader/ : /refused|closed|reset/);
+      }
+      const read = await world.run("get before --timeout 1s -o json");
+      assert.deepEqual([read.exit, errorOf(read).applied], [6, "no"]);
+      assert.equal((await world.run("health --timeout 1s")).exit, 6);
+
+      world.cluster.startAll();
+      await world.until(() => world.cluster.leader !== null, "a leader");
+      assert.equal((await world.run("get key")).exit, 3);
+    });
+  }
+});
+
+describe("a write in the log of a leader", () => {
+  it("is unknown without a quorum, and applied once when it is repeated", async () => {
+    const { world, leader, followers } = await serving(4);
+    assert.equal((await world.run("incr counter")).output, "1\n");
+    pause(followers);
+    const patient = world.start("incr patience --timeout 1m");
+    const answer = await world.run("incr counter -o json --timeout 500ms");
+    assert.deepEqual([answer.exit, answer.tookMs], [7, 500]);
+    const { code, applied, retryable, requestId, fix } = errorOf(answer);
+    assert.deepEqual([code, applied, retryable], ["unknown_outcome", "unknown", true]);
+    assert.doesNotMatch(answer.errors, /not applied/);
+    assert.ok(fix.join("\n").includes(`--request-id ${requestId}`), fix.join("\n"));
+
+    // Now the patient client is told, too, that the outcome is unknown, and repeats by itself.
+    await world.until(() => leader.running!.raft.leader === null, "the leader to step down");
+    resume(followers);
+    const { exit, output } = await world.outcome(patient);
+    assert.deepEqual([exit, output], [0, "1\n"]);
+    for (const time of ["first", "second"]) {
+      const { output } = await world.run(`incr counter --request-id ${requestId}`);
+      assert.equal(output, "2\n", `The ${time} repetition answers what happened the first time`);
+    }
+    assert.equal((await world.run("get counter")).output, "2");
+  });
+
+  it("is not declared unapplied by a retry that fails, which keeps its exit code", async () => {
+    const { world, leader, followers } = await serving(5);
+    pause(followers);
+    const { requestId } = errorOf(await world.run("incr counter -o json --timeout 500ms"));
+    await world.until(() => leader.running!.raft.leader === null, "the leader to step down");
+    for (const exit of [6, 5]) {
+      const ran = await world.run(`incr counter --request-id ${requestId} -o json --timeout 500ms`);
+      const error = errorOf(ran);
+      assert.deepEqual([ran.exit, error.applied, error.requestId], [exit, "unknown", requestId]);
+      assert.ok(error.fix.join("\n").includes(`--request-id ${requestId}`));
+      pause([leader]);
+    }
+  });
+});

@@ -1,0 +1,57 @@
+/**
+ * Runs a command line as the program does, on a machine and against a cluster that are faked, and
+ * says how it ended and what it printed.
+ *
+ * @module
+ */
+import { catalogue } from "../../../src/tools/cli/catalogue.ts";
+import type { Catalogue } from "../../../src/tools/cli/command.ts";
+import { doubtClock } from "../../../src/tools/cli/certificate_dates.ts";
+import { LineSession } from "../../../src/tools/cli/line_session.ts";
+import { detectRuntime } from "../../../src/base/runtime/detect.ts";
+import type { Runtime } from "../../../src/base/runtime/runtime.ts";
+import { FakeCluster } from "./fake_cluster.ts";
+import { FakeHost } from "./fake_host.ts";
+
+/** How a command line ended and what it printed. */
+export interface Ran {
+  readonly exit: number;
+  readonly output: string;
+  readonly errors: string;
+  readonly host: FakeHost;
+  readonly cluster: FakeCluster;
+}
+
+/** What there is before the line is run. */
+export interface World {
+  readonly host?: FakeHost;
+  readonly cluster?: FakeCluster;
+  readonly runtime?: Runtime;
+  /** The commands; all of them, each loaded when it is run, unless given. */
+  readonly catalogue?: Catalogue;
+  /** How long it takes until the client is loaded, in milliseconds. */
+  readonly loadMs?: number;
+  /** Aborted where the line is stopped, as by Ctrl-C in a shell. */
+  readonly signal?: AbortSignal;
+}
+
+/** Runs a command line against a cluster in memory. */
+export async function runLine(words: readonly string[], world: World = {}): Promise<Ran> {
+  const host = world.host ?? new FakeHost();
+  const cluster = world.cluster ?? new FakeCluster();
+  const session = new LineSession({
+    doubtClock,
+    host,
+    catalogue: world.catalogue ?? catalogue,
+    program: { version: "1.2.3", commit: "abc", library: () => import("../../../mod.ts") },
+    detect: () => world.runtime === undefined ? detectRuntime() : Promise.resolve(world.runtime),
+    connect: () => {
+      host.aheadMs += world.loadMs ?? 0;
+      return Promise.resolve(cluster);
+    },
+  });
+  const stop = world.signal === undefined ? {} : { signal: world.signal, isInShell: true };
+  const { exit } = await session.run(words, { print: true, ...stop });
+  const { standardOutput, standardError } = host;
+  return { exit, output: standardOutput.text, errors: standardError.text, host, cluster };
+}

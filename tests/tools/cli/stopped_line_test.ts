@@ -1,0 +1,58 @@
+/** What becomes of a command of the shell that is stopped by Ctrl-C. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { UnknownOutcomeError } from "../../../src/base/errors.ts";
+import { FakeCluster } from "./fake_cluster.ts";
+import { runLine } from "./run_line.ts";
+import { runVirtualLine } from "./virtual_line.ts";
+
+describe("a stopped command line", () => {
+  it("ends a wait at once, and says nothing of it", async () => {
+    const stop = new AbortController();
+    const cluster = new FakeCluster();
+    cluster.onAsk = () => stop.abort();
+    const ran = await runLine(["wait", "key", "never", "-t", "1h"], {
+      cluster,
+      signal: stop.signal,
+    });
+    assert.equal(ran.exit, 1);
+    assert.equal(ran.output + ran.errors, "");
+  });
+
+  it("ends what looks again and again, and leaves the shell its connection", async () => {
+    const stop = new AbortController();
+    const { exit, cluster } = await runVirtualLine(["top", "--interval", "1h"], {
+      signal: stop.signal,
+      action: { atMs: 50, act: () => stop.abort() },
+    });
+    assert.deepEqual([exit, cluster.isClosed], [0, false]);
+  });
+
+  it("says of a write that its outcome is not known", async () => {
+    const stop = new AbortController();
+    const cluster = new FakeCluster();
+    // The write is under way until its connection is closed.
+    let close = (): void => {};
+    const closed = new Promise<void>((resolve) => close = resolve);
+    cluster.close = () => close();
+    cluster.keyValue.put = async () => {
+      stop.abort();
+      await closed;
+      throw new UnknownOutcomeError("The client was closed");
+    };
+    const { exit, errors } = await runLine(["put", "k", "v"], { cluster, signal: stop.signal });
+    assert.equal(exit, 7);
+    assert.match(errors, /may have been applied/);
+  });
+
+  it("gives the shell back although a command does not end", async () => {
+    const stop = new AbortController();
+    const cluster = new FakeCluster();
+    cluster.keyValue.get = () => {
+      stop.abort();
+      return new Promise(() => {});
+    };
+    const { exit, host } = await runVirtualLine(["get", "k"], { cluster, signal: stop.signal });
+    assert.deepEqual([exit, host.endsOnceWritten], [1, false]);
+  });
+});

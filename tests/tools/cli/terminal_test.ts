@@ -1,0 +1,67 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { onStopSignals, readLines } from "../../../src/tools/cli/terminal.ts";
+import { IMPORT_LINE_BYTES_MAX } from "../../../src/base/limits.ts";
+import { FakeHost } from "./fake_host.ts";
+
+async function linesOf(chunks: readonly Uint8Array[]): Promise<string[]> {
+  const lines: string[] = [];
+  const source = (async function* () {
+    for (const chunk of chunks) yield await Promise.resolve(chunk);
+  })();
+  for await (const line of readLines(source)) lines.push(line);
+  return lines;
+}
+
+describe("readLines", () => {
+  it("puts lines together that were cut at any byte", async () => {
+    const bytes = new TextEncoder().encode("clé\r\n\n日本\nlast");
+    const single = Array.from(bytes, (byte) => Uint8Array.of(byte));
+    for (const chunks of [[bytes], single]) {
+      assert.deepEqual(await linesOf(chunks), ["clé", "", "日本", "last"]);
+    }
+  });
+
+  it("says in which encoding a file is that nobody could understand", async () => {
+    const utf16 = Uint8Array.of(0xff, 0xfe, 0x61, 0, 0x0a, 0);
+    await assert.rejects(linesOf([utf16]), /it is UTF-16/);
+  });
+
+  it("gives up a line that does not end, such as that of /dev/zero", async () => {
+    const piece = new Uint8Array(IMPORT_LINE_BYTES_MAX / 4 + 1);
+    const endless = Array.from({ length: 5 }, () => piece);
+    await assert.rejects(linesOf(endless), /line is longer than 64MiB/);
+  });
+
+  it("has no line in an empty stream, and none behind the last line end", async () => {
+    assert.deepEqual(await linesOf([]), []);
+    assert.deepEqual(await linesOf([new TextEncoder().encode("a\n")]), ["a"]);
+  });
+});
+
+describe("onStopSignals", () => {
+  it("stops in good order at first and at once after that", () => {
+    const host = new FakeHost();
+    const seen: string[] = [];
+    const { signal } = new AbortController();
+    const stop = (name: string) => void seen.push(`stop ${name}`);
+    const release = onStopSignals({ host, signal }, stop, () => seen.push("clear away"));
+    host.signal("SIGTERM");
+    assert.equal(host.exitCode, null);
+    host.signal("SIGINT");
+    assert.equal(host.exitCode, 130);
+    release();
+    host.signal("SIGTERM");
+    assert.deepEqual(seen, ["stop SIGTERM", "clear away"]);
+  });
+
+  it("takes Ctrl-C in a shell for a first SIGINT", () => {
+    const shell = new AbortController();
+    const seen: string[] = [];
+    const context = { host: new FakeHost(), signal: shell.signal };
+    const release = onStopSignals(context, (name) => seen.push(`stop ${name}`));
+    shell.abort();
+    release();
+    assert.deepEqual(seen, ["stop SIGINT"]);
+  });
+});

@@ -1,0 +1,336 @@
+/** What operators and clients meet in a cluster of two servers and a witness. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { checkSync } from "../../../src/tools/cli/commands/doctor/machine_checks.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
+import { RefusedError } from "../../../src/base/errors.ts";
+import { WITNESS_PROBE_MS } from "../../../src/base/limits.ts";
+import { FileError } from "../../../src/base/runtime/runtime.ts";
+import {
+  planRecovery,
+  readSurvivor,
+  type Survivor,
+} from "../../../src/core/storage/repair/survivors.ts";
+import { sliceOf } from "../../kit/slice.ts";
+import type { RanLine } from "./line_world.ts";
+import { nodeAddress, NodeLines } from "./node_lines.ts";
+
+const JOIN = `--join ${nodeAddress(1)}`;
+const ONE_COPY = /one copy: only node 1 has all the data: .* all writes since \S+ \d\d:\d\d UTC/;
+
+class Pair extends NodeLines {
+  /** Servers 1 and 2, of which the first leads, and witness 3, with room for 64 KiB. */
+  static async formed(): Promise<Pair> {
+    const world = new Pair(1);
+    world.startNode(1, "--bootstrap");
+    world.startNode(2, JOIN);
+    world.startNode(3, `--witness --witness-store 64KiB ${JOIN}`);
+    await world.whole();
+    await world.says("put a 1");
+    return world;
+  }
+
+  whole(): Promise<string> {
+    return this.says("wait healthy --voters 3 -t 20s");
+  }
+
+  /** All that a line prints, which ends with this code. */
+  async says(line: string, exit = 0): Promise<string> {
+    return textOf(await this.run(line), exit);
+  }
+
+  /** The same on the machine of a node that is stopped. */
+  async saysAt(id: number, line: string, exit = 0): Promise<string> {
+    return textOf(await this.outcome(this.start(line, this.machineOf(id))), exit);
+  }
+
+  /** Writes 40 KiB, and lets that be noticed. */
+  async fill(): Promise<void> {
+    await this.says(`put large ${"x".repeat(40 * 1024)}`);
+    await this.pass(3_000);
+  }
+
+  async survivor(id: number): Promise<Survivor> {
+    const machine = this.machineOf(id);
+    const survivor = await this.result(readSurvivor(machine.boot(), `raft-data/${id}`));
+    machine.crash("kill");
+    return survivor;
+  }
+}
+
+const TRIED = sliceOf([0, 1, 2], { oneIn: 3 });
+let storyCount = 0;
+
+/** A test with a whole cluster: a slice has every third. */
+function story(name: string, test: () => Promise<void>): void {
+  if (TRIED.includes(storyCount++ % 3)) it(name, test);
+}
+
+function textOf({ exit, output, errors }: RanLine, wanted: number): string {
+  assert.equal(exit, wanted, output + errors);
+  return output + errors;
+}
+
+describe("a cluster with a witness", () => {
+  story("is healthy while the witness rests, and says what its loss would cost", async () => {
+    const world = await Pair.formed();
+    await world.pass(3_000);
+    await world.says("put a 2");
+    const { members, witness, commitIndex } = await world.document("status");
+    assert.ok(members[2].matchIndex < commitIndex);
+    assert.deepEqual([members[2].lag, members[2].witness, witness.state], [0, true, "at_rest"]);
+    assert.match(await world.says("status"), /\n3 +node-3:7238 +witness, idle +yes/);
+    assert.match(await world.says("member ls"), /\n3 +node-3:7238 +yes +witness/);
+    assert.match(await world.says("doctor"), /\nok +witness +node 3, idle\nok +quorum/);
+    world.stopNode(3);
+    assert.match(
+      await world.says("health", 4),
+      /- the witness is unreachable: if a server fails, writes become unavailable\n/,
+    );
+  });
+
+  story("tells of a server that is away, of one copy, and of the end of both", async () => {
+    const world = await Pair.formed();
+    await world.pass(3_000);
+    world.stopNode(2);
+    await world.says("put a 2");
+    await world.pass(2_000);
+    assert.match(
+      await world.says("health", 4),
+      /^degraded\n +- node 2 is unreachable and the witness is active: one more failure stops writes\n/,
+    );
+    await world.fill();
+    assert.match(await world.says("status"), /witness, stores 40\S+ of 64KiB for node 2, full in/);
+    const filling = await world.document("status");
+    assert.deepEqual([filling.alarms, filling.witness.alarms[0].name], [[], "witness_filling"]);
+    await world.fill();
+    for (const line of ["status", "leader", "member ls", "top --count 1"]) {
+      assert.match(await world.says(line), ONE_COPY, line);
+    }
+    for (const line of ["health", "doctor", "wait healthy -t 1s"]) {
+      assert.equal((await world.says(line, 4)).split(ONE_COPY).length, 2, line);
+    }
+    const since = (await world.document("status")).witness.oneCopySinceMs;
+    assert.ok(since < world.machineOf(1).runtime!.clock.wallMs() - 8_000, "since node 2 is away");
+    world.startNode(2);
+    await world.whole();
+    await world.pass(2_000);
+    const lines = (await world.says("events -o json")).trim().split("\n");
+    assert.deepEqual(
+      lines.map((line) => JSON.parse(line).event).filter((name) => /witness|copy/.test(name)),
+      ["witness_called", "witness_filling", "witness_full", "one_copy", "one_copy_ended"],
+    );
+  });
+
+  story("does not claim to know since when there is one copy after a restart", async () => {
+    const world = await Pair.formed();
+    world.stopNode(2);
+    await world.fill();
+    await world.fill();
+    world.stopNode(1);
+    world.startNode(1);
+    await world.says("wait leader");
+    assert.match(await world.says("health", 4), /one copy: .* UTC or earlier\n/);
+  });
+
+  story("is restarted node by node as any other, and never two at once", async () => {
+    const world = await Pair.formed();
+    for (const id of [1, 2, 3]) {
+      assert.match(await world.says(`drain ${id}`), /is not the leader and keeps its vote/);
+      assert.notEqual((await world.document("leader")).id, id);
+      world.stopNode(id);
+      await world.says(`undrain ${id}`);
+      await world.says(`wait member ${id} voter -t 500ms`, 4);
+      assert.match(await world.says(`drain ${id % 3 + 1}`, 10), /quorum would be lost/);
+      await world.says(`put a ${id}`);
+      world.startNode(id);
+      await world.says(`wait member ${id} voter`);
+    }
+    await world.whole();
+    assert.match(await world.says("transfer 3", 10), /it is the witness/);
+  });
+
+  story("has clients that know the witness alone served by the servers", async () => {
+    const world = await Pair.formed();
+    const runtime = world.world.addMachine("program").boot();
+    const endpoint = nodeAddress(3);
+    const client = new RaftClient(runtime, { endpoints: [endpoint], nearest: endpoint });
+    await world.result(client.triggerSnapshot());
+    const refusal = await world.settle(client.triggerSnapshot({ endpoint }));
+    assert.ok(refusal instanceof RefusedError);
+    const pinned = await world.settle(client.query(new Uint8Array(), { endpoint }));
+    assert.match(String(pinned), /Node 3 is the witness/);
+    client.close();
+    world.stopNode(2);
+    world.endpoints = [endpoint];
+    assert.equal(await world.says("get a --consistency stale"), "1");
+    assert.match(await world.says("watch a --initial --count 1"), /put +a +1/);
+    assert.match(await world.says("snapshot save backup --consistency stale"), /from node 1,/);
+    // Only the witness has this entry: it leads, until node 2 has it.
+    await world.says("put a 2");
+    world.stopNode(1);
+    const read = world.start("get a -t 20s");
+    const write = world.start("put b 1 -t 20s");
+    world.startNode(2);
+    assert.equal(textOf(await world.outcome(read), 0), "2");
+    textOf(await world.outcome(write), 0);
+    assert.match(await world.says("events"), /node 3 became leader[^]*node 2 became leader/);
+  });
+
+  story("takes back a server and a witness whose directories were mended", async () => {
+    const world = await Pair.formed();
+    for (const id of [2, 3]) {
+      world.stopNode(id);
+      await world.saysAt(id, `recover rejoin --data raft-data/${id} --force --keep-nothing`);
+      world.startNode(id);
+      await world.whole();
+    }
+    assert.match(await world.says("status"), /witness, /);
+    world.stopNode(1);
+    await world.says("put a 2");
+  });
+
+  story("has one copy while a server that lost its disk is replaced", async () => {
+    const world = await Pair.formed();
+    world.stopNode(2);
+    assert.match(await world.says(`member replace 2 4 ${nodeAddress(4)}`), /one copy/);
+    assert.match(await world.says("health", 4), /one copy: only node 1/);
+    world.startNode(4, JOIN);
+    await world.whole();
+  });
+
+  story("replaces a witness that lost its card by a witness", async () => {
+    const world = await Pair.formed();
+    world.stopNode(3);
+    const refused = await world.outcome(world.startNode(3, `--data card --witness ${JOIN}`));
+    assert.match(textOf(refused, 8), /member replace 3 4 [^]*raft start --id 4 .*--witness/);
+    assert.doesNotMatch(refused.errors, /--witness.*--witness/);
+    const { next } = await world.document(`member replace 3 4 ${nodeAddress(4)}`);
+    assert.match(next, /--witness$/);
+    world.startNode(4, `--witness ${JOIN}`);
+    await world.whole();
+    assert.match(await world.says("member remove 2"), /witness does not vote[^]*one copy/);
+    assert.match(await world.says("health"), /^healthy/);
+    assert.match(await world.says("doctor"), /node 4 has no vote, because the number of voting/);
+  });
+
+  story("is warned of a witness that is too far away", async () => {
+    const world = await Pair.formed();
+    for (const [from, to] of [["node-1", "node-3"], ["node-3", "node-1"]]) {
+      world.world.network.link(from!, to!).latency = {
+        minMs: 200,
+        typicalMs: 201,
+        tailChance: 0,
+        tailMs: 0,
+      };
+    }
+    await world.pass(20_000);
+    assert.match(await world.says("doctor"), /more than a quarter of the election timeout of 1s/);
+  });
+});
+
+describe("the directory of a witness", () => {
+  story("counts for a quorum, and is never what a cluster begins with", async () => {
+    const world = await Pair.formed();
+    world.stopNode(2);
+    await world.says("put a 2");
+    world.stopNode(1);
+    world.stopNode(3);
+    const plan = planRecovery([await world.survivor(3), await world.survivor(2)]);
+    assert.deepEqual(
+      [plan.keep?.identity.nodeId, plan.witnessAhead?.identity.nodeId, plan.hasQuorum],
+      [2, 3, true],
+    );
+    const path = "raft-data/3";
+    assert.match(
+      await world.saysAt(3, `recover plan ${path}`, 9),
+      /cannot be recovered from its directory/,
+    );
+    await world.saysAt(3, `recover apply --data ${path} --id 3 --confirm raft`, 10);
+    await world.saysAt(3, `log verify ${path}`);
+    const info = JSON.parse(await world.saysAt(3, `log info ${path} -o json`));
+    assert.deepEqual([info.witness, info.configuration.witness], [true, 3]);
+    const base = `${path}/snapshots/${info.snapshots.at(-1).file}`;
+    assert.match(
+      await world.saysAt(3, `snapshot inspect ${base}`),
+      /nothing: it is a witness snapshot/,
+    );
+    assert.match(
+      await world.saysAt(3, `snapshot restore ${base} --data new --id 1`, 10),
+      /is a witness snapshot/,
+    );
+    await world.saysAt(2, "recover apply --data raft-data/2 --id 2 --confirm raft");
+    world.startNode(2);
+    await world.says("wait healthy --voters 1");
+    assert.equal((await world.document("status")).witness, undefined);
+  });
+
+  it("is doubted on a disk that syncs faster than a card can", async () => {
+    const world = new Pair(1);
+    const syncLatency = { minMs: 0.03125, typicalMs: 0.0625, tailChance: 0, tailMs: 0 };
+    const runtime = world.world.addMachine("pi", { syncLatency }).boot();
+    await world.result(runtime.files.makeDirectory("data"));
+    assert.equal((await world.result(checkSync(runtime, "data"))).status, "ok");
+    assert.match((await world.result(checkSync(runtime, "data", true))).message, /too fast for/);
+  });
+
+  story("makes no quorum with a server that has lost its vote", async () => {
+    const world = await Pair.formed();
+    world.stopNode(2);
+    await world.fill();
+    await world.fill();
+    world.stopNode(3);
+    const plan = planRecovery([await world.survivor(2), await world.survivor(3)]);
+    assert.deepEqual([plan.keep?.identity.nodeId, plan.hasQuorum, plan.mayLose], [2, false, true]);
+  });
+});
+
+describe("raft start --witness", () => {
+  it("refuses what a witness cannot do, before a directory is made", async () => {
+    const world = new Pair(1);
+    const refused: readonly (readonly [string, RegExp])[] = [
+      [`--witness ${JOIN} --etcd node-3:2379`, /fix: +use --etcd only on the servers/],
+      [`--witness ${JOIN} --state-machine counter.ts`, /fix: +use --state-machine only on the/],
+      [`--witness ${JOIN} --learner`, /--learner with --witness/],
+      ["--witness --bootstrap", /with --bootstrap[^]*--witness --join/],
+      [`--witness --peers 3=${nodeAddress(3)}`, /with --peers[^]*--witness --join/],
+      ["--witness", /without --join/],
+      [`--witness-store 1GiB ${JOIN}`, /not a witness[^]*add --witness/],
+    ];
+    for (const [flags, message] of refused) {
+      assert.match(textOf(await world.outcome(world.startNode(3, flags)), 2), message);
+    }
+    await world.saysAt(3, "log info raft-data/3", 3);
+    world.startNode(1, "--bootstrap");
+    await world.says("wait leader");
+    world.stopNode(1);
+    assert.match(
+      textOf(await world.outcome(world.startNode(1, "--witness")), 2),
+      /belongs to a server/,
+    );
+  });
+});
+
+describe("raft member add --witness", () => {
+  it("says why a cluster of an older format takes none", async () => {
+    const world = new NodeLines(1);
+    world.startNode(1, `--peers 1=${nodeAddress(1)} --hold-format`);
+    await world.document("wait leader");
+    const ran = await world.run(`member add 9 ${nodeAddress(9)} --witness`);
+    assert.match(textOf(ran, 10), /until the cluster uses data format 7: upgrade every node/);
+  });
+});
+
+describe("a witness on a read-only file system", () => {
+  it("makes the cluster degraded, and prevents the drain of a server", async () => {
+    const world = await Pair.formed();
+    world.machineOf(3).disk.faults.onCall = ({ kind, path }) =>
+      kind === "open" && path.includes("/spare/") ? new FileError("EROFS", path, "EROFS") : "ok";
+    await world.pass(WITNESS_PROBE_MS);
+    assert.equal((await world.document("status")).witness.diskFault, "read_only");
+    await world.says("health", 4);
+    await world.says("doctor", 4);
+    await world.says("drain 2", 10);
+    await world.says("drain 3");
+  });
+});

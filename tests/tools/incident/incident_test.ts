@@ -1,0 +1,174 @@
+/** The file of an incident: what it holds, what it refuses, and what a replay finds in it. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { describe, it } from "node:test";
+import { gunzipSync } from "node:zlib";
+import { BlackBox } from "../../../src/core/black_box/black_box.ts";
+import { putUint32 } from "../../../src/base/bytes.ts";
+import type { Consensus } from "../../../src/core/consensus/consensus.ts";
+import type { Input } from "../../../src/core/consensus/input.ts";
+import { BadDataError, InvalidRequestError } from "../../../src/base/errors.ts";
+import { openIncident } from "../../../src/tools/incident/incident_file.ts";
+import { makeIncident } from "../../../src/tools/incident/make_incident.ts";
+import { replayIncident } from "../../../src/tools/incident/replay_incident.ts";
+import { BLACK_BOX_BYTES_MIN } from "../../../src/base/limits.ts";
+import { crc32 } from "../../../src/base/runtime/checksum.ts";
+import type { Clock } from "../../../src/base/runtime/runtime.ts";
+import { configurationOf } from "../../../src/base/types.ts";
+import { turnsOf } from "./simulated_incident.ts";
+
+const PLANTED = "planted";
+const ID = "abcdef".padEnd(32, "7");
+
+/** Node 1, which leads alone; all that it is told has the planted word in it. */
+class LoneBox {
+  nowMs = 0;
+  readonly box: BlackBox;
+  readonly core: Consensus;
+
+  constructor(clusterId = ID) {
+    const clock = { nowMs: () => this.nowMs, wallMs: () => 1e12 + this.nowMs } as Clock;
+    this.box = new BlackBox({ clock, bytesMax: BLACK_BOX_BYTES_MIN });
+    const configuration = configurationOf(
+      [{ id: 1, address: `${PLANTED}:7238`, instanceId: ID }],
+      1,
+    );
+    const log = { baseIndex: 0, baseTerm: 0, lastIndex: 1, termRuns: [{ term: 1, firstIndex: 1 }] };
+    const timing = { heartbeatMs: 100, electionTimeoutMs: 1_000 };
+    this.core = this.box.createCore({
+      ...{ nodeId: 1, instanceId: ID, currentTerm: 1, votedFor: 0, commitIndex: 0, ...log },
+      configurations: [{ index: 1, configuration }],
+    }, { nodeId: 1, clusterId, instanceId: ID, version: `1.2.3-${PLANTED}`, ...timing });
+    this.core.takeEffects();
+    this.turn({ type: "timer", timer: "election" });
+    this.turn({ type: "durable", sequence: 2 });
+    this.turn({ type: "propose", kind: 2, count: 3, bytes: 300, source: PLANTED });
+    this.turn({ type: "durable", sequence: 4 });
+  }
+
+  turn(input: Input): void {
+    this.nowMs += 10;
+    this.core.step(input);
+    this.core.takeEffects();
+  }
+
+  add(address: string): void {
+    const changes = [{ action: "addLearner", id: 2, address, instanceId: "" }] as const;
+    this.turn({ type: "changeMembership", changes, force: false, source: { by: PLANTED } });
+  }
+
+  get given() {
+    return { source: "node 1", pages: this.box.read(0).bytes };
+  }
+
+  async text(options = {}): Promise<string> {
+    return gunzipSync((await makeIncident([this.given], options)).bytes).toString();
+  }
+}
+
+const bytesOf = (text: string) => new TextEncoder().encode(text);
+
+describe("makeIncident", () => {
+  it("leaves out every address, id and text, and the core does the same without them", async () => {
+    const lone = new LoneBox();
+    for (const address of [PLANTED, `${PLANTED}:7238`, `other-${PLANTED}:7238`]) lone.add(address);
+    const hello = { instanceId: ID, formatMax: 1, holdsFormat: false, clusterName: PLANTED };
+    lone.turn({ type: "peerReached", peer: 2, formatWord: hello });
+    lone.box.event("disk_full", { reason: PLANTED, address: PLANTED, port: 7238, index: 5 });
+    await lone.box.close(new BadDataError(PLANTED, [PLANTED]));
+    const text = await lone.text();
+    assert.doesNotMatch(text, /planted|abcdef|7238/);
+    const results = [...text.matchAll(/"of":"change","result":"(\w+)"/g)].map(([, word]) => word);
+    assert.deepEqual(results, ["invalid", "refused"]);
+    assert.deepEqual((await replayIncident(bytesOf(text))).findings, []);
+  });
+
+  it("names the nodes in its header where that is asked for, and nowhere else", async () => {
+    const [header, ...lines] = (await new LoneBox().text({ hasNames: true })).split("\n");
+    assert.deepEqual(JSON.parse(header!).names, { 1: `${PLANTED}:7238` });
+    assert.doesNotMatch(lines.join(), /planted/);
+  });
+
+  it("takes a node's box once that is given twice, with all that the longer one has", async () => {
+    const lone = new LoneBox();
+    const early = lone.given;
+    lone.add("other:1");
+    const { header } = await makeIncident([lone.given]);
+    assert.deepEqual((await makeIncident([early, lone.given, early])).header, header);
+  });
+
+  it("refuses boxes of two clusters, of a later version, and such that hold nothing", async () => {
+    const { given } = new LoneBox();
+    await assert.rejects(makeIncident([given, new LoneBox("b").given]), InvalidRequestError);
+    const empty = { source: "node 2", pages: new Uint8Array(8_192) };
+    await assert.rejects(makeIncident([empty]), /no flight recorder data in node 2/);
+    assert.deepEqual((await makeIncident([empty, given])).nodeIds, [null, 1]);
+    const { pages } = given;
+    pages[4] = 2;
+    putUint32(pages, 0, crc32(pages.subarray(4, 28 + pages[6]! + 256 * pages[7]!)));
+    await assert.rejects(makeIncident([given]), /a newer raft version wrote it/);
+  });
+});
+
+describe("openIncident", () => {
+  it("refuses what is no incident, of a later version, or not whole", async () => {
+    const lone = new LoneBox();
+    const { bytes } = await makeIncident([lone.given]);
+    const text = await lone.text();
+    const cases: [Uint8Array, RegExp][] = [
+      [new Uint8Array(0), /is not an incident file/],
+      [lone.given.pages, /is not an incident file/],
+      [bytesOf(text.replace('"incident":1', '"incident":2')), /format version 2, .* only up to 1/],
+      [bytes.subarray(0, bytes.length - 20), /damaged/],
+      [bytesOf(text.replace(/.*\n$/, "")), /it has 5 records, expected 6/],
+      [bytesOf(text.replace("[0,10,", "[1,10,")), /line 4 is not a valid record/],
+    ];
+    for (const [file, message] of cases) {
+      await assert.rejects(turnsOf(file), { name: "BadDataError", message });
+    }
+  });
+
+  it("reads the file of version 1, whose inputs break no core", async () => {
+    const file = readFileSync(new URL("killed_leader.incident", import.meta.url));
+    assert.deepEqual((await openIncident(file)).header.tracks, [1, 2, 3]);
+    const { counts, inputsCount } = await replayIncident(file);
+    assert.deepEqual([counts.breaks, inputsCount > 100], [0, true]);
+  });
+});
+
+describe("replayIncident", () => {
+  it("says at which input the core does something else than was recorded", async () => {
+    // The recorded core is made to have committed one entry less.
+    const text = (await new LoneBox().text()).replace("[1,5,5,5,", "[1,4,5,5,");
+    assert.deepEqual((await replayIncident(bytesOf(text))).findings, [{
+      kind: "differs",
+      nodeId: 1,
+      atMs: 40,
+      inputs: ['{"type":"durable","sequence":4}'],
+      recorded: "effects: commitIndex is 4",
+      today: "effects: commitIndex is 5",
+    }]);
+  });
+
+  it("finds at a checkpoint what no effect has shown, and goes on from there", async () => {
+    const lone = new LoneBox();
+    for (let i = 0; i < 1_000; i += 1) lone.turn({ type: "timer", timer: "heartbeat" });
+    const text = (await lone.text()).replace('"waitHeartbeats":1,', '"waitHeartbeats":2,');
+    const { findings, inputsCount } = await replayIncident(bytesOf(text));
+    assert.equal(findings[0]?.recorded, "fields.waitHeartbeats is 2");
+    assert.equal(inputsCount, 1_004);
+  });
+
+  it("breaks where the recorded core broke, until the fault is mended", async () => {
+    const lone = new LoneBox();
+    assert.throws(() => lone.turn({ type: "compacted", index: 99 }), /appliable/);
+    await lone.box.close(null);
+    const text = await lone.text();
+    const [found] = (await replayIncident(bytesOf(text))).findings;
+    assert.equal(found?.kind, "breaks");
+    assert.match(found.today, /entries up to 99 are compacted/);
+    // An input that today's core bears stands for the mend.
+    const { counts } = await replayIncident(bytesOf(text.replace('"index":99', '"index":2')));
+    assert.deepEqual(counts, { differs: 0, breaks: 0, mended: 1 });
+  });
+});

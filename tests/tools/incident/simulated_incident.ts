@@ -1,0 +1,54 @@
+/**
+ * An incident of a simulated cluster, with what the simulator knows has happened.
+ *
+ * @module
+ */
+import { type IncidentTurn, openIncident } from "../../../src/tools/incident/incident_file.ts";
+import type { GivenBox } from "../../../src/tools/incident/make_incident.ts";
+import { BLACK_BOX_BYTES_DEFAULT } from "../../../src/base/limits.ts";
+import type { SubjectScene } from "../../../src/tools/simulator/clients/workload.ts";
+import { simulate } from "../../../src/tools/simulator/simulation.ts";
+import type {
+  SimulationOptions,
+  SimulationReport,
+} from "../../../src/tools/simulator/simulation_report.ts";
+import { BLACK_BOX_FILE } from "../../../src/core/storage/directory/data_directory.ts";
+import { drain } from "../../kit/microtask_drain.ts";
+
+/** A run that has ended. */
+export interface RecordedSeed {
+  readonly report: SimulationReport;
+  readonly cluster: SubjectScene["cluster"];
+  readonly boxes: readonly GivenBox[];
+}
+
+/** Runs a seed, and takes the black boxes from all data directories that its nodes have had. */
+export async function recordSeed(
+  options: SimulationOptions,
+  bytes: number = BLACK_BOX_BYTES_DEFAULT,
+): Promise<RecordedSeed> {
+  let scene: SubjectScene | undefined;
+  const report = await simulate(options, {
+    blackBoxes: { bytes, take: (given) => scene = given },
+    drain,
+  });
+  const { world: { scheduler }, cluster } = scene!;
+  // The last turns are saved with the next ones.
+  await scheduler.run({ untilMs: scheduler.nowMs + 1_000 });
+  const boxes = cluster.nodes.flatMap(({ id, machine: { disk } }) =>
+    disk.list(".").flatMap((name): GivenBox[] => {
+      const pages = disk.content(`${name}/${BLACK_BOX_FILE}`);
+      return pages === null ? [] : [{ source: `node ${id}`, pages }];
+    })
+  );
+  return { report, cluster, boxes };
+}
+
+/** All turns of a file. */
+export async function turnsOf(file: Uint8Array): Promise<IncidentTurn[]> {
+  const all: IncidentTurn[] = [];
+  for await (const turns of (await openIncident(file)).turns) {
+    for (const turn of turns) all.push(turn);
+  }
+  return all;
+}

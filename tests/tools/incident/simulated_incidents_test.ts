@@ -1,0 +1,189 @@
+/** Incidents of simulated clusters, held against what the simulator knows has happened. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { findStretches, PAGE_BYTES } from "../../../src/core/black_box/pages.ts";
+import type { IncidentTurn } from "../../../src/tools/incident/incident_file.ts";
+import { type GivenBox, makeIncident } from "../../../src/tools/incident/make_incident.ts";
+import { replayIncident } from "../../../src/tools/incident/replay_incident.ts";
+import { isDatedMessage } from "../../../src/tools/incident/runs.ts";
+import { BLACK_BOX_BYTES_MIN } from "../../../src/base/limits.ts";
+import type { FaultKind } from "../../../src/tools/simulator/faults/fault_table.ts";
+import { INCIDENT_SEEDS, seedsOf } from "../../kit/slice.ts";
+import { type RecordedSeed, recordSeed, turnsOf } from "./simulated_incident.ts";
+
+/** Two runs in three have these; the others what their seed draws, clocks that drift among it. */
+const KINDS: FaultKind[] = [
+  ...["kill", "power_loss", "partition", "leader_isolation", "one_way_partition"] as const,
+  ...["member_removal", "leadership_transfer", "disk_stall", "clock_step"] as const,
+];
+
+/** The boxes without every third stretch: so cores are resumed from checkpoints. */
+function withGaps(boxes: readonly GivenBox[]): GivenBox[] {
+  return boxes.map(({ source, pages: whole }, box) => {
+    const pages = whole.slice();
+    for (const { number, places } of findStretches(whole).stretches) {
+      if ((number + box) % 3 === 0) pages[places[0]! * PAGE_BYTES]! ^= 1;
+    }
+    return { source, pages };
+  });
+}
+
+/** No message arrives before it is sent, and each is paired with one of its own kind and way. */
+function checkOrder(turns: readonly IncidentTurn[]): number {
+  const sendings = [""];
+  const firstSent = new Map<string, number>();
+  const unpaired: [said: string, turn: number][] = [];
+  const taken = new Set<number>();
+  const recordsSinceMs = new Map<number, number>();
+  for (const [turn, { nodeId, atMs, happenings }] of turns.entries()) {
+    for (const one of happenings) {
+      if (one.type === "begin" && !recordsSinceMs.has(nodeId)) recordsSinceMs.set(nodeId, atMs);
+      else if (one.type === "end") recordsSinceMs.delete(nodeId);
+      else if (one.type === "send") {
+        const { send } = one;
+        const entries = send.type === "entries";
+        const said = "message" in send ? saidOf(nodeId, send.to, { ...send.message, entries }) : "";
+        sendings[one.number] = said;
+        if (!firstSent.has(said)) firstSent.set(said, turn);
+      } else if (one.type === "input" && one.input.type === "message") {
+        const said = saidOf(one.input.from, nodeId, one.input.message);
+        if (one.cause !== 0) assert.equal(sendings[one.cause], said);
+        // Else its sending may lie in a gap, and the same be said again behind that.
+        else if (atMs > (recordsSinceMs.get(one.input.from) ?? Infinity) + 1_000) {
+          unpaired.push([said, turn]);
+        }
+        assert.ok(one.cause === 0 || !taken.has(one.cause), `${said} is sent once and comes twice`);
+        taken.add(one.cause);
+      }
+    }
+  }
+  const early = unpaired.filter(([said, turn]) => (firstSent.get(said) ?? -1) > turn);
+  assert.deepEqual(early, []);
+  return taken.size;
+}
+
+function saidOf(from: number, to: number, message: object): string {
+  const entries = "entries" in message && Boolean(message.entries);
+  const fields = Object.entries({ ...message, entries }).sort(([a], [b]) => a.localeCompare(b));
+  return JSON.stringify([from, to, fields]);
+}
+
+/** Each node that runs in the end stands as its last turns say. */
+function checkEnd(turns: readonly IncidentTurn[], { cluster }: RecordedSeed): void {
+  for (const { id, running } of cluster.nodes) {
+    if (running === null) continue;
+    // Of its data directories the one that it runs on has come furthest.
+    const indexOf = ({ happenings }: IncidentTurn) =>
+      Math.max(0, ...happenings.map((one) => one.type === "effects" ? one.commitIndex : 0));
+    const { track } = turns.filter(({ nodeId }) => nodeId === id)
+      .reduce((best, turn) => indexOf(turn) >= indexOf(best) ? turn : best);
+    const own = turns.filter((turn) => turn.track === track).flatMap((turn) => turn.happenings);
+    const { role, term } = own.findLast((one) => one.type === "role")!;
+    const { commitIndex, lastIndex } = own.findLast((one) => one.type === "effects")!;
+    const status = running.status();
+    assert.deepEqual([role === "leader", term], [status.role === "leader", status.term]);
+    // Leases may let a leader append by itself.
+    assert.ok(Math.max(status.commitIndex - commitIndex, status.lastIndex - lastIndex) <= 1);
+  }
+}
+
+/** Sets of recordings that can be joined. */
+class Groups {
+  readonly #parents = new Map<number, number>();
+
+  rootOf(run: number): number {
+    const parent = this.#parents.get(run) ?? run;
+    return parent === run ? run : this.rootOf(parent);
+  }
+
+  join(one: number, other: number): void {
+    this.#parents.set(this.rootOf(one), this.rootOf(other));
+  }
+}
+
+/**
+ * For each turn, a number that is equal for all turns whose distance in time the incident must show.
+ *
+ * Dated messages in both directions link two recordings. Messages in one direction do not, because
+ * a partition may have delayed them. The wall clock of a node links its recordings across a gap,
+ * but only if the clock was not stepped and no dated messages connect them.
+ */
+function linkedGroupsOf(turns: readonly IncidentTurn[], durationMs: number): number[] {
+  const [linked, connected] = [new Groups(), new Groups()];
+  const directions = new Set<string>();
+  const gaps: [before: number, after: number][] = [];
+  const senders: number[] = [];
+  const tracks = new Map<number, { run: number; wallMs: number; hasEnded: boolean }>();
+  const runs = turns.map(({ track, happenings }, turn) => {
+    const before = tracks.get(track);
+    const run = before?.hasEnded === false ? before.run : turn;
+    let wallMs = before?.wallMs ?? NaN;
+    for (const one of happenings) {
+      if (one.type === "begin" || one.type === "clock") {
+        const isStepped = one.wallMs < wallMs || one.wallMs > wallMs + durationMs;
+        if (one.type === "begin" && before !== undefined && !isStepped) {
+          gaps.push([before.run, run]);
+        }
+        wallMs = one.wallMs;
+      } else if (one.type === "send") senders[one.number] = run;
+      else if (one.type === "input" && one.input.type === "message" && one.cause !== 0) {
+        if (!isDatedMessage(one.input.message)) continue;
+        const sender = senders[one.cause]!;
+        connected.join(run, sender);
+        directions.add(`${sender}>${run}`);
+        if (directions.has(`${run}>${sender}`)) linked.join(run, sender);
+      }
+    }
+    tracks.set(track, { run, wallMs, hasEnded: happenings.at(-1)!.type === "end" });
+    return run;
+  });
+  for (const [before, after] of gaps) {
+    if (connected.rootOf(before) !== connected.rootOf(after)) linked.join(before, after);
+  }
+  return runs.map((run) => linked.rootOf(run));
+}
+
+/** The largest error, in milliseconds, in the time between two elections of linked recordings. */
+function worstErrorMs(turns: readonly IncidentTurn[], { report }: RecordedSeed): number {
+  const groups = linkedGroupsOf(turns, report.virtualMs);
+  const errors = new Map<number, number[]>();
+  for (const [turn, { nodeId, atMs, happenings }] of turns.entries()) {
+    for (const one of happenings) {
+      if (one.type !== "role" || one.role !== "leader" || happenings[0]!.type === "begin") continue;
+      const text = `node ${nodeId} is leader of term ${one.term}`;
+      const real = report.timeline.find((entry) => entry.text === text);
+      // A leader that upgrades the format waits for its disk before the simulator is notified.
+      const waits = happenings.some(({ type }) => type === "members");
+      if (real === undefined || waits) continue;
+      errors.set(groups[turn]!, [...errors.get(groups[turn]!) ?? [], atMs - real.atMs]);
+    }
+  }
+  return Math.max(0, ...[...errors.values()].map((own) => Math.max(...own) - Math.min(...own)));
+}
+
+describe("an incident of the simulator", () => {
+  for (const seed of seedsOf(INCIDENT_SEEDS)) {
+    it(`plays to the same states, in a causal order: seed ${seed}`, async () => {
+      const faults = seed % 3 === 0 ? {} : { kinds: KINDS, nodeCount: seed % 3 === 1 ? 3 : 5 };
+      const options = { seed, durationMs: 15_000, witness: seed % 5 === 0, ...faults };
+      const recorded = await recordSeed(options, BLACK_BOX_BYTES_MIN);
+      for (const boxes of [recorded.boxes, withGaps(recorded.boxes)]) {
+        const isWhole = boxes === recorded.boxes;
+        if (!isWhole && boxes.every(({ pages }) => findStretches(pages).stretches.length === 0)) {
+          continue;
+        }
+        const { bytes, header } = await makeIncident(boxes);
+        const { findings, inputsCount } = await replayIncident(bytes);
+        assert.deepEqual(findings, []);
+        const turns = await turnsOf(bytes);
+        const pairsCount = checkOrder(turns);
+        if (!isWhole) continue;
+        assert.ok(inputsCount > 100 && (pairsCount > 20 || header.tracks.length === 1));
+        checkEnd(turns, recorded);
+        if (seed % 3 === 0) continue;
+        const errorMs = worstErrorMs(turns, recorded);
+        assert.ok(errorMs < recorded.report.plan.heartbeatMs, `elections are off by ${errorMs} ms`);
+      }
+    });
+  }
+});

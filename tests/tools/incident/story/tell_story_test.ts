@@ -1,0 +1,245 @@
+/** The story of an incident names the fault that was made, and its node, and no other. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { gunzipSync } from "node:zlib";
+import { BadDataError } from "../../../../src/base/errors.ts";
+import {
+  type OutageCause,
+  type Story,
+  WEIGHTS,
+} from "../../../../src/tools/incident/story/story.ts";
+import { Thinned } from "../../../../src/tools/incident/story/thinned.ts";
+import { machineName } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { sliceOf } from "../../../kit/slice.ts";
+import { killedLeaderFile, storyOf, StoryWorld } from "./story_world.ts";
+
+interface Case {
+  readonly name: string;
+  /** Does harm; node 1 leads. */
+  readonly harm: (world: StoryWorld) => Promise<unknown> | unknown;
+  /** Node 1 has no recording. */
+  readonly lacksFirst?: true;
+  /** The kind and the nodes of each fault. */
+  readonly faults: readonly string[];
+  /** The cause of the outage, or null if there is none. The default is `leader_lost`. */
+  readonly cause?: OutageCause | null;
+  /** What its one episode says, in this order. */
+  readonly says: readonly RegExp[];
+}
+
+async function cut(world: StoryWorld, bothWays: boolean): Promise<void> {
+  const selection = { from: [2, 3].map(machineName), to: [machineName(1)], bothWays };
+  world.world.network.cut(selection);
+  await world.write(4_000);
+  world.world.network.mend(selection);
+}
+
+const cases: readonly Case[] = [{
+  name: "a killed leader",
+  async harm(world) {
+    world.cluster.crash(world.first, "kill");
+    await world.write(1_000);
+    world.cluster.start(world.first);
+  },
+  faults: ["ended 1"],
+  says: [
+    /^Writes were interrupted for .* ms: node 1, the leader, was down\.$/,
+    /^The process of node 1, the leader, ended without a clean .* restarted 1\.0 s later/,
+    /term 3 because the process of its leader, node 1, had ended\. It became .* the vote of node/,
+    /^Writes resumed with node \d as the leader/,
+  ],
+}, {
+  name: "a killed leader of which there is no recording",
+  harm: (world) => world.cluster.crash(world.first, "kill"),
+  lacksFirst: true,
+  faults: ["ended 1"],
+  says: [/^The process of node 1, the leader, ended: .* not show whether it was stopped or killed/],
+}, {
+  name: "a leader that is cut off",
+  harm: (world) => cut(world, true),
+  faults: ["cut_off 1"],
+  says: [
+    /^Writes were unavailable for 1\.\d s: node 1, the leader, was cut off/,
+    /^Node 1, the leader, was cut off from nodes 2 and 3 for [45]\.\d s, in both directions/,
+    /because it had no message from its leader, node 1, for 1\.\d s/,
+  ],
+}, {
+  name: "a leader that hears nobody",
+  harm: (world) => cut(world, false),
+  faults: ["one_way 1"],
+  says: [
+    /one direction only: no message from nodes 2 and 3 reached node 1/,
+    /no majority had responded/,
+  ],
+}, {
+  name: "both causes where a leader that is cut off has no recording",
+  harm: (world) => cut(world, true),
+  lacksFirst: true,
+  faults: ["silent 1"],
+  says: [
+    /^Node 1, the leader, became unreachable\. .* its machine, .* or the network.* reachable again/,
+  ],
+}, {
+  name: "a leader that stands still, and not the network",
+  async harm(world) {
+    const { process } = world.first.machine.runtime!;
+    process.pause();
+    await world.pass(3_000);
+    process.resume();
+  },
+  faults: ["stood_still 1"],
+  says: [/^Node 1, the leader, was paused for 3\.\d s/, /had no message from its leader/],
+}, {
+  name: "a stalled disk",
+  async harm(world) {
+    world.first.machine.disk.stall(3_000);
+    await world.write(2_000);
+  },
+  faults: ["disk_stalled 1"],
+  says: [
+    /^Writes were unavailable for 2\.\d s: node 1, the leader, had a stalled disk/,
+    /^The disk of node 1, the leader, stalled: a sync took 3\.0 s/,
+    /because it could not sync/,
+  ],
+}, {
+  name: "a full disk",
+  async harm(world) {
+    const { disk } = world.first.machine;
+    disk.faults.capacityBytes = disk.usedBytes;
+    await world.write(2_000, 30_000);
+    disk.faults.capacityBytes = Infinity;
+    await world.write(2_000);
+  },
+  faults: ["disk_full 1"],
+  says: [
+    /^The disk of node 1, the leader, was full\. .* store entries again/,
+    /transferred .* its disk was full/,
+  ],
+}, {
+  name: "a clock that is set",
+  harm: (world) => world.other.machine.clock.stepWall(-600_000),
+  faults: ["clock_jump 2"],
+  cause: null,
+  says: [/no interruption of writes/, /^The clock of node 2 jumped back by 10 min/],
+}, {
+  name: "a transfer, as no fault",
+  harm: (world) => world.result(world.first.running!.raft.transferLeadership(3)),
+  faults: [],
+  cause: "leadership_transfer",
+  says: [/^Node 1 transferred leadership to node 3 because .* requested/, /^Node 3 started an/],
+}, {
+  name: "a clean stop, as no fault",
+  harm: (world) => world.result(world.first.running!.stop({ handOver: true })),
+  faults: [],
+  cause: "leadership_transfer",
+  says: [/because it was about to stop/, /^Node 1 shut down cleanly/],
+}];
+
+function faultsOf({ moments }: Story): string[] {
+  return moments.filter(({ weight }) => weight === WEIGHTS.fault)
+    .map(({ kind, nodes }) => `${kind} ${nodes}`);
+}
+
+const killed = gunzipSync(await killedLeaderFile()).toString();
+const storyOfText = (text: string): Promise<Story> => storyOf(new TextEncoder().encode(text));
+
+describe("tellStory", () => {
+  for (
+    const { name, harm, lacksFirst, faults, cause = "leader_lost", says } of sliceOf(cases, {
+      oneIn: 5,
+    })
+  ) {
+    it(`names ${name}`, async () => {
+      const world = await StoryWorld.open();
+      assert.equal(world.first.id, 1);
+      await harm(world);
+      await world.write(2_500);
+      const story = await storyOf(await world.save(lacksFirst ? [world.first] : []));
+      const told = JSON.stringify(story.episodes, null, 1);
+      assert.deepEqual(faultsOf(story), faults, told);
+      assert.equal(story.episodes.length, 1, told);
+      const { sentences, gist, weight } = story.episodes[0]!;
+      assert.equal(weight >= WEIGHTS.trouble, faults.length > 0);
+      assert.ok(story.verdict.includes(gist), story.verdict);
+      const causes = story.outages.map(({ cause }) => cause);
+      assert.deepEqual(causes, cause === null ? [] : [cause], told);
+      const places = says.map((wanted) => sentences.findIndex((one) => wanted.test(one)));
+      assert.ok(places.every((place, at) => place > (places[at - 1] ?? -1)), `${places} ${told}`);
+      assert.equal(story.limits.some((one) => /no recording of node 1/.test(one)), !!lacksFirst);
+    });
+  }
+
+  it("keeps a handover apart from what happens some seconds later", async () => {
+    const world = await StoryWorld.open();
+    await world.result(world.first.running!.raft.transferLeadership(world.other.id));
+    await world.write(2_000);
+    await world.result(world.other.running!.raft.transferLeadership(world.first.id));
+    await world.write(1_000);
+    assert.equal((await storyOf(await world.save())).episodes.length, 2);
+  });
+
+  it("says that a calm cluster was calm, from its first start to its end", async () => {
+    const story = await storyOf(await (await StoryWorld.open()).save());
+    assert.match(
+      story.verdict,
+      /no interruption of writes\. .* first start\. Node 1 was the leader/,
+    );
+    assert.deepEqual(story.episodes, []);
+    assert.deepEqual(story.messages.filter(([, , , , fate]) => fate === "lost"), []);
+  });
+
+  it("takes a gap of hours for no fault", async () => {
+    const [header, ...lines] = gunzipSync(await (await StoryWorld.open()).save()).toString()
+      .trim().split("\n").map((line) => JSON.parse(line));
+    // The same again, from a checkpoint, behind the election.
+    const begins = lines.filter(([, , stored]) => stored[0].type === "begin")
+      .map((
+        [track, , [{ options: _, wallMs, ...begin }]],
+      ) => [track, 1e7, [{ ...begin, wallMs: wallMs + 1e7, checkpoint: {} }]]);
+    const later = lines.filter(([, atMs]) => atMs > 500)
+      .map(([track, atMs, ...rest]) => [track, atMs - 500 + 1e7, ...rest]);
+    const all = [...lines, ...begins, ...later];
+    const file = [{ ...header, turnsCount: all.length }, ...all].map((one) => JSON.stringify(one));
+    const story = await storyOfText(file.join("\n"));
+    assert.deepEqual(story.episodes, []);
+    assert.deepEqual(story.limits, ["No node recorded events for 2.8 h in total, in 1 gap."]);
+  });
+
+  it("tells a story or says what is damaged, whichever field is wrong", async () => {
+    const firsts = new Map(
+      [...killed.matchAll(/"(\w+)":/g)].toReversed().map((one) => [one[1], one]),
+    );
+    const harms = [...firsts.values()].flatMap((field) =>
+      ["null", '"<b>"', "[{}]"].map((value) => ({ field, value }))
+    );
+    for (const { field: { 0: name, index }, value } of sliceOf(harms, { oneIn: 29 })) {
+      const text = `${killed.slice(0, index)}${name}${value},"was":${
+        killed.slice(index + name.length)
+      }`;
+      await storyOfText(text).then(
+        (story) => assert.doesNotMatch(JSON.stringify(story), /<b>|NaN|undefined|object/, name),
+        (error) => assert.ok(error instanceof BadDataError, `${name}${value}: ${error.stack}`),
+      );
+    }
+  });
+
+  it("lets no name hold what a terminal would obey", async () => {
+    const story = await storyOfText(killed.replace("{", '{"names":{"1":"a\\u001b[2J:1","2":7},'));
+    assert.deepEqual(story.nodes.map(({ name }) => name), ["a?[2J:1", "", ""]);
+  });
+});
+
+describe("Thinned", () => {
+  it("keeps all around a mark and all without a sort, and of the rest some everywhere", () => {
+    const thinned = new Thinned<number>(1_000);
+    for (let atMs = 0; atMs < 30_000; atMs += 1) {
+      if (atMs === 7_000) thinned.mark();
+      thinned.add(atMs, atMs, atMs === 20_001 ? null : "calm");
+    }
+    const kept = thinned.take();
+    assert.ok(kept.length <= 1_000, `${kept.length}`);
+    assert.equal(kept.filter((atMs) => Math.abs(atMs - 7_000) <= 200).length, 401);
+    assert.ok(kept.includes(20_001));
+    assert.ok(kept.every((atMs, place) => (kept[place + 1] ?? 30_000) - atMs <= 2_048));
+  });
+});

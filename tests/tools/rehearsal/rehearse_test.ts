@@ -1,0 +1,295 @@
+/** Rehearsals of releases with planted faults, and of those without. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import Accounts from "../../../examples/accounts.ts";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { makeRequestId } from "../../../src/core/state_machine/exactly_once/command_id.ts";
+import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { rehearse } from "../../../src/tools/testing/mod.ts";
+import { ScriptedCluster } from "../../client/scripted_node.ts";
+import { release } from "../../server/node/release_world.ts";
+import { encode, PLANTED, type Release, shop } from "./shop.ts";
+import { CLUSTER, ShopWorld } from "./shop_world.ts";
+
+let traded: Promise<ShopWorld> | undefined;
+
+/** A shop that has had 200 commands, and a snapshot half way. Nobody changes it. */
+function tradedShop(): Promise<ShopWorld> {
+  return traded ??= ShopWorld.opened().then(async (world) => {
+    await world.trade(100);
+    await world.snapshot();
+    await world.trade(100);
+    return world;
+  });
+}
+
+const of = (next: Release) => ({ createMachine: () => shop(next) });
+
+describe("rehearse", () => {
+  for (const [name, { check, isOwn, faulty, twin }] of Object.entries(PLANTED)) {
+    it(`finds ${name}, and passes its twin`, async () => {
+      const world = await tradedShop();
+      const { ok, faults } = await world.rehearse(of(faulty));
+      assert.equal(ok, false);
+      const alone = await world.rehearse({ ...of(faulty), createOldMachine: undefined });
+      assert.equal(alone.ok, !isOwn);
+      const found = (isOwn ? alone.faults : faults).map((fault) => fault.check);
+      assert.ok(found.includes(check), JSON.stringify(faults));
+      assert.deepEqual((await world.rehearse(of(twin))).faults, []);
+    });
+  }
+
+  it("names the first command with another answer, and both answers", async () => {
+    const world = await tradedShop();
+    const report = await world.rehearse(of({ wins: () => false, isOver: () => false }));
+    const [{ command, expected, found, version } = {}] = report.faults;
+    assert.deepEqual([command, expected, found, version], ["draw", "true", "false", 1]);
+    assert.deepEqual([report.commands, report.snapshotIndex, report.sentBy], [200, 0, null]);
+  });
+
+  it("blames no check for what another one has found", async () => {
+    const world = await tradedShop();
+    const checksOf = async (name: string) =>
+      (await world.rehearse(of(PLANTED[name]!.faulty))).faults.map(({ check }) => check);
+    assert.deepEqual(await checksOf("a throw"), ["throws"]);
+    assert.deepEqual(await checksOf("a new form of snapshot before its version"), ["way_back"]);
+  });
+
+  it("names the very command behind which the states differ", async () => {
+    const world = await tradedShop();
+    let index = 0;
+    const stocked: Release["stocked"] = (count, told) => {
+      if (told.index >= 140) index ||= told.index;
+      return told.index === index ? count + 1 : count;
+    };
+    const { faults } = await world.rehearse({ ...of({ stocked }), queries: [encode("none")] });
+    const fault = faults.find(({ message }) => /a different snapshot/.test(message));
+    assert.equal(fault?.index, index);
+    assert.match(fault.command!, /^stock item\d+ 3$/);
+  });
+
+  it("counts the other answers of the next version, and spares it what it refuses", async () => {
+    const world = await tradedShop();
+    const { ok, next } = await world.rehearse({
+      createMachine: () => ({
+        ...shop({ newest: 2, audit: (_, { version }) => assert.equal(version, 1) }),
+        refusal: (command) => String(command) === String(encode("audit")) ? "No more" : null,
+      }),
+    });
+    assert.deepEqual([ok, next?.version, next?.changedAnswers], [true, 2, 2]);
+    assert.equal(next?.firstChange?.found, "(refused: No more)");
+  });
+
+  it("warns of another order and of a clock, where nothing comes of them", async () => {
+    const world = await tradedShop();
+    const { twin } = PLANTED["the order of keys, which a snapshot changes"]!;
+    const { warnings } = await world.rehearse(of({ ...twin, isOver: () => Date.now() > 0 }));
+    assert.match(warnings[0]!.message, /only the order of its content differs/);
+    assert.match(warnings[1]!.message, /reads the clock/);
+    assert.deepEqual((await world.rehearse()).warnings, []);
+  });
+
+  it("takes an order that chance has made for a fault", async () => {
+    const world = await tradedShop();
+    const audit: Release["audit"] = (state) => {
+      if (Math.random() < 0.5) state.items = new Map([...state.items].reverse());
+    };
+    const { faults } = await world.rehearse({ ...of({ audit }), createOldMachine: undefined });
+    assert.deepEqual(faults.map(({ check }) => check), ["deterministic"]);
+  });
+
+  it("finds a restoreSnapshot that keeps some of the state which it is to replace", async () => {
+    const world = await tradedShop();
+    const createMachine = () => {
+      let kept = 0;
+      return shop({
+        read: (saved) => ({ items: new Map(saved.items), orders: kept += saved.orders }),
+      });
+    };
+    const { faults } = await world.rehearse({ createMachine });
+    assert.deepEqual([...new Set(faults.map(({ check }) => check))], ["round_trip"]);
+  });
+
+  it("warns where the new code would not let in what the cluster has taken", async () => {
+    const world = await tradedShop();
+    const isDraw = (command: Uint8Array) => String(command) === String(encode("draw"));
+    const ways = [
+      { refusal: (command: Uint8Array) => isDraw(command) ? "No more" : null },
+      { versionOf: (command: Uint8Array) => isDraw(command) ? 2 : 1 },
+    ];
+    for (const way of ways) {
+      const createMachine = () => ({ ...shop({ newest: 2 }), ...way });
+      const { ok, warnings: [warning] } = await world.rehearse({ createMachine });
+      assert.deepEqual([ok, warning?.command], [true, "draw"]);
+      assert.match(warning!.message, /would reject a command that the cluster accepted/);
+    }
+  });
+
+  it("takes one machine for all runs, and leaves Date and Math.random as they were", async () => {
+    const before = [Date, Date.now, Math.random, performance.now, new Date().constructor];
+    const machine = shop();
+    const world = await tradedShop();
+    assert.deepEqual((await world.rehearse({ createMachine: () => machine })).faults, []);
+    assert.deepEqual(
+      [Date, Date.now, Math.random, performance.now, new Date().constructor],
+      before,
+    );
+  });
+
+  it("finds no fault in the key-value store, whose keys expire by ticks", async () => {
+    const make = () => new KeyValueStore();
+    const world = await ShopWorld.opened({}, make());
+    const { client } = world.node(1).raft!;
+    const store = new KeyValueClient(client);
+    for (let count = 0; count < 20; count += 1) {
+      const lifetime = { type: "ttl", ttlMs: 1_000 + count } as const;
+      await world.result(store.put(`key${count * 7 % 11}`, "value", { lifetime }));
+    }
+    await world.pass(3_000);
+    const report = await world.rehearse({ createMachine: make, createOldMachine: make });
+    assert.deepEqual([report.faults, report.warnings, report.ticks > 0], [[], [], true]);
+  });
+
+  it("applies a command once that was sent twice", async () => {
+    const make = () => new Accounts();
+    const world = await ShopWorld.opened({}, make());
+    const { client } = world.node(1).raft!;
+    const commandId = makeRequestId(1, new Uint8Array(10));
+    for (const _ of [1, 2]) await world.result(client.propose(encode("0 ann 10"), { commandId }));
+    const createOldMachine = () => {
+      const machine = make();
+      const apply = machine.apply.bind(machine);
+      let count = 0;
+      return Object.assign(machine, {
+        apply: (command: Uint8Array) => (count += 1) > 1 ? encode("twice") : apply(command),
+      });
+    };
+    const report = await world.rehearse({ createMachine: make, createOldMachine });
+    assert.deepEqual([report.faults, report.commands], [[], 2]);
+  });
+
+  it("follows a raise in the log, and begins where the code has the rules", async () => {
+    const world = await ShopWorld.opened({}, release(1, 1));
+    await world.send(50);
+    await world.deploy(1, release(1, 2));
+    await world.send(50);
+    const run = (oldest: number, newest = 2, oldNewest = 2) =>
+      world.rehearse({
+        createMachine: () => release(oldest, newest),
+        createOldMachine: () => release(1, oldNewest),
+      });
+    const { ok, version, commands, next } = await run(1);
+    assert.deepEqual([ok, version, commands, next], [true, 2, 2, null]);
+    assert.match((await run(2)).faults[0]!.message, /supports version 2, but not version 1/);
+    assert.match((await run(1, 1)).faults[0]!.message, /supports version 1, but not version 2/);
+    await assert.rejects(
+      run(1, 2, 1),
+      /old code .*: it supports version 1, but the active version is 2/,
+    );
+    const index = await world.snapshot();
+    await world.send(50);
+    const later = await run(2, 3);
+    assert.deepEqual([later.faults, later.snapshotIndex, later.commands], [[], index, 1]);
+  });
+
+  it("tries the snapshot of a backup, and says that it holds no commands", async () => {
+    const world = await tradedShop();
+    const [name] = world.node(1).machine.disk.list("/data/snapshots");
+    const backupPath = `/data/snapshots/${name}`;
+    const good = await world.rehearse({ backupPath });
+    assert.deepEqual([good.ok, good.commands], [true, 0]);
+    assert.match(good.notes[0]!, /^No commands were replayed/);
+    const { faulty } = PLANTED["a reader of the new form alone"]!;
+    assert.equal((await world.rehearse({ backupPath, ...of(faulty) })).ok, false);
+  });
+
+  it("reads the same of a running cluster, and writes nothing there", async () => {
+    const world = await tradedShop();
+    const { disk } = world.node(1).machine;
+    const files = () =>
+      ["log", "snapshots"].flatMap((folder) =>
+        disk.list(`/data/${folder}`).map((name) => [name, disk.content(`/data/${folder}/${name}`)])
+      );
+    const before = structuredClone(files());
+    const next = of({ lack: () => "none left" });
+    const { faults, commands, sentBy } = await world.rehearse({ cluster: CLUSTER, ...next });
+    assert.deepEqual([faults, commands], [(await world.rehearse(next)).faults, 200]);
+    assert.ok(sentBy !== null && sentBy.first <= sentBy.last);
+    assert.deepEqual(files(), before);
+  });
+
+  it("says that the nodes are too old to hand out entries", async () => {
+    const cluster = await ScriptedCluster.start(2);
+    for (const node of cluster.nodes) node.helloReply = { protocol: 6 };
+    const { endpoints, runtime } = cluster;
+    const asked = rehearse({ createMachine: () => shop(), cluster: { endpoints }, runtime });
+    assert.match((await cluster.rejection(asked)).message, /run an older release/);
+  });
+
+  it("refuses options that cannot be meant", async () => {
+    const createMachine = () => shop();
+    await assert.rejects(
+      rehearse({ createMachine }),
+      /no data source: expected exactly one of dataPath/,
+    );
+    await assert.rejects(rehearse({ createMachine, old: 1 } as never), /Unknown option "old"/);
+    await assert.rejects(rehearse({ createMachine: shop() } as never), /expected a function/);
+  });
+});
+
+describe("rehearsalBytes", () => {
+  const SEGMENT_BYTES = 64 * 1024;
+  const snapshotsOf = (world: ShopWorld) => world.node(1).machine.disk.list("/data/snapshots");
+
+  /** Each round fills about one file of the log. */
+  async function rounds(world: ShopWorld, count: number): Promise<void> {
+    for (let round = 0; round < count; round += 1) {
+      await world.trade(10, `  ${"x".repeat(SEGMENT_BYTES / 11)}`);
+      await world.snapshot();
+    }
+  }
+
+  it("keeps older snapshots and their log within the bound, and nothing without it", async () => {
+    const rehearsalBytes = 7 * SEGMENT_BYTES;
+    const world = await ShopWorld.opened({ rehearsalBytes });
+    const { disk } = world.node(1).machine;
+    await rounds(world, 8);
+    for (let round = 0; round < 4; round += 1) {
+      await rounds(world, 1);
+      const { ok, commands, snapshotIndex } = await world.rehearse();
+      assert.ok(ok && snapshotIndex > 0 && commands >= 30, `${commands} from ${snapshotIndex}`);
+      assert.ok(disk.list("/data/log").length <= 8 && snapshotsOf(world).length <= 4);
+    }
+    const { commands } = await world.rehearse();
+    await world.deploy(1, shop(), { rehearsalBytes });
+    assert.equal((await world.rehearse({ cluster: CLUSTER })).commands, commands);
+    await world.deploy(1, shop());
+    await rounds(world, 1);
+    assert.deepEqual([snapshotsOf(world).length, (await world.rehearse()).commands], [1, 0]);
+  });
+
+  it("gives way where the disk runs short", async () => {
+    const world = await ShopWorld.opened({ rehearsalBytes: 2 ** 30 });
+    const { disk } = world.node(1).machine;
+    await rounds(world, 4);
+    assert.equal((await world.rehearse()).commands, 40);
+    disk.faults.capacityBytes = disk.usedBytes + 4 * SEGMENT_BYTES;
+    await rounds(world, 1);
+    assert.deepEqual([snapshotsOf(world).length, (await world.rehearse()).commands], [1, 0]);
+  });
+
+  it("sends the snapshot to a node that joins, which needs no older rules", async () => {
+    const way = { rehearsalBytes: 2 ** 30 };
+    const world = await ShopWorld.opened(way);
+    await rounds(world, 3);
+    await world.deploy(2, shop());
+    assert.equal(world.node(2).machine.disk.list("/data/snapshots").length, 1);
+    await world.deploy(1, shop({ newest: 2 }), way);
+    await world.deploy(2, shop({ newest: 2 }));
+    await world.snapshot();
+    assert.equal(world.node(1).raft!.status().machine?.needed, 2);
+    const last = { ...shop(), machineVersions: { oldest: 2, newest: 2 } };
+    await world.deploy(1, last, way);
+    assert.equal(world.node(1).ended, null);
+  });
+});

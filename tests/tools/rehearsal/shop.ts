@@ -1,0 +1,205 @@
+/** A shop, and releases of it with one fault each, or with the same change done right. */
+import { joinChunks, type VersionedStateMachine } from "../../../mod.ts";
+import type { RehearsalCheck } from "../../../src/tools/testing/mod.ts";
+
+export const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
+const decode = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
+
+interface Item {
+  count: number;
+  soldAtMs: number;
+}
+
+interface State {
+  items: Map<string, Item>;
+  orders: number;
+  prices?: Record<string, number> | undefined;
+}
+
+interface Told {
+  readonly index: number;
+  readonly logTimeMs: number;
+  readonly version: number;
+}
+
+/** Time passes where a machine says so. */
+export const clock = { ms: 0, nowMs: (): number => clock.ms };
+
+/** What a release may do in another way. */
+const RELEASED = {
+  newest: 1,
+  soldAtMs: ({ logTimeMs }: Told): number => logTimeMs,
+  isOver: (_endMs: number, _: Told): boolean => true,
+  wins: ({ index }: Told): boolean => index % 2 === 0,
+  names: (state: State): string[] => [...state.items.keys()].sort((a, b) => a < b ? -1 : 1),
+  lack: (_: Told): string => "sold out",
+  stocked: (count: number, _: Told): number => count,
+  audit: (_state: State, _: Told): void => {},
+  upgrade: (_state: State): void => {},
+  write: ({ items, ...rest }: State, _version: number): unknown => ({ items: [...items], ...rest }),
+  // deno-lint-ignore no-explicit-any
+  read: (saved: any, _version: number): State => ({ ...saved, items: new Map(saved.items) }),
+  isDrawnLate: false,
+};
+
+export type Release = Partial<typeof RELEASED>;
+
+export function shop(release: Release = {}): VersionedStateMachine {
+  const rules = { ...RELEASED, ...release };
+  let state: State = { items: new Map(), orders: 0 };
+  const answer = (command: string, told: Told): unknown => {
+    const [verb, name = "", count] = command.split(" ");
+    const item = state.items.get(name) ?? { count: 0, soldAtMs: 0 };
+    if (verb === "list") return rules.names(state).join();
+    if (verb === "draw") return rules.wins(told);
+    if (verb === "offer") return rules.isOver(Number(name), told);
+    if (verb === "audit") return rules.audit(state, told) ?? "audited";
+    state.items.set(name, item);
+    if (verb === "stock") {
+      item.count += rules.stocked(Number(count), told);
+      return "stocked";
+    }
+    if (item.count === 0) return rules.lack(told);
+    item.count -= 1;
+    item.soldAtMs = rules.soldAtMs(told);
+    return state.orders += 1;
+  };
+  return {
+    machineVersions: { oldest: 1, newest: rules.newest },
+    apply: (command, told) => encode(String(answer(decode(command), told))),
+    query: (name) => encode(JSON.stringify(state.items.get(decode(name)) ?? null)),
+    upgrade: () => rules.upgrade(state),
+    *takeSnapshot({ version }) {
+      if (rules.isDrawnLate) yield encode(" ");
+      yield encode(JSON.stringify(rules.write(state, version)));
+    },
+    async restoreSnapshot(chunks, { version }) {
+      state = rules.read(JSON.parse(decode(await joinChunks(chunks))), version);
+    },
+  };
+}
+
+/** What its customers do; some things happen once in each hundred commands. */
+export function commandAt(number: number): string {
+  const rare = { 37: "draw", 53: "audit", 61: "sell nothing", 71: "offer 1500000000000" };
+  const name = `item${number * 7 % 13}`;
+  return rare[number % 100 as 37] ??
+    (number % 10 === 9 ? "list" : number % 3 === 0 ? `stock ${name} 3` : `sell ${name}`);
+}
+
+const byName = (state: State) => [...state.items].sort(([a], [b]) => a < b ? -1 : 1);
+const spend = (ms: number) => (): void => void (clock.ms += ms);
+const asObject = (state: State) => ({ ...state, items: Object.fromEntries(state.items) });
+const readBoth: typeof RELEASED.read = (saved, version) => {
+  const items = Array.isArray(saved.items) ? saved.items : Object.entries(saved.items);
+  return RELEASED.read({ ...saved, items }, version);
+};
+const priced: Release = {
+  newest: 2,
+  audit: (state, { version }) => void (version >= 2 && state.prices!["item1"]),
+  upgrade: (state) => state.prices = {},
+};
+
+/** A fault, the check that finds it without the code in force too if `isOwn`, and its twin. */
+interface Planted {
+  readonly check: RehearsalCheck;
+  readonly isOwn?: boolean;
+  readonly faulty: Release;
+  readonly twin: Release;
+}
+
+export const PLANTED: Readonly<Record<string, Planted>> = {
+  "the day, where no answer shows it": {
+    check: "deterministic",
+    isOwn: true,
+    faulty: { soldAtMs: () => new Date().setUTCHours(0, 0, 0, 0) },
+    twin: { soldAtMs: ({ logTimeMs }) => new Date(logTimeMs).getTime() },
+  },
+  "the clock, against a date that is long past": {
+    check: "deterministic",
+    isOwn: true,
+    faulty: { isOver: (endMs) => Date.now() > endMs },
+    twin: { isOver: () => Date.now() > 0 },
+  },
+  "a coin that is seldom tossed": {
+    check: "deterministic",
+    isOwn: true,
+    faulty: { wins: () => Math.random() < 0.5 },
+    twin: { wins: (told) => Math.random() >= 0 && RELEASED.wins(told) },
+  },
+  "the order of keys, which a snapshot changes": {
+    check: "round_trip",
+    isOwn: true,
+    faulty: {
+      names: (state) => [...state.items.keys()],
+      write: (state) => ({ ...state, items: byName(state).reverse() }),
+    },
+    twin: { write: (state) => ({ orders: state.orders, items: byName(state).reverse() }) },
+  },
+  "a field that the snapshot lacks": {
+    check: "round_trip",
+    isOwn: true,
+    faulty: {
+      write: ({ items }) => ({ items: [...items] }),
+      read: (saved, version) => RELEASED.read({ orders: 0, ...saved }, version),
+    },
+    twin: { read: (saved, version) => RELEASED.read({ orders: 0, ...saved }, version) },
+  },
+  "a snapshot that shows later commands": {
+    check: "round_trip",
+    isOwn: true,
+    faulty: { isDrawnLate: true },
+    twin: {},
+  },
+  "a changed answer": {
+    check: "same_rules",
+    faulty: { lack: () => "none left" },
+    twin: { newest: 2, lack: ({ version }) => version >= 2 ? "none left" : "sold out" },
+  },
+  "a changed state, which no answer shows": {
+    check: "same_rules",
+    faulty: { soldAtMs: ({ logTimeMs, index }) => logTimeMs + (index > 150 ? 1 : 0) },
+    twin: { newest: 2, soldAtMs: ({ logTimeMs, version }) => logTimeMs + version - 1 },
+  },
+  "a throw": {
+    check: "throws",
+    isOwn: true,
+    faulty: { audit: (state) => void state.prices!["item1"] },
+    twin: { audit: (state) => void state.prices?.["item1"] },
+  },
+  "a reader of the new form alone": {
+    check: "old_snapshot",
+    faulty: {
+      write: asObject,
+      read: (saved) => ({ ...saved, items: new Map(Object.entries(saved.items)) }),
+    },
+    twin: { read: readBoth },
+  },
+  "a new form of snapshot before its version": {
+    check: "way_back",
+    faulty: { write: asObject, read: readBoth },
+    twin: {
+      newest: 2,
+      write: (state, version) => version >= 2 ? asObject(state) : RELEASED.write(state, version),
+      read: readBoth,
+    },
+  },
+  "a command that outlasts a heartbeat": {
+    check: "speed",
+    isOwn: true,
+    faulty: { audit: spend(100) },
+    twin: { audit: spend(5) },
+  },
+  "an upgrade that fails on a state with something in it": {
+    check: "throws",
+    isOwn: true,
+    faulty: { ...priced, upgrade: (state) => state.prices = state.items.size ? undefined : {} },
+    twin: priced,
+  },
+  "a field of the next version that its snapshot lacks": {
+    check: "round_trip",
+    isOwn: true,
+    faulty: { ...priced, write: ({ items, orders }) => ({ items: [...items], orders }) },
+    twin: priced,
+  },
+};

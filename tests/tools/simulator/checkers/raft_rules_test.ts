@@ -1,0 +1,359 @@
+/** What nodes say and commit is held against what they said before, and against what is there. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { AppendEntriesRequest, Message } from "../../../../src/core/consensus/messages.ts";
+import type {
+  ObservedEntry,
+  ObservedLog,
+} from "../../../../src/tools/simulator/checkers/raft_properties.ts";
+import {
+  AcknowledgementRule,
+  checkChange,
+  CommitRule,
+  type ConfigurationAt,
+  DurableCopy,
+  type LeaderCommit,
+  Persistence,
+  PromiseRule,
+  QuorumRule,
+  VoteRule,
+} from "../../../../src/tools/simulator/checkers/raft_rules.ts";
+import type { Member } from "../../../../src/base/types.ts";
+import { appendEntries } from "../../../kit/core_messages.ts";
+
+/** A log with entries of these terms. */
+function logOf(...terms: number[]): ObservedLog {
+  const entries = terms.map((term, i) => ({ index: i + 1, term, payloadHash: "" }));
+  return { lastIncludedIndex: 0, lastIncludedTerm: 0, entries };
+}
+
+function vote(term: number): Message {
+  return { type: "requestVoteResponse", term, voteGranted: true, preVote: false };
+}
+
+function acknowledgement(term: number, matchIndex: number): Message {
+  return {
+    type: "appendEntriesResponse",
+    accepted: true,
+    term,
+    matchIndex,
+    readSequence: 0,
+    session: 0,
+    promiseMs: 0,
+    storageFull: false,
+    ageToken: 0,
+  };
+}
+
+function heartbeat(term: number, leaderCommit: number): AppendEntriesRequest {
+  return appendEntries({ term, leaderCommit });
+}
+
+describe("Persistence", () => {
+  it("accepts a node that finds what it said, or a later term", () => {
+    const check = new Persistence(1);
+    check.onSaid(vote(3), logOf(1), 2);
+    check.onRestored({ currentTerm: 3, votedFor: 2 }, logOf(1));
+    check.onRestored({ currentTerm: 4, votedFor: 0 }, logOf(1));
+  });
+
+  it("finds a vote or a term that was forgotten", () => {
+    const check = new Persistence(1);
+    check.onSaid(vote(3), logOf(1), 2);
+    assert.throws(() => check.onRestored({ currentTerm: 3, votedFor: 0 }, logOf(1)), /vote for 2/);
+    assert.throws(() => check.onRestored({ currentTerm: 2, votedFor: 2 }, logOf(1)), /term 2/);
+    assert.throws(() => check.onSaid(vote(3), logOf(1), 3), /votes for 3 in term 3/);
+  });
+
+  it("finds an acknowledged entry that is gone, unless a leader had it removed", () => {
+    const check = new Persistence(1);
+    const hardState = { currentTerm: 2, votedFor: 0 };
+    check.onSaid(acknowledgement(2, 2), logOf(1, 2, 2), 2);
+    check.onRestored(hardState, logOf(1, 2));
+    assert.throws(() => check.onRestored(hardState, logOf(1)), /acknowledged entry 2 of term 2/);
+    assert.throws(() => check.onRestored(hardState, logOf(1, 1)), /starts with term 1 there/);
+    check.onTruncated(1);
+    check.onRestored(hardState, logOf(1));
+  });
+});
+
+describe("CommitRule", () => {
+  it("accepts what was known at the election, and what ends with the own term", () => {
+    const check = new CommitRule(1);
+    check.onSaid(heartbeat(3, 1), logOf(1, 2, 3));
+    check.onSaid(heartbeat(3, 3), logOf(1, 2, 3));
+  });
+
+  it("finds an entry of an older term that was committed by counting", () => {
+    const check = new CommitRule(1);
+    check.onSaid(heartbeat(3, 1), logOf(1, 2, 3));
+    assert.throws(() => check.onSaid(heartbeat(3, 2), logOf(1, 2, 3)), /which is of term 2/);
+  });
+});
+
+describe("VoteRule", () => {
+  it("trap 5: compares the last terms first, then the indexes", () => {
+    const rule = new VoteRule();
+    rule.onCandidate(1, 4, logOf(1, 2));
+    rule.onVote(2, 1, 4, logOf(1, 1, 1));
+    rule.onVote(2, 1, 4, logOf(1, 2));
+    assert.throws(() => rule.onVote(2, 1, 4, logOf(1, 2, 2)), /ends with entry 3 of term 2/);
+    assert.throws(() => rule.onVote(2, 1, 4, logOf(3)), /votes in term 4 for 1/);
+  });
+
+  it("goes by the snapshot where nothing is behind it", () => {
+    const rule = new VoteRule();
+    rule.onCandidate(1, 4, { lastIncludedIndex: 7, lastIncludedTerm: 3, entries: [] });
+    rule.onVote(2, 1, 4, logOf(1, 3));
+    assert.throws(() => rule.onVote(2, 1, 4, logOf(1, 1, 1, 1, 1, 1, 1, 3)), /entry 8 of term 3/);
+  });
+});
+
+describe("PromiseRule", () => {
+  const round = 5;
+  const request: Message = appendEntries({ term: 2, readSequence: round });
+  const promise: Message = {
+    type: "appendEntriesResponse",
+    accepted: true,
+    term: 2,
+    matchIndex: 0,
+    readSequence: round,
+    session: 0,
+    promiseMs: 200,
+    storageFull: false,
+    ageToken: 0,
+  };
+  const vote: Message = {
+    type: "requestVoteResponse",
+    term: 3,
+    voteGranted: true,
+    preVote: false,
+  };
+  const candidacy = {
+    type: "requestVoteRequest",
+    term: 3,
+    lastLogIndex: 0,
+    lastLogTerm: 0,
+    preVote: false,
+    leadershipTransfer: false,
+  } as const;
+
+  /** Node 2 has promised leader 1, at 1000 ms, to elect nobody for 200 ms. */
+  function promised(): PromiseRule {
+    const rule = new PromiseRule();
+    rule.onSaid({ nodeId: 1, instanceId: "a", message: request, to: 2, nowMs: 1_000 });
+    rule.onSaid({ nodeId: 2, instanceId: "b", message: promise, to: 1, nowMs: 1_120 });
+    return rule;
+  }
+
+  it("trap 42: finds a vote while a promise lasts, counted from when its round was sent", () => {
+    const said = { nodeId: 2, instanceId: "b", message: vote, to: 3 };
+    assert.throws(() => promised().onSaid({ ...said, nowMs: 1_140 }), /for another 10 ms/);
+    promised().onSaid({ ...said, nowMs: 1_200 });
+    promised().onSaid({ ...said, nowMs: 1_140, instanceId: "its successor" });
+  });
+
+  it("finds a node that stands for election itself, unless the leader asked for it", () => {
+    const said = { nodeId: 2, instanceId: "b", to: 3, nowMs: 1_140 };
+    assert.throws(
+      () => promised().onSaid({ ...said, message: candidacy }),
+      /votes for 2 in term 3/,
+    );
+    promised().onSaid({ ...said, message: { ...candidacy, leadershipTransfer: true } });
+  });
+
+  it("accepts a vote for whom the leader asked to stand", () => {
+    const rule = promised();
+    const message = { ...candidacy, leadershipTransfer: true };
+    rule.onSaid({ nodeId: 3, instanceId: "c", message, to: 2, nowMs: 1_130 });
+    rule.onSaid({ nodeId: 2, instanceId: "b", message: vote, to: 3, nowMs: 1_140 });
+  });
+});
+
+describe("AcknowledgementRule", () => {
+  it("trap 16: finds what the leader does not have, or has with another term", () => {
+    const terms = [0, 1, 2, 4];
+    const rule = new AcknowledgementRule();
+    rule.onRole(1, 4, { lastIndex: 3, termAt: (index) => terms[index] ?? null });
+    const said = { nodeId: 2, leaderId: 1, term: 4, index: 2, entryTerm: 2 };
+    rule.onAcknowledged(said);
+    assert.throws(() => rule.onAcknowledged({ ...said, entryTerm: 3 }), /which has term 2 there/);
+    assert.throws(() => rule.onAcknowledged({ ...said, index: 4 }), /which has nothing there/);
+    rule.onAcknowledged({ ...said, term: 3, index: 4 });
+    rule.onRole(1, 0, { lastIndex: 0, termAt: () => null });
+    rule.onAcknowledged({ ...said, index: 4 });
+  });
+});
+
+/** Entries of these terms, from an index on. */
+function entriesOf(firstIndex: number, ...terms: number[]): ObservedEntry[] {
+  return terms.map((term, i) => ({ index: firstIndex + i, term, payloadHash: "" }));
+}
+
+function members(...ids: number[]): Member[] {
+  return ids.map((id) => ({ id, address: `node-${id}:1`, instanceId: `instance ${id}` }));
+}
+
+function configurationAt(
+  index: number,
+  voters: readonly Member[],
+  votersOld: readonly Member[] = [],
+): ConfigurationAt {
+  return {
+    index,
+    configuration: { voters, votersOld, learners: [], promotions: [], drained: [], format: 1 },
+  };
+}
+
+/** A rule for nodes whose logs end with entries of these terms, durably. */
+function ruleOf(logs: Readonly<Record<number, readonly number[]>>): QuorumRule {
+  const rule = new QuorumRule();
+  for (const [id, terms] of Object.entries(logs)) {
+    rule.copyOf(Number(id), `instance ${id}`).found(0, 0, entriesOf(1, ...terms));
+  }
+  return rule;
+}
+
+function commitOf(index: number, term: number, ...all: ConfigurationAt[]): LeaderCommit {
+  return { nodeId: 1, index, term, configurations: { all, before: all.at(-1) ?? null } };
+}
+
+describe("DurableCopy", () => {
+  it("holds what was in the log when a sync began, once it is done", () => {
+    const copy = new DurableCopy();
+    copy.syncBegins(0, entriesOf(1, 1, 1, 2));
+    copy.syncBegins(0, entriesOf(1, 1, 1, 2, 2));
+    assert.equal(copy.holds(1, 1), false);
+    copy.syncCompletes();
+    assert.deepEqual([copy.holds(2, 1), copy.holds(3, 2), copy.holds(4, 2)], [true, true, false]);
+    copy.syncCompletes();
+    assert.equal(copy.holds(4, 2), true);
+  });
+
+  it("trap 25: does not hold what replaces entries whose sync is under way", () => {
+    const copy = new DurableCopy();
+    copy.syncBegins(0, entriesOf(1, 1, 2, 2));
+    copy.truncated(1);
+    copy.syncCompletes();
+    assert.deepEqual([copy.holds(1, 1), copy.holds(3, 2), copy.holds(3, 3)], [true, false, false]);
+    copy.syncBegins(0, entriesOf(1, 1, 3, 3));
+    copy.syncCompletes();
+    assert.equal(copy.holds(3, 3), true);
+  });
+
+  it("holds what a snapshot covers, and after a start what is found", () => {
+    const copy = new DurableCopy();
+    copy.syncBegins(0, entriesOf(1, 1, 1));
+    copy.installed(7);
+    copy.syncCompletes();
+    assert.deepEqual([copy.holds(7, 4), copy.holds(8, 4)], [true, false]);
+    copy.syncBegins(7, entriesOf(8, 4));
+    copy.found(5, 7, entriesOf(6, 4, 4));
+    copy.syncCompletes();
+    assert.deepEqual([copy.holds(7, 4), copy.holds(8, 4)], [true, false]);
+  });
+});
+
+describe("QuorumRule", () => {
+  const three = configurationAt(1, members(1, 2, 3));
+
+  it("accepts a leader with the votes of a majority, of both halves while joint", () => {
+    const rule = new QuorumRule();
+    for (const id of [1, 2]) rule.onVote(`instance ${id}`, { term: 2, candidateId: 1 });
+    rule.onLeader(1, 2, three);
+    const joint = configurationAt(5, members(1, 2), members(1, 3, 4));
+    assert.throws(() => rule.onLeader(1, 2, joint), /without votes of a majority of nodes 1, 3, 4/);
+    assert.throws(() => rule.onLeader(1, 3, three), /term 3 without votes/);
+  });
+
+  it("trap 14: does not count the vote of another data directory", () => {
+    const rule = new QuorumRule();
+    rule.onVote("instance 1", { term: 2, candidateId: 1 });
+    rule.onVote("another 2", { term: 2, candidateId: 1 });
+    assert.throws(() => rule.onLeader(1, 2, three), /without votes/);
+  });
+
+  it("trap 24: finds what a leader commits that is not durable at a majority", () => {
+    const rule = ruleOf({ 1: [1, 2], 2: [1, 2], 3: [1] });
+    rule.onCommit(commitOf(2, 2, three));
+    assert.equal(rule.committedIndex, 2);
+    rule.copyOf(2, "instance 2").syncBegins(0, entriesOf(1, 1, 2, 2));
+    assert.throws(() => rule.onCommit(commitOf(3, 2, three)), /entry 3, which is not durable/);
+  });
+
+  it("finds a quorum whose server does not reach the base of its witness", () => {
+    const pair = { ...three, configuration: { ...three.configuration, witness: 3 } };
+    const rule = ruleOf({ 1: [1, 2, 2, 2], 2: [1, 2] });
+    const witness = rule.copyOf(3, "instance 3");
+    const beginAt = (index: number): void => {
+      witness.found(
+        index,
+        index,
+        [3, 4].slice(index - 2).map((at) => ({ index: at, term: 2, payloadHash: "" })),
+      );
+      witness.base = { index, term: 2 };
+    };
+    beginAt(2);
+    rule.onCommit(commitOf(4, 2, pair));
+    beginAt(3);
+    assert.throws(() => rule.checkNothingLost(), /Nothing lost: nodes 2, 3 .* entry 3 of term 2/);
+    // What its base covers, it does not hold.
+    beginAt(4);
+    assert.throws(() => rule.checkNothingLost(), /Nothing lost: nodes 2, 3 .* entry 4 of term 2/);
+  });
+
+  it("wants both majorities for a joint configuration, and for it itself", () => {
+    const rule = ruleOf({ 1: [1, 2, 2], 2: [1, 2, 2], 3: [1], 4: [1] });
+    const joint = configurationAt(2, members(1, 2), members(1, 2, 3, 4));
+    assert.throws(
+      () => rule.onCommit(commitOf(2, 2, three, joint)),
+      /majority of nodes 1, 2, 3, 4/,
+    );
+    // The leader goes on to the next one at once: that does not excuse it.
+    const commit = commitOf(2, 2, three, joint, configurationAt(3, members(1, 2)));
+    const configurations = { ...commit.configurations, before: joint };
+    assert.throws(() => rule.onCommit({ ...commit, configurations }), /not durable/);
+  });
+
+  it("accepts what was counted before a change that began in the same event", () => {
+    const rule = ruleOf({ 1: [1, 2], 2: [1, 2], 3: [1] });
+    const next = configurationAt(3, members(1, 2, 3, 4), members(1, 2, 3));
+    const commit = commitOf(2, 2, three, next);
+    rule.onCommit({ ...commit, configurations: { ...commit.configurations, before: three } });
+    assert.equal(rule.committedIndex, 2);
+  });
+
+  it("trap 17: finds a follower that commits what no leader has", () => {
+    const rule = ruleOf({ 1: [1, 2], 2: [1, 2], 3: [1] });
+    rule.onCommit(commitOf(2, 2, three));
+    rule.onFollowerCommit(3, 2);
+    assert.throws(() => rule.onFollowerCommit(3, 3), /leaders have committed only up to 2/);
+  });
+});
+
+describe("Configuration rule", () => {
+  const before = configurationAt(1, members(1, 2, 3, 4, 5));
+
+  it("accepts what shares a voter, and a joint configuration in between", () => {
+    const joint = configurationAt(2, members(1, 2), members(1, 2, 3, 4, 5));
+    checkChange(before, joint);
+    checkChange(joint, configurationAt(3, members(1, 2)));
+    checkChange(before, configurationAt(2, members(1, 2, 3, 4)));
+  });
+
+  it("trap 34: finds voters that change at once so that two leaders could be elected", () => {
+    const after = configurationAt(2, members(1, 2, 3));
+    assert.throws(() => checkChange(before, after), /nodes 1, 2, 3 \(index 2\) need not share/);
+  });
+
+  it("trap 14: finds another data directory that votes under an id, or none that does", () => {
+    const [one, two, three] = members(1, 2, 3) as [Member, Member, Member];
+    const of123 = configurationAt(1, [one, two, three]);
+    const to = (instanceId: string) => configurationAt(2, [one, two, { ...three, instanceId }]);
+    assert.throws(() => checkChange(of123, to("other")), /need not share a node/);
+    assert.throws(
+      () => checkChange(of123, to("")),
+      /voter 3 of index 2 is not bound to a data directory/,
+    );
+  });
+});

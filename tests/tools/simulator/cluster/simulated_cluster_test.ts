@@ -1,0 +1,45 @@
+/** What a simulated cluster does about nodes that stop, as operators do it. */
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import { SimulatedCluster } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
+import { till } from "../release_trials.ts";
+
+const WAIT_MS_MAX = 30_000;
+
+it("takes a removed node back although a bit of its old data has rotted", async () => {
+  const world = new SimulatedWorld({ seed: 1 });
+  const cluster = new SimulatedCluster({ world, nodeCount: 3 });
+  const waitUntil = async (until: () => boolean, what: string): Promise<void> => {
+    const { scheduler } = world;
+    await scheduler.run({ untilMs: scheduler.nowMs + WAIT_MS_MAX, until });
+    assert.deepEqual(cluster.defects, []);
+    assert.ok(until(), `in ${WAIT_MS_MAX} ms not: ${what}`);
+  };
+  const node = cluster.nodes.find(({ id }) => id === 3)!;
+  cluster.startAll();
+  const isServed = () => cluster.nodes.every(({ watch }) => watch.lastApplied >= 2);
+  await waitUntil(isServed, "every node has applied what the first leader wrote");
+  cluster.members.takeOut([node.id], "remove");
+  await waitUntil(() => node.removed && !node.up, "node 3 is removed");
+  const { disk } = node.machine;
+  const path = `${node.dataPath}/log/${disk.list(`${node.dataPath}/log`)[0]!}`;
+  const rot = { path, offset: 0, mask: 1, mayHide: false };
+  disk.corrupt(rot);
+  node.rot = rot;
+  assert.equal(cluster.spareCount, -1);
+  cluster.members.takeBack([node.id]);
+  await waitUntil(() => cluster.members.missingCount === 0, "node 3 votes again");
+  assert.ok(node.running !== null);
+  assert.equal(cluster.spareCount, 1);
+});
+
+it("takes a stuck node for a defect, and tells what its machine threw", async () => {
+  const world = new SimulatedWorld({ seed: 1 });
+  const upgrade = () => assert.fail("no such field");
+  const createMachine = () => ({ ...till(1, 2), upgrade });
+  const cluster = new SimulatedCluster({ world, nodeCount: 3, createMachine, mustAgree: true });
+  cluster.startAll();
+  await world.scheduler.run({ untilMs: WAIT_MS_MAX, until: () => cluster.defects.length > 0 });
+  assert.match(String(cluster.defects[0]), /State machine: Node \d is stuck.*no such field/);
+});

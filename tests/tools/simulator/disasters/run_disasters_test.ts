@@ -1,0 +1,26 @@
+/** Disasters from seeds. A failing seed prints its timeline and the command that replays it. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { runDisasters } from "../../../../src/tools/simulator/disasters/run_disasters.ts";
+import { drain } from "../../../kit/microtask_drain.ts";
+import { DISASTER_SEEDS, seedsOf } from "../../../kit/slice.ts";
+
+describe("runDisasters", () => {
+  for (const seed of seedsOf(DISASTER_SEEDS)) {
+    it(`keeps every invariant in seed ${seed}`, async () => {
+      const { result, lines } = (await runDisasters(seed, { drain }))!;
+      const replay = `replay: raft simulate ${result.replay?.join(" ")}`;
+      assert.ok(result.isOk, [replay, ...lines].join("\n"));
+    });
+  }
+
+  for (const seed of seedsOf({ whole: 2, slice: 0 })) {
+    it(`replays seed ${seed} exactly`, async () => {
+      assert.deepEqual(await runDisasters(seed), await runDisasters(seed, { drain }));
+    });
+  }
+
+  it("ends early if it is asked to", async () => {
+    assert.equal(await runDisasters(1, { drain, breathe: () => Promise.resolve(true) }), null);
+  });
+});

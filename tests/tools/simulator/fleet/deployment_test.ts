@@ -1,0 +1,39 @@
+/** Deployments from seeds; one that fails prints what happened, and the command that repeats it. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { runDeployment } from "../../../../src/tools/simulator/fleet/deployment.ts";
+import { drain } from "../../../kit/microtask_drain.ts";
+import { DEPLOYMENT_SEEDS, HASTY_SEEDS, seedsOf } from "../../../kit/slice.ts";
+
+async function passes(seed: number, isHasty: boolean): Promise<void> {
+  const { result, lines } = (await runDeployment({ seed, isHasty }, { drain }))!;
+  assert.ok(
+    result.isOk,
+    [`replay: raft simulate ${result.replay?.join(" ")}`, ...lines].join("\n"),
+  );
+  assert.equal(result.undecidedKeys, 0);
+  const replaced = Object.entries(result.faults).filter(([kind]) => kind.startsWith("replaced_"));
+  assert.ok(replaced.reduce((sum, [, count]) => sum + count, 0) >= 3, "machines were replaced");
+}
+
+describe("runDeployment", () => {
+  for (const seed of seedsOf(DEPLOYMENT_SEEDS)) {
+    it(`replaces every machine and loses nothing in seed ${seed}`, () => passes(seed, false));
+  }
+
+  for (const seed of seedsOf(HASTY_SEEDS)) {
+    it(`stops, and founds nothing, without waiting in seed ${seed}`, () => passes(seed, true));
+  }
+
+  for (const seed of seedsOf({ whole: 2, slice: 0 })) {
+    it(`replays seed ${seed} exactly, also where the engine cannot drain`, async () => {
+      const options = { seed, isHasty: seed === 2 };
+      assert.deepEqual(await runDeployment(options), await runDeployment(options, { drain }));
+    });
+  }
+
+  it("ends early where it is asked to", async () => {
+    const breathe = () => Promise.resolve(true);
+    assert.equal(await runDeployment({ seed: 1, isHasty: false }, { drain, breathe }), null);
+  });
+});

@@ -1,0 +1,104 @@
+/** The releases of an application, and the ways through them that simulated clusters are given. */
+import { joinChunks } from "../../../src/core/state_machine/machine_snapshot.ts";
+import type { StateMachine } from "../../../src/core/state_machine/state_machine.ts";
+import type { VersionedStateMachine } from "../../../src/core/state_machine/versioned_state_machine.ts";
+import type { Prng, StateMachineSimulationOptions } from "../../../src/tools/testing/mod.ts";
+
+const encode = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value));
+const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
+
+/** The version that brought each command that is no number. */
+const SINCE: Readonly<Record<string, number>> = { double: 2, halve: 3 };
+
+/** How a release differs from a good one that refuses what it does not know. */
+interface Quirks {
+  /** It takes every command, and ignores what it does not know. */
+  readonly isCareless?: boolean;
+  /** It throws at this amount, when it has changed half of its state. */
+  readonly throwsAt?: number;
+}
+
+/**
+ * Adds up amounts, each version by a limit of its own. Each has its own form of snapshots, and the
+ * state keeps the entries at which it was upgraded.
+ */
+export function till(oldest: number, newest: number, quirks: Quirks = {}): VersionedStateMachine {
+  let state = { total: 0, count: 0, upgrades: [] as number[] };
+  const versionOf = (command: Uint8Array): number => {
+    const since = SINCE[String(decode(command))] ?? 1;
+    return since <= newest ? since : 1;
+  };
+  const isKnown = (command: Uint8Array) =>
+    typeof decode(command) === "number" || versionOf(command) > 1;
+  return {
+    machineVersions: { oldest, newest },
+    versionOf,
+    refusal: (command) => quirks.isCareless || isKnown(command) ? null : "No such command",
+    upgrade: ({ index }) => void state.upgrades.push(index),
+    apply(command, { version }) {
+      const asked = decode(command);
+      state.count += 1;
+      if (asked === quirks.throwsAt) throw new TypeError(`${asked} is unlucky`);
+      if (typeof asked === "number") state.total += Math.min(asked, 100 - 20 * version);
+      else if (isKnown(command)) {
+        state.total = asked === "halve" ? state.total >> 1 : state.total * 2;
+      }
+      state.total %= 1_000_003;
+      return encode(state.total);
+    },
+    query: () => encode(state),
+    takeSnapshot: ({ version }) => [encode({ [`form${version}`]: state })].values(),
+    async restoreSnapshot(chunks, { version }) {
+      const read = decode(await joinChunks(chunks)) as Record<string, typeof state>;
+      if (read[`form${version}`] === undefined) throw new Error(`No form ${version}`);
+      state = read[`form${version}`]!;
+    },
+  };
+}
+
+/** The first release, written before anybody thought of versions. */
+export function firstTill(quirks: Quirks = {}): StateMachine {
+  const machine = till(1, 1, quirks);
+  const told = { version: 1 };
+  return {
+    refusal: (command) => machine.refusal!(command, told),
+    apply: (command, context) => machine.apply(command, { ...context, ...told }),
+    query: (query, context) => machine.query(query, { ...context, ...told }),
+    takeSnapshot: () => machine.takeSnapshot(told),
+    restoreSnapshot: (chunks) => machine.restoreSnapshot(chunks, told),
+  };
+}
+
+/** The options that take a cluster through these releases. */
+export function through(...releases: (() => StateMachine)[]): StateMachineSimulationOptions {
+  const createMachine = releases.pop()!;
+  const { newest = 1 } = (createMachine() as Partial<VersionedStateMachine>).machineVersions ?? {};
+  const words = Object.keys(SINCE).filter((word) => SINCE[word]! <= newest);
+  const createCommand = (prng: Prng) =>
+    encode(words.length > 0 && prng.chance(0.25) ? prng.pick(words) : prng.range(1, 99));
+  return { earlierReleases: releases, createMachine, createCommand, queries: [encode("all")] };
+}
+
+const careless = { isCareless: true };
+const unlucky = { throwsAt: 13 };
+
+/** Seeds take these in turn. */
+const TRIALS: readonly StateMachineSimulationOptions[] = [
+  through(() => firstTill(careless), () => till(1, 2)),
+  through(() => firstTill(), () => till(1, 2), () => till(2, 2)),
+  // Two versions at once.
+  through(() => till(1, 1, careless), () => till(1, 3)),
+  through(() => till(1, 2, careless), () => till(2, 3)),
+  // All nodes are stuck; then only those that have got the second release.
+  { ...through(() => firstTill(unlucky), () => till(1, 2)), mendsThrows: true },
+  {
+    ...through(() => till(1, 1), () => till(1, 2, unlucky), () => till(1, 2)),
+    mendsThrows: true,
+  },
+  through(() => till(2, 2), () => till(2, 3), () => till(3, 3)),
+];
+
+/** The options of the run with this seed. */
+export function trialOf(seed: number): StateMachineSimulationOptions {
+  return { ...TRIALS[seed % TRIALS.length]!, seed, seeds: 1, clientCount: 2 };
+}

@@ -1,0 +1,114 @@
+/** Simulated clusters that go through the releases of a machine: good ones, and mistaken ones. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  InvalidRequestError,
+  joinChunks,
+  type StateMachine,
+  type VersionedStateMachine,
+} from "../../../mod.ts";
+import {
+  simulateStateMachine,
+  StateMachineSimulationError,
+} from "../../../src/tools/testing/mod.ts";
+import { RELEASE_SEEDS, seedsOf } from "../../kit/slice.ts";
+import { firstTill, through, till, trialOf } from "./release_trials.ts";
+
+/** The second release, with something in the place of what it should do. */
+function second(mistake: (good: VersionedStateMachine) => object): () => StateMachine {
+  return () => {
+    const good = till(1, 2);
+    return { ...good, ...mistake(good) };
+  };
+}
+
+const mistakes: Record<string, [releases: (() => StateMachine)[], found: RegExp]> = {
+  "a rule that is changed without a new version": [
+    [
+      firstTill,
+      second((good) => ({
+        apply: (command: Uint8Array, context: Parameters<typeof good.apply>[1]) =>
+          good.apply(command, { ...context, version: 2 }),
+      })),
+    ],
+    /\(createMachine\) diverged.*Version 1 is defined by earlierReleases\[0\]/,
+  ],
+  "a snapshot that the release before cannot read while the version is held": [
+    [
+      firstTill,
+      second((good) => ({
+        takeSnapshot: () => good.takeSnapshot({ version: 2 }),
+        restoreSnapshot: (chunks: AsyncIterable<Uint8Array>) => readAnyForm(good, chunks),
+      })),
+    ],
+    /\(earlierReleases\[0\]\) cannot read a snapshot of version 1, .*: No form 1/,
+  ],
+  "a new command that does not say its version": [
+    [() => firstTill({ isCareless: true }), second(() => ({ versionOf: undefined }))],
+    /diverged at entry \d+, "\\"double\\""/,
+  ],
+  "an upgrade that throws": [
+    [firstTill, second(() => ({ upgrade: () => assert.fail("no such field") }))],
+    /upgrade threw \(createMachine\): no such field/,
+  ],
+  "an earlier release that throws, where nothing is to be mended": [
+    [() => firstTill({ throwsAt: 13 }), () => till(1, 2)],
+    /apply failed on "13" \(earlierReleases\[0\]\): 13 is unlucky/,
+  ],
+};
+
+async function readAnyForm(
+  machine: VersionedStateMachine,
+  chunks: AsyncIterable<Uint8Array>,
+): Promise<void> {
+  const bytes = await joinChunks(chunks);
+  const version = new TextDecoder().decode(bytes).includes("form2") ? 2 : 1;
+  await machine.restoreSnapshot(
+    (async function* () {
+      yield bytes;
+    })(),
+    { version },
+  );
+}
+
+describe("simulateStateMachine with earlier releases", () => {
+  for (const seed of seedsOf(RELEASE_SEEDS)) {
+    it(`takes the cluster of seed ${seed} through all of them`, async () => {
+      const trial = trialOf(seed);
+      const { rollouts = {} } = await simulateStateMachine(trial);
+      const { straight_up: straight = 0, held_and_released: held = 0 } = rollouts;
+      assert.equal(straight + held, trial.earlierReleases!.length);
+    });
+  }
+
+  for (const [mistake, [releases, found]] of Object.entries(mistakes)) {
+    it(`finds ${mistake}`, async () => {
+      // Without faults nothing is made smaller, which would take many runs.
+      // The seed decides which check reports a mistake first, and so the message.
+      const calm = { faults: [], nodeCount: 3, durationMs: 0, seed: 2, seeds: 30 };
+      await assert.rejects(simulateStateMachine({ ...through(...releases), ...calm }), (error) => {
+        assert.ok(error instanceof StateMachineSimulationError);
+        assert.match(error.message, found);
+        return true;
+      });
+    });
+  }
+
+  it("refuses releases that cannot follow each other", async () => {
+    const good = through(() => till(1, 2));
+    const wrong: [unknown, RegExp][] = [
+      [[() => till(1, 3)], /leaves version 3 active: it supports versions 1 to 2.*oldest first/],
+      [firstTill, /earlierReleases must be an array/],
+      [[firstTill()], /earlierReleases\[0\] .* expected a function/],
+      [[() => ({})], /what earlierReleases\[0\] returned: apply is undefined/],
+    ];
+    for (const [earlierReleases, message] of wrong) {
+      const run = simulateStateMachine({ ...good, ...{ earlierReleases } as object });
+      await assert.rejects(run, { name: InvalidRequestError.name, message });
+    }
+    await assert.rejects(
+      simulateStateMachine(through(firstTill, () => till(2, 2))),
+      /separate release/,
+    );
+  });
+});

@@ -1,0 +1,106 @@
+/**
+ * Whole clusters from seeds: each run has clients, crashes, partitions and failing disks, and must
+ * keep every property. A seed that fails prints the command that repeats it.
+ */
+import assert from "node:assert/strict";
+import { appendFileSync } from "node:fs";
+import process from "node:process";
+import { describe, it } from "node:test";
+import { simulate } from "../../src/tools/simulator/simulation.ts";
+import {
+  describeFailure,
+  replayArguments,
+  SimulationFailure,
+  type SimulationOptions,
+  type SimulationReport,
+} from "../../src/tools/simulator/simulation_report.ts";
+import { drain } from "../kit/microtask_drain.ts";
+import { CLUSTER_MS, CLUSTER_SEEDS, seedsOf, WITNESS_SEEDS } from "../kit/slice.ts";
+
+/** Of runs that are compared with themselves. */
+const REPLAY_MS = 6_000;
+
+/** Runs must be real: clients work, in some seeds little, and things go wrong. */
+const OPERATIONS_PER_SECOND_MIN = 5;
+const FAULTS_PER_SECOND_MIN = 1 / 2;
+
+/** All of them together take longer than one test may. */
+const SEEDS_PER_TEST = 100;
+
+const seedsMax = Number(process.env["SIMULATOR_SEEDS"] ?? Infinity);
+const seeds = seedsOf(CLUSTER_SEEDS).slice(0, seedsMax);
+/** A runtime that only has to show the same traces does so by the others. */
+const witnessSeeds = seedsMax === Infinity ? seedsOf(WITNESS_SEEDS) : [];
+const traceFile = process.env["SIMULATOR_TRACE_FILE"];
+
+/** Bun and Node drain where Deno hops: that the gate finds their traces equal checks both. */
+describe("simulate", () => {
+  for (const seed of seedsOf({ whole: 1, slice: 1 })) {
+    const options = { seed, durationMs: REPLAY_MS };
+
+    it("replays a seed exactly", async () => {
+      const first = await simulate(options, { drain });
+      assert.deepEqual(await simulate(options, { drain }), first);
+      const other = await simulate({ ...options, seed: seed + 1 }, { drain });
+      assert.notEqual(other.traceHash, first.traceHash);
+    });
+
+    it("replays a seed exactly whether or not the real event loop runs in between", async () => {
+      const plain = await simulate(options, { drain });
+      const breathe = () => new Promise<boolean>((resolve) => setTimeout(() => resolve(false), 0));
+      assert.deepEqual(await simulate(options, { breathe, drain }), plain);
+    });
+  }
+
+  for (let at = 0; at < seeds.length; at += SEEDS_PER_TEST) {
+    const own = seeds.slice(at, at + SEEDS_PER_TEST);
+    it(`keeps every property in the seeds from ${own[0]} on`, () => keepsEveryProperty(own));
+  }
+
+  for (let at = 0; at < witnessSeeds.length; at += SEEDS_PER_TEST) {
+    const own = witnessSeeds.slice(at, at + SEEDS_PER_TEST);
+    it(`keeps every property with a witness in the seeds from ${own[0]} on`, async () => {
+      for (const seed of own) {
+        const { timeline, undecidedKeys } = await replayable({ seed, witness: true });
+        assert.equal(undecidedKeys, 0, `seed ${seed} left keys undecided`);
+        assert.ok(timeline.some(({ text }) => text.endsWith("is destroyed with its disk")));
+      }
+    });
+  }
+
+  it("refuses a witness that would have no vote", async () => {
+    const options = { seed: 1, durationMs: 0, witness: true, nodeCount: 4 };
+    await assert.rejects(simulate(options), /witness with 4 nodes: use 3, 5/);
+  });
+});
+
+async function keepsEveryProperty(seeds: readonly number[]): Promise<void> {
+  let operations = 0;
+  let faults = 0;
+  for (const seed of seeds) {
+    const report = await replayable({ seed });
+    if (traceFile !== undefined) appendFileSync(traceFile, `${seed} ${report.traceHash}\n`);
+    operations += report.operationCount;
+    faults += report.faults.length;
+    assert.equal(report.undecidedKeys, 0, `seed ${seed} left keys undecided`);
+  }
+  // A runtime that only has to show the same traces runs too few for that.
+  if (seeds.length < CLUSTER_SEEDS.slice) return;
+  const seconds = (seeds.length * CLUSTER_MS) / 1000;
+  assert.ok(operations / seconds >= OPERATIONS_PER_SECOND_MIN, `${operations} in ${seconds} s`);
+  assert.ok(faults / seconds >= FAULTS_PER_SECOND_MIN, `${faults} faults in ${seconds} s`);
+}
+
+async function replayable(
+  options: Omit<SimulationOptions, "durationMs">,
+): Promise<SimulationReport> {
+  try {
+    return await simulate({ ...options, durationMs: CLUSTER_MS }, { drain });
+  } catch (error) {
+    if (error instanceof SimulationFailure) {
+      const replay = `raft simulate ${replayArguments(error.fields.options).join(" ")}`;
+      console.error([error.message, `replay: ${replay}`, ...describeFailure(error)].join("\n"));
+    }
+    throw error;
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * Stores in memory that a test can kill: what a write has reached of "the disk" is there at the
+ * next opening, and nothing else. Wrong ones are made by replacing a method.
+ */
+import { StorageError } from "../../../src/base/errors.ts";
+import type {
+  HardState,
+  HardStateStore,
+} from "../../../src/core/storage/directory/hard_state_store.ts";
+import type { ObjectStore } from "../../../src/core/storage/snapshots/object_store.ts";
+import type { HardStateWorld } from "../../../src/tools/testing/hard_state_contract.ts";
+import type { SnapshotWorld } from "../../../src/tools/testing/snapshot_contract.ts";
+
+/** What outlives a process. */
+export type Disk = Map<string, unknown>;
+
+/** Some microtasks, as a disk takes its time. */
+export async function wait(): Promise<void> {
+  for (let turn = 0; turn < 3; turn += 1) await Promise.resolve();
+}
+
+/** Term and vote as one value. */
+export class MemoryHardState implements HardStateStore {
+  state: HardState;
+  isBroken = false;
+  protected readonly disk: Disk;
+  #saving: Promise<void> = Promise.resolve();
+
+  constructor(disk: Disk) {
+    this.disk = disk;
+    this.state = this.load();
+  }
+
+  save(state: HardState): Promise<void> {
+    const saved = this.isBroken
+      ? Promise.reject(new StorageError("Broken by a test"))
+      : this.store(state).then(() => void (this.state = state));
+    this.#saving = saved.catch(() => {});
+    return saved;
+  }
+
+  close(): Promise<void> {
+    return this.#saving;
+  }
+
+  protected load(): HardState {
+    return this.disk.get("state") as HardState ?? { currentTerm: 0, votedFor: 0 };
+  }
+
+  protected async store(state: HardState): Promise<void> {
+    await wait();
+    this.disk.set("state", state);
+    await wait();
+  }
+}
+
+/** A world of hard states that `open` makes. */
+export function hardStateWorld(
+  open: (disk: Disk) => MemoryHardState = (disk) => new MemoryHardState(disk),
+): HardStateWorld {
+  let disk: Disk = new Map();
+  return {
+    open: async () => open(disk),
+    restart: async () => open(disk = new Map(disk)),
+    failNextSave: (store) => void ((store as MemoryHardState).isBroken = true),
+  };
+}
+
+/** Objects in a map. */
+export class MemoryObjects implements ObjectStore {
+  isBroken = false;
+  protected readonly disk: Disk;
+
+  constructor(disk: Disk) {
+    this.disk = disk;
+  }
+
+  async put(name: string, bytes: Uint8Array): Promise<void> {
+    await wait();
+    if (this.isBroken) {
+      this.isBroken = false;
+      throw new Error("Broken by a test");
+    }
+    this.disk.set(name, bytes);
+    await wait();
+  }
+
+  async get(name: string): Promise<Uint8Array | null> {
+    await wait();
+    return this.disk.get(name) as Uint8Array ?? null;
+  }
+
+  async remove(name: string): Promise<void> {
+    await wait();
+    this.disk.delete(name);
+  }
+
+  async list(): Promise<string[]> {
+    return [...this.disk.keys()];
+  }
+
+  async close(): Promise<void> {}
+}
+
+/** A world of objects that `open` makes. */
+export function snapshotWorld(
+  open: (disk: Disk) => MemoryObjects = (disk) => new MemoryObjects(disk),
+): SnapshotWorld {
+  let disk: Disk = new Map();
+  return {
+    open: async () => open(disk),
+    restart: async () => open(disk = new Map(disk)),
+    failNextPut: (store) => void ((store as MemoryObjects).isBroken = true),
+  };
+}
