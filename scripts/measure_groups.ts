@@ -81,8 +81,14 @@ async function spreadLeaders(endpoints: readonly string[], names: readonly strin
 async function measure(endpoints: readonly string[], names: readonly string[]): Promise<number> {
   const rates = await Promise.all(names.map(async (clusterName, position) => {
     const target = new BenchTarget(runtime, {
-      ...{ endpoints, clusterName, clients: 1, timeoutMs: START_TIMEOUT_MS, valueBytes },
-      ...{ consistency: "linearizable", maxAgeMs: 0, onAcknowledged: null },
+      endpoints,
+      clusterName,
+      clients: 1,
+      timeoutMs: START_TIMEOUT_MS,
+      valueBytes,
+      consistency: "linearizable",
+      maxAgeMs: 0,
+      onAcknowledged: null,
     });
     await target.connect();
     const picker = new KeyPicker(KEYS, position + 1);

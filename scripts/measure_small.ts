@@ -113,8 +113,15 @@ async function put(
 ): Promise<LoadDocument> {
   const endpoint = plan.endpoint ?? (await cluster.leader()).address;
   const command = cluster.loadCommand({
-    ...{ operation: "put", endpoint, clients: 8, inFlight: 256 },
-    ...{ warmUpMs: 0, durationMs: WAIT_MS, count: null, rate: null, skipPreload: false },
+    operation: "put",
+    endpoint,
+    clients: 8,
+    inFlight: 256,
+    warmUpMs: 0,
+    durationMs: WAIT_MS,
+    count: null,
+    rate: null,
+    skipPreload: false,
     ...plan,
   });
   const load = new OwnProcess({ command, environment: cleanEnvironment() });

@@ -123,7 +123,9 @@ async function buildCommonJs(modules: Metafile): Promise<void> {
     // Jest has no `import()` without a flag.
     supported: { "dynamic-import": false },
     // Names stay, for stack traces; and lines short, as Node prints the one that throws.
-    ...{ minify: true, keepNames: true, lineLimit: 500 },
+    minify: true,
+    keepNames: true,
+    lineLimit: 500,
   });
   for (const name of Object.keys(library)) {
     // One by one: Node reads from the text which names an `import` may ask for.

@@ -208,7 +208,9 @@ async function upgradeToWitness(programs: OpenPrograms, flagsOf: FlagsOf): Promi
   await move(programs, raftCommand, { flagsOf, nodes: staying });
   const [port] = await findFreePorts(1);
   const witness = new TestNode({
-    ...{ id: last.id + 1, address: `127.0.0.1:${port}`, folder: cluster.folder },
+    id: last.id + 1,
+    address: `127.0.0.1:${port}`,
+    folder: cluster.folder,
     flags: ["--witness", "--cluster", "e2e", "--join", cluster.endpoints.join(",")],
   });
   await witness.start();

@@ -95,8 +95,12 @@ async function workWithoutServer(client: RaftClient, cluster: SimulatedCluster):
 async function makeFiles({ witness }: { witness: boolean }): Promise<Map<string, Uint8Array>> {
   const world = new SimulatedWorld({ seed: "format fixture", drain });
   const cluster = new SimulatedCluster({
-    ...{ world, nodeCount: 3, witness, segmentBytes: FIXTURE_SEGMENT_BYTES },
-    ...{ snapshotEvery: 10_000, trailingEntries: 10_000 },
+    world,
+    nodeCount: 3,
+    witness,
+    segmentBytes: FIXTURE_SEGMENT_BYTES,
+    snapshotEvery: 10_000,
+    trailingEntries: 10_000,
   });
   cluster.startAll();
   const runtime = world.addMachine("client").boot();
@@ -125,7 +129,10 @@ async function makeNewcomerFiles(): Promise<Map<string, Uint8Array>> {
   }));
   await files.makeDirectory("/data");
   await writeNewcomer(files, "/data", {
-    ...{ instanceId: founders[1]!.instanceId, founders, isWritten: true, restores: true },
+    instanceId: founders[1]!.instanceId,
+    founders,
+    isWritten: true,
+    restores: true,
     knownClusterId: randomHexId(random),
   });
   return new Map([[NEWCOMER_FILE, disk.content(`/data/${NEWCOMER_FILE}`)!]]);

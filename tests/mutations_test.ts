@@ -33,8 +33,13 @@ describe("mutation", () => {
     const none = { first: 1, count: 0 };
     const results = await runMutant(root, mutation, {
       seeds: {
-        ...{ clusters: none, releases: none, deployments: none, hastyDeployments: none },
-        ...{ cores: { first: 1, count: 1_000 }, decoders: none, disasters: none },
+        clusters: none,
+        releases: none,
+        deployments: none,
+        hastyDeployments: none,
+        cores: { first: 1, count: 1_000 },
+        decoders: none,
+        disasters: none,
         health: none,
       },
       seconds: 0,

@@ -54,8 +54,13 @@ export async function measureIdleGroups(
     const diskMiB = diskBytes(options.folder) / processes.length / 2 ** 20;
     const [againSeconds, againProcessorSeconds] = await start();
     return {
-      ...{ diskMiB, memoryMiB, restPercent },
-      ...{ newSeconds, newProcessorSeconds, againSeconds, againProcessorSeconds },
+      diskMiB,
+      memoryMiB,
+      restPercent,
+      newSeconds,
+      newProcessorSeconds,
+      againSeconds,
+      againProcessorSeconds,
     };
   } finally {
     await kill();

@@ -58,7 +58,9 @@ export class Trio {
     const at = (position: number): string => `127.0.0.1:${ports[position]}`;
     const create = (id: number, flags: readonly string[]): TestNode => {
       const node = new TestNode({
-        ...{ id, address: at(id - 1), folder: this.#folder },
+        id,
+        address: at(id - 1),
+        folder: this.#folder,
         flags: [...flags, "--advertise", at(roundTripMs === undefined ? id - 1 : id + 2)],
         variables: { RAFT_ELECTION_TIMEOUT: "1s" },
       });

@@ -42,7 +42,9 @@ endOnSignal();
 const ports = given?.split(",").map(Number) ?? await findFreePorts(6);
 const [old = "", oldPeers = "", own = "", served = ""] = ports.map((port) => `127.0.0.1:${port}`);
 const kubernetes = new ControlPlane({
-  ...{ folder, endpoints: [old], ports: ports.slice(4) },
+  folder,
+  endpoints: [old],
+  ports: ports.slice(4),
   // It would end when it cannot renew its lease, which is a write as well.
   controllerFlags: ["--leader-elect=false"],
 });

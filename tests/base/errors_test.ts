@@ -99,8 +99,13 @@ type InCommandsOnly =
 
 const named = { clusterId: "c", clusterName: "blue" };
 const start: advice.NewStart = {
-  ...{ id: 4, data: "d", clusterName: "blue", address: "b:1", listen: "b:1" },
-  ...{ flags: [], needsCertificate: true },
+  id: 4,
+  data: "d",
+  clusterName: "blue",
+  address: "b:1",
+  listen: "b:1",
+  flags: [],
+  needsCertificate: true,
 };
 const holders = ["b:1", "c:1"].flatMap((address) =>
   [true, false].map((isUp) => ({ id: 3, address, isUp }))
@@ -128,8 +133,12 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   EXPIRED_AUTHORITY_FIX: [advice.EXPIRED_AUTHORITY_FIX],
   findMembersFix: [advice.findMembersFix(3, "its own cluster")],
   foreignFilesFix: advice.foreignFilesFix({
-    ...{ path: "/d", user: { userId: 7, groupId: 7 }, owner: "root" },
-    ...{ closedAbove: ["/"], linked: ["/e"], hasHardLinks: true },
+    path: "/d",
+    user: { userId: 7, groupId: 7 },
+    owner: "root",
+    closedAbove: ["/"],
+    linked: ["/e"],
+    hasHardLinks: true,
   }),
   foreignLinksFix: advice.foreignLinksFix(7),
   FORMATION_FIX: advice.FORMATION_FIX,

@@ -74,8 +74,12 @@ describe("RaftClient.propose", () => {
     const client = clientOf(cluster, { endpoints: [addressOf(1)] });
     const members = (ids: number[]) =>
       ids.map((id) => ({
-        ...{ id, address: addressOf(id), voter: true },
-        ...{ reachable: true, matchIndex: 0, version: "" },
+        id,
+        address: addressOf(id),
+        voter: true,
+        reachable: true,
+        matchIndex: 0,
+        version: "",
       }));
     cluster.node(1).status = { members: members([1]) };
     await cluster.settle(client.propose(COMMAND));

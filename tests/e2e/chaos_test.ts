@@ -13,9 +13,14 @@ describe("chaos", () => {
     const wanted = { joining: times(2, 1), transfers: times(4, 1), kills: times(4, 2) };
     const installations = times(2, 1);
     const report = await runChaos({
-      ...{ ...wanted, installations, seed: `chaos ${seed}` },
-      ...{ killEveryMs: 4_000, leastMs: 0, snapshotEvery: 50 },
-      ...{ writes: 2, pauseMs: 20 },
+      ...wanted,
+      installations,
+      seed: `chaos ${seed}`,
+      killEveryMs: 4_000,
+      leastMs: 0,
+      snapshotEvery: 50,
+      writes: 2,
+      pauseMs: 20,
     });
     const { kills, transfers, elections, snapshots, writes, increments } = report;
     assert(kills >= wanted.kills, `${kills} crashes`);

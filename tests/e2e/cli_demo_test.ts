@@ -56,7 +56,9 @@ describe("raft demo", () => {
 
   function start(command: readonly string[], words: readonly string[]): OwnProcess {
     const environment = {
-      ...{ TMPDIR: directory, HOME: directory, RAFT_ENDPOINTS: "127.0.0.1:1" },
+      TMPDIR: directory,
+      HOME: directory,
+      RAFT_ENDPOINTS: "127.0.0.1:1",
       ...patientVariables,
     };
     const child = startRaft(words, { command, environment });

@@ -84,7 +84,10 @@ async function killUnderBench(cluster: TestCluster): Promise<void> {
 async function killAgain(): Promise<void> {
   const { numRuns: rounds, seed } = valuesOf({ whole: 8, slice: 1 });
   const report = await runKillAll({
-    ...{ seed: `kill ${seed}`, rounds, writes: 64, acknowledgedMax: 2_000 },
+    seed: `kill ${seed}`,
+    rounds,
+    writes: 64,
+    acknowledgedMax: 2_000,
   });
   const { acknowledged, startMs } = report;
   assert.equal(startMs.length, rounds);

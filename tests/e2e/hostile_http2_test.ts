@@ -73,7 +73,9 @@ function residentBytes(cluster: TestCluster): number {
 }
 
 const options = {
-  ...{ name: "a hostile client of HTTP/2", nodeCount: 1, isPlain: true },
+  name: "a hostile client of HTTP/2",
+  nodeCount: 1,
+  isPlain: true,
   flags: ["--etcd", `127.0.0.1:${port}`],
 };
 describeCluster(options, (clusterIt) => {

@@ -30,7 +30,8 @@ describe("an incident", () => {
       await node.startAgain(["--listen", node.address, ...flags]);
     }));
     const environment = {
-      ...{ RAFT_ENDPOINTS: addresses.join(","), RAFT_TLS_DIR: join(folder, "person") },
+      RAFT_ENDPOINTS: addresses.join(","),
+      RAFT_TLS_DIR: join(folder, "person"),
       ...patientVariables,
     };
     const run = async (...words: string[]): Promise<Json> =>

@@ -43,8 +43,12 @@ const runtimeNames = ["node", "deno", "bun"] as const;
 /** Compiles the program for Node: `tsx` would do so at each start, for seconds. */
 function compileForNode(folder: string): void {
   buildSync({
-    ...{ entryPoints: [source], outfile: join(folder, NODE_PROGRAM), bundle: true },
-    ...{ platform: "node", format: "esm", logLevel: "error" },
+    entryPoints: [source],
+    outfile: join(folder, NODE_PROGRAM),
+    bundle: true,
+    platform: "node",
+    format: "esm",
+    logLevel: "error",
     // Some libraries ask for Node's modules as CommonJS does.
     banner: {
       js: 'import { createRequire } from "node:module"; ' +

@@ -205,8 +205,11 @@ describe("the npm package", () => {
     const { code } = transformSync(runnerTest, { loader: "ts", format: "cjs" });
     writeFileSync(join(folder, "jest.test.cjs"), code);
     const config = JSON.stringify({
-      ...{ testRegex: "jest.test.cjs", transform: {}, testTimeout: TEST_TIMEOUT_MS },
-      ...{ cacheDirectory: join(folder, "cache"), watchman: false },
+      testRegex: "jest.test.cjs",
+      transform: {},
+      testTimeout: TEST_TIMEOUT_MS,
+      cacheDirectory: join(folder, "cache"),
+      watchman: false,
     });
     run(folder, [join(tools, "jest"), "--config", config]);
   });
@@ -246,7 +249,11 @@ describe("the npm package", () => {
     return writeProject(`${moduleResolution}.json`, {
       files: [moduleResolution === "node16" ? "typed.cts" : "typed.ts"],
       compilerOptions: {
-        ...{ module, moduleResolution, types: [], declaration: true, ...checks },
+        module,
+        moduleResolution,
+        types: [],
+        declaration: true,
+        ...checks,
         outDir: `out-${moduleResolution}`,
       },
     });
@@ -262,10 +269,15 @@ describe("the npm package", () => {
       writeTyped("esnext", "bundler", { skipLibCheck: true }),
       writeProject("examples/tsconfig.json", {
         compilerOptions: {
-          ...{ module: "nodenext", noUncheckedIndexedAccess: true },
-          ...{ exactOptionalPropertyTypes: true, erasableSyntaxOnly: true },
-          ...{ verbatimModuleSyntax: true, allowImportingTsExtensions: true, noEmit: true },
-          ...{ types: ["node"], typeRoots: [join(root, "node_modules/@types")] },
+          module: "nodenext",
+          noUncheckedIndexedAccess: true,
+          exactOptionalPropertyTypes: true,
+          erasableSyntaxOnly: true,
+          verbatimModuleSyntax: true,
+          allowImportingTsExtensions: true,
+          noEmit: true,
+          types: ["node"],
+          typeRoots: [join(root, "node_modules/@types")],
           skipLibCheck: true,
         },
       }),

@@ -161,7 +161,8 @@ describe("a cluster with TLS", () => {
     const peers = [{ id: 1, address: cluster.addresses[0]! }, { id, address }];
     return {
       joining: {
-        ...{ listen: address, dataPath },
+        listen: address,
+        dataPath,
         formation: { kind: "join", endpoints: cluster.addresses, learner: false },
       } as const,
       forming: { listen: address, dataPath, formation: { kind: "peers", peers } } as const,

@@ -15,8 +15,13 @@ describe("--join on a directory that has a cluster", () => {
   itWithCluster({ name, nodeCount: 1, isPlain: true }, async (cluster) => {
     const other = (folder: string, options: object) =>
       Raft.start({
-        ...{ nodeId: 1, dataPath: join(cluster.folder, folder), listen: "127.0.0.1:0" },
-        ...{ formation: { kind: "bootstrap" }, logger: SILENT, segmentBytes: 65_536, ...options },
+        nodeId: 1,
+        dataPath: join(cluster.folder, folder),
+        listen: "127.0.0.1:0",
+        formation: { kind: "bootstrap" },
+        logger: SILENT,
+        segmentBytes: 65_536,
+        ...options,
       });
     const authority = await TestAuthority.create();
     const directory = await authority.node(join(cluster.folder, "tls"), 1, {});

@@ -35,7 +35,7 @@ export const certificateTargets: readonly Target[] = [
       readPeerCertificate({
         raw,
         subject: { CN: "node-2", OU: ["writer"] },
-        ...{ valid_from: "Dec 22 06:13:24 2026 GMT", valid_to: "Nov 28 06:13:24 2126 GMT" },
+        valid_to: "Nov 28 06:13:24 2126 GMT",
       }),
     refusals: [],
   },

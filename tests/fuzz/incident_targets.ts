@@ -15,8 +15,14 @@ const EVENT = { type: "event", event: "leader" };
 const BEGINNING = {
   type: "begin",
   options: {
-    ...{ nodeId: 1, currentTerm: 2, votedFor: 0, commitIndex: 7 },
-    ...{ baseIndex: 7, baseTerm: 2, lastIndex: 7, termRuns: [] },
+    nodeId: 1,
+    currentTerm: 2,
+    votedFor: 0,
+    commitIndex: 7,
+    baseIndex: 7,
+    baseTerm: 2,
+    lastIndex: 7,
+    termRuns: [],
     configurations: [{
       index: 1,
       configuration: { voters: [{ id: 1 }, { id: 2 }], votersOld: [], learners: [], format: 1 },

@@ -43,14 +43,17 @@ const clientHello = clientFrame({
   type: "hello",
   hello: {
     ...hello,
-    ...{ role: "client", clusterId: "", clusterName: "", nodeId: 0, instanceId: "", address: "" },
-    ...{
-      protocolMin: 1,
-      protocolMax: 1,
-      targetNodeId: 0,
-      forwarding: "none",
-      formatMax: FORMAT_MAX,
-    },
+    role: "client",
+    clusterId: "",
+    clusterName: "",
+    nodeId: 0,
+    instanceId: "",
+    address: "",
+    protocolMin: 1,
+    protocolMax: 1,
+    targetNodeId: 0,
+    forwarding: "none",
+    formatMax: FORMAT_MAX,
   },
 });
 const put = encodeKvCommand(kvCommands[0]!);
@@ -114,11 +117,17 @@ const conversations: readonly (readonly ClientMessage[])[] = [
     command: encodeKvCommand(command),
   })),
   kvQueries.map((query, requestId) => ({
-    ...{ type: "query", requestId, consistency: "linearizable", maxAgeMs: 0 },
+    type: "query",
+    requestId,
+    consistency: "linearizable",
+    maxAgeMs: 0,
     query: encodeKvQuery(query),
   })),
   kvWatches.map((watch, requestId) => ({
-    ...{ type: "watch", requestId, consistency: "linearizable", maxAgeMs: 0 },
+    type: "watch",
+    requestId,
+    consistency: "linearizable",
+    maxAgeMs: 0,
     watch: encodeKvWatch(watch),
   })),
 ];
@@ -138,7 +147,9 @@ async function answerWith(input: Uint8Array): Promise<void> {
     return true;
   };
   const client = new RaftClient({
-    ...{ runtime: cluster.runtime, endpoints: cluster.endpoints, timeoutMs: CLIENT_PATIENCE_MS },
+    runtime: cluster.runtime,
+    endpoints: cluster.endpoints,
+    timeoutMs: CLIENT_PATIENCE_MS,
   });
   const store = new KeyValueClient(client);
   const watch = store.watch("key");

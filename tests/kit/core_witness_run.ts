@@ -81,8 +81,14 @@ export class WitnessRun {
    */
   readonly #changesLate: boolean;
   readonly #counts = {
-    ...{ called: 0, rested: 0, promoted: 0, full: 0, led: 0, elected: 0 },
-    ...{ destroyedAtOnce: 0, destroyedLater: 0 },
+    called: 0,
+    rested: 0,
+    promoted: 0,
+    full: 0,
+    led: 0,
+    elected: 0,
+    destroyedAtOnce: 0,
+    destroyedLater: 0,
   };
   /** What was seen last of the leader. */
   #seen = { term: 0, isCalled: false, isFull: false, hasVote: true };

@@ -98,7 +98,11 @@ class CrashExplorer {
   readonly #states = new Map<string, State>();
   readonly #waiting: State[] = [];
   readonly #counts: CrashCounts = {
-    ...{ calls: 0, instants: 0, crashes: 0, states: 0, crashesInARow: 0 },
+    calls: 0,
+    instants: 0,
+    crashes: 0,
+    states: 0,
+    crashesInARow: 0,
   };
 
   constructor(operation: CrashOperation, { crashesMax }: CrashOptions) {
@@ -171,8 +175,14 @@ class CrashExplorer {
     const known = this.#states.get(key);
     if (known !== undefined) return known;
     const state: State = {
-      ...{ disk: disk.fork(), depth, trail, promises: new Set<string>(), next: new Set<State>() },
-      ...{ found: null, goOn: "no", crashed: null },
+      disk: disk.fork(),
+      depth,
+      trail,
+      promises: new Set<string>(),
+      next: new Set<State>(),
+      found: null,
+      goOn: "no",
+      crashed: null,
     };
     assert(this.#states.size < STATES_MAX, () => `more than ${STATES_MAX} states: ${trail}`);
     this.#states.set(key, state);

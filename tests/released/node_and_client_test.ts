@@ -254,7 +254,10 @@ describe("a program of the first release: a node and its client", () => {
     assert.ok(member?.reachable === true && member.matchIndex > 0 && membership.term > 0);
     const forced: ChangeMembershipOptions = { force: false, timeoutMs: 20_000 };
     const change: MemberChange = {
-      ...{ action: "addLearner", id: 2, address: "127.0.0.1:9", instanceId: "" },
+      action: "addLearner",
+      id: 2,
+      address: "127.0.0.1:9",
+      instanceId: "",
     };
     const changed: MembershipOutcome = await client.changeMembership([change], forced);
     assert.ok(changed.configurationIndex > membership.configurationIndex);

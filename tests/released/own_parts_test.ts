@@ -241,7 +241,10 @@ logContract({
 
 /** Where the contract of runtimes is tried; tests/base/runtime runs it. */
 const harnessOf = (runtime: Runtime): RuntimeHarness => ({
-  ...{ runtime, host: "127.0.0.1", directory: "data", run: (body) => body() },
+  runtime,
+  host: "127.0.0.1",
+  directory: "data",
+  run: (body) => body(),
   dispose: () => Promise.resolve(),
 });
 const runtimeSuite: (options: RuntimeContractOptions) => void = runtimeContract;

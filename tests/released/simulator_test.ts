@@ -165,7 +165,11 @@ it("a program of the first release: a run of the simulator", async () => {
   const kinds: FaultKind[] = ["kill", "partition"];
   assert.ok(kinds.every((kind) => faultKinds.includes(kind)));
   const options: SimulationOptions = {
-    ...{ seed: 3, durationMs: 1000, nodeCount: 3, clientCount: 2, kinds },
+    seed: 3,
+    durationMs: 1000,
+    nodeCount: 3,
+    clientCount: 2,
+    kinds,
   };
   const report: SimulationReport = await simulate(options);
   const events: readonly FaultEvent[] = report.faults;
@@ -176,7 +180,13 @@ it("a program of the first release: a run of the simulator", async () => {
   assert.match(report.traceHash, /^[0-9a-f]{16}$/);
   const { plan, faults, timeline } = report;
   const failure = new SimulationFailure({
-    ...{ options, plan, faults, timeline, atMs: 1, operations: [], cause: new Error("A") },
+    options,
+    plan,
+    faults,
+    timeline,
+    atMs: 1,
+    operations: [],
+    cause: new Error("A"),
   });
   assert.deepEqual([failure.name, failure.fields.atMs], ["SimulationFailure", 1]);
   assert.ok(failure.violation.includes("A"));
@@ -187,7 +197,9 @@ it("a program of the first release: a history is checked", () => {
   const history = new History<KeyValueInput, KeyValueOutput>(() => nowMs++);
   const condition: KeyValueCondition = { kind: "absent" };
   const put: PendingOperation<KeyValueOutput> = history.call({
-    ...{ client: "one", key: "color", input: { kind: "put", value: "red", condition } },
+    client: "one",
+    key: "color",
+    input: { kind: "put", value: "red", condition },
   });
   put.returned({ kind: "written", created: true });
   const seen: KeyValueSeen = { value: "red", revision: 3 };
@@ -197,7 +209,9 @@ it("a program of the first release: a history is checked", () => {
   const operations: readonly Operation<KeyValueInput, KeyValueOutput>[] = history.operations;
   const model: SequentialModel<KeyValueState, KeyValueInput, KeyValueOutput> = keyValueModel;
   const options: LinearizabilityOptions<KeyValueState, KeyValueInput, KeyValueOutput> = {
-    ...{ model, operations, stepsMax: 1000 },
+    model,
+    operations,
+    stepsMax: 1000,
   };
   const report: LinearizabilityReport = checkLinearizability(options);
   assert.deepEqual([report.keyCount, report.operationCount], [1, 2]);

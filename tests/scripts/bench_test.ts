@@ -121,8 +121,12 @@ describe("probePauses", () => {
       waitedMs: () => Math.min(Math.max(clock.now - 210, 0), 20),
     };
     const { nodes, probe } = await probePauses({
-      ...{ clock, nodes: [quick, paused] },
-      ...{ intervalMs: 1, warmUpMs: 100, durationMs: 1_000, longMs: 50 },
+      clock,
+      nodes: [quick, paused],
+      intervalMs: 1,
+      warmUpMs: 100,
+      durationMs: 1_000,
+      longMs: 50,
     });
     assert.deepEqual(nodes.map(({ answers }) => answers), [1_000, 1_000]);
     assert.deepEqual(nodes.map(({ mostMs }) => mostMs), [0, 60]);

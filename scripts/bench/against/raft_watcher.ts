@@ -38,7 +38,9 @@ export class RaftWatcher implements WatchConnection {
     const hello = helloOfClient({ clusterId: "", clusterName: "" });
     writeClientMessage(greeting, { type: "hello", hello });
     const dial = new Dial(runtime, {
-      ...{ address, timeoutMs: TIMEOUT_MS, answerTimeoutMs: TIMEOUT_MS },
+      address,
+      timeoutMs: TIMEOUT_MS,
+      answerTimeoutMs: TIMEOUT_MS,
       greeting: () => greeting.take(),
     });
     return new RaftWatcher(await dial.answered);
@@ -51,8 +53,11 @@ export class RaftWatcher implements WatchConnection {
       const watch = encodeKvWatch({ ...what, withoutPuts: false, withoutDeletes: false });
       this.#requestId += 1;
       writeClientMessage(builder, {
-        ...{ type: "watch", requestId: this.#requestId, watch },
-        ...{ consistency: "linearizable", maxAgeMs: 0 },
+        type: "watch",
+        requestId: this.#requestId,
+        watch,
+        consistency: "linearizable",
+        maxAgeMs: 0,
       });
     }
     this.#stream.write(builder.take());

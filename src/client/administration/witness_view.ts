@@ -95,7 +95,12 @@ export function viewWitness(answers: readonly Answer[]): WitnessView | null {
     alarms.push({ name: "witness_filling", node: id, message });
   }
   return {
-    ...{ id, state, standsInFor, storedBytes, storeBytesMax, fullInMs },
+    id,
+    state,
+    standsInFor,
+    storedBytes,
+    storeBytesMax,
+    fullInMs,
     oneCopySinceMs: chosen.witness.oneCopySinceMs || null,
     ...(own?.witness?.diskFault && { diskFault: own.witness.diskFault }),
     text: state === "called" || state === "full" ? stores : idle[state],

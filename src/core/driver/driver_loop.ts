@@ -150,9 +150,12 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     });
     const { reads, contact, shares } = this;
     this.watches = new Watches(options, this, {
-      ...{ reads, contact, shares },
+      reads,
+      contact,
+      shares,
       ask: (query, freshness) => this.query(query, freshness),
-      ...{ tooEarly, hold },
+      tooEarly,
+      hold,
     });
     this.admission = new Admission(options, this, { contact, shares });
   }

@@ -107,7 +107,9 @@ class Autopilot {
     const lookout = new Lookout(this.#options, { finding, identity, address });
     try {
       await this.#runNode({
-        ...{ nodeId, advertise: address, formation: this.#formationOf(identity) },
+        nodeId,
+        advertise: address,
+        formation: this.#formationOf(identity),
         ...(stored !== null && stored !== address && { knownAs: stored }),
         found: { voters, replaceAfterMs, members: () => lookout.members },
       }, (node) => void lookout.watch(node).catch(() => {}));

@@ -263,7 +263,9 @@ async function suspendForgotten(
 ): Promise<WithoutVote | string> {
   const { status, reply: { clusterId, clusterName } } = leader;
   const forgotten = findForgotten({
-    ...{ ...finding!, leader: status, address: await finding!.discovery.ownAddress(null) },
+    ...finding!,
+    leader: status,
+    address: await finding!.discovery.ownAddress(null),
     sightings: await envoy.look(status.members.map(({ address }) => address)),
   });
   if (typeof forgotten === "string") return forgotten;
@@ -277,10 +279,16 @@ async function suspendForgotten(
   const { id: nodeId, address } = own;
   const instanceId = randomHexId(runtime.random);
   const successor: Identity = {
-    ...{ ...NEW_IDENTITY, formatVersion: FORMAT_MIN, clusterId, clusterName, nodeId, instanceId },
+    ...NEW_IDENTITY,
+    formatVersion: FORMAT_MIN,
+    clusterId,
+    clusterName,
+    nodeId,
+    instanceId,
     ...(nodeId === status.witness?.id && { isWitness: true, formatVersion: WITNESS_FORMAT }),
     members: [...others, { id: nodeId, address, instanceId }].sort((a, b) => a.id - b.id),
-    ...{ replaces: [ANY_INSTANCE], keepsDrain: true },
+    replaces: [ANY_INSTANCE],
+    keepsDrain: true,
   };
   return { clusterId, successor };
 }

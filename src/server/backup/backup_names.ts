@@ -69,7 +69,10 @@ export function parseBackupName(file: string): BackupName | null {
     const name = {
       clusterName: decodeURIComponent(escaped.replaceAll("=", "%")),
       timeMs: Date.parse(`${hour}:${minute}:${second}`),
-      ...{ number: Number(number), clusterId: clusterId!, index: Number(index), token: token! },
+      number: Number(number),
+      clusterId: clusterId!,
+      index: Number(index),
+      token: token!,
     };
     return [fileOf(name, "snapshot"), fileOf(name, "verified")].includes(file) ? name : null;
   } catch {

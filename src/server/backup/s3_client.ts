@@ -203,7 +203,11 @@ export function elementsOf(xml: string, name: string): string[] {
 }
 
 const ENTITIES: Readonly<Record<string, string>> = {
-  ...{ amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" },
+  amp: "&",
+  lt: "<",
+  gt: ">",
+  quot: '"',
+  apos: "'",
 };
 
 /** The text of the first element of a name; empty where there is none. */

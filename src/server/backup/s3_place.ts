@@ -61,7 +61,8 @@ class S3Visit implements PlaceVisit {
   async list(prefix: string): Promise<PlacedFile[]> {
     const items = await this.#items({
       query: { "list-type": "2", prefix: this.#prefix + prefix, delimiter: "/" },
-      ...{ root: "ListBucketResult", item: "Contents" },
+      root: "ListBucketResult",
+      item: "Contents",
       next: { "continuation-token": "NextContinuationToken" },
     });
     return items.map((item) => ({ name: this.#nameIn(item), bytes: +valueOf(item, "Size") }));
@@ -70,7 +71,8 @@ class S3Visit implements PlaceVisit {
   async listUnfinished(prefix: string): Promise<UnfinishedFile[]> {
     const items = await this.#items({
       query: { uploads: "", prefix: this.#prefix + prefix },
-      ...{ root: "ListMultipartUploadsResult", item: "Upload" },
+      root: "ListMultipartUploadsResult",
+      item: "Upload",
       next: { "key-marker": "NextKeyMarker", "upload-id-marker": "NextUploadIdMarker" },
     });
     return items.map((item) => {

@@ -120,7 +120,9 @@ export async function openHttpPages(
   const answer = async (path: string, request: PageRequest): Promise<Page> =>
     await browserPages.answer(path, request) ?? await pages.answer(path, request);
   const server = await NamedListener.open(parseAddress(listen), {
-    ...{ routes: network.routes, clock, logger },
+    routes: network.routes,
+    clock,
+    logger,
     open: (at) => servePages(at, { network, clock, answer, tls }),
   });
   const { address } = server;

@@ -178,7 +178,9 @@ class MachineClients implements Workload {
     const retries = worker.prng.range(0, RETRIES_MAX);
     const { observations } = this.#options;
     const outcome = await proposeUntilKnown(worker, command, {
-      ...{ retries, observations, label: "a command" },
+      retries,
+      observations,
+      label: "a command",
     });
     if (typeof outcome === "string") return false;
     this.answeredCount += 1;

@@ -130,7 +130,10 @@ export async function simulateStateMachine<Machine extends StateMachine>(
   const rollouts: Record<string, number> = {};
   const count = (what: string): void => void (rollouts[what] = (rollouts[what] ?? 0) + 1);
   const trial: MachineTrial = {
-    ...{ releases, count, queries: options.queries, mendsThrows: options.mendsThrows === true },
+    releases,
+    count,
+    queries: options.queries,
+    mendsThrows: options.mendsThrows === true,
     createCommand: (prng) => options.createCommand(prng),
     createModel: options.createModel,
     check: (machine) => options.check?.(machine as Machine),

@@ -117,7 +117,11 @@ class Simulation {
     const cluster = new SimulatedCluster({
       ...plan,
       ...own,
-      ...{ answersEtcd, world, timeline, tracer, blackBoxBytes: hooks.blackBoxes?.bytes },
+      answersEtcd,
+      world,
+      timeline,
+      tracer,
+      blackBoxBytes: hooks.blackBoxes?.bytes,
     });
     this.#cluster = cluster;
     const only = options.faults === undefined ? null : new Set(options.faults);

@@ -18,7 +18,9 @@ class Watched {
   readonly #syncs: ((error: Error | null) => void)[] = [];
   readonly writer = new LogWriter(
     {
-      ...{ clock: this.clock, electionTimeoutMs: STALL_MS / 2, logger: silentLogger },
+      clock: this.clock,
+      electionTimeoutMs: STALL_MS / 2,
+      logger: silentLogger,
       log: { sync: (done: () => void) => this.#syncs.push(done) },
       hardState: { state: { currentTerm: 1, votedFor: 0 } },
     } as unknown as DriverOptions,

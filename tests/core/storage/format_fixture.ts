@@ -95,10 +95,16 @@ async function describeEntries(
 function describeState(gate: CommandGate): unknown {
   const none = new Uint8Array(0);
   const list = decodeKvResult(gate.query(encodeKvQuery({
-    ...{ type: "list", prefix: none, after: none, limit: 0, withValues: true },
+    type: "list",
+    prefix: none,
+    after: none,
+    limit: 0,
+    withValues: true,
   })));
   const leases = decodeKvResult(gate.query(encodeKvQuery({
-    ...{ type: "leases", afterId: 0, limit: 0 },
+    type: "leases",
+    afterId: 0,
+    limit: 0,
   })));
   assert.ok(list.type === "list" && leases.type === "leases");
   const access = decodeKvResult(gate.query(encodeKvQuery({ type: "access" })));

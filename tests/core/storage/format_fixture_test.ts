@@ -68,7 +68,10 @@ const versionedFiles: Readonly<Record<string, VersionedFile>> = {
   "an identity": { folder: ".", match: /^identity$/, headers: [0], ...checked },
   "a hard state": { folder: ".", match: /^hard_state$/, headers: [0, 4096], ...checked },
   "a segment": {
-    ...{ folder: "log", match: /\.segment$/, headers: [0], checksumAt: 12 },
+    folder: "log",
+    match: /\.segment$/,
+    headers: [0],
+    checksumAt: 12,
     checksum: (header) => crc32(header.subarray(16, 512), crc32(header.subarray(0, 12))),
   },
   "a snapshot": { folder: "snapshots", match: /\.snapshot$/, headers: [0], ...checked },

@@ -9,7 +9,12 @@ import {
 
 function certificate(commonName: string, fields: Partial<PeerCertificate> = {}): PeerCertificate {
   return {
-    ...{ commonName, organization: "", units: [], hosts: [], isForServers: true, expiresAtMs: 0 },
+    commonName,
+    organization: "",
+    units: [],
+    hosts: [],
+    isForServers: true,
+    expiresAtMs: 0,
     ...fields,
   };
 }

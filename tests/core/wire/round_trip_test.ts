@@ -289,8 +289,15 @@ test("what is asked and said of a witness decodes to what was encoded", () => {
   const change = clientMessages.find((message) => message.type === "changeMembership")!;
   const status = clientMessages.find((message) => message.type === "statusAnswer")!;
   const witness = {
-    ...{ id: 3, storedBytes: 2 ** 33, storeBytesMax: 2 ** 34, storingMs: 5, standsInFor: [2] },
-    ...{ oneCopySinceMs: 2 ** 40, isOneCopyOlder: true, roundTripMs: 30, electionTimeoutMs: 900 },
+    id: 3,
+    storedBytes: 2 ** 33,
+    storeBytesMax: 2 ** 34,
+    storingMs: 5,
+    standsInFor: [2],
+    oneCopySinceMs: 2 ** 40,
+    isOneCopyOlder: true,
+    roundTripMs: 30,
+    electionTimeoutMs: 900,
   };
   const messages = [
     { ...change, isWitness: true },
@@ -334,8 +341,15 @@ test("spares and the last id decode to what was encoded, and a spare must be a l
     assert.throws(() => through({ ...one, format: 7 }), AssertionError);
     const { clusterId, instanceId: snapshotId } = identity;
     const header = {
-      ...{ formatVersion: 1, clusterId, snapshotId, lastIncludedIndex: 7, lastIncludedTerm: 2 },
-      ...{ logTimeMs: 9, configurationIndex: 1, configuration: one, isBase: true as const },
+      formatVersion: 1,
+      clusterId,
+      snapshotId,
+      lastIncludedIndex: 7,
+      lastIncludedTerm: 2,
+      logTimeMs: 9,
+      configurationIndex: 1,
+      configuration: one,
+      isBase: true as const,
     };
     assert.deepEqual(storage.decodeSnapshotHeader(storage.encodeSnapshotHeader(header)), header);
   }

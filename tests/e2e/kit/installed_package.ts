@@ -64,8 +64,14 @@ export function copyExamples(folder: string): void {
 export function compileForNode(folder: string, programs: readonly string[]): string {
   const outdir = join(folder, "compiled");
   buildSync({
-    ...{ absWorkingDir: folder, outbase: ".", entryPoints: [...programs], outdir },
-    ...{ bundle: true, packages: "external", platform: "node", format: "esm" },
+    absWorkingDir: folder,
+    outbase: ".",
+    entryPoints: [...programs],
+    outdir,
+    bundle: true,
+    packages: "external",
+    platform: "node",
+    format: "esm",
   });
   return outdir;
 }

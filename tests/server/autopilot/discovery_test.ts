@@ -22,7 +22,8 @@ class Machine {
     };
     const sourceFor = (to: string) => Promise.resolve(to.startsWith("10.") ? "10.0.0.2" : null);
     return discoverBy(source, {
-      ...{ listen: parseAddress(listen), advertise: advertise || undefined },
+      listen: parseAddress(listen),
+      advertise: advertise || undefined,
       routes: { lookUp, lookUpOwn: lookUp, sourceFor },
       readText: (path) =>
         path in this.files

@@ -25,10 +25,14 @@ function planOf(
   const first = configurationOf(membersOf(1, 2, 3), FORMAT_MAX);
   const { step, waits } = planReplacement({
     configuration: { ...first, learners: membersOf(4), spares: [4], ...changed },
-    ...{ voters: 3, replaceAfterMs: 1_000, silentMs: (id) => silent[id] ?? null },
+    voters: 3,
+    replaceAfterMs: 1_000,
+    silentMs: (id) => silent[id] ?? null,
     mayHold: () => false,
     newWitnessAddress: null,
-    ...{ isFit: () => true, isStarting: () => false, ...facts },
+    isFit: () => true,
+    isStarting: () => false,
+    ...facts,
   });
   const changes = step?.changes.map(({ action, id }) => `${action} ${id}`) ?? [];
   return [...changes, ...waits === null ? [] : [waits]].join(", ");

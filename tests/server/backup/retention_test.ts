@@ -23,8 +23,13 @@ const VALUES = valuesOf({ whole: 2_000, slice: 50 });
 
 function backupAt(number: number, fields: Partial<Backup> = {}): Backup {
   const name = {
-    ...{ clusterName: "shop", number, timeMs: START_MS + number * HOUR_MS, clusterId: OWN },
-    ...{ index: number, token: "00000000", ...fields },
+    clusterName: "shop",
+    number,
+    timeMs: START_MS + number * HOUR_MS,
+    clusterId: OWN,
+    index: number,
+    token: "00000000",
+    ...fields,
   };
   return { bytes: 1, isVerified: true, ...name, file: fileOf(name, "snapshot") };
 }

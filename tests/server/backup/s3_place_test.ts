@@ -48,7 +48,9 @@ function itWithStore(
     };
     clock.defer = queueMicrotask.bind(globalThis);
     const place = s3Place({
-      ...{ name: "s3://bucket", bucketUrl: `${await mock.start()}/bucket`, prefix: PREFIX },
+      name: "s3://bucket",
+      bucketUrl: `${await mock.start()}/bucket`,
+      prefix: PREFIX,
       region: "here",
       clock,
       random: { uint32: () => 2 ** 31, fill: (target) => target },

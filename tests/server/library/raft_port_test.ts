@@ -54,7 +54,11 @@ class GroupsWorld extends TransportWorld {
     this.warnings.set(clusterName, warnings);
     const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
     return Raft.start({
-      ...{ port, clusterName, dataPath, formation, logger },
+      port,
+      clusterName,
+      dataPath,
+      formation,
+      logger,
       segmentBytes: 64 * 1024,
     });
   }
@@ -194,7 +198,9 @@ describe("RaftPort", () => {
           stream.close();
         }));
         await group.listen((hello) => ({
-          ...{ ...reply, clusterId, clusterName },
+          ...reply,
+          clusterId,
+          clusterName,
           refusal: formerId !== "" && hello.clusterId === formerId ? "formerCluster" : "none",
         }));
         return node;

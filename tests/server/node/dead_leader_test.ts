@@ -76,7 +76,10 @@ class DeathWorld extends ClusterWorld {
       const stream = await this.#runtime.network.connect(place);
       await new Promise((answered, reject) => {
         new EtcdCall(stream, {
-          ...{ path: "etcdserverpb.KV/Put", request: PutRequest, response: PutResponse, answered },
+          path: "etcdserverpb.KV/Put",
+          request: PutRequest,
+          response: PutResponse,
+          answered,
           ended: (status) => reject(new Error(`The put ended with ${status}`)),
         }).send({ key: Uint8Array.of(1) }, { isLast: true });
       });

@@ -21,7 +21,8 @@ class SlowWorld extends ClusterWorld {
     const stores = new Map<NodeId, KeyValueStore>();
     super(seed, {
       nodeCount: 3,
-      ...{ heartbeatMs: 50, electionTimeoutMs: ELECTION_TIMEOUT_MS },
+      heartbeatMs: 50,
+      electionTimeoutMs: ELECTION_TIMEOUT_MS,
       createMachine: (id) => {
         const store = new KeyValueStore();
         store.stepsAtOnce = 1;

@@ -71,7 +71,8 @@ describe("a slow line", () => {
 describe("a long line", () => {
   it("carries as many commands at once as nodes can work on", async () => {
     const world = new ClusterWorld(2, {
-      ...{ nodeCount: 3, electionTimeoutMs: 3_000 },
+      nodeCount: 3,
+      electionTimeoutMs: 3_000,
       // All on one connection: to dial another takes two round trips.
       unreceivedBytesMax: Infinity,
     });

@@ -19,7 +19,9 @@ class WatchWorld extends ClusterWorld {
     super(seed, {
       nodeCount: 3,
       electionTimeoutMs: ELECTION_TIMEOUT_MS,
-      ...{ snapshotEvery: 20, trailingEntries: 5, segmentBytes: SEGMENT_BYTES_MIN },
+      snapshotEvery: 20,
+      trailingEntries: 5,
+      segmentBytes: SEGMENT_BYTES_MIN,
     });
     this.#store = new KeyValueClient(this.clientOf("writer", this.cluster.nodes));
   }

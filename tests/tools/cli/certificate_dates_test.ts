@@ -38,8 +38,13 @@ async function running(line: string, files: Files) {
   const startMs = clock.wallMs();
   machine.crash("kill");
   const factsOf = (commonName: string, [from, to]: Span = VALID): CertificateFacts => ({
-    ...{ commonName, organization: "", units: [], hosts: ["node-1"], isForServers: true },
-    ...{ startsAtMs: startMs + from * MINUTE_MS, expiresAtMs: startMs + to * MINUTE_MS },
+    commonName,
+    organization: "",
+    units: [],
+    hosts: ["node-1"],
+    isForServers: true,
+    startsAtMs: startMs + from * MINUTE_MS,
+    expiresAtMs: startMs + to * MINUTE_MS,
   });
   const started = world.start(`${line} --tls-ca crt --tls-cert crt --tls-key key`, machine);
   machine.runtime!.network.examineTls = () => {

@@ -36,7 +36,12 @@ class LoneBox {
     const log = { baseIndex: 0, baseTerm: 0, lastIndex: 1, termRuns: [{ term: 1, firstIndex: 1 }] };
     const timing = { heartbeatMs: 100, electionTimeoutMs: 1_000 };
     this.core = this.box.createCore({
-      ...{ nodeId: 1, instanceId: ID, currentTerm: 1, votedFor: 0, commitIndex: 0, ...log },
+      nodeId: 1,
+      instanceId: ID,
+      currentTerm: 1,
+      votedFor: 0,
+      commitIndex: 0,
+      ...log,
       configurations: [{ index: 1, configuration }],
     }, { nodeId: 1, clusterId, instanceId: ID, version: `1.2.3-${PLANTED}`, ...timing });
     this.core.takeEffects();

@@ -52,7 +52,9 @@ async function findFault<Machine extends StateMachine>(
 describe("simulateStateMachine", () => {
   it("runs clusters with a machine that does what it must", async () => {
     const report = await simulateStateMachine({
-      ...{ ...short, seeds: 2, createMachine: () => new Counter() },
+      ...short,
+      seeds: 2,
+      createMachine: () => new Counter(),
       check: ({ count }) => assert.ok(count >= 0),
     });
     assert.equal(report.seeds, 2);
@@ -126,12 +128,14 @@ describe("simulateStateMachine", () => {
   it("finds a broken invariant, and another answer than that of a model", async () => {
     const calm = { seeds: 1, faults: [] };
     const broken = await findFault({
-      ...{ ...calm, createMachine: () => new Counter() },
+      ...calm,
+      createMachine: () => new Counter(),
       check: ({ count }) => assert.ok(count < 5, `${count} is too many`),
     });
     assert.match(broken.message, /the check failed at node \d, entry \d+: 5 is too many/);
     const wrong = await findFault({
-      ...{ ...calm, createMachine: () => Object.assign(new Counter(), { step: 3 }) },
+      ...calm,
+      createMachine: () => Object.assign(new Counter(), { step: 3 }),
       createModel: () => new Counter(),
     });
     assert.match(wrong.message, /returned "3", but .* whole log returns "1"/);

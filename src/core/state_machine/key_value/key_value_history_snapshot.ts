@@ -190,7 +190,9 @@ export class HistoryRestorer {
       const isAttached = leaseId !== 0 || deadlineMs !== 0;
       const until = leaseId === 0 ? { deadlineMs } : { leaseId };
       previous = this.#table.restoreOlder(key, bytes.subarray(keyBytes), {
-        ...{ createRevision, revision: createRevision + age, version },
+        createRevision,
+        revision: createRevision + age,
+        version,
         attachment: isAttached ? createAttachment(name, until) : null,
       });
       if (writer !== undefined) history.wrote(writer, previous);

@@ -490,7 +490,10 @@ export class SegmentedLog implements Log {
     const previousChecksum = isEmpty ? old.header.previousChecksum : old.lastChecksum;
     const startsLog = isEmpty && old.header.startsLog;
     const segment = await this.#store.create({
-      ...{ firstIndex, previousChecksum, startsLog, recordBytes },
+      firstIndex,
+      previousChecksum,
+      startsLog,
+      recordBytes,
     });
     if (isEmpty) this.#segments.pop();
     else await this.#store.seal(old);

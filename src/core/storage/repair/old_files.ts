@@ -233,8 +233,11 @@ export async function makeNewcomer(
   try {
     const aside = await putAside(runtime, path, reason);
     await writeNewcomer(files, path, {
-      ...{ instanceId: randomHexId(random), knownClusterId: clusterId },
-      ...{ founders: [], isWritten: false, restores: false },
+      instanceId: randomHexId(random),
+      knownClusterId: clusterId,
+      founders: [],
+      isWritten: false,
+      restores: false,
     });
     await setMark(files, path, CREATING_MARK);
     if ((await files.readDirectory(path)).includes(REJOINING_MARK)) {

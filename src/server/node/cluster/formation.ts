@@ -162,7 +162,10 @@ export class Formation {
   /** What a core starts from: the entry that {@linkcode giveBirth} writes. */
   contents(): LogContents {
     return {
-      ...{ baseIndex: 0, baseTerm: 0, lastIndex: 1, commitIndex: 0 },
+      baseIndex: 0,
+      baseTerm: 0,
+      lastIndex: 1,
+      commitIndex: 0,
       lastTimestampMs: FIRST_LOG_TIME_MS,
       termRuns: [{ term: FIRST_TERM, firstIndex: 1 }],
       configurations: [{ index: 1, configuration: this.#first() }],

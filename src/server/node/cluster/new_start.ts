@@ -68,7 +68,10 @@ export async function newStart(
 ): Promise<NewStart> {
   const { address, port, options: { nodeId, commandLine } } = node;
   return {
-    ...{ id, clusterName, address, listen: port.address },
+    id,
+    clusterName,
+    address,
+    listen: port.address,
     data: await freePath(node, id),
     flags: commandLine?.flags ?? [],
     needsCertificate: port.certificate !== null && id !== nodeId,

@@ -152,7 +152,8 @@ export async function chooseAddress(node: ThisNode): Promise<void> {
     node.logger.warn(
       "This node's address has changed: it is unreachable at its registered address",
       {
-        ...{ known: knownAs, address },
+        known: knownAs,
+        address,
         next:
           "the node advertises the new address, and the leader registers it after connecting to it",
       },
@@ -171,7 +172,8 @@ export async function checkAdvertised(node: ThisNode, stopping: AbortSignal): Pr
   if (stopping.aborted || splitAddress(address)?.port === splitAddress(listens)?.port) return;
   if (await isReachedAt(node, address, { signal: stopping }) || stopping.aborted) return;
   logger.warn("This node is unreachable at its advertised address", {
-    ...{ address, listens },
+    address,
+    listens,
     next: "listen on the advertised port, unless a proxy or NAT forwards it to this node",
   });
 }

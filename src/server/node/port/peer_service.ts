@@ -293,7 +293,11 @@ export class PeerService implements Service, TransportHandler {
     const { clusterId, clusterName, nodeId, instanceId } = identity;
     const code = codeOf(options);
     return {
-      ...{ clusterId, clusterName, nodeId, instanceId, address },
+      clusterId,
+      clusterName,
+      nodeId,
+      instanceId,
+      address,
       process: this.ownProcess.current,
       ...programWordOf(options),
       ...(code !== undefined && { code }),

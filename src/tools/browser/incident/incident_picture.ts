@@ -106,7 +106,12 @@ function nodeOf(
     .some((state) => state.role === "leader" && state.term === term && state.atMs <= nowMs);
   const isStill = ailment?.kind === "stood_still";
   return {
-    ...{ id, term, isVoter, lastIndex, commitIndex, entries },
+    id,
+    term,
+    isVoter,
+    lastIndex,
+    commitIndex,
+    entries,
     role: isStill ? "silent" : role === "follower" && !isVoter ? "learner" : ROLES[role],
     note: ailment === undefined ? hearsay : AILMENTS[ailment.kind]!,
     votedFor: isDecided ? null : votedFor || null,

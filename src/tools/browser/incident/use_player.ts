@@ -114,7 +114,9 @@ export function usePlayer(story: Story): Player {
       return { ...next, isPlaying: next.nowMs !== endOf(at) };
     }));
   return {
-    ...{ ...position, story, axis },
+    ...position,
+    story,
+    axis,
     seek: (atMs) => set((at) => ({ ...move(at, atMs), isPlaying: false })),
     step: (direction) =>
       set((at) => {

@@ -148,8 +148,16 @@ export class Ways implements Watcher {
       return this.#unblock(way);
     }
     const blockage = way.blockage ??= {
-      ...{ from, to, fromMs: sentMs, untilMs: sentMs, isOfLeader },
-      ...{ count: 0, lostCount: 0, heldMs: 0, worksBack: false, isOver: false },
+      from,
+      to,
+      fromMs: sentMs,
+      untilMs: sentMs,
+      isOfLeader,
+      count: 0,
+      lostCount: 0,
+      heldMs: 0,
+      worksBack: false,
+      isOver: false,
     };
     blockage.untilMs = Math.max(blockage.untilMs, sentMs);
     blockage.count += 1;

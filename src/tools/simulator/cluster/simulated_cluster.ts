@@ -400,7 +400,9 @@ export class SimulatedCluster {
       ...(unreceivedBytesMax === undefined ? {} : { unreceivedBytesMax }),
       ...(leaseReads === undefined ? {} : { leaseReads }),
       ...this.#partOf(node),
-      ...{ formatMax, blackBoxBytes, savesBlackBox: true },
+      formatMax,
+      blackBoxBytes,
+      savesBlackBox: true,
     }).then((running) => {
       if (node.machine.runtime !== runtime) return;
       node.running = running;

@@ -87,7 +87,9 @@ function drawPlan({ seed, isHasty }: DeploymentOptions): DeploymentPlan {
   const voters = prng.pick([3, 3, 5]);
   const replaceAfterMs = prng.pick([3, 4, 6]) * TIMING.electionTimeoutMs;
   return {
-    ...{ voters, replaceAfterMs, lastsMsMax: 2 * replaceAfterMs },
+    voters,
+    replaceAfterMs,
+    lastsMsMax: 2 * replaceAfterMs,
     machineCount: voters + prng.pick([0, 0, 1, voters === 3 ? 2 : 0]),
     gapMsMax: prng.pick([3_000, 6_000, 12_000]),
     snapshotEvery: prng.pick([25, 1_000]),
@@ -111,7 +113,9 @@ class Deployment {
     this.#options = options;
     this.#plan = plan;
     this.#fleet = new SimulatedFleet({
-      ...{ ...hooks, seed: options.seed, nameLateMsMax: NAME_LATE_MS_MAX },
+      ...hooks,
+      seed: options.seed,
+      nameLateMsMax: NAME_LATE_MS_MAX,
       command: {
         finding: { expect: voters, voters, replaceAfterMs, joinsAs: "addSpare" },
         repairs: true,
@@ -145,10 +149,16 @@ class Deployment {
     const { voters, machineCount, replaceAfterMs, surge } = this.#plan;
     const words = ["--deployments", ...(isHasty ? ["--hasty"] : []), "--seed", String(seed)];
     const result: SeedResult = {
-      ...{ seed, isOk: violation === null, violation, replay: violation === null ? null : words },
-      ...{ virtualMs: Math.round(nowMs), events: world.scheduler.eventCount },
-      ...{ operations: this.#clients?.calledCount ?? 0, faults: this.#faults.counts },
-      ...{ traceHash: world.trace.digest(), undecidedKeys: this.#undecidedKeys },
+      seed,
+      isOk: violation === null,
+      violation,
+      replay: violation === null ? null : words,
+      virtualMs: Math.round(nowMs),
+      events: world.scheduler.eventCount,
+      operations: this.#clients?.calledCount ?? 0,
+      faults: this.#faults.counts,
+      traceHash: world.trace.digest(),
+      undecidedKeys: this.#undecidedKeys,
       electionTimeoutsToServe: this.#electionTimeoutsToServe,
     };
     const pace = isHasty ? "without waiting" : surge ? "all new ones first" : "one after the other";
@@ -165,8 +175,15 @@ class Deployment {
     const { world, checkers: observations, found } = this.#fleet;
     const length = 2 * this.#plan.machineCount + 1;
     return new SimulatedClients({
-      ...{ world, observations, found, clientCount: 2, keyCount: 2, pauseMs: 1_200 },
-      ...{ timeoutMs: 2_000, leaseReads: false, features: ["increments", "retries"] },
+      world,
+      observations,
+      found,
+      clientCount: 2,
+      keyCount: 2,
+      pauseMs: 1_200,
+      timeoutMs: 2_000,
+      leaseReads: false,
+      features: ["increments", "retries"],
       endpoints: Array.from({ length }, (_, at) => addressOn(hostName(at + 1))),
     });
   }

@@ -207,7 +207,11 @@ export class FleetMachine {
       this.crash("kill");
     };
     runAutopilot({
-      ...{ ...this.#placeOf(runtime), runtime, repairs, signal, program: programWordOf(node) },
+      ...this.#placeOf(runtime),
+      runtime,
+      repairs,
+      signal,
+      program: programWordOf(node),
       finding: finding && { ...finding, discovery: this.resolver.discovery(this.address) },
       ...(named && { named: { ...named, address: this.address } }),
       ...(backups && { backups: { ...backups, place: this.mount!.placeFor(runtime) } }),
@@ -233,12 +237,17 @@ export class FleetMachine {
       if (runtime.process.alive) this.#hear({ level, message, fields });
     };
     const logger: Logger = {
-      ...{ debug: () => {}, info: hear("info") },
-      ...{ warn: hear("warn"), error: hear("error") },
+      debug: () => {},
+      info: hear("info"),
+      warn: hear("warn"),
+      error: hear("error"),
     };
     return {
-      ...{ dataPath: FLEET_DATA_PATH, listen: { host: this.host, port: PORT } },
-      ...{ clusterName: "fleet", segmentBytes: SEGMENT_BYTES, logger },
+      dataPath: FLEET_DATA_PATH,
+      listen: { host: this.host, port: PORT },
+      clusterName: "fleet",
+      segmentBytes: SEGMENT_BYTES,
+      logger,
     };
   }
 
@@ -255,7 +264,10 @@ export class FleetMachine {
       return watched && this.#observer(runtime, watched);
     });
     const options = {
-      ...{ ...this.#placeOf(runtime), insecure: true, ...this.command.node, ...place },
+      ...this.#placeOf(runtime),
+      insecure: true,
+      ...this.command.node,
+      ...place,
       observer,
     };
     const node = await Raft.start(runtime, options as RaftOptions);
@@ -289,7 +301,11 @@ export class FleetMachine {
     const { logTimeRule } = checkers;
     watch.witnessFacts = { witnessId: identity.isWitness ? nodeId : 0, logTimeRule };
     const rules = new NodeRules({
-      ...{ nodeId, checkers, watch, eventCount, nowMs: () => scheduler.nowMs },
+      nodeId,
+      checkers,
+      watch,
+      eventCount,
+      nowMs: () => scheduler.nowMs,
       configurationIndex: () => this.node?.status().configurationIndex ?? null,
       commitIndex: () => this.node?.status().commitIndex ?? null,
     });
@@ -301,7 +317,9 @@ export class FleetMachine {
     const { identity: { nodeId, deviatesSince }, watch, rules } = watched;
     const silenceMs = SILENCE_ELECTION_TIMEOUTS * this.command.node.electionTimeoutMs;
     return new TappedObserver(watched, {
-      ...{ alive: () => runtime.process.alive, found, isWhole: () => true },
+      alive: () => runtime.process.alive,
+      found,
+      isWhole: () => true,
       installed: (index) => rules.installed(index),
       appended: () => {
         rules.appended();

@@ -23,7 +23,9 @@ async function readLate(own: TlsOptions | null): Promise<number> {
   const isClosed = new Promise<void>((resolve) => closed = resolve);
   const { network } = await detectRuntime();
   const listener = await network.listen({
-    ...{ host: HOST, port: 0, hearsRefused: true },
+    host: HOST,
+    port: 0,
+    hearsRefused: true,
     ...own && { tls: own },
     onConnection(stream) {
       const data = (): void => {
@@ -49,7 +51,9 @@ async function acceptReset(own: TlsOptions | null): Promise<void> {
   let closed = (): void => {};
   const isClosed = new Promise<void>((resolve) => closed = resolve);
   const listener = await (await detectRuntime()).network.listen({
-    ...{ host: HOST, port: 0, hearsRefused: true },
+    host: HOST,
+    port: 0,
+    hearsRefused: true,
     ...own && { tls: own },
     onConnection: (stream) => stream.start({ data: () => {}, closed }),
   });

@@ -34,17 +34,17 @@ class ReadsWorld {
     const random = { uint32: () => 1, fill: (target: Uint8Array) => target };
     this.reads = new Reads(
       {
-        ...{ clock: this.clock, random, electionTimeoutMs: ELECTION_TIMEOUT_MS },
-        ...{
-          consensus: { nodeId: 1 },
-          gate: {
-            answersInParts,
-            beginQuery: (query) => {
-              this.clock.atMs += this.queryMs;
-              return this.isLong ? this.#answerInParts() : query;
-            },
-            isTooEarly: () => false,
+        clock: this.clock,
+        random,
+        electionTimeoutMs: ELECTION_TIMEOUT_MS,
+        consensus: { nodeId: 1 },
+        gate: {
+          answersInParts,
+          beginQuery: (query) => {
+            this.clock.atMs += this.queryMs;
+            return this.isLong ? this.#answerInParts() : query;
           },
+          isTooEarly: () => false,
         },
       },
       this.driver,

@@ -127,7 +127,9 @@ class Replica {
     for (let number = from; number < this.history.end; number += 1) {
       const { op, key, revision, entry, previous } = this.history.change(number);
       seen.push({
-        ...{ op, key: textOf(key), revision },
+        op,
+        key: textOf(key),
+        revision,
         entry: entry && heldOf(entry),
         previous: previous && heldOf(previous),
       });

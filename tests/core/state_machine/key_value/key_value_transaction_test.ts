@@ -54,7 +54,10 @@ const range = (key: string, more: Partial<KvRange> = {}): KvRange => ({
   withCount: false,
   countOnly: false,
   order: { by: "key", descending: false },
-  ...{ revisionMin: 0, revisionMax: 0, createRevisionMin: 0, createRevisionMax: 0 },
+  revisionMin: 0,
+  revisionMax: 0,
+  createRevisionMin: 0,
+  createRevisionMax: 0,
   ...more,
 });
 const all = (more: Partial<KvRange> = {}): KvRange =>

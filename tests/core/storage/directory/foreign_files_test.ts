@@ -18,15 +18,27 @@ const USER = { userId: 7, groupId: 8 };
 /** Something of root's that is closed to others; a folder ends with a slash. */
 function roots(name: string, changes: Partial<OwnedEntry> = {}): OwnedEntry {
   return {
-    ...{ name: name.replace(/\/$/, ""), isFolder: name.endsWith("/"), userId: 0 },
-    ...{ leadsTo: null, hasOtherNames: false, mayRead: false, mayWrite: false, ...changes },
+    name: name.replace(/\/$/, ""),
+    isFolder: name.endsWith("/"),
+    userId: 0,
+    leadsTo: null,
+    hasOtherNames: false,
+    mayRead: false,
+    mayWrite: false,
+    ...changes,
   };
 }
 
 function filesWith(entries: OwnedEntry[], changes: Partial<DirectoryOwners> = {}): FileSystem {
   const owners: DirectoryOwners = {
-    ...{ path: "/srv/it's", owner: USER, user: USER, isRoot: false, closedAbove: [] },
-    ...{ names: ["identity"], entries, ...changes },
+    path: "/srv/it's",
+    owner: USER,
+    user: USER,
+    isRoot: false,
+    closedAbove: [],
+    names: ["identity"],
+    entries,
+    ...changes,
   };
   return { owners: () => Promise.resolve(owners) } as Partial<FileSystem> as FileSystem;
 }

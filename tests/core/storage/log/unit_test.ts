@@ -39,9 +39,17 @@ describe("encodeUnit", () => {
     assert.equal(new TextDecoder().decode(whole.subarray(0, 4)), "unit");
     const header = decodeUnitHeader(whole, 0, { seed: SEED, position: 512 }) as UnitHeader;
     assert.deepEqual(header, {
-      ...{ checksum: unit.checksum, sequence: 9, position: 512, firstIndex: 5 },
-      ...{ recordBytes: 48, recordCount: 1, recordChecksum: header.recordChecksum },
-      ...{ previousChecksum: 77, mapBytes: 0, mapChecksum: 0, kind: UnitKind.records },
+      checksum: unit.checksum,
+      sequence: 9,
+      position: 512,
+      firstIndex: 5,
+      recordBytes: 48,
+      recordCount: 1,
+      recordChecksum: header.recordChecksum,
+      previousChecksum: 77,
+      mapBytes: 0,
+      mapChecksum: 0,
+      kind: UnitKind.records,
     });
     assert.equal(unitBodyFault(whole, header), null);
   });

@@ -151,8 +151,11 @@ function leaving(isDamaged: boolean): CrashOperation {
     check: (found, promised) => {
       const isMember = promised === "" && JSON.parse(found).isMember;
       assert.deepEqual(JSON.parse(found), {
-        ...{ isMember, hasIdentity: isMember, own: isMember ? WHOLE : [] },
-        ...{ known: isMember ? null : clusterId, asides: [WHOLE, WHOLE] },
+        isMember,
+        hasIdentity: isMember,
+        own: isMember ? WHOLE : [],
+        known: isMember ? null : clusterId,
+        asides: [WHOLE, WHOLE],
       });
     },
     goOn: async (runtime) => {

@@ -217,7 +217,9 @@ describe("what a damaged directory keeps", () => {
       assert.equal((await whole.rejoin()).snapshotIndex, 0);
       assert.match(await whole.found(), /snapshot 0, from 1: .* 10\/5$/);
       const cut = await RejoiningDirectory.create({
-        ...{ firstIndex: 7, terms: [4, 4], snapshots: [meta] },
+        firstIndex: 7,
+        terms: [4, 4],
+        snapshots: [meta],
       });
       if (meta !== other) {
         cut.damageFile(`snapshots/${snapshotName({ ...meta, state: "snapshot" })}`, 40);

@@ -8,7 +8,11 @@ test("NodeStatus has null for what is not there", () => {
   const sample = clientMessages.find((message) => message.type === "statusAnswer")!;
   const there = nodeStatusOf({
     ...sample,
-    ...{ leaderId: 2, leaderAddress: "", transferTarget: 3, clusterId: "c", clusterName: "" },
+    leaderId: 2,
+    leaderAddress: "",
+    transferTarget: 3,
+    clusterId: "c",
+    clusterName: "",
     alarms: [{ nodeId: 0, index: 7, message: "States differ" }],
   });
   assert.deepEqual(there.leader, { id: 2, address: null });

@@ -55,7 +55,8 @@ describe("acceptHttp", () => {
       const connections: HttpConnection[] = [];
       const complaints: (string | null)[] = [];
       const listener = await network.listen({
-        ...{ host: "127.0.0.1", port: 0 },
+        host: "127.0.0.1",
+        port: 0,
         onConnection: (stream) => {
           connections.push(acceptHttp(stream, {
             clock,

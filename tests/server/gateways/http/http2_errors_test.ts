@@ -16,7 +16,11 @@ import {
 } from "./http2_peer.ts";
 
 const CODES = {
-  ...{ protocol: 1, flowControl: 3, streamClosed: 5, frameSize: 6, compression: 9 },
+  protocol: 1,
+  flowControl: 3,
+  streamClosed: 5,
+  frameSize: 6,
+  compression: 9,
 } as const;
 type Code = keyof typeof CODES;
 

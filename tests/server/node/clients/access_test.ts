@@ -213,12 +213,17 @@ describe("access rules", () => {
     await world.setRules(
       operator,
       ...["ann", "eve"].map((name): AccessRule => ({
-        ...{ name, may: "write", prefix: `${name}/` },
+        name,
+        may: "write",
+        prefix: `${name}/`,
       })),
     );
     const sent = encodeKvCommand({
-      ...{ type: "put", key: new TextEncoder().encode("eve/1"), value: new Uint8Array(0) },
-      ...{ condition: { type: "none" }, returnPrevious: false },
+      type: "put",
+      key: new TextEncoder().encode("eve/1"),
+      value: new Uint8Array(0),
+      condition: { type: "none" },
+      returnPrevious: false,
     });
     // As the next command of ann, who would take the answer for that of her own.
     const id = { session: session.number, sequence: 1, lowestUnanswered: 1 };
@@ -281,8 +286,11 @@ describe("access rules", () => {
 describe("who asks", () => {
   const clock = { nowMs: () => 0 } as Clock;
   const access = new AccessControl({
-    ...{ clock, logger: silentLogger, machine: null },
-    ...{ hasTls: false, sessionOwner: () => null },
+    clock,
+    logger: silentLogger,
+    machine: null,
+    hasTls: false,
+    sessionOwner: () => null,
     members: () => [{ id: 1, address: "db1.example:7238" }],
   });
   const hello = {

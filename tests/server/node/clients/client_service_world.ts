@@ -138,7 +138,9 @@ export class ManualBackend implements Requests {
       term: 3,
       leaderAddress: "n1:7238",
       clusterId: CLUSTER_ID,
-      ...{ commitIndex: 7, appliedIndex: 7, lastIndex: 7 },
+      commitIndex: 7,
+      appliedIndex: 7,
+      lastIndex: 7,
       logTimeMs: 1000,
       uptimeMs: 5,
     };

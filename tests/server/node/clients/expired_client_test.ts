@@ -39,7 +39,10 @@ class ExpiryWorld extends ClusterWorld {
   /** Gives a machine a certificate, or a new one. */
   certify(commonName: string, leftMs: number): void {
     this.world.network.certificates.set(commonName, {
-      ...{ commonName, organization: "", units: [], hosts: [] },
+      commonName,
+      organization: "",
+      units: [],
+      hosts: [],
       isForServers: commonName.startsWith("node-"),
       expiresAtMs: this.wallMs + leftMs,
     });
@@ -172,7 +175,9 @@ describe("a client whose certificate expires", () => {
     const address = world.cluster.addresses[world.cluster.leader!.id - 1]!;
     const ends: SendFailure[] = [];
     const connection = new ClientConnection(runtime, {
-      ...{ address, clusterId: "", clusterName: "" },
+      address,
+      clusterId: "",
+      clusterName: "",
       owner: {
         connectionOpened: () => {},
         connectionDelayed: () => {},
@@ -183,7 +188,8 @@ describe("a client whose certificate expires", () => {
       world.result(
         new Promise((resolve) =>
           connection.send({
-            ...{ message, deadlineMs: Infinity },
+            message,
+            deadlineMs: Infinity,
             answered: ({ type }) => resolve(type),
             failed: ({ sent }) => resolve(sent ? "unknown" : "not taken"),
           })

@@ -68,7 +68,10 @@ describe("a restored cluster", () => {
       const run = new CountingWorld(22);
       const [machine, second] = run.machines as [SimulatedMachine, SimulatedMachine];
       await run.settle(startNode(machine.boot(), {
-        ...{ nodeId: 1, dataPath: "/old", advertise: "n1:7238", formation: { kind: "bootstrap" } },
+        nodeId: 1,
+        dataPath: "/old",
+        advertise: "n1:7238",
+        formation: { kind: "bootstrap" },
         listen: { host: "0.0.0.0", port: 7238 },
         formatMax,
       }));

@@ -11,17 +11,25 @@ import { DriverClock } from "../../../core/driver/driver_world.ts";
 
 const PATIENCE_MS = 900;
 const REPLY = {
-  ...{ reason: "it was recovered", address: "n1:7238", refusal: "formerCluster" },
-  ...{ clusterId: "restored", clusterName: "new" },
+  reason: "it was recovered",
+  address: "n1:7238",
+  refusal: "formerCluster",
+  clusterId: "restored",
+  clusterName: "new",
 } as HelloReply;
 const FOREIGN = { ...REPLY, refusal: "wrongCluster" } as HelloReply;
 const REPLACED = {
-  ...{ ...REPLY, refusal: "wrongInstance" },
+  ...REPLY,
+  refusal: "wrongInstance",
   reason: "Node 3 is known with another data directory",
 } as HelloReply;
 const VOTERS: Configuration = {
   voters: [1, 2, 3].map((id) => ({ id, address: `n${id}:7238`, instanceId: String(id) })),
-  ...{ votersOld: [], learners: [], promotions: [], drained: [], format: 1 },
+  votersOld: [],
+  learners: [],
+  promotions: [],
+  drained: [],
+  format: 1,
 };
 
 function told(isLed: () => boolean) {

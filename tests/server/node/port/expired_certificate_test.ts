@@ -154,7 +154,12 @@ async function visit(
 ): Promise<void> {
   const visits = wanted.flatMap(([{ texts: { certificate: cert, key }, sessions }]) =>
     doors.map(({ port, question }, at) => ({
-      ...{ host: HOST, port, ca: own.ca, cert, key, session: sessions?.[at] },
+      host: HOST,
+      port,
+      ca: own.ca,
+      cert,
+      key,
+      session: sessions?.[at],
       question: Buffer.from(question).toString("base64"),
     }))
   );

@@ -24,7 +24,11 @@ type Span = readonly [number, number];
 
 function factsOf(commonName: string, [fromMs, toMs]: Span): CertificateFacts {
   return {
-    ...{ commonName, organization: "", units: [], hosts: ["10.0.0.3"], isForServers: true },
+    commonName,
+    organization: "",
+    units: [],
+    hosts: ["10.0.0.3"],
+    isForServers: true,
     startsAtMs: NOW_MS + fromMs,
     expiresAtMs: NOW_MS + toMs,
   };
@@ -50,7 +54,10 @@ async function opened(
     signers: [factsOf("our CA", ca.includes(btoa("early")) ? [DAY_MS, 9 * DAY_MS] : authority)],
   });
   const world: Runtime = {
-    ...{ name: "test", version: "", files: runtime.files, random: runtime.random },
+    name: "test",
+    version: "",
+    files: runtime.files,
+    random: runtime.random,
     clock: {
       ...runtime.clock,
       wallMs: () => NOW_MS,

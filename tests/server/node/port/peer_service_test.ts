@@ -60,7 +60,10 @@ class PortWorld extends TransportWorld {
       address: `node-1:${PORT}`,
       logTimeMs: 1,
       uptimeMs: 0,
-      ...{ port: this.port, runtime: this.port.runtime, logger, running: null },
+      port: this.port,
+      runtime: this.port.runtime,
+      logger,
+      running: null,
       timing: { electionTimeoutMs: 1_000 },
     };
     const members = {

@@ -78,7 +78,10 @@ describe("a port without TLS", () => {
       let count = 0;
       const logger = { ...silentLogger, warn: () => void (count += 1) };
       const port = new Port(world.boot(id), {
-        ...{ nodeId: id, listen: { host, port: PORT }, insecure, logger },
+        nodeId: id,
+        listen: { host, port: PORT },
+        insecure,
+        logger,
       });
       await world.result(port.listen(() => assert.fail("nobody dials")));
       await world.result(port.close());

@@ -23,7 +23,11 @@ function watching(): (seen: { promotions: NodeId[]; standsInFor: NodeId[] }) => 
   new WitnessWatch(node as unknown as ThisNode, parts).follow();
   return ({ promotions, standsInFor }) => {
     status = {
-      ...{ nodeId: 1, role: "leader", term: 1, promotions, drained: [] },
+      nodeId: 1,
+      role: "leader",
+      term: 1,
+      promotions,
+      drained: [],
       members: [1, 2, 3].map((id) => ({ id, voter: true, reachable: true })),
       witness: { ...UNKNOWN_WITNESS, id: 3, isCalled: true, standsInFor },
     };

@@ -21,7 +21,10 @@ async function openCluster(serverVersion: string) {
   for (const nodeId of [1, 2, 3]) {
     nodes.push(
       await world.result(Raft.start({
-        ...{ nodeId, runtime: runtimes[nodeId - 1]!, dataPath: "/data", segmentBytes: 64 * 1024 },
+        nodeId,
+        runtime: runtimes[nodeId - 1]!,
+        dataPath: "/data",
+        segmentBytes: 64 * 1024,
         listen: { host: `node-${nodeId}`, port: PORT },
         formation: nodeId === 1 ? { kind: "bootstrap" } : join,
         ...nodeId === 3 ? { witness: true, witnessStoreBytes: 4_096 } : { version: serverVersion },

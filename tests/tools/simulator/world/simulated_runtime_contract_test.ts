@@ -10,7 +10,8 @@ async function createHarness(seed: number): Promise<RuntimeHarness> {
   // Equal latencies: the contract asks for messages that are ready in the same turn.
   const loopbackLatency = { minMs: 0.0625, typicalMs: 0.0625, tailChance: 0, tailMs: 0 };
   const world = new SimulatedWorld({
-    ...{ seed, drain },
+    seed,
+    drain,
     network: { loopbackLatency, splitChance: 0 },
   });
   const machine = world.addMachine("one");

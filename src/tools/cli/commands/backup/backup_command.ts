@@ -65,7 +65,8 @@ async function sourceOf({ globals }: CommandContext, cluster: Cluster): Promise<
   const { timeoutMs, consistency: { level: consistency } } = globals;
   const { clusterId, clusterName } = await cluster.status({ timeoutMs });
   return {
-    ...{ clusterId, clusterName },
+    clusterId,
+    clusterName,
     openSnapshot: async (signal) => {
       const download = await cluster.openSnapshot({ consistency, timeoutMs, signal });
       const { address: origin, index, totalBytes } = download.source;
@@ -144,7 +145,10 @@ async function runOnSchedule(
   };
   const warn = teller(context.warn);
   const keeper = new BackupKeeper({
-    ...{ runtime, place, everyMs, keep },
+    runtime,
+    place,
+    everyMs,
+    keep,
     logger: { debug: () => {}, info: teller(context.talk), warn, error: warn },
     writes: () => true,
     source: () =>

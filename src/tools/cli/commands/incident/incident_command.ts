@@ -80,7 +80,15 @@ function resultOf({ header, bytes, nodeIds, boxes }: Collected, file: string): C
   const word = file === "-" ? "FILE" : shellWord(toBytes(file));
   return {
     document: {
-      ...{ file, bytes: bytes.length, from, to, durationMs, turns, hasNames, nodes, sources },
+      file,
+      bytes: bytes.length,
+      from,
+      to,
+      durationMs,
+      turns,
+      hasNames,
+      nodes,
+      sources,
       missing: missing.map(({ nodeId, source, reason }) => ({ nodeId, source, reason })),
     },
     text: [

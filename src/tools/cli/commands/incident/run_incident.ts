@@ -44,8 +44,13 @@ export async function runIncident(context: CommandContext, file: string): Promis
   ];
   return {
     document: {
-      ...{ ok: isOk, file, nodes, durationMs: header.durationMs },
-      ...{ inputs: inputsCount, checkpoints: checkpointsCount, counts: { ...counts } },
+      ok: isOk,
+      file,
+      nodes,
+      durationMs: header.durationMs,
+      inputs: inputsCount,
+      checkpoints: checkpointsCount,
+      counts: { ...counts },
       findings: findings.map(({ kind, nodeId, atMs, inputs, recorded, today }) => (
         { kind, nodeId, atMs, time: timeOf(header, atMs), inputs: [...inputs], recorded, today }
       )),

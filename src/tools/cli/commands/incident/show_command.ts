@@ -24,7 +24,11 @@ function resultOf(story: Story): CommandResult & { readonly text: readonly strin
   const lacks = [...limits, ...names];
   return {
     document: {
-      ...{ from: timeOf(0), to: timeOf(durationMs), durationMs, verdict, limits: [...limits] },
+      from: timeOf(0),
+      to: timeOf(durationMs),
+      durationMs,
+      verdict,
+      limits: [...limits],
       nodes: nodes.map(({ id, name, runs }) => ({
         id,
         name: name || null,

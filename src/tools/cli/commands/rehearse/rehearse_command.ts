@@ -102,7 +102,11 @@ export const rehearseCommand = declareCommand({
           createMachine: machineMaker(context, file),
           createOldMachine: oldPath === null ? undefined : machineMaker(context, oldPath),
           queries: (query ?? []).map(toBytes),
-          ...{ heartbeatMs, onProgress, runtime, isAlone: true, ...source },
+          heartbeatMs,
+          onProgress,
+          runtime,
+          isAlone: true,
+          ...source,
         }), String);
     const cluster = { ...context.reach, timeoutMs: context.remainingMs() };
     const found = await withoutConsole(() =>

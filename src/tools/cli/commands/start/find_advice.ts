@@ -41,7 +41,9 @@ export function withFindAdvice(error: unknown, dataPath: string): unknown {
   if (fix.join() === before.join()) return error;
   const { message, exit, why } = reportError(error);
   return new CommandFailure(error instanceof RemovalRecordedError ? error.removal : message, {
-    ...{ exit, why, cause: error },
+    exit,
+    why,
+    cause: error,
     fix: [...new Set(fix)],
   });
 }
