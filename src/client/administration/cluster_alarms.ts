@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type PastEntry, stuckMessage } from "../../base/advice.ts";
+import { type PastEntry, stuckMessage } from "../../core/state_machine/state_machine_advice.ts";
 import type { Index, NodeId } from "../../base/types.ts";
 import {
   isStuckAlarm,

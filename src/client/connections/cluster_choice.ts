@@ -12,7 +12,7 @@
  *
  * @module
  */
-import { severalClustersFix } from "../../base/advice.ts";
+import { severalClustersFix } from "./endpoint_advice.ts";
 import { DeniedError } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";

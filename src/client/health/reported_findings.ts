@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { stuckMessage } from "../../base/advice.ts";
+import { stuckMessage } from "../../core/state_machine/state_machine_advice.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { FindingCode, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
 import { isOfWitness, type NodeStatus } from "../../core/wire/messages/node_status.ts";

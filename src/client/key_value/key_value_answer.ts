@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { OTHER_MACHINE_FIX } from "../../base/advice.ts";
+import { OTHER_MACHINE_FIX } from "../../core/state_machine/state_machine_advice.ts";
 import {
   InternalError,
   InvalidRequestError,

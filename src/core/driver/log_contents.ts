@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DAMAGED_DIRECTORY_FIX } from "../../base/advice.ts";
+import { DAMAGED_DIRECTORY_FIX } from "../storage/storage_advice.ts";
 import { assert } from "../../base/assert.ts";
 import type { IndexedConfiguration } from "../consensus/membership.ts";
 import { memberOf } from "../consensus/quorum.ts";

@@ -9,15 +9,14 @@
  *
  * @module
  */
+import { commandWords, type Words } from "../../base/advice.ts";
 import {
-  commandWords,
   directoryGoneFix,
   diskFullFix,
   noInodesFix,
   PUT_IT_BACK,
   SEE_STATUS_FIX,
-  type Words,
-} from "../../base/advice.ts";
+} from "./driver_advice.ts";
 import { assert } from "../../base/assert.ts";
 import { formatSize } from "../config/units.ts";
 import type { Append, Effects, LogChange } from "../consensus/effects.ts";

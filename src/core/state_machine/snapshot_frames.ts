@@ -20,7 +20,8 @@
  *
  * @module
  */
-import { BAD_SNAPSHOT_FIX, type Words } from "../../base/advice.ts";
+import type { Words } from "../../base/advice.ts";
+import { BAD_SNAPSHOT_FIX } from "./state_machine_advice.ts";
 import { assert } from "../../base/assert.ts";
 import { BadDataError } from "../../base/errors.ts";
 import { crc32 } from "../../base/runtime/checksum.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { NEWER_MACHINE_FIX, olderRulesFix } from "../../base/advice.ts";
+import { NEWER_MACHINE_FIX, olderRulesFix } from "./state_machine_advice.ts";
 import { assert } from "../../base/assert.ts";
 import { BadDataError } from "../../base/errors.ts";
 import {

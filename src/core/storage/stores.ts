@@ -15,7 +15,7 @@
  *
  * @module
  */
-import { DAMAGED_DIRECTORY_FIX } from "../../base/advice.ts";
+import { DAMAGED_DIRECTORY_FIX } from "./storage_advice.ts";
 import { assert } from "../../base/assert.ts";
 import { BadDataError } from "../../base/errors.ts";
 import type { Index, Term } from "../../base/types.ts";

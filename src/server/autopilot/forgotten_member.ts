@@ -10,7 +10,7 @@
  *
  * @module
  */
-import { FORGOTTEN_ID_FIX, forgottenPartFix } from "../../base/advice.ts";
+import { FORGOTTEN_ID_FIX, forgottenPartFix } from "./autopilot_advice.ts";
 import { namedNodes } from "../../base/counted.ts";
 import type { Address, Member } from "../../base/types.ts";
 import type { StatusAnswer } from "../../core/wire/messages/client_messages.ts";

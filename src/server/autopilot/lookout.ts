@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { NO_QUORUM_FIX } from "../../base/advice.ts";
+import { NO_QUORUM_FIX } from "./autopilot_advice.ts";
 import type { RaftStatus } from "../../core/driver/requests/requests.ts";
 import { LOOK_AROUND_MS } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";

@@ -11,7 +11,7 @@
  *
  * @module
  */
-import { forgottenNameFix } from "../../base/advice.ts";
+import { forgottenNameFix } from "./autopilot_advice.ts";
 import { BadDataError, DeniedError } from "../../base/errors.ts";
 import { LOOK_AROUND_MS, SELF_REPAIR_PAUSE_MS } from "../../base/limits.ts";
 import { ClonedNodeError } from "../node/port/clone_mark.ts";

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { NO_QUORUM_FIX } from "../../base/advice.ts";
+import { NO_QUORUM_FIX } from "./autopilot_advice.ts";
 import type { Backup } from "../backup/backup_names.ts";
 import { isSameMembers } from "../../core/consensus/quorum.ts";
 import { DeniedError, NotFoundError, RefusedError } from "../../base/errors.ts";

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { PLAIN_TOKEN_FIX } from "../../base/advice.ts";
+import { PLAIN_TOKEN_FIX } from "./page_advice.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import { isLoopback, parseAddress } from "../../core/config/address.ts";
 import { InvalidRequestError } from "../../base/errors.ts";

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { NO_TOKEN, operatorWanted, TOKEN_WANTED } from "../../base/advice.ts";
+import { NO_TOKEN, operatorWanted, TOKEN_WANTED } from "./page_advice.ts";
 import { counted } from "../../base/counted.ts";
 import { type HttpAnswer, TEXT_TYPE } from "../gateways/http/calls.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";

@@ -4,10 +4,13 @@
  *
  * @module
  */
-import { ADVERTISE_FIX, shellText } from "../../base/advice.ts";
+import { shellText } from "../../base/advice.ts";
 import { formatDuration } from "../../core/config/units.ts";
 import { counted } from "../../base/counted.ts";
 import type { SeenCluster, StartupReason } from "./startup_decision.ts";
+
+/** For a node that the name of its cluster does not lead to. */
+const ADVERTISE_FIX = "set --advertise to the address at which other nodes reach this machine";
 
 /** What is wrong, and what the operator can do. */
 export interface StartupAdvice {

@@ -12,7 +12,7 @@
  *
  * @module
  */
-import { NO_INCIDENT_FIX } from "../../base/advice.ts";
+import { NO_INCIDENT_FIX } from "./incident_advice.ts";
 import type { Happening, Output } from "../../core/black_box/happening.ts";
 import type { Stored } from "../../core/black_box/packing.ts";
 import { ROW_FIELDS } from "../../core/black_box/rows.ts";

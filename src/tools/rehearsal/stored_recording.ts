@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { DAMAGED_DIRECTORY_FIX } from "../../base/advice.ts";
+import { DAMAGED_DIRECTORY_FIX } from "../../core/storage/storage_advice.ts";
 import { BadDataError, StorageError } from "../../base/errors.ts";
 import { REHEARSAL_READS_MAX } from "../../base/limits.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";

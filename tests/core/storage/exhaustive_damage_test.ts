@@ -5,7 +5,10 @@
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { DAMAGED_DIRECTORY_FIX, DAMAGED_IDENTITY_FIX } from "../../../src/base/advice.ts";
+import {
+  DAMAGED_DIRECTORY_FIX,
+  DAMAGED_IDENTITY_FIX,
+} from "../../../src/core/storage/storage_advice.ts";
 import { BadDataError, saidOf } from "../../../src/base/errors.ts";
 import { openDataDirectory } from "../../../src/core/storage/directory/data_directory.ts";
 import { HardStateFile } from "../../../src/core/storage/directory/hard_state_file.ts";

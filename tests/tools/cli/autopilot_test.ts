@@ -1,7 +1,10 @@
 /** What operators and clients meet in a cluster whose nodes find each other. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { DAMAGED_DIRECTORY_FIX, DAMAGED_IDENTITY_FIX } from "../../../src/base/advice.ts";
+import {
+  DAMAGED_DIRECTORY_FIX,
+  DAMAGED_IDENTITY_FIX,
+} from "../../../src/core/storage/storage_advice.ts";
 import { withFindAdvice } from "../../../src/tools/cli/commands/start/find_advice.ts";
 import { loadAutopilot } from "../../../src/tools/cli/commands/start/optional_parts.ts";
 import { reportError } from "../../../src/tools/cli/errors/error_report.ts";

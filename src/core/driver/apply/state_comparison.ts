@@ -18,7 +18,7 @@
  *
  * @module
  */
-import { deviatingRead, deviationMessage, UNDECIDED_DEVIATION_FIX } from "../../../base/advice.ts";
+import { deviatingRead, deviationMessage, UNDECIDED_DEVIATION_FIX } from "../driver_advice.ts";
 import type { Consensus } from "../../consensus/consensus.ts";
 import { allMembers, majority, votingServers } from "../../consensus/quorum.ts";
 import { NoQuorumError } from "../../../base/errors.ts";

@@ -14,7 +14,11 @@
  *
  * @module
  */
-import { type PastEntry, stuckAdvice, stuckMessage } from "../../../base/advice.ts";
+import {
+  type PastEntry,
+  stuckAdvice,
+  stuckMessage,
+} from "../../state_machine/state_machine_advice.ts";
 import { allMembers } from "../../consensus/quorum.ts";
 import {
   NoQuorumError,

@@ -16,7 +16,7 @@
  *
  * @module
  */
-import { holdsFormatFix } from "../../../base/advice.ts";
+import { holdsFormatFix } from "../driver_advice.ts";
 import type { Consensus } from "../../consensus/consensus.ts";
 import {
   commandFixOf,

@@ -9,7 +9,8 @@
  *
  * @module
  */
-import { allowMoreFix, commandWords } from "../../../base/advice.ts";
+import { commandWords } from "../../../base/advice.ts";
+import { allowMoreFix } from "../driver_advice.ts";
 import { type RaftError, RefusedError } from "../../../base/errors.ts";
 import { CLIENT_SHARE, LEASES_MAX, SESSIONS_MAX, WATCHES_MAX } from "../../../base/limits.ts";
 import type { LimitName, LimitReports } from "../../observability/limit_reports.ts";

@@ -13,7 +13,7 @@
 import { unreachable } from "../../../base/assert.ts";
 import { counted } from "../../../base/counted.ts";
 import { ProtocolError, RefusedError } from "../../../base/errors.ts";
-import { quotaFix, quotaUse } from "../../../base/advice.ts";
+import { quotaFix, quotaUse } from "../state_machine_advice.ts";
 import type { KvCommand, KvOperation } from "../../wire/messages/kv_messages.ts";
 import { decodeKvCommand } from "../../wire/messages/kv_request_decoder.ts";
 import type { KeyValueData } from "./key_value_data.ts";

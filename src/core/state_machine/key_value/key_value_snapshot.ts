@@ -18,7 +18,7 @@
  *
  * @module
  */
-import { CUSTOM_MACHINE_FIX } from "../../../base/advice.ts";
+import { CUSTOM_MACHINE_FIX } from "../state_machine_advice.ts";
 import { counted } from "../../../base/counted.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../base/limits.ts";
 import { type Index, INTEGER_MAX, type LogTimeMs } from "../../../base/types.ts";

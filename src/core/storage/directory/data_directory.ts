@@ -38,7 +38,7 @@ import {
   recoveryCutShort,
   rejoinCutShort,
   restoreCutShort,
-} from "../../../base/advice.ts";
+} from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { BadDataError, DeniedError } from "../../../base/errors.ts";
 import { SEGMENT_BYTES_DEFAULT } from "../../../base/limits.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { NO_REVISIONS_FIX, SECOND_START_FIX } from "../../../base/advice.ts";
+import { NO_REVISIONS_FIX, SECOND_START_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { BadDataError, RefusedError } from "../../../base/errors.ts";
 import { INDEX_LEAP } from "../../../base/limits.ts";

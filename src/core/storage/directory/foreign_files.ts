@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { foreignFilesFix, foreignLinksFix, type Words } from "../../../base/advice.ts";
+import type { Words } from "../../../base/advice.ts";
+import { foreignFilesFix, foreignLinksFix } from "../storage_advice.ts";
 import { FOREIGN_NAMES_SHOWN_MAX } from "../../../base/limits.ts";
 import {
   type DirectoryOwners,

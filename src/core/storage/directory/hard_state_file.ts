@@ -24,7 +24,7 @@
  *
  * @module
  */
-import { DAMAGED_DIRECTORY_FIX } from "../../../base/advice.ts";
+import { DAMAGED_DIRECTORY_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { BadDataError, ProtocolError, type StorageError } from "../../../base/errors.ts";
 import { parentDirectory } from "../../../base/runtime/file_path.ts";

@@ -10,7 +10,7 @@
  *
  * @module
  */
-import { DAMAGED_IDENTITY_FIX } from "../../../base/advice.ts";
+import { DAMAGED_IDENTITY_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { BadDataError, ProtocolError } from "../../../base/errors.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";

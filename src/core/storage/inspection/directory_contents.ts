@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { NEWCOMER_FIX, NO_DIRECTORY_FIX } from "../../../base/advice.ts";
+import { NEWCOMER_FIX, NO_DIRECTORY_FIX } from "../storage_advice.ts";
 import { BadDataError } from "../../../base/errors.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import {

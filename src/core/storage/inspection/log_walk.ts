@@ -16,7 +16,7 @@
  *
  * @module
  */
-import { DAMAGED_DIRECTORY_FIX } from "../../../base/advice.ts";
+import { DAMAGED_DIRECTORY_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { BadDataError } from "../../../base/errors.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";

@@ -33,7 +33,7 @@
  *
  * @module
  */
-import { DAMAGED_DIRECTORY_FIX } from "../../../base/advice.ts";
+import { DAMAGED_DIRECTORY_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { BadDataError } from "../../../base/errors.ts";
 import { ENTRY_BYTES_MAX, UNIT_BYTES_MAX } from "../../../base/limits.ts";

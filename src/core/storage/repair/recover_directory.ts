@@ -27,7 +27,7 @@ import {
   confirmRecoveryFix,
   OTHER_SOURCE_FIX,
   startAsItIsFix,
-} from "../../../base/advice.ts";
+} from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { hasQuorum, memberOf } from "../../consensus/quorum.ts";
 import { BadDataError, RefusedError } from "../../../base/errors.ts";

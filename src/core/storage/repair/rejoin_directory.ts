@@ -50,7 +50,7 @@
  *
  * @module
  */
-import { RECOVERING_FIX, REJOIN_ROOM_FIX, REJOIN_UNNEEDED_FIX } from "../../../base/advice.ts";
+import { RECOVERING_FIX, REJOIN_ROOM_FIX, REJOIN_UNNEEDED_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { BadDataError, RefusedError } from "../../../base/errors.ts";
 import {

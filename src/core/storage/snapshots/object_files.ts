@@ -20,7 +20,7 @@
  *
  * @module
  */
-import { DAMAGED_DIRECTORY_FIX } from "../../../base/advice.ts";
+import { DAMAGED_DIRECTORY_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { BadDataError } from "../../../base/errors.ts";
 import { baseName } from "../../../base/runtime/file_path.ts";

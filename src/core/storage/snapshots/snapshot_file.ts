@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { DAMAGED_DIRECTORY_FIX, type Words } from "../../../base/advice.ts";
+import type { Words } from "../../../base/advice.ts";
+import { DAMAGED_DIRECTORY_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { joinBytes } from "../../../base/bytes.ts";
 import { BadDataError, StorageError } from "../../../base/errors.ts";

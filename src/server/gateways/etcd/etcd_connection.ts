@@ -6,7 +6,7 @@
  * @module
  */
 import { hostOf } from "../../../base/address.ts";
-import { ETCD_WAY_IN } from "../../../base/advice.ts";
+import { ETCD_WAY_IN } from "./etcd_advice.ts";
 import type { WatchLine } from "../../../core/driver/requests/unread_news.ts";
 import { HELLO_TIMEOUT_MS } from "../../../base/limits.ts";
 import type { ByteStream, TimerHandle } from "../../../base/runtime/runtime.ts";

@@ -10,7 +10,11 @@
  * @module
  */
 import type { RequestJudge } from "../../../core/driver/requests/requests.ts";
-import { allowFix, NODES_WITHOUT_TLS_FIX, SHOW_CERTIFICATE_FIX } from "../../../base/advice.ts";
+import {
+  allowFix,
+  NODES_WITHOUT_TLS_FIX,
+  SHOW_CERTIFICATE_FIX,
+} from "../../../core/transport/security_advice.ts";
 import { DeniedError, type RaftError, SessionExpiredError } from "../../../base/errors.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { Clock, PeerCertificate } from "../../../base/runtime/runtime.ts";

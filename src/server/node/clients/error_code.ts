@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { noInodesFix } from "../../../base/advice.ts";
+import { noInodesFix } from "../../../core/driver/driver_advice.ts";
 import { InternalError, RaftError, RefusedError, StorageError } from "../../../base/errors.ts";
 import { NoInodesError } from "../../../base/runtime/runtime.ts";
 import { isDiskFull } from "../../../core/storage/storage_errors.ts";

@@ -11,15 +11,15 @@
  *
  * @module
  */
+import type { Words } from "../../../base/advice.ts";
+import { certificateFix } from "../../../core/transport/security_advice.ts";
 import {
-  certificateFix,
   findMembersFix,
   joinAnewFix,
   keepingKind,
   otherKindFix,
-  type Words,
   WRONG_JOIN_FIX,
-} from "../../../base/advice.ts";
+} from "../membership_advice.ts";
 import { DeniedError, ProtocolError } from "../../../base/errors.ts";
 import { HELLO_TIMEOUT_MS, MEMBERS_MAX } from "../../../base/limits.ts";
 import { isAboutDates } from "../../../base/reason_codes.ts";

@@ -4,7 +4,10 @@
  *
  * @module
  */
-import { NEWER_MACHINE_FIX, olderRulesFix } from "../../../base/advice.ts";
+import {
+  NEWER_MACHINE_FIX,
+  olderRulesFix,
+} from "../../../core/state_machine/state_machine_advice.ts";
 import type { MembershipRequest } from "../../../core/driver/requests/requests.ts";
 import { RefusedError } from "../../../base/errors.ts";
 import { describeVersions } from "../../../core/state_machine/versioned_state_machine.ts";

@@ -10,7 +10,8 @@
  * @module
  */
 import { splitAddress } from "../../../base/address.ts";
-import { certificateFix, movedFix, WRONG_CLUSTER_FIX } from "../../../base/advice.ts";
+import { certificateFix } from "../../../core/transport/security_advice.ts";
+import { movedFix, WRONG_CLUSTER_FIX } from "../membership_advice.ts";
 import type { MembershipView } from "../../../core/consensus/consensus.ts";
 import { allMembers, isSameMembers, memberOf } from "../../../core/consensus/quorum.ts";
 import { DeniedError } from "../../../base/errors.ts";

@@ -13,19 +13,16 @@
  *
  * @module
  */
+import { commandWords, freeId, programWords, type Words } from "../../../base/advice.ts";
 import {
-  commandWords,
   FORMER_CLUSTER_FIX,
-  freeId,
   otherClusterMeantFix,
   OWN_CLUSTER_FIX,
-  programWords,
   strayMemberFix,
   twoClusters,
   untrustedNamed,
   type WayOver,
-  type Words,
-} from "../../../base/advice.ts";
+} from "../membership_advice.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import { NAMED_NODE_MEMORY_MS, NAMED_NODE_PAUSE_MS } from "../../../base/limits.ts";
 import { NetworkError, type TimerHandle } from "../../../base/runtime/runtime.ts";

@@ -10,12 +10,10 @@ import {
   type Holder,
   idInUse,
   idInUseFix,
-  keepingKind,
-  lostDirectoryFix,
   type NewStart,
   whereItRuns,
-  WRONG_CLUSTER_FIX,
 } from "../../../base/advice.ts";
+import { keepingKind, lostDirectoryFix, WRONG_CLUSTER_FIX } from "../membership_advice.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import { FREE_PATH_TRIES_MAX, HELLO_TIMEOUT_MS } from "../../../base/limits.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { keepingKind, mistakenFounderFix, removedFix } from "../../../base/advice.ts";
+import { keepingKind, mistakenFounderFix, removedFix } from "../membership_advice.ts";
 import { DeniedError, type RaftErrorOptions } from "../../../base/errors.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
 import type { EarlierCluster, Identity } from "../../../core/wire/messages/storage_codec.ts";

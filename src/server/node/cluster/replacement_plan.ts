@@ -11,7 +11,7 @@
  *
  * @module
  */
-import { silentVotersFix } from "../../../base/advice.ts";
+import { silentVotersFix } from "../membership_advice.ts";
 import { formatDuration } from "../../../core/config/units.ts";
 import { hasQuorum, memberOf, votingServers } from "../../../core/consensus/quorum.ts";
 import { counted, isOrAre, namedNodes } from "../../../base/counted.ts";

@@ -20,13 +20,13 @@
  *
  * @module
  */
+import { certificateFix } from "../../../core/transport/security_advice.ts";
 import {
-  certificateFix,
   joinSuccessorFix,
   keepingKind,
   lostDirectoryFix,
   WRONG_CLUSTER_FIX,
-} from "../../../base/advice.ts";
+} from "../membership_advice.ts";
 import { hasQuorum } from "../../../core/consensus/quorum.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import type { ClusterId, Configuration, NodeId } from "../../../base/types.ts";

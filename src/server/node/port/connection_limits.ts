@@ -12,7 +12,8 @@
  * @module
  */
 import { hostOf } from "../../../base/address.ts";
-import { allowMoreFix, commandWords } from "../../../base/advice.ts";
+import { commandWords } from "../../../base/advice.ts";
+import { allowMoreFix } from "../../../core/driver/driver_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import {
   ADDRESS_CONNECTIONS_SHARE,

@@ -13,7 +13,7 @@
  *
  * @module
  */
-import { UNKNOWN_MEMBER_FIX } from "../../../base/advice.ts";
+import { UNKNOWN_MEMBER_FIX } from "../membership_advice.ts";
 import { describeVersions } from "../../../core/state_machine/versioned_state_machine.ts";
 import {
   type ClusterId,

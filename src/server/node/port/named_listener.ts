@@ -21,7 +21,7 @@ import {
   isNameOfLoopback,
   joinAddress,
 } from "../../../base/address.ts";
-import { ownNameFix } from "../../../base/advice.ts";
+import { ownNameFix } from "../membership_advice.ts";
 import { ROUTE_KEPT_MS, ROUTE_RETRY_MS } from "../../../base/limits.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import {

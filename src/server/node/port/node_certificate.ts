@@ -4,14 +4,13 @@
  *
  * @module
  */
+import { programWords, type Words } from "../../../base/advice.ts";
 import {
   AUTHORITY_RENEWAL_FIX,
   certificateDatesFix,
   certificateFix,
   certificateRenewalFix,
-  programWords,
-  type Words,
-} from "../../../base/advice.ts";
+} from "../../../core/transport/security_advice.ts";
 import { splitAddress } from "../../../base/address.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import type { Logger } from "../../../core/observability/logger.ts";

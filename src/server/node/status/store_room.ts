@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { quotaNote, quotaUse } from "../../../base/advice.ts";
+import { quotaNote, quotaUse } from "../../../core/state_machine/state_machine_advice.ts";
 import type { Fullness } from "../../../core/state_machine/key_value/key_value_settings.ts";
 import type { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { DAMAGED_DIRECTORY_FIX, FORMATION_FIX, noFormation } from "../../../base/advice.ts";
+import { DAMAGED_DIRECTORY_FIX } from "../../../core/storage/storage_advice.ts";
+import { FORMATION_FIX, noFormation } from "../membership_advice.ts";
 import { checkMethods, checkObject } from "../../../base/checks.ts";
 import { BadDataError, InvalidRequestError } from "../../../base/errors.ts";
 import { randomHexId, type Runtime } from "../../../base/runtime/runtime.ts";

@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { OTHER_CODE_FIX, stuckMessage } from "../../../base/advice.ts";
+import { OTHER_CODE_FIX } from "../../../base/advice.ts";
+import { stuckMessage } from "../../../core/state_machine/state_machine_advice.ts";
 import { withoutOtherCodeFix } from "../../../core/wire/messages/legacy_text.ts";
 import type { MemberStatus } from "../../../client/administration/ask_every_member.ts";
 import {

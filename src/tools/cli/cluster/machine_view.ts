@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { endNeedFix } from "../../../base/advice.ts";
+import type { NodeId } from "../../../base/types.ts";
 import { namedNodes } from "../../../base/counted.ts";
 import { MACHINE_VERSION_MIN, type MachineVersion, type NodeId } from "../../../base/types.ts";
 import type {
@@ -100,4 +100,9 @@ export function needNotes({ version, neededBy, unknown, members }: MachineView):
     `no member requires state machine code older than version ${version}; older backups may ` +
     "still require it",
   ];
+}
+
+/** The command that ends the need of a member's log and snapshot for older rules. */
+export function endNeedFix(ids: readonly NodeId[]): string {
+  return ids.map((id) => `raft snapshot trigger ${id}`).join("; ");
 }

@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { describe, it } from "node:test";
+import { programWords } from "../../../../src/base/advice.ts";
 import {
   DAMAGED_DIRECTORY_FIX,
   DAMAGED_IDENTITY_FIX,
-  programWords,
-} from "../../../../src/base/advice.ts";
+} from "../../../../src/core/storage/storage_advice.ts";
 import { BadDataError, DeniedError } from "../../../../src/base/errors.ts";
 import { crc32 } from "../../../../src/base/runtime/checksum.ts";
 import { FileError, type Runtime } from "../../../../src/base/runtime/runtime.ts";

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { DAMAGED_DIRECTORY_FIX } from "../../../../src/base/advice.ts";
+import { DAMAGED_DIRECTORY_FIX } from "../../../../src/core/storage/storage_advice.ts";
 import { BadDataError, saidOf, StorageError } from "../../../../src/base/errors.ts";
 import { SEGMENT_FIRST_PART } from "../../../../src/base/limits.ts";
 import { recoverLog } from "../../../../src/core/storage/log/log_recovery.ts";

@@ -1,7 +1,8 @@
 /** A segment: the version in its header, and where reads of it start to walk. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { DAMAGED_DIRECTORY_FIX, programWords } from "../../../../src/base/advice.ts";
+import { programWords } from "../../../../src/base/advice.ts";
+import { DAMAGED_DIRECTORY_FIX } from "../../../../src/core/storage/storage_advice.ts";
 import { putUint32 } from "../../../../src/base/bytes.ts";
 import { crc32 } from "../../../../src/base/runtime/checksum.ts";
 import { verifyRecords } from "../../../../src/core/storage/log/record.ts";

@@ -6,13 +6,11 @@
 import { Message } from "capnp-ts";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { idInUse, TLS_ONLY, UNREACHED } from "../../../../src/base/advice.ts";
 import {
-  idInUse,
   stuckAdvice,
   stuckMessage,
-  TLS_ONLY,
-  UNREACHED,
-} from "../../../../src/base/advice.ts";
+} from "../../../../src/core/state_machine/state_machine_advice.ts";
 import type { CodedReason } from "../../../../src/base/reason_codes.ts";
 import { ByteBuilder } from "../../../../src/core/wire/format/byte_builder.ts";
 import { sealFrame } from "../../../../src/core/wire/format/frame.ts";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { EtcdLeftOut } from "../../../../base/advice.ts";
-import { ETCD_LEFT_OUT } from "../../../../base/advice.ts";
+import type { EtcdLeftOut } from "../etcd_advice.ts";
+import { ETCD_LEFT_OUT } from "../etcd_advice.ts";
 import { Empty } from "../../../../core/wire/etcd/cluster_messages.ts";
 import { stream, type StreamCall, unary, type UnaryCall } from "../etcd_calls.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { stuckAdvice } from "../../../../base/advice.ts";
+import { stuckAdvice } from "../../../../core/state_machine/state_machine_advice.ts";
 import { isOtherCodeFix } from "../../../../core/wire/messages/legacy_text.ts";
 import type { MemberStatus } from "../../../../client/administration/ask_every_member.ts";
 import { unknownVerdict } from "../../../../client/health/verdict.ts";

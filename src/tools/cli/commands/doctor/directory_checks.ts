@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { endNeedFix } from "../../../../base/advice.ts";
+import { endNeedFix } from "../../cluster/machine_view.ts";
 import type { HostProcess } from "../../../../base/runtime/process.ts";
 import { describeVersions } from "../../../../core/state_machine/versioned_state_machine.ts";
 import { findUnusable } from "../../../../core/storage/directory/foreign_files.ts";

@@ -13,7 +13,7 @@ import {
   LOOPBACKS,
   splitAddress,
 } from "../../../../base/address.ts";
-import { ownNameFix } from "../../../../base/advice.ts";
+import { ownNameFix } from "../../../../server/node/membership_advice.ts";
 import { sourcesFor } from "../../../../server/node/port/named_listener.ts";
 import type { Network, Routes, Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";

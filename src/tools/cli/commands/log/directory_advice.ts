@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { commandWords, DAMAGED_IDENTITY_FIX } from "../../../../base/advice.ts";
+import { commandWords } from "../../../../base/advice.ts";
+import { DAMAGED_IDENTITY_FIX } from "../../../../core/storage/storage_advice.ts";
 import { RefusedError } from "../../../../base/errors.ts";
 import type { Problem } from "../../../../core/storage/inspection/problem.ts";
 import type { DirectoryReport } from "../../../../core/storage/inspection/verify_directory.ts";

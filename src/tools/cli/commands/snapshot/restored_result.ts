@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { rootsDirectoryNote } from "../../../../base/advice.ts";
+import { shellText } from "../../../../base/advice.ts";
 import { CLUSTER_DEFAULT } from "../../../../core/config/start_settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
 import type { FileSystem } from "../../../../base/runtime/runtime.ts";
@@ -55,4 +55,10 @@ export async function restoredResult(
     ],
     notes: await isRoots(files, data) ? [rootsDirectoryNote(data)] : [],
   };
+}
+
+/** For a data directory that root has made where no user's directory was around it. */
+function rootsDirectoryNote(path: string): string {
+  return "the directory belongs to root; if the node runs as another user, first run: chown -R " +
+    `USER: ${shellText(path)}`;
 }

@@ -1,0 +1,21 @@
+/** Advice for a client with a wrong list of endpoints. */
+import type { Words } from "../../base/advice.ts";
+import type { Address } from "../../base/types.ts";
+
+/** For endpoints of several clusters, of which `endpoint` is one. */
+export function severalClustersFix(endpoint: Address): Words[] {
+  const founded = "on an empty directory has created a new cluster: if that was a mistake, " +
+    "restart the node with its original data directory, and keep the new directory too";
+  return [
+    {
+      program: "check each endpoint separately: connect a client to only that endpoint, and call " +
+        "status()",
+      command: `check each endpoint separately: raft status -e ${endpoint}`,
+    },
+    {
+      program: `a node that was started with formation.kind "bootstrap" ${founded}`,
+      command: `a node that was started with --bootstrap ${founded}`,
+    },
+    "otherwise list endpoints of only one cluster",
+  ];
+}

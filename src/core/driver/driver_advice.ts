@@ -1,0 +1,91 @@
+/** Advice for requests that a running node rejects: disk faults, limits, and diverged state. */
+import { byCommand, type Words } from "../../base/advice.ts";
+import type { Index, NodeId } from "../../base/types.ts";
+
+/** The same for an error that comes of it. */
+export function holdsFormatFix(id: NodeId): Words {
+  return {
+    program: `start node ${id} without holdFormat`,
+    command: `start node ${id} without --hold-format`,
+  };
+}
+
+/** For a disk without room for more of the log. */
+export function diskFullFix(id: NodeId): Words[] {
+  const replace = `or add a node with more disk space, and remove node ${id} only after the new ` +
+    "node has become a voter";
+  return [
+    `free space on the disk of node ${id}, or enlarge the disk: the node resumes ` +
+    "automatically within seconds",
+    "do not delete files in its data directory",
+    { program: replace, command: `${replace}: raft help member replace` },
+  ];
+}
+
+/** For a disk that has bytes to spare, and takes no more files. */
+export function noInodesFix(id: NodeId): string {
+  return `the disk of node ${id} is out of inodes (see df -i): delete files of other programs, ` +
+    "even small ones";
+}
+
+/** For a node that runs on although its data directory is gone, as its status says it. */
+export const PUT_IT_BACK = "put it back, or back up (raft snapshot save FILE) and replace the node";
+
+/** The same for a command that it refuses. */
+export function directoryGoneFix(id: NodeId): Words[] {
+  const save = "or save the node's data before the process exits";
+  const replace = "only after the data is saved, stop the node and replace it";
+  return [
+    "put the directory back, if it still exists: the node resumes automatically within seconds",
+    byCommand(save, "raft snapshot save FILE"),
+    {
+      program: replace,
+      command: `${replace}: raft member replace ${id} NEW HOST:PORT, or, for a single-node ` +
+        `cluster, raft snapshot restore FILE --data NEW_DIR --id ${id}`,
+    },
+  ];
+}
+
+/** For a client that has all that one may have by this option of a node. */
+export function allowMoreFix(option: string): Words {
+  const flag = option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+  const fix = "or start the nodes with a larger";
+  return { program: `${fix} ${option}`, command: `${fix} --${flag}` };
+}
+
+/** For a cluster in which too many nodes lack something. */
+export const SEE_STATUS_FIX: Words = {
+  program: "check the status of each node: statusOfAll() of a client",
+  command: "check the status of each node: raft status",
+};
+
+/** For a node whose state differs from that of a majority since the entry `index`. */
+export function deviationMessage(id: NodeId, index: Index, whatRuns = ""): string {
+  return `${
+    deviation(id, index)
+  }${whatRuns}. Stop it, run "raft recover rejoin --data DIR" on its data ` +
+    "directory, and start it again";
+}
+
+/** The same for who reads at that node. */
+export function deviatingRead(id: NodeId, index: Index): Words {
+  return {
+    program: `Cannot serve the read: ${deviation(id, index)}. Stop it, repair its data directory ` +
+      "from the other members, and start it again; with the command line: raft recover rejoin " +
+      "--data DIR",
+    command: `Cannot serve the read: ${deviationMessage(id, index)}`,
+  };
+}
+
+function deviation(id: NodeId, index: Index): string {
+  return `The state of node ${id} has diverged from the majority of the voters since entry ` +
+    `${index}, so the node rejects client requests`;
+}
+
+/**
+ * For diverged states if no majority shows which is correct. No node is marked as diverged then, so
+ * a rejoin without `--keep-nothing` would reuse the wrong snapshot.
+ */
+export const UNDECIDED_DEVIATION_FIX =
+  'determine which state is correct. Stop each node with a wrong state, run "raft recover ' +
+  'rejoin --force --keep-nothing --data DIR", and start it again';

@@ -1,0 +1,236 @@
+/** Advice for errors of a data directory: damage, recovery, and file ownership. */
+import { byCommand, shellText, START_ONCE, type Words } from "../../base/advice.ts";
+import type { ClusterId, NodeId } from "../../base/types.ts";
+
+const PUT_RIGHT = "if the data directory was moved, is not mounted or is not readable, fix that " +
+  "and start the node again";
+
+/** The repair of a damaged data directory, for the command line. */
+export const REPAIR_FIX = "if the other members are a majority, the cluster stays available and " +
+  "loses no acknowledged write: repair this node from them (raft recover rejoin --data DIR)";
+
+/** The repair of a damaged data directory, or the replacement of its node. */
+export const REPAIR_OR_REPLACE_FIX: Words = {
+  program: "if the other members are a majority, the cluster stays available and loses no " +
+    "acknowledged write: replace this node, or repair it from them, with the command line: " +
+    "raft recover rejoin --data DIR",
+  command: `${REPAIR_FIX}, or replace it (raft member replace OLD NEW HOST:PORT)`,
+};
+
+/** For a data directory that cannot be trusted, one step an element. */
+export const DAMAGED_DIRECTORY_FIX: readonly Words[] = [
+  PUT_RIGHT,
+  {
+    program: "otherwise list all damaged files, with the command line: raft log verify DIR",
+    command: "otherwise list all damaged files: raft log verify DIR",
+  },
+  "keep this node stopped, and keep its data directory: an older copy or an empty directory " +
+  "would lack votes and acknowledged writes",
+  REPAIR_OR_REPLACE_FIX,
+];
+
+/** The same where the identity itself is bad or missing: nothing else says who the node is. */
+export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
+  PUT_RIGHT,
+  {
+    program: "keep this node stopped, and keep its data directory: the other members cannot " +
+      "repair it, because only the identity file records which member it is",
+    command: "keep this node stopped, and keep its data directory; raft recover rejoin cannot " +
+      "repair it, because only the identity file records which member it is",
+  },
+  {
+    program: "if the other members are a majority, replace this node: remove it with " +
+      'changeMembership, then start a node with an empty directory and formation.kind "join"',
+    command: "if the other members are a majority, replace this node (raft status lists its id " +
+      "as the unreachable member): raft member replace ID NEW_ID HOST:PORT",
+  },
+  byCommand(
+    "if there is no quorum without this node, compare the data directories of the other nodes",
+    "raft recover plan DIR…",
+  ),
+  byCommand(
+    "only if no other data directory is left, restore a backup (later writes are lost)",
+    "raft snapshot restore FILE --data NEW_DIR --id ID",
+  ),
+];
+
+/** For a path without a data directory. */
+export const NO_DIRECTORY_FIX = "use the directory that was passed to raft start with --data";
+
+/** For a data directory whose node has no id yet. */
+export const NEWCOMER_FIX = "the log of raft start --find shows what the node is waiting for";
+
+/** For a data directory that a node of the same process uses. */
+export const SECOND_START_FIX: readonly string[] = [
+  "another node in this process uses the directory: await its stop(), or use another data " +
+  "directory",
+  START_ONCE,
+];
+
+/** Message and fix for a directory that a command has not finished. */
+type CutShort = [message: string, fix: Words[]];
+
+function cutShort(path: string, command: string, args: string): CutShort {
+  const state = command === "recover apply"
+    ? "the directory may be partly converted"
+    : "the directory is incomplete";
+  return [
+    `Cannot use "${path}": raft ${command} was interrupted, and ${state}`,
+    [byCommand("run it again", `raft ${command} ${args}`)],
+  ];
+}
+
+/** For a directory that is neither of its old cluster any more nor of the new one yet. */
+export function recoveryCutShort(path: string, id: NodeId, clusterId: ClusterId): CutShort {
+  return cutShort(path, "recover apply", `--data ${path} --id ${id} --confirm ${clusterId}`);
+}
+
+/** For a directory that was being prepared to rejoin. */
+export function rejoinCutShort(path: string): CutShort {
+  return cutShort(path, "recover rejoin", `--data ${path}`);
+}
+
+/** For a directory that was being filled from a backup. */
+export function restoreCutShort(path: string): CutShort {
+  const [message, fix] = cutShort(path, "snapshot restore", `FILE --data ${path} --id N`);
+  const fromBackups = `raft backup restore DIR|URL [--file NAME] --data ${path} --id N`;
+  return [message, [...fix, byCommand("or, for a backup destination", fromBackups)]];
+}
+
+/** For a directory that no cluster can be recovered from. */
+export const OTHER_SOURCE_FIX = "recover from another member: raft recover plan DIR…";
+
+/** For a recovery that would make a second cluster of a node that can go on by itself. */
+export function startAsItIsFix(path: string, id: NodeId): string {
+  return `start it: raft start --id ${id} --data ${path}`;
+}
+
+/** For a recovery that was not confirmed with `wanted`, the id of the cluster or its name. */
+export function confirmRecovery(
+  { path, confirm, wanted }: Readonly<Record<"path" | "confirm" | "wanted", string>>,
+): string {
+  return confirm === ""
+    ? `recovery permanently abandons the old cluster: pass --confirm with the cluster's ${wanted}`
+    : `--confirm ${confirm} does not match the cluster in "${path}": expected its ${wanted}`;
+}
+
+/** What to do before a recovery is confirmed, and how that is done. */
+export function confirmRecoveryFix(path: string, id: NodeId, clusterId: ClusterId): string[] {
+  return [
+    "do not recover if the other voters are running, or can be restarted with their data",
+    "otherwise compare the remaining data directories first: raft recover plan DIR…",
+    "only if the other voters are permanently lost: raft recover apply --data " +
+    `${shellText(path)} --id ${id} --confirm ${clusterId}`,
+  ];
+}
+
+/** For a cluster whose revisions are used up. */
+export const NO_REVISIONS_FIX =
+  "copy the keys to a new cluster, without their history: raft export, then raft import";
+
+/** For a directory that rejoins its cluster while it becomes the start of a new one. */
+export const RECOVERING_FIX = "run raft recover apply again";
+
+/** For a sound directory that is to forget what its node has promised. */
+export const REJOIN_UNNEEDED_FIX = "start the node without a repair, or add --force to rejoin " +
+  "anyway; if the node is stuck at an entry that other nodes have applied, add --force " +
+  "--keep-nothing to fetch all data from them again";
+
+/** For a directory that has no room beside it for a copy of what is good. */
+export const REJOIN_ROOM_FIX: readonly string[] = [
+  "free some disk space",
+  "or fetch all data from the other members again: --keep-nothing",
+];
+
+/** For a data directory that belongs to the node `owner`. */
+export function otherNodeFix(owner: NodeId): Words[] {
+  return [
+    {
+      program: `to start node ${owner}, set nodeId to ${owner}`,
+      command: `to start node ${owner}, use --id ${owner}`,
+    },
+    {
+      program: "otherwise set dataPath to this node's own data directory",
+      command: "otherwise use this node's own data directory: --data DIR",
+    },
+  ];
+}
+
+/** For a data directory that belongs to the cluster `owner`. */
+export function otherClusterFix(owner: string): Words[] {
+  return [
+    {
+      program: `to use cluster "${owner}", set clusterName to that name, or omit it`,
+      command: `to use cluster "${owner}", pass --cluster '${owner}', or omit both the flag and ` +
+        "RAFT_CLUSTER",
+    },
+    {
+      program: "otherwise use a separate data directory for this cluster",
+      command: "otherwise use a separate data directory for this cluster: --data DIR",
+    },
+  ];
+}
+
+/** For a data directory with files that the user of its node cannot use. */
+export function foreignFilesFix(
+  { path, user, owner, closedAbove, linked, hasHardLinks }: {
+    readonly path: string;
+    readonly user: { readonly userId: number; readonly groupId: number };
+    /** Whose the directory is; null where it is that user's. */
+    readonly owner: string | null;
+    /** The folders above it that the user may not enter. */
+    readonly closedAbove: readonly string[];
+    /** Where symbolic links lead to such files: chown -R follows none. */
+    readonly linked: readonly string[];
+    readonly hasHardLinks: boolean;
+  },
+): string[] {
+  const give = (paths: readonly string[]): string =>
+    `chown -R ${user.userId}:${user.groupId} ${paths.map(shellText).join(" ")}`;
+  const letIn = closedAbove.length === 0
+    ? ""
+    : ` && chmod a+x ${closedAbove.map(shellText).join(" ")}`;
+  return [
+    ...(hasHardLinks
+      ? [
+        "some files are hard links, possibly to files outside the directory: remove those " +
+        "that do not belong to the node",
+      ]
+      : []),
+    // Its node may be running, and would lose its files.
+    ...(owner === null ? [`restore their ownership, as root: ${give([path])}`] : [
+      `if the node runs as ${owner}, run this command as that user`,
+      `if the node should run as user ${user.userId}, change the owner (as root): ` +
+      `${give([path])}${letIn}`,
+    ]),
+    ...(linked.length === 0 ? [] : [
+      "symbolic links point outside the directory; only if all their targets belong to the " +
+      `node, change their owner (as root): ${give(linked)}`,
+    ]),
+  ];
+}
+
+/** For root, in a user's data directory with links to what is not that user's. */
+export function foreignLinksFix(userId: number): string[] {
+  return [
+    `run this as that user: sudo -u '#${userId}' raft …`,
+    `or check the link targets (ls -li), and make user ${userId} the owner of those that ` +
+    "belong to the node",
+  ];
+}
+
+const FROM_ETCD_COPY = "copy the directory that holds member/ to COPY, then " +
+  "etcd --data-dir COPY --force-new-cluster, and raft import --from-etcd 127.0.0.1:2379";
+
+/** How keys get here from the data directory of an etcd, whose files only an etcd reads. */
+export const ETCD_DIRECTORY_FIX: readonly Words[] = [
+  byCommand("import the keys while that etcd is running", "raft import --from-etcd HOST:PORT"),
+  byCommand("or, if that etcd is stopped", FROM_ETCD_COPY),
+];
+
+/** The same from a database: that of a member has no checksum, and may lack the last writes. */
+export const ETCD_DATABASE_FIX: readonly string[] = [
+  "if the file is a snapshot: etcdutl snapshot restore FILE --data-dir DIR, then " +
+  "etcd --data-dir DIR, and raft import --from-etcd 127.0.0.1:2379",
+  `if it is member/snap/db of a data directory: ${FROM_ETCD_COPY}`,
+];

@@ -1,0 +1,297 @@
+/** Advice for a node that cannot form, join, or reach its cluster. */
+import {
+  byCommand,
+  commandWords,
+  type Holder,
+  idInUseFix,
+  type NewStart,
+  setAddress,
+  shellText,
+  startAnew,
+  startWithOptions,
+  whereItRuns,
+  type Words,
+} from "../../base/advice.ts";
+import type { Address, ClusterId, NodeId } from "../../base/types.ts";
+
+/** How an empty directory joins a cluster, behind what `before` says. */
+function startJoining(
+  before: string,
+  { id, data, join, listen = "HOST:PORT" }: {
+    readonly id: NodeId | "NEW";
+    readonly data: string;
+    readonly join: Address;
+    readonly listen?: Address;
+  },
+): Words {
+  const who = id === "NEW" ? "a new nodeId" : `nodeId ${id}`;
+  const options = `${who} and formation { kind: "join", endpoints: ["${join}"], learner: false }`;
+  return {
+    ...startWithOptions(before, options),
+    command: `${before}: raft start --id ${id} --data ${data} --join ${join} --listen ${listen}`,
+  };
+}
+
+/** The same advice for a node that may be a witness, and is to start as one again. */
+export function keepingKind(
+  { isWitness }: { readonly isWitness?: boolean },
+  fix: readonly Words[],
+): readonly Words[] {
+  if (isWitness !== true) return fix;
+  return fix.map((words) => ({
+    program: typeof words === "string" ? words : words.witnessProgram ?? words.program,
+    command: commandWords(words).replace(
+      /raft start --id \S+(?!\S|.* --witness(?: |$))/,
+      "$& --witness",
+    ),
+  }));
+}
+
+/** For a voter that is not replaced while others are silent. */
+export function silentVotersFix(id: NodeId): string {
+  return `start one of the unreachable nodes, or run raft member remove ${id}`;
+}
+
+/** For a node on an empty directory that was not told how its cluster forms. */
+export function noFormation(id: NodeId, path: string): Words {
+  const what = `Cannot start node ${id}, because the data directory "${path}" does not belong to ` +
+    "a cluster yet";
+  return {
+    program: `${what}: set formation.kind to "bootstrap" for a new single-node cluster, "peers" ` +
+      'for a new multi-node cluster, or "join" for an existing cluster',
+    command: `${what}: pass --bootstrap, --peers or --join`,
+  };
+}
+
+/** For such a node, which may have forgotten where its data are. */
+export const FORMATION_FIX: readonly Words[] = [
+  {
+    program: "if this node was a member before, its data is in another directory: check dataPath",
+    command: "to create a single-node cluster: --bootstrap; to join an existing cluster: --join " +
+      "HOST:PORT",
+  },
+  {
+    program: "if this node is new, set the formation option (see Formation)",
+    command: "if this node was a member before, its data is in another directory: --data DIR",
+  },
+];
+
+/** For a node that the members have never heard of. */
+export const UNKNOWN_MEMBER_FIX =
+  "check its id, and that every node was started with the same --peers; a new node joins " +
+  "with raft start --join";
+
+/** For nodes that take each other for members of another cluster. */
+export const WRONG_CLUSTER_FIX: Words = {
+  program: "check the addresses, and that clusterName and formation are the same on every node",
+  command: "check the addresses, and that the cluster name and --peers are the same on every node",
+};
+
+/** For a node that was sent to another cluster than the one it was started for. */
+export const WRONG_JOIN_FIX: Words = {
+  program: "check formation.endpoints and clusterName",
+  command: "check --join and --cluster",
+};
+
+/** For a node that met members of other clusters only; `whose` says whose members it looks for. */
+export function findMembersFix(id: NodeId, whose: string): Words {
+  const what = `use the current addresses of members of ${whose}`;
+  return {
+    program: `${what}: formation { kind: "join", endpoints: ["HOST:PORT"], learner: false }`,
+    command: `${what}: raft start --id ${id} --data DIR --join HOST:PORT`,
+  };
+}
+
+/** For a node whose cluster knows it no more: how it comes back. */
+export function joinAnewFix(id: NodeId, member: Address): Words[] {
+  return [
+    "keep the old data directory: it may contain data that no other node has",
+    startJoining("to join again, with an empty directory", {
+      id,
+      data: "NEW_DIR",
+      join: member,
+    }),
+  ];
+}
+
+/** For a node that was started as a witness and added as a server, or the other way round. */
+export function otherKindFix(id: NodeId, member: Address, isWitness: boolean): readonly Words[] {
+  const before = `to join as ${isWitness ? "the witness" : "a server"}, with an empty directory`;
+  return [
+    ...keepingKind({ isWitness }, [startJoining(before, { id, data: "NEW_DIR", join: member })]),
+    byCommand("if it was added with the wrong role, remove it first", `raft member remove ${id}`),
+  ];
+}
+
+/** For a node whose cluster is over, and has a new one in its place; `why` it may matter still. */
+export function joinSuccessorFix(id: NodeId, member: Address, why: string): Words[] {
+  return [
+    `keep the old data directory: ${why}`,
+    startJoining("to join the new cluster, with an empty directory", {
+      id,
+      data: "NEW",
+      join: member,
+    }),
+  ];
+}
+
+/** For a node that was removed, and had the address `own`. */
+export function removedFix(id: NodeId, member: Address, own: Address): Words {
+  return startJoining("to add it again", { id, data: "NEW", join: member, listen: own });
+}
+
+/** Where a member is, before anything is done to it. */
+function lookFirst(id: NodeId, member: Address): Words {
+  const look = `first check where node ${id} runs and whether it is reachable`;
+  return {
+    program: `${look}: statusOfAll() of a client of ${member}`,
+    command: `${look}: raft status -e ${shellText(member)}`,
+  };
+}
+
+/** How a node takes the place of one of which nobody knows here whether it runs. */
+function replaceIfLost(id: NodeId, member: Address): Words[] {
+  const lost = `only if node ${id} is permanently down and its data directory is lost`;
+  return [{
+    program: `${lost}: remove member ${id} with changeMembership`,
+    command: `${lost}: raft member replace ${id} NEW HOST:PORT -e ${shellText(member)}`,
+  }, startJoining("then, with an empty directory", { id: "NEW", data: "DIR", join: member })];
+}
+
+/** For a node whose id is known with another data directory, of which it knows no more. */
+export function lostDirectoryFix(id: NodeId, member: Address): Words[] {
+  return [
+    lookFirst(id, member),
+    startJoining("if it is running, this node needs its own id and an empty directory", {
+      id: "NEW",
+      data: "DIR",
+      join: member,
+    }),
+    "if the original data directory was only moved or is not mounted, start the node with " +
+    "that directory",
+    ...replaceIfLost(id, member),
+  ];
+}
+
+/** For a node that founded the cluster `clusterId` at `path`, and is a member of another one. */
+export function mistakenFounderFix(
+  id: NodeId,
+  { member, path, clusterId }: {
+    readonly member: Address;
+    readonly path: string;
+    readonly clusterId: ClusterId;
+  },
+): Words[] {
+  return [
+    `mount or find the original data directory of node ${id}, and start the node with it`,
+    lookFirst(id, member),
+    ...replaceIfLost(id, member),
+    byCommand(
+      "if you intended a new cluster, use an empty directory and an id or address that the " +
+        "other cluster does not use; or, to keep the data that was written here",
+      `raft recover apply --data ${shellText(path)} --id ${id} --confirm ${clusterId}`,
+    ),
+  ];
+}
+
+/** A cluster, as people tell it from others. */
+interface NamedCluster {
+  readonly clusterId: ClusterId;
+  readonly clusterName: string;
+}
+
+/** For a node of the cluster `own` that was told to be with those at `addresses`, of `other`. */
+export function twoClusters(
+  own: NamedCluster & { readonly nodeId: NodeId; readonly path: string },
+  other: NamedCluster & { readonly addresses: readonly Address[] },
+): Words {
+  const say = (by: string): string =>
+    `Node ${own.nodeId} belongs to cluster "${own.clusterName}" (${own.clusterId}) according ` +
+    `to its data directory "${own.path}", but ${by} points to ${other.addresses.join(", ")} ` +
+    `in cluster "${other.clusterName}" (${other.clusterId}): the two clusters do not share ` +
+    "data";
+  return { program: say("the formation option"), command: say("--join or --peers") };
+}
+
+/** For such a node whose own cluster is the one that is meant. */
+export const OWN_CLUSTER_FIX: Words = {
+  program: 'to keep this node in its current cluster, start it with formation { kind: "existing" }',
+  command: "to keep this node in its current cluster, start it without --join and --peers " +
+    "(RAFT_JOIN, RAFT_PEERS)",
+};
+
+/** For a node of the cluster `own` that cannot ask one which it was told to be with, and why. */
+export function untrustedNamed(own: NamedCluster, reason: string): Words {
+  const say = (by: string, without: string): string =>
+    `This node stays in cluster "${own.clusterName}" (${own.clusterId}); ${by} points to a ` +
+    `node whose cluster cannot be checked (${reason}); fix that TLS error to allow the check; ` +
+    `or, if this node is already in the right cluster, stop the check: start it ${without}`;
+  return {
+    program: say("the formation option", 'with formation { kind: "existing" }'),
+    command: say("--join or --peers", "without --join and --peers (RAFT_JOIN, RAFT_PEERS)"),
+  };
+}
+
+/** For such a node whose member `id` should be where the other cluster answers. */
+export function strayMemberFix(id: NodeId, address: Address): string {
+  return `node ${id} of this cluster is registered at ${address}: if it was started there with ` +
+    "the wrong data directory, restart it with its own, and keep both directories";
+}
+
+/** For such a node whose cluster was restored or recovered from the other one. */
+export const FORMER_CLUSTER_FIX = "this cluster was restored or recovered to replace the other " +
+  "cluster: let clients write to only one of them; to use this cluster, stop the nodes of the " +
+  "other cluster and keep their data directories";
+
+/** How such a node gets into the other cluster. */
+export interface WayOver {
+  readonly start: NewStart;
+  /** A member of the other cluster; all of them, as a list, while that has not formed. */
+  readonly how: readonly ["join" | "peers", string];
+  /** Who is known there at the address of this node; null for nobody. */
+  readonly holder: Holder | null;
+}
+
+/**
+ * For such a node where the other cluster is meant. `served` is its own cluster where that goes on
+ * to serve, and may hold something: nothing of it is deleted or written over.
+ */
+export function otherClusterMeantFix(
+  { start, how, holder }: WayOver,
+  served: { readonly clusterId: ClusterId; readonly isAlone: boolean } | null,
+): Words[] {
+  const meant = "to move to the other cluster,";
+  const stop = served?.isAlone === false ? "every node of this cluster" : "this node";
+  const before = served === null
+    ? `${meant} join it with an empty directory`
+    : `then stop ${stop}, keep the old data, and join with an empty directory`;
+  const join = holder === null ? startAnew(before, { ...start, how }) : [
+    `${before}; the other cluster reports: ${whereItRuns(holder)}`,
+    ...idInUseFix(holder, { member: how[1], start }),
+  ];
+  if (served === null) return join;
+  const file = `cluster-${served.clusterId.slice(0, 8)}.snapshot`;
+  return [
+    byCommand(
+      `${meant} redirect the clients that write here, and save this cluster's data`,
+      `raft snapshot save ${file} -e ${shellText(start.address)}`,
+    ),
+    ...join,
+    byCommand(
+      "keys are not copied automatically, and an import overwrites keys with the same name; " +
+        "review them first",
+      `raft export --snapshot ${file}`,
+    ),
+  ];
+}
+
+/** For a node that the others dial at an address which it has left. */
+export function movedFix(id: NodeId, address: Address): string {
+  return `the leader normally updates the address; otherwise run ${setAddress(id, address)}; if ` +
+    "there is no leader, restart all nodes with their current addresses in --peers";
+}
+
+/** For a node whose name leads to loopback alone, and that other machines are to reach. */
+export function ownNameFix(name: string): string {
+  return `map ${name} to this machine's network address in /etc/hosts, and restart the node`;
+}
