@@ -113,7 +113,7 @@ export { Raft } from "./src/server/library/raft.ts";
 export type { Readiness } from "./src/server/node/status/readiness.ts";
 export type { TransferResult } from "./src/core/driver/requests/requests.ts";
 export type { NodeSettings } from "./src/core/driver/driver_options.ts";
-export type { ClientBounds } from "./src/core/driver/requests/client_shares.ts";
+export type { ClientBounds } from "./src/core/driver/driver_options.ts";
 export type { ConnectionBounds } from "./src/server/node/port/connection_limits.ts";
 export type { StopOptions, StopReason } from "./src/server/node/raft_node.ts";
 export type {

@@ -3,8 +3,30 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandWords, programWords, type Words } from "../../src/base/advice.ts";
 import * as library from "../../mod.ts";
-import * as advice from "../../src/base/advice.ts";
+import * as baseAdvice from "../../src/base/advice.ts";
+import * as endpointAdvice from "../../src/client/connections/endpoint_advice.ts";
+import * as driverAdvice from "../../src/core/driver/driver_advice.ts";
+import * as stateMachineAdvice from "../../src/core/state_machine/state_machine_advice.ts";
+import * as storageAdvice from "../../src/core/storage/storage_advice.ts";
+import * as securityAdvice from "../../src/core/transport/security_advice.ts";
+import * as membershipAdvice from "../../src/server/node/membership_advice.ts";
+import * as incidentAdvice from "../../src/tools/incident/incident_advice.ts";
+import { endNeedFix } from "../../src/tools/cli/cluster/machine_view.ts";
+import { rootsDirectoryNote } from "../../src/tools/cli/commands/snapshot/restored_result.ts";
 import { commandFixOf, ofCommand } from "../../src/base/errors.ts";
+
+const advice = {
+  ...baseAdvice,
+  ...endpointAdvice,
+  ...driverAdvice,
+  ...stateMachineAdvice,
+  ...storageAdvice,
+  ...securityAdvice,
+  ...membershipAdvice,
+  ...incidentAdvice,
+  endNeedFix,
+  rootsDirectoryNote,
+};
 
 const commandId = new Uint8Array(16).fill(7);
 const report = new library.RequestReport({
@@ -51,34 +73,27 @@ const errors: readonly (readonly [library.RaftError, string, library.Applied])[]
 
 /** What is said at the command line alone, or in the status and the log lines of a node. */
 type InCommandsOnly =
-  | "ADVERTISE_FIX"
   | "AUTHORITY_RENEWAL_FIX"
+  | "byCommand"
   | "freeId"
+  | "setAddress"
+  | "startAnew"
+  | "startWithOptions"
   | "certificateRenewalFix"
   | "commandWords"
   | "confirmRecovery"
   | "confirmRecoveryFix"
   | "deviationMessage"
   | "ETCD_DATABASE_FIX"
-  | "ETCD_LEFT_OUT"
-  | "ETCD_WAY_IN"
   | "HOLDS_FORMAT"
   | "HOLDS_VERSION"
   | "movedFix"
   | "NEWCOMER_FIX"
   | "NO_DIRECTORY_FIX"
-  | "NO_NODE_FIX"
-  | "NO_QUORUM_FIX"
-  | "FORGOTTEN_ID_FIX"
-  | "forgottenNameFix"
-  | "forgottenPartFix"
   | "NO_REVISIONS_FIX"
   | "NO_TLS"
-  | "NO_TOKEN"
-  | "operatorWanted"
   | "OTHER_SOURCE_FIX"
   | "PLAIN_FIX"
-  | "PLAIN_TOKEN_FIX"
   | "programWords"
   | "PUT_IT_BACK"
   | "quotaNote"
@@ -90,15 +105,13 @@ type InCommandsOnly =
   | "renewalCommand"
   | "startAsItIsFix"
   | "shellText"
-  | "SILENT_ADDRESS_FIX"
   | "silentVotersFix"
   | "TLS_ONLY"
-  | "TOKEN_WANTED"
   | "UNDECIDED_DEVIATION_FIX"
   | "UNKNOWN_MEMBER_FIX";
 
 const named = { clusterId: "c", clusterName: "blue" };
-const start: advice.NewStart = {
+const start: baseAdvice.NewStart = {
   id: 4,
   data: "d",
   clusterName: "blue",
@@ -193,6 +206,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   rootsDirectoryNote: [advice.rootsDirectoryNote("d")],
   SHOW_CERTIFICATE_FIX: [advice.SHOW_CERTIFICATE_FIX],
   NODES_WITHOUT_TLS_FIX: [advice.NODES_WITHOUT_TLS_FIX],
+  START_ONCE: [advice.START_ONCE],
   SECOND_START_FIX: advice.SECOND_START_FIX,
   SEE_STATUS_FIX: [advice.SEE_STATUS_FIX],
   setAddressFix: [advice.setAddressFix(3, "a:1")],

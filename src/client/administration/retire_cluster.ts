@@ -9,7 +9,7 @@ import type { DialingRuntime } from "../../base/runtime/runtime.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
 import type { StatusAnswer } from "../../core/wire/messages/client_messages.ts";
 import { RETIRE_PROTOCOL } from "../../core/wire/messages/hello.ts";
-import { Link } from "./snapshot_download.ts";
+import { Link } from "../connections/link.ts";
 
 /** The cluster to retire. */
 export interface RetireTarget {

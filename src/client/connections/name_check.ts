@@ -9,7 +9,7 @@ import { DeniedError } from "../../base/errors.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { DialingRuntime } from "../../base/runtime/runtime.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
-import { Link } from "../administration/snapshot_download.ts";
+import { Link } from "./link.ts";
 
 /** How long the first request waits for the check, in milliseconds. */
 const CHECK_MS_MAX = 250;

@@ -15,7 +15,16 @@ import type { Transport } from "../transport/transport.ts";
 import type { ClusterId, Format, Index, LogTimeMs } from "../../base/types.ts";
 import type { AppliedPosition } from "./inbox.ts";
 import type { RaftObserver } from "./observer.ts";
-import type { ClientBounds } from "./requests/client_shares.ts";
+
+/** How much one client may have. */
+export interface ClientBounds {
+  /** The most watches of one client at this node; three quarters of all unless given. */
+  readonly watchesPerClient?: number | undefined;
+  /** The most sessions that one client may open here; three quarters of all unless given. */
+  readonly sessionsPerClient?: number | undefined;
+  /** The most leases that one client may be granted here; three quarters of all unless given. */
+  readonly leasesPerClient?: number | undefined;
+}
 
 /** What may be chosen of how a node works: when it acts, and what it keeps. */
 export interface NodeSettings extends ClientBounds {

@@ -18,17 +18,8 @@ import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Grant } from "../../state_machine/exactly_once/command_gate.ts";
 import type { Index } from "../../../base/types.ts";
 import type { ProposalOutcome } from "../../wire/messages/client_messages.ts";
+import type { ClientBounds } from "../driver_options.ts";
 import type { ProposalSink } from "./requests.ts";
-
-/** How much one client may have. */
-export interface ClientBounds {
-  /** The most watches of one client at this node; three quarters of all unless given. */
-  readonly watchesPerClient?: number | undefined;
-  /** The most sessions that one client may open here; three quarters of all unless given. */
-  readonly sessionsPerClient?: number | undefined;
-  /** The most leases that one client may be granted here; three quarters of all unless given. */
-  readonly leasesPerClient?: number | undefined;
-}
 
 /** Whether something that was granted is still there. */
 type IsThere = (id: Index) => boolean;

@@ -58,7 +58,7 @@ export async function restoredResult(
 }
 
 /** For a data directory that root has made where no user's directory was around it. */
-function rootsDirectoryNote(path: string): string {
+export function rootsDirectoryNote(path: string): string {
   return "the directory belongs to root; if the node runs as another user, first run: chown -R " +
     `USER: ${shellText(path)}`;
 }
