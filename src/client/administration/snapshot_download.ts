@@ -9,8 +9,20 @@ import { assert } from "../../base/assert.ts";
 import { InternalError } from "../../base/errors.ts";
 import { BACKUP_READS_AHEAD, SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
 import type { DialingRuntime } from "../../base/runtime/runtime.ts";
-import type { Address, Bytes, ClusterId, Index, NodeId, SnapshotId, Term } from "../../base/types.ts";
-import type { ClientAnswer, Consistency, SnapshotDataAnswer } from "../../core/wire/messages/client_messages.ts";
+import type {
+  Address,
+  Bytes,
+  ClusterId,
+  Index,
+  NodeId,
+  SnapshotId,
+  Term,
+} from "../../base/types.ts";
+import type {
+  ClientAnswer,
+  Consistency,
+  SnapshotDataAnswer,
+} from "../../core/wire/messages/client_messages.ts";
 import { CONNECT_TIMEOUT_MS } from "../connections/client_connection.ts";
 import { Link } from "../connections/link.ts";
 

@@ -1,5 +1,13 @@
 /** A dedicated connection to one node, without retries or leader discovery. */
-import { AbortedError, DeniedError, NoQuorumError, OverloadedError, type RaftError, ShutdownError, UnreachableError } from "../../base/errors.ts";
+import {
+  AbortedError,
+  DeniedError,
+  NoQuorumError,
+  OverloadedError,
+  type RaftError,
+  ShutdownError,
+  UnreachableError,
+} from "../../base/errors.ts";
 import type { DialingRuntime } from "../../base/runtime/runtime.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
 import type { ClientAnswer, ErrorAnswer } from "../../core/wire/messages/client_messages.ts";
@@ -111,4 +119,3 @@ function refusal(answer: ErrorAnswer): RaftError {
   if (answer.code === "shutdown") return new ShutdownError(answer.message);
   return new NoQuorumError(answer.message);
 }
-
