@@ -157,7 +157,7 @@ export type {
   SnapshotDownload,
   SnapshotSource,
 } from "./src/client/administration/snapshot_download.ts";
-export type { ProbeFailure, ProbeFailureCode } from "./src/client/connections/probe_failure.ts";
+export type { ProbeFailure, ProbeFailureCode } from "./src/client/pending/probe_failure.ts";
 export type { MemberStatus } from "./src/client/administration/ask_every_member.ts";
 export type {
   Consistency,

@@ -98,7 +98,7 @@ const driver: readonly Mutation[] = [
   {
     name: "age_from_processing",
     fault: "the age of a state counts from when a leader's message is processed",
-    file: "src/core/driver/leader_contact.ts",
+    file: "src/core/driver/requests/leader_contact.ts",
     find:
       "if (moment === null) return;\n    this.#noteApplied();\n    this.#freshness.proven(moment,",
     replace: "if (moment === null) return;\n    this.#noteApplied();\n" +

@@ -12,7 +12,7 @@ import {
 } from "../../src/tools/cli/line/command_comparisons.ts";
 import { flagSections } from "../../src/tools/cli/line/flag_sections.ts";
 import { loadCommands } from "../../src/tools/cli/line/help.ts";
-import { usageLine } from "../../src/tools/cli/line/usage_line.ts";
+import { usageLine } from "../../src/tools/cli/settings/usage_line.ts";
 import { globalSettings } from "../../src/core/config/global_settings.ts";
 import { fieldsOf, placeholderOf, shownFields } from "../../src/core/config/settings.ts";
 import { anchorOf, codeBlock, commandLink, inline, paragraph, table } from "./markdown.ts";

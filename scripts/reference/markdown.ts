@@ -4,7 +4,7 @@
  * @module
  */
 import { catalogue } from "../../src/tools/cli/catalogue.ts";
-import { wrapText } from "../../src/tools/cli/output/style.ts";
+import { wrapText } from "../../src/tools/cli/format/style.ts";
 
 const LINE_WIDTH = 100;
 

@@ -19,14 +19,14 @@ import {
   checkConfigurationFile,
   readConfigurationFile,
   resolveSettings,
-} from "../../src/tools/cli/line/resolve_settings.ts";
+} from "../../src/tools/cli/settings/resolve_settings.ts";
 import {
   isJsonObject,
   type Json,
   type JsonObject,
   NoSuchFieldError,
   readField,
-} from "../../src/tools/cli/output/json.ts";
+} from "../../src/tools/cli/format/json.ts";
 import { splitWords } from "../../src/tools/cli/commands/shell/run_batch.ts";
 import { readAllLines } from "../../src/tools/cli/terminal.ts";
 import { parseTransactionJson } from "../../src/tools/cli/commands/txn/transaction_json.ts";

@@ -19,7 +19,7 @@ import type {
   SendFailure,
 } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
-import { type ProbeFailure, probeFailureOf } from "../connections/probe_failure.ts";
+import { type ProbeFailure, probeFailureOf } from "../pending/probe_failure.ts";
 import type { OperationHost, Place, Settle } from "../operations/operation.ts";
 import type { Abortable } from "../pending/abort_watch.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";

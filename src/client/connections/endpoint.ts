@@ -21,7 +21,7 @@ import {
 } from "./client_connection.ts";
 import { heardLeader } from "./heard_leader.ts";
 import { isName } from "./name_check.ts";
-import { type ProbeFailure, probeFailureOf } from "./probe_failure.ts";
+import { type ProbeFailure, probeFailureOf } from "../pending/probe_failure.ts";
 
 /** The least time between two checks of an endpoint's name, in milliseconds. */
 const NAME_RECHECK_MS = 1_000;

@@ -12,7 +12,7 @@ import type { DialingRuntime } from "../../base/runtime/runtime.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
 import type { ClientAnswer, ErrorAnswer } from "../../core/wire/messages/client_messages.ts";
 import { ClientConnection, type OutgoingRequest, type SendFailure } from "./client_connection.ts";
-import { answerError } from "../operations/answer_error.ts";
+import { answerError } from "./answer_error.ts";
 import { ProcessHold } from "../pending/process_hold.ts";
 
 /** The node that a link connects to. */

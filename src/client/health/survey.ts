@@ -10,7 +10,7 @@ import type { Address, NodeId } from "../../base/types.ts";
 import type { NodeStatus, StatusMember } from "../../core/wire/messages/node_status.ts";
 import type { MemberStatus } from "../administration/ask_every_member.ts";
 import { heardLeader } from "../connections/heard_leader.ts";
-import type { ProbeFailure } from "../connections/probe_failure.ts";
+import type { ProbeFailure } from "../pending/probe_failure.ts";
 
 /** The result of requesting the status at one address. */
 export type Probe = Pick<MemberStatus, "address" | "id" | "status" | "failure">;

@@ -24,7 +24,7 @@ import type {
   StatusAnswer,
 } from "../../core/wire/messages/client_messages.ts";
 import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
-import { answerError } from "./answer_error.ts";
+import { answerError } from "../connections/answer_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";
 
 /** Hints to other nodes that one request follows before it waits for a round of the finder. */

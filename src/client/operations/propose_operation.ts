@@ -28,7 +28,7 @@ import type { ClientAnswer, ErrorAnswer } from "../../core/wire/messages/client_
 import type { SendFailure } from "../connections/client_connection.ts";
 import type { ProposeOutcome } from "../proposer.ts";
 import { retryError } from "../retry_error.ts";
-import { answerError } from "./answer_error.ts";
+import { answerError } from "../connections/answer_error.ts";
 import { LeaderOperation } from "./leader_operation.ts";
 import type { OperationOptions } from "./operation.ts";
 

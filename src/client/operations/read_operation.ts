@@ -15,7 +15,7 @@ import type {
 } from "../../core/wire/messages/client_messages.ts";
 import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
-import { answerError } from "./answer_error.ts";
+import { answerError } from "../connections/answer_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";
 
 /** Which node a read goes to. */

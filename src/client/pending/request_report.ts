@@ -6,7 +6,7 @@
  */
 import { counted, isOrAre } from "../../base/counted.ts";
 import type { Address, NodeId } from "../../base/types.ts";
-import type { ProbeFailure } from "../connections/probe_failure.ts";
+import type { ProbeFailure } from "./probe_failure.ts";
 
 /** What was last seen at one endpoint. */
 export interface EndpointObservation {

@@ -27,7 +27,7 @@
  *
  * # The age of a state
  *
- * The core's part in saying how old the state of a node is: see driver/leader_contact.ts.
+ * The core's part in saying how old the state of a node is: see requests/leader_contact.ts.
  *
  * When a message was sent is not known to whoever receives it: it may have waited in a socket, or
  * for a process that stood still. So a time counts only from a node's own clock, by a round trip. A

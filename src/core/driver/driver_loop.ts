@@ -37,7 +37,7 @@ import { StuckNodes } from "./apply/stuck_nodes.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import { EntrySender } from "./entry_sender.ts";
 import type { AppliedPosition, Facts, Inbox } from "./inbox.ts";
-import { LeaderContact } from "./leader_contact.ts";
+import { LeaderContact } from "./requests/leader_contact.ts";
 import { LeaderLease } from "./leader_lease.ts";
 import { LogTime, TickTimer } from "./log_time.ts";
 import { LogWriter } from "./log_writer.ts";

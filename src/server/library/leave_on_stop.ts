@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { leaveBeforeStop } from "../../client/administration/leave_before_stop.ts";
+import { leaveBeforeStop } from "../../client/leave/leave_before_stop.ts";
 import { STOP_PATIENCE_MS } from "../../base/limits.ts";
 import { stoppedHolderAdvice } from "../node/cluster/hold_advice.ts";
 import { RemovedError } from "../node/cluster/removed_error.ts";

@@ -14,11 +14,11 @@ import {
 } from "../../core/config/settings.ts";
 import type { HostProcess } from "../../base/runtime/process.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
-import type { Cluster, Reach } from "./cluster/cluster.ts";
-import type { ConfigurationFile, ResolvedField } from "./line/resolve_settings.ts";
-import type { ItemPrinter } from "./output/item_printer.ts";
-import type { JsonObject } from "./output/json.ts";
-import type { Style } from "./output/style.ts";
+import type { Cluster, Reach } from "./cluster_client.ts";
+import type { ConfigurationFile, ResolvedField } from "./settings/resolve_settings.ts";
+import type { ItemPrinter } from "./format/item_printer.ts";
+import type { JsonObject } from "./format/json.ts";
+import type { Style } from "./format/style.ts";
 
 /** Rows of text for `-o table`. */
 export interface Table {

@@ -12,7 +12,7 @@ import type { HostProcess, OutputStream } from "../../base/runtime/process.ts";
 import { FileError, type Runtime } from "../../base/runtime/runtime.ts";
 import type { TlsFiles } from "../../core/transport/credentials.ts";
 import type { doubtClock } from "./certificate_dates.ts";
-import type { Cluster, ConnectOptions, Reach } from "./cluster/cluster.ts";
+import type { Cluster, ConnectOptions, Reach } from "./cluster_client.ts";
 import type {
   Catalogue,
   Command,
@@ -35,7 +35,7 @@ import {
   findHomePaths,
   type HomePaths,
   type Surroundings,
-} from "./line/home_paths.ts";
+} from "./settings/home_paths.ts";
 import { parseCommandLine, type ParsedLine, type RawFlags } from "./line/parser.ts";
 import {
   checkArguments,
@@ -48,11 +48,11 @@ import {
   type SettingSources,
   unknownVariables,
   unseenEnds,
-} from "./line/resolve_settings.ts";
-import { ItemPrinter } from "./output/item_printer.ts";
-import { formatJson, type Json, type JsonObject } from "./output/json.ts";
+} from "./settings/resolve_settings.ts";
+import { ItemPrinter } from "./format/item_printer.ts";
+import { formatJson, type Json, type JsonObject } from "./format/json.ts";
 import { type OutputOptions, type Renderer, renderError, renderResult } from "./output/output.ts";
-import { styleFor, wrapMessage } from "./output/style.ts";
+import { styleFor, wrapMessage } from "./format/style.ts";
 import { WaitingNotice } from "./output/waiting_notice.ts";
 import { tlsFilesOf } from "./tls_flags.ts";
 

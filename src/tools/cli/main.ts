@@ -26,7 +26,7 @@ export async function main(host: HostProcess, program: ProgramVersion): Promise<
     catalogue,
     program,
     detect: async () => (await import("../../base/runtime/detect.ts")).detectRuntime(),
-    connect: async (options) => (await import("./cluster/cluster.ts")).connectCluster(options),
+    connect: async (options) => (await import("./cluster_client.ts")).connectCluster(options),
     doubtClock: async (runtime, files) =>
       (await import("./certificate_dates.ts")).doubtClock(runtime, files),
   });

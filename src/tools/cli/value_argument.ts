@@ -10,7 +10,7 @@ import { toBytes } from "./bytes_text.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
 import { fileFailureOf } from "./errors/file_failure.ts";
-import { expandValueFile } from "./line/home_paths.ts";
+import { expandValueFile } from "./settings/home_paths.ts";
 import { readStandardInput } from "./terminal.ts";
 
 /** How a value is read. */

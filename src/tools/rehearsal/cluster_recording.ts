@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Link } from "../../client/administration/snapshot_download.ts";
+import { Link } from "../../client/connections/link.ts";
 import { securedRuntime } from "../../client/connections/secured_runtime.ts";
 import { RaftClient } from "../../client/raft_client.ts";
 import {

@@ -17,7 +17,7 @@ import {
   type Workload,
   type WorkloadOptions,
 } from "./clients/workload.ts";
-import { Rollout } from "./cluster/rollout.ts";
+import { Rollout } from "./rollout.ts";
 import type { SimulatedNode } from "./cluster/simulated_cluster.ts";
 import { isExpected } from "./expected_error.ts";
 import { MachineWatch, type MachineWatchOptions } from "./machine_watch.ts";

@@ -1,7 +1,7 @@
 import {
   type ForeignFunction,
   loadBunFunction,
-} from "../../../src/base/runtime/bun/bun_system_calls.ts";
+} from "../../../src/base/runtime/shared/bun_system_calls.ts";
 import { unixAddress } from "../../../src/base/runtime/shared/service_manager.ts";
 import { eventually } from "./eventually.ts";
 

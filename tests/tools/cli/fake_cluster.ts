@@ -1,4 +1,4 @@
-import type { Cluster, KeyValueAccess } from "../../../src/tools/cli/cluster/cluster.ts";
+import type { Cluster, KeyValueAccess } from "../../../src/tools/cli/cluster_client.ts";
 import type { Membership } from "../../../src/client/administration/membership.ts";
 import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
 import type { ProposeOptions, ProposeOutcome, QueryOptions } from "../../../src/client/proposer.ts";

@@ -14,7 +14,7 @@
  */
 import { doubtClock } from "../../../src/tools/cli/certificate_dates.ts";
 import { runGuardPartner } from "../../../src/tools/cli/child/guard_partner.ts";
-import { connectCluster } from "../../../src/tools/cli/cluster/cluster.ts";
+import { connectCluster } from "../../../src/tools/cli/cluster_client.ts";
 import { LineSession } from "../../../src/tools/cli/line_session.ts";
 import type {
   GroupOptions,

@@ -13,7 +13,7 @@ const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
 /** What every command line loads, and what those load besides that talk to a cluster. */
 const program = ["src/tools/cli/main.ts", "src/base/runtime/shared/system_process.ts"];
 const always = ["cli.ts", ...program, "src/base/runtime/detect.ts"];
-const connected = [...always, "src/tools/cli/cluster/cluster.ts"];
+const connected = [...always, "src/tools/cli/cluster_client.ts"];
 
 /** The parts that only nodes need, and the commands that run a node, or read or save files. */
 const nodeParts = new RegExp(

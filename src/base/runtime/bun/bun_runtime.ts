@@ -8,7 +8,11 @@ import type { Runtime } from "../runtime.ts";
 import { SystemClock, SystemRandom } from "../system_clock.ts";
 import { SystemFileSystem, writeVectored } from "../shared/system_files.ts";
 import { BunNetwork } from "./bun_network.ts";
-import { forgetPagesOnBun, loadBunKernelLock, reserveRoomOnBun } from "./bun_system_calls.ts";
+import {
+  forgetPagesOnBun,
+  loadBunKernelLock,
+  reserveRoomOnBun,
+} from "../shared/bun_system_calls.ts";
 
 /** The world as Bun shows it. */
 export async function createBunRuntime(): Promise<Runtime> {

@@ -8,7 +8,7 @@
 import { closeSync, openSync } from "node:fs";
 import process from "node:process";
 import { isatty } from "node:tty";
-import { findBunFunction } from "../bun/bun_system_calls.ts";
+import { findBunFunction } from "./bun_system_calls.ts";
 import { isWorkingDirectoryGone } from "./working_directory.ts";
 
 let isInputOpen = false;

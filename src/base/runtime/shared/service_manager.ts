@@ -6,7 +6,7 @@
  * @module
  */
 import { execFile } from "node:child_process";
-import { loadBunFunction } from "../bun/bun_system_calls.ts";
+import { loadBunFunction } from "./bun_system_calls.ts";
 
 /** How long the program that speaks for this one may take, in milliseconds. */
 const PROGRAM_TIMEOUT_MS = 2_000;

@@ -13,7 +13,7 @@ import process from "node:process";
 import { clearInterval, setInterval, setTimeout } from "node:timers";
 import { isatty } from "node:tty";
 import { plainBytes } from "../../bytes.ts";
-import { loadBunReaderCheck } from "../bun/bun_system_calls.ts";
+import { loadBunReaderCheck } from "./bun_system_calls.ts";
 import type { InputStream, OutputStream } from "../process.ts";
 import { inputStream } from "./input_stream.ts";
 import { fileError, systemErrorCode } from "./system_error.ts";

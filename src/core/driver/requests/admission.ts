@@ -31,7 +31,7 @@ import { COMMAND_ID_BYTES } from "../../state_machine/exactly_once/command_id.ts
 import { FORMAT_MAX, type MachineVersion, machineVersionOf } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { Facts } from "../inbox.ts";
-import type { LeaderContact } from "../leader_contact.ts";
+import type { LeaderContact } from "./leader_contact.ts";
 import type { ClientShares } from "./client_shares.ts";
 import type { Proposal } from "./proposals.ts";
 

@@ -21,7 +21,7 @@ import {
 } from "../../../base/errors.ts";
 import type { Index, NodeId } from "../../../base/types.ts";
 import type { Inbox } from "../inbox.ts";
-import type { LeaderContact } from "../leader_contact.ts";
+import type { LeaderContact } from "./leader_contact.ts";
 import type { MembershipRequest, TransferResult } from "./requests.ts";
 
 interface Change {

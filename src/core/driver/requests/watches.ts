@@ -18,7 +18,7 @@ import type { NamedWatch, WatchHandle, WatchReader } from "../../state_machine/m
 import type { QueryFreshness } from "../../wire/messages/client_messages.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { Facts } from "../inbox.ts";
-import type { LeaderContact } from "../leader_contact.ts";
+import type { LeaderContact } from "./leader_contact.ts";
 import type { ClientShares } from "./client_shares.ts";
 import { type Query, READ_POINT, type Reads, staleReadError } from "./reads.ts";
 import type { WatchSink } from "./requests.ts";

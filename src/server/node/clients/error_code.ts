@@ -1,6 +1,6 @@
 /**
  * The error codes that clients are told: the words of the wire for those of the library, to which
- * client/operations/answer_error.ts has the way back, and a word for what else can go wrong.
+ * client/connections/answer_error.ts has the way back, and a word for what else can go wrong.
  *
  * @module
  */

@@ -11,7 +11,7 @@
  * @module
  */
 import { alarmMessages } from "../../../client/administration/cluster_alarms.ts";
-import type { ProbeFailure } from "../../../client/connections/probe_failure.ts";
+import type { ProbeFailure } from "../../../client/pending/probe_failure.ts";
 import { type Probe, readSurvey } from "../../../client/health/survey.ts";
 import { assessCluster } from "../../../client/health/verdict.ts";
 import type { RaftClient } from "../../../client/raft_client.ts";

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import type { NodeId } from "../../../base/types.ts";
 import { namedNodes } from "../../../base/counted.ts";
 import { MACHINE_VERSION_MIN, type MachineVersion, type NodeId } from "../../../base/types.ts";
 import type {

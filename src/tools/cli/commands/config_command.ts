@@ -14,8 +14,8 @@ import {
   readVariable,
   type ResolvedField,
   resolveFields,
-} from "../line/resolve_settings.ts";
-import type { JsonObject } from "../output/json.ts";
+} from "../settings/resolve_settings.ts";
+import type { JsonObject } from "../format/json.ts";
 import { readStandardInput } from "../terminal.ts";
 
 /** Where a value comes from, by name. */

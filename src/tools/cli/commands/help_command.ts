@@ -18,7 +18,7 @@ import {
 import { completionScript, completionShells } from "../line/completion.ts";
 import { helpPage, loadCommands } from "../line/help.ts";
 import { manPage } from "../line/man_page.ts";
-import { wrapMessage } from "../output/style.ts";
+import { wrapMessage } from "../format/style.ts";
 
 /** `raft help` */
 export const help = declareCommand({

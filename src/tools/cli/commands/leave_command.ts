@@ -4,7 +4,7 @@
  * @module
  */
 import { hostOf, isLoopbackHost } from "../../../base/address.ts";
-import { leaveCluster } from "../../../client/administration/leave_cluster.ts";
+import { leaveCluster } from "../../../client/leave/leave_cluster.ts";
 import { integer, optional, settings } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import type { Address, NodeId } from "../../../base/types.ts";

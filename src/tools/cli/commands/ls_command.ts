@@ -9,7 +9,7 @@ import { keyFields, printable, toBytes, valueFields } from "../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../command.ts";
 import { pageOptions, revisionSetting } from "../key_value_requests.ts";
 import { flagWithValue, typedAgain } from "../line/typed_again.ts";
-import type { JsonObject } from "../output/json.ts";
+import type { JsonObject } from "../format/json.ts";
 
 interface ListFlags {
   readonly prefix: string;

@@ -31,7 +31,7 @@ import {
 import { surveyTimes } from "../cluster/survey_times.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { typedAgain } from "../line/typed_again.ts";
-import { alignColumns } from "../output/style.ts";
+import { alignColumns } from "../format/style.ts";
 
 const COLUMNS = ["id", "address", "voter"];
 

@@ -29,9 +29,9 @@ import {
 } from "./log/data_directory.ts";
 import { obstacleOf, rejoinObjection } from "./log/directory_advice.ts";
 import { givenRevisions } from "../../../server/backup/given_revisions.ts";
-import type { JsonObject } from "../output/json.ts";
+import type { JsonObject } from "../format/json.ts";
 import { type Progress, withProgress } from "../output/progress_bar.ts";
-import { alignColumns } from "../output/style.ts";
+import { alignColumns } from "../format/style.ts";
 
 /** Reads one directory after the other. */
 async function readAll(context: CommandContext, paths: readonly string[]): Promise<Survivor[]> {

@@ -36,7 +36,7 @@ import {
 } from "../../simulator/simulation_series.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
-import type { JsonObject } from "../output/json.ts";
+import type { JsonObject } from "../format/json.ts";
 import { onStopSignals } from "../terminal.ts";
 import { runIncident } from "./incident/run_incident.ts";
 

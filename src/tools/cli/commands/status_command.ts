@@ -42,9 +42,9 @@ import {
 } from "../cluster/machine_view.ts";
 import { repeatTimes, surveyTimes } from "../cluster/survey_times.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
-import type { JsonObject } from "../output/json.ts";
+import type { JsonObject } from "../format/json.ts";
 import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
-import { alignColumns, type Style } from "../output/style.ts";
+import { alignColumns, type Style } from "../format/style.ts";
 import { tlsFilesOf } from "../tls_flags.ts";
 
 const COLUMNS = [

@@ -12,7 +12,7 @@ import { type ClusterView, type MemberView, roleOf, viewCluster } from "../clust
 import { repeatTimes } from "../cluster/survey_times.ts";
 import { type CommandResult, declareCommand } from "../command.ts";
 import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
-import { alignColumns, type Style } from "../output/style.ts";
+import { alignColumns, type Style } from "../format/style.ts";
 
 const COLUMNS = ["id", "address", "role", "applied/s", "lag", "round trip", "leader contact", "up"];
 

@@ -6,7 +6,7 @@
  */
 import { commandWords } from "../../../base/advice.ts";
 import { AssertionError } from "../../../base/assert.ts";
-import { probeFailureCodeOf } from "../../../client/connections/probe_failure.ts";
+import { probeFailureCodeOf } from "../../../client/pending/probe_failure.ts";
 import {
   type EndpointObservation,
   leaderlessMajority,
@@ -46,8 +46,8 @@ import {
 import type { CodedReason } from "../../../base/reason_codes.ts";
 import { FileError, LockedError, NetworkError } from "../../../base/runtime/runtime.ts";
 import { formatRequestId } from "../../../core/state_machine/exactly_once/command_id.ts";
-import { type JsonObject, NoSuchFieldError } from "../output/json.ts";
-import { columnsOf, type Style, wrapMessage } from "../output/style.ts";
+import { type JsonObject, NoSuchFieldError } from "../format/json.ts";
+import { columnsOf, type Style, wrapMessage } from "../format/style.ts";
 import { denialAdviceFor } from "./denial_advice.ts";
 import { CommandFailure, ExitCode, exitCodeName } from "./exit_codes.ts";
 import { fileFailureOf } from "./file_failure.ts";

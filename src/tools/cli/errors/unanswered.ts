@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { ProbeFailure, ProbeFailureCode } from "../../../client/connections/probe_failure.ts";
+import type { ProbeFailure, ProbeFailureCode } from "../../../client/pending/probe_failure.ts";
 
 /** What is wrong, to go in front of what became of the request, and the way out. */
 export interface Unanswered {

@@ -7,7 +7,7 @@
 import { fieldsOf, repeated, type SettingField, settings } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import type { Command } from "../command.ts";
-import { usageLine } from "./usage_line.ts";
+import { usageLine } from "../settings/usage_line.ts";
 
 const dataSettings = settings({
   data: repeated({ placeholder: "DIR", summary: "Same as the DIR argument" }),

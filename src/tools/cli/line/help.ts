@@ -14,11 +14,11 @@ import {
 import { UsageError } from "../../../core/config/usage_error.ts";
 import type { Catalogue, Command, Examples } from "../command.ts";
 import { namedExitCodes } from "../errors/exit_codes.ts";
-import { type Style, wrapCommand, wrapMessage, wrapText } from "../output/style.ts";
+import { type Style, wrapCommand, wrapMessage, wrapText } from "../format/style.ts";
 import { COMPARISON_HEADING, comparisonFor } from "./command_comparisons.ts";
 import { flagSections } from "./flag_sections.ts";
 import { adviceFor } from "./mistaken_words.ts";
-import { usageLine } from "./usage_line.ts";
+import { usageLine } from "../settings/usage_line.ts";
 
 /** How wide a page is at most. */
 const WIDTH_MAX = 96;

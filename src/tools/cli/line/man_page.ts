@@ -19,7 +19,7 @@ import {
 } from "./command_comparisons.ts";
 import { type FlagSection, flagSections } from "./flag_sections.ts";
 import { flagLabel, flagText, loadCommands, PRECEDENCE } from "./help.ts";
-import { usageLine } from "./usage_line.ts";
+import { usageLine } from "../settings/usage_line.ts";
 
 /** Text that troff prints as it stands. */
 function plain(text: string): string {

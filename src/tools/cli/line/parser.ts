@@ -23,7 +23,7 @@ import type { Catalogue, Command } from "../command.ts";
 import { applyDataFlag, dataFlagOf } from "./data_flag.ts";
 import { rejectFlagAsValue } from "./missing_value.ts";
 import { adviceFor, plainSigns } from "./mistaken_words.ts";
-import { usageLine } from "./usage_line.ts";
+import { usageLine } from "../settings/usage_line.ts";
 
 /** Property name to what the user wrote. */
 export type RawFlags = Record<string, unknown>;

@@ -8,7 +8,7 @@ import type { OutputStream } from "../../../base/runtime/process.ts";
 import type { CommandResult, Table } from "../command.ts";
 import { errorDocument, type ErrorReport, formatErrorText } from "../errors/error_report.ts";
 import { LINE_END } from "../terminal.ts";
-import type { ItemOptions } from "./item_printer.ts";
+import type { ItemOptions } from "../format/item_printer.ts";
 import {
   formatField,
   formatJson,
@@ -17,8 +17,8 @@ import {
   type JsonObject,
   readField,
   readFieldBytes,
-} from "./json.ts";
-import { type Style, wrapMessage } from "./style.ts";
+} from "../format/json.ts";
+import { type Style, wrapMessage } from "../format/style.ts";
 
 /** How results are printed. */
 export interface OutputOptions extends ItemOptions {

@@ -7,7 +7,7 @@
 import type { EndpointObservation } from "../../../client/pending/request_report.ts";
 import { formatDuration } from "../../../core/config/units.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
-import type { Cluster } from "../cluster/cluster.ts";
+import type { Cluster } from "../cluster_client.ts";
 
 /** How long a command may be silent, and how often that is checked, in milliseconds. */
 const PATIENCE_MS = 1_000;

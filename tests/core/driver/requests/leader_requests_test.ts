@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Inbox } from "../../../../src/core/driver/inbox.ts";
-import type { LeaderContact } from "../../../../src/core/driver/leader_contact.ts";
+import type { LeaderContact } from "../../../../src/core/driver/requests/leader_contact.ts";
 import { LeaderRequests } from "../../../../src/core/driver/requests/leader_requests.ts";
 
 /** What becomes of a transfer to `target`, which one to node 3 replaces. */

@@ -7,8 +7,8 @@ import {
   reportError,
 } from "../../../../src/tools/cli/errors/error_report.ts";
 import { CommandFailure } from "../../../../src/tools/cli/errors/exit_codes.ts";
-import { createStyle } from "../../../../src/tools/cli/output/style.ts";
-import type { ProbeFailureCode } from "../../../../src/client/connections/probe_failure.ts";
+import { createStyle } from "../../../../src/tools/cli/format/style.ts";
+import type { ProbeFailureCode } from "../../../../src/client/pending/probe_failure.ts";
 import { RequestReport } from "../../../../src/client/pending/request_report.ts";
 import { UsageError } from "../../../../src/core/config/usage_error.ts";
 import {

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { describe, it } from "node:test";
 import { catalogue } from "../../../../src/tools/cli/catalogue.ts";
 import { helpPage } from "../../../../src/tools/cli/line/help.ts";
-import { createStyle } from "../../../../src/tools/cli/output/style.ts";
+import { createStyle } from "../../../../src/tools/cli/format/style.ts";
 import { needsTool } from "../../../kit/tools.ts";
 import { runLine } from "../run_line.ts";
 

@@ -11,7 +11,7 @@ import type { storeSettings } from "../../../../core/config/store_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { proxyFor, streamsWithLength } from "../../../../base/runtime/fetch_behavior.ts";
 import type { CommandContext } from "../../command.ts";
-import { readTextFile } from "../../line/resolve_settings.ts";
+import { readTextFile } from "../../settings/resolve_settings.ts";
 
 type StoreValues = SettingValues<typeof storeSettings>;
 

@@ -7,7 +7,7 @@
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { AppendFile } from "../../../../base/runtime/process.ts";
 import type { Clock } from "../../../../base/runtime/runtime.ts";
-import type { KeyValueAccess } from "../../cluster/cluster.ts";
+import type { KeyValueAccess } from "../../cluster_client.ts";
 
 /** Appends acknowledged writes; the lines of one turn of the event loop in one write. */
 export class AcknowledgedRecorder {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { KeyValueAccess } from "../../cluster/cluster.ts";
+import type { KeyValueAccess } from "../../cluster_client.ts";
 
 /** The length of every key of the benchmark. */
 export const BENCH_KEY_BYTES = 16;

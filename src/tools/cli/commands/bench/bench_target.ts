@@ -19,7 +19,7 @@ import {
   readPlainPut,
 } from "../../../../core/wire/messages/kv_codec.ts";
 import { NO_CONDITION } from "../../../../core/wire/messages/kv_messages.ts";
-import type { Reach } from "../../cluster/cluster.ts";
+import type { Reach } from "../../cluster_client.ts";
 import { BENCH_KEY_BYTES, putBenchKey } from "./bench_keys.ts";
 import type { LoadSlot } from "./load_generator.ts";
 

@@ -26,7 +26,7 @@ import {
   writeOptions,
 } from "../../key_value_requests.ts";
 import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
-import type { JsonObject } from "../../output/json.ts";
+import type { JsonObject } from "../../format/json.ts";
 import { askPerson } from "../../terminal.ts";
 import { undoOfFile } from "./deleted_file.ts";
 import { roomInHistory, SavedDeletion } from "./saved_deletion.ts";

@@ -29,7 +29,7 @@ import type { CommandContext } from "../../command.ts";
 import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
 import { bytesOf, parseObject } from "../import/key_line.ts";
 import { numberLines } from "../import/number_lines.ts";
-import type { JsonObject } from "../../output/json.ts";
+import type { JsonObject } from "../../format/json.ts";
 
 const FORMAT = 1;
 const READ_BYTES = 256 * 1024;

@@ -10,7 +10,7 @@ import type { Index } from "../../../../base/types.ts";
 import { keyFields, printable } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
-import type { JsonObject } from "../../output/json.ts";
+import type { JsonObject } from "../../format/json.ts";
 import { findDeletedFiles, readOrigin, undoOfFile } from "./deleted_file.ts";
 import { type Deletion, findDeletions, type MeantKeys } from "./recent_changes.ts";
 

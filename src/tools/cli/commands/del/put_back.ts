@@ -19,7 +19,7 @@ import { DeniedError } from "../../../../base/errors.ts";
 import { toByteString } from "../../../../core/state_machine/byte_string.ts";
 import { keyRange } from "../../../../core/state_machine/key_value/key_range.ts";
 import type { KvCopiedEntry, KvLifetime } from "../../../../core/wire/messages/kv_messages.ts";
-import type { KeyValueAccess } from "../../cluster/cluster.ts";
+import type { KeyValueAccess } from "../../cluster_client.ts";
 import type { CommandContext } from "../../command.ts";
 import { PutWindow } from "../import/put_window.ts";
 import { copyPage } from "./key_copies.ts";

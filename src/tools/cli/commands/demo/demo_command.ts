@@ -16,7 +16,7 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import { counted } from "../../../../base/counted.ts";
 import type { HostProcess, SignalName } from "../../../../base/runtime/process.ts";
 import type { Address } from "../../../../base/types.ts";
-import { connectCluster } from "../../cluster/cluster.ts";
+import { connectCluster } from "../../cluster_client.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { makeDemoCertificates } from "./demo_certificates.ts";
 import { DemoGuard } from "./demo_guard.ts";

@@ -10,7 +10,7 @@ import { wordFor } from "../../../../base/counted.ts";
 import type { ClusterPages } from "../../../../server/pages/cluster_pages.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../../base/types.ts";
-import type { Cluster } from "../../cluster/cluster.ts";
+import type { Cluster } from "../../cluster_client.ts";
 import {
   type Catalogue,
   type Command,

@@ -9,7 +9,7 @@ import { toBase64 } from "../../../../base/runtime/base64.ts";
 import type { HostProcess } from "../../../../base/runtime/process.ts";
 import { NetworkError, type Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";
-import type { ConnectedCluster } from "../../cluster/cluster.ts";
+import type { ConnectedCluster } from "../../cluster_client.ts";
 
 const TOKEN_BYTES = 18;
 

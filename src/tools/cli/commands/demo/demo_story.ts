@@ -13,10 +13,10 @@ import { RaftError } from "../../../../base/errors.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../../base/types.ts";
 import type { WitnessStatus } from "../../../../core/wire/messages/node_status.ts";
-import type { Cluster } from "../../cluster/cluster.ts";
+import type { Cluster } from "../../cluster_client.ts";
 import type { CommandContext } from "../../command.ts";
 import { pause } from "../../../../base/runtime/pause.ts";
-import { type Style, wrapText } from "../../output/style.ts";
+import { type Style, wrapText } from "../../format/style.ts";
 import type { LocalCluster, LocalNode } from "./local_cluster.ts";
 
 /** A step that is over. */

@@ -9,7 +9,7 @@ import type { ClusterPages } from "../../../../server/pages/cluster_pages.ts";
 import type { CommandContext } from "../../command.ts";
 import { runBatch } from "../shell/run_batch.ts";
 import type { Address } from "../../../../base/types.ts";
-import type { ConnectedCluster } from "../../cluster/cluster.ts";
+import type { ConnectedCluster } from "../../cluster_client.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { demoCatalogue, standingFaults } from "./demo_commands.ts";
 import { pageLines } from "./demo_page.ts";

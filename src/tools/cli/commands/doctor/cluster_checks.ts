@@ -26,7 +26,7 @@ import type { CommandContext } from "../../command.ts";
 import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { unanswered } from "../../errors/unanswered.ts";
-import { type Check, fine, problem, warning } from "./check.ts";
+import { type Check, fine, problem, warning } from "../checks/check.ts";
 import { checkNames } from "./name_checks.ts";
 import { checkWitness } from "./witness_checks.ts";
 

@@ -19,7 +19,7 @@ import { ExitCode } from "../../errors/exit_codes.ts";
 import { problemText, readReport } from "../log/data_directory.ts";
 import { obstacleOf } from "../log/directory_advice.ts";
 import { logText, tailText } from "../log/report_fields.ts";
-import { type Check, fine, problem, warning } from "./check.ts";
+import { type Check, fine, problem, warning } from "../checks/check.ts";
 import type { StoredCluster } from "./cluster_checks.ts";
 
 /** The bits of a mode that let others in. */

@@ -10,7 +10,7 @@ import { FileError, type Runtime } from "../../../../base/runtime/runtime.ts";
 import { isDiskFull } from "../../../../core/storage/storage_errors.ts";
 import { syncFile } from "../../../../core/storage/sync_file.ts";
 import { fileFailureOf } from "../../errors/file_failure.ts";
-import { type Check, fine, problem, warning } from "./check.ts";
+import { type Check, fine, problem, warning } from "../checks/check.ts";
 
 const FREE_BYTES_LOW = 1024 ** 3;
 const FREE_SHARE_LOW = 0.05;

@@ -17,7 +17,7 @@ import { ownNameFix } from "../../../../server/node/membership_advice.ts";
 import { sourcesFor } from "../../../../server/node/port/named_listener.ts";
 import type { Network, Routes, Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";
-import { type Check, fine, problem, warning } from "./check.ts";
+import { type Check, fine, problem, warning } from "../checks/check.ts";
 
 /** How long an address of this machine may take to accept, or a name to be found; milliseconds. */
 const PATIENCE_MS = 1_000;

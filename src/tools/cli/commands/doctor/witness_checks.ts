@@ -11,7 +11,7 @@ import type { Address } from "../../../../base/types.ts";
 import type { HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
 import type { NodeStatus } from "../../../../core/wire/messages/node_status.ts";
 import type { ClusterView } from "../../cluster/cluster_view.ts";
-import { type Check, fine, problem, warning } from "./check.ts";
+import { type Check, fine, problem, warning } from "../checks/check.ts";
 
 const NAME = "witness";
 

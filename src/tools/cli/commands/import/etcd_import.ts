@@ -17,7 +17,7 @@ import { answerBytesOf } from "../../../../core/state_machine/key_value/key_valu
 import type { Index } from "../../../../base/types.ts";
 import type { KeyValue } from "../../../../core/wire/etcd/key_value_messages.ts";
 import type { KvKeys } from "../../../../core/wire/messages/kv_messages.ts";
-import type { Cluster } from "../../cluster/cluster.ts";
+import type { Cluster } from "../../cluster_client.ts";
 import type { EtcdSource } from "./etcd_source.ts";
 import { LeaseCopies } from "./lease_copies.ts";
 import { PutWindow } from "./put_window.ts";

@@ -17,7 +17,7 @@ import { toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
 import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
-import type { JsonObject } from "../../output/json.ts";
+import type { JsonObject } from "../../format/json.ts";
 import { type Progress, withProgress } from "../../output/progress_bar.ts";
 import { interruptible } from "../../terminal.ts";
 import { refuseBase } from "../../../../core/storage/directory/witness_files.ts";

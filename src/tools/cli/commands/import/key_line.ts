@@ -10,7 +10,7 @@ import type { ExportedItem } from "../../../../core/state_machine/key_value/expo
 import { formatEtcdId, parseEtcdId } from "../../../../core/wire/messages/etcd_id.ts";
 import { fromBase64, keyFields, toBytes, valueFields } from "../../bytes_text.ts";
 import { sourceOfMember } from "../../json_source.ts";
-import { isJsonObject, type Json, type JsonObject } from "../../output/json.ts";
+import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
 
 /** What is imported of a line. */
 export interface ImportedItem {

@@ -11,7 +11,7 @@ import { toText } from "../../../../base/runtime/escaped_text.ts";
 import { printable, toBytes } from "../../bytes_text.ts";
 import { describeJsonFault } from "../../errors/json_fault.ts";
 import { findRoundedNumber } from "../../json_source.ts";
-import { isJsonObject, type JsonObject } from "../../output/json.ts";
+import { isJsonObject, type JsonObject } from "../../format/json.ts";
 import { LINE_END } from "../../terminal.ts";
 import { bytesOf, checkSizes, type ImportedItem } from "./key_line.ts";
 

@@ -10,7 +10,7 @@ import { TTL_MS_MAX } from "../../../../base/limits.ts";
 import type { Index } from "../../../../base/types.ts";
 import { formatEtcdId } from "../../../../core/wire/messages/etcd_id.ts";
 import { decodeKvResult, encodeKvCommand } from "../../../../core/wire/messages/kv_codec.ts";
-import type { Cluster } from "../../cluster/cluster.ts";
+import type { Cluster } from "../../cluster_client.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import type { PutWindow } from "./put_window.ts";
 

@@ -18,11 +18,11 @@ import { toText } from "../../../../base/runtime/escaped_text.ts";
 import type { HostProcess } from "../../../../base/runtime/process.ts";
 import { printable, valueFields } from "../../bytes_text.ts";
 import { type Held, holdLease, runWithLease } from "../../child/run_with_lease.ts";
-import type { KeyValueAccess } from "../../cluster/cluster.ts";
+import type { KeyValueAccess } from "../../cluster_client.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
 import { reportError } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import type { JsonObject } from "../../output/json.ts";
+import type { JsonObject } from "../../format/json.ts";
 import { interruptible } from "../../terminal.ts";
 
 /** A lock that a command wants. */

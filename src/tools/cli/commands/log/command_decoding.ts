@@ -43,7 +43,7 @@ import type {
 } from "../../../../core/wire/messages/kv_messages.ts";
 import { decodeConfiguration } from "../../../../core/wire/messages/storage_codec.ts";
 import { keyFields, keyFieldsAs, printable, valueFields } from "../../bytes_text.ts";
-import type { JsonObject } from "../../output/json.ts";
+import type { JsonObject } from "../../format/json.ts";
 import { transactionFields } from "../txn/transaction_json.ts";
 
 /** The most bytes of a value, or of a key, that are shown of an entry. */

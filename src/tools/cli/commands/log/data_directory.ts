@@ -19,7 +19,7 @@ import { isMissing } from "../../../../core/storage/storage_errors.ts";
 import { shellPath } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import type { JsonObject } from "../../output/json.ts";
+import type { JsonObject } from "../../format/json.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 
 /** The argument DIR. */

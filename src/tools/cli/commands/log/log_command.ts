@@ -43,10 +43,10 @@ import {
   tailText,
   verdictFields,
 } from "./report_fields.ts";
-import type { Item, ItemPrinter } from "../../output/item_printer.ts";
-import { formatJson, type JsonObject } from "../../output/json.ts";
+import type { Item, ItemPrinter } from "../../format/item_printer.ts";
+import { formatJson, type JsonObject } from "../../format/json.ts";
 import { withProgress } from "../../output/progress_bar.ts";
-import { labeledLines } from "../../output/style.ts";
+import { labeledLines } from "../../format/style.ts";
 
 /** `raft log info DIR` */
 export const logInfo = declareCommand({

@@ -12,8 +12,8 @@ import {
 } from "../../../../core/storage/inspection/directory_contents.ts";
 import type { LogTail } from "../../../../core/storage/inspection/log_walk.ts";
 import type { DirectoryReport } from "../../../../core/storage/inspection/verify_directory.ts";
-import type { JsonObject } from "../../output/json.ts";
-import { alignColumns } from "../../output/style.ts";
+import type { JsonObject } from "../../format/json.ts";
+import { alignColumns } from "../../format/style.ts";
 import { problemFields, problemText, problemWord } from "./data_directory.ts";
 import { configurationFields, configurationText, machineVersionRows } from "./command_decoding.ts";
 

@@ -11,7 +11,7 @@ import { type RehearsalOptions, rehearse } from "../../../rehearsal/rehearse.ts"
 import { toBytes } from "../../bytes_text.ts";
 import { declareCommand } from "../../command.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
-import type { JsonObject } from "../../output/json.ts";
+import type { JsonObject } from "../../format/json.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { requireDirectory } from "../log/data_directory.ts";
 import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";

@@ -10,7 +10,7 @@ import type {
   RehearsalFinding,
   RehearsalReport,
 } from "../../../rehearsal/rehearsal_report.ts";
-import { labeledLines, type Style } from "../../output/style.ts";
+import { labeledLines, type Style } from "../../format/style.ts";
 
 type Row = readonly [label: string, text: string];
 

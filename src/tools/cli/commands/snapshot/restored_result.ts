@@ -11,7 +11,7 @@ import { isRoots } from "../../../../core/storage/directory/foreign_files.ts";
 import type { RestoredDirectory } from "../../../../core/storage/repair/restore_directory.ts";
 import { machineVersionOf, type NodeId } from "../../../../base/types.ts";
 import { shellPath } from "../../bytes_text.ts";
-import type { JsonObject } from "../../output/json.ts";
+import type { JsonObject } from "../../format/json.ts";
 import { machineVersionText } from "../log/command_decoding.ts";
 
 /** The node that a restore has created. */

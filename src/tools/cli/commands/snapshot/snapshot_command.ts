@@ -33,7 +33,7 @@ import { restoredResult } from "./restored_result.ts";
 import { readSnapshotFile, snapshotFields } from "./snapshot_contents.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { openTarget, type Target } from "../../output/save_target.ts";
-import { labeledLines } from "../../output/style.ts";
+import { labeledLines } from "../../format/style.ts";
 import { interruptible } from "../../terminal.ts";
 import { BASE_TEXT } from "../../../../core/storage/directory/witness_files.ts";
 

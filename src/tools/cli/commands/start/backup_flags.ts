@@ -10,7 +10,7 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import { BACKUP_EVERY_MS_DEFAULT } from "../../../../base/limits.ts";
 import { shellWord } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
-import type { ResolvedField } from "../../line/resolve_settings.ts";
+import type { ResolvedField } from "../../settings/resolve_settings.ts";
 import { bucketOf, openPlace } from "../backup/named_place.ts";
 
 type Values = SettingValues<(typeof startSettings)["shape"]>;

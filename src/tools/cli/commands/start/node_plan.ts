@@ -23,7 +23,7 @@ import type { Routes } from "../../../../base/runtime/runtime.ts";
 import { type KnownAs, readKnownAs } from "../../../../core/storage/directory/identity_file.ts";
 import type { Address, NodeId } from "../../../../base/types.ts";
 import type { CommandContext } from "../../command.ts";
-import type { ResolvedField } from "../../line/resolve_settings.ts";
+import type { ResolvedField } from "../../settings/resolve_settings.ts";
 import { checkBackupFlags } from "./backup_flags.ts";
 import { checkFindFlags } from "./find_flags.ts";
 import { BUILT_IN } from "./user_machine.ts";

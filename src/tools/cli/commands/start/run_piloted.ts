@@ -11,7 +11,7 @@ import { readKnownAs } from "../../../../core/storage/directory/identity_file.ts
 import { ANY_ID, type NodeId } from "../../../../base/types.ts";
 import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext } from "../../command.ts";
-import { readTextFile } from "../../line/resolve_settings.ts";
+import { readTextFile } from "../../settings/resolve_settings.ts";
 import { dataPathOf, isNamed, planFound, planNode } from "./node_plan.ts";
 import { backupOptionsOf, startCommandOf } from "./backup_flags.ts";
 import { loadAutopilot } from "./optional_parts.ts";

@@ -23,9 +23,9 @@ import {
   readConfigurationFile,
   readVariable,
   resolveSettings,
-} from "../../line/resolve_settings.ts";
+} from "../../settings/resolve_settings.ts";
 import { dataPathOf, isNamed, type StartValues } from "./node_plan.ts";
-import { styleFor } from "../../output/style.ts";
+import { styleFor } from "../../format/style.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 import { isTextLog, runNode } from "./run_node.ts";
 import { runPiloted } from "./run_piloted.ts";

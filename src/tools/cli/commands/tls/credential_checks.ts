@@ -13,7 +13,7 @@ import { servedCertificates } from "../../../../base/runtime/shared/served_certi
 import { type PemContent, readPem } from "../../../../core/transport/pem_file.ts";
 import { Credentials, type TlsFiles } from "../../../../core/transport/credentials.ts";
 import type { CommandContext } from "../../command.ts";
-import { type Check, fine, problem, warning } from "../doctor/check.ts";
+import { type Check, fine, problem, warning } from "../checks/check.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { authoritiesFileOf } from "../../tls_flags.ts";
 import { Certificate, parseCertificates } from "./certificate.ts";

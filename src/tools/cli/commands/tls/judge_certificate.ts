@@ -18,7 +18,7 @@ import {
   nodeNamedBy,
 } from "../../../../core/transport/node_identity.ts";
 import type { Address } from "../../../../base/types.ts";
-import { type Check, fine, problem, warning } from "../doctor/check.ts";
+import { type Check, fine, problem, warning } from "../checks/check.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import type { Certificate } from "./certificate.ts";
 import { authorityFaults, findChain } from "./certificate_chain.ts";

@@ -20,7 +20,7 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import { FileError } from "../../../../base/runtime/runtime.ts";
 import { HOST_NAME_PREFIX, nodeNamedBy } from "../../../../core/transport/node_identity.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
-import { reportChecks } from "../doctor/check_report.ts";
+import { reportChecks } from "../checks/check_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import type { CredentialChecks } from "./credential_checks.ts";
 import type { IssueOptions } from "./issued_files.ts";

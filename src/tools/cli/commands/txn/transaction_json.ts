@@ -25,7 +25,7 @@ import type {
 import { toBase64 } from "../../../../base/runtime/base64.ts";
 import { fromBase64, keyFieldsAs, toBytes } from "../../bytes_text.ts";
 import { describeJsonFault } from "../../errors/json_fault.ts";
-import { isJsonObject, type Json, type JsonObject } from "../../output/json.ts";
+import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
 
 /** Where keys stand. */
 const KEY_FIELDS = ["key", "prefix", "put", "get", "list", "delete", "deletePrefix"];

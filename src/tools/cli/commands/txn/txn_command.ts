@@ -25,7 +25,7 @@ import {
   requestIdSetting,
   writeOptions,
 } from "../../key_value_requests.ts";
-import type { JsonObject } from "../../output/json.ts";
+import type { JsonObject } from "../../format/json.ts";
 import { readAllLines, standardInputOf } from "../../terminal.ts";
 import { parseTransactionJson } from "./transaction_json.ts";
 import { parseTransactionText } from "./transaction_text.ts";

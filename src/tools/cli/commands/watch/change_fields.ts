@@ -7,7 +7,7 @@
 import { toText } from "../../../../base/runtime/escaped_text.ts";
 import type { KvChange } from "../../../../core/wire/messages/kv_messages.ts";
 import { keyFields, printable, valueFields } from "../../bytes_text.ts";
-import { formatJson, type JsonObject } from "../../output/json.ts";
+import { formatJson, type JsonObject } from "../../format/json.ts";
 
 const WORDS = { put: "put", delete: "del", expire: "expire" } as const;
 

@@ -6,8 +6,8 @@
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 import type { KvChange } from "../../../../core/wire/messages/kv_messages.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
-import type { ItemPrinter } from "../../output/item_printer.ts";
-import { type JsonObject, NoSuchFieldError, readField } from "../../output/json.ts";
+import type { ItemPrinter } from "../../format/item_printer.ts";
+import { type JsonObject, NoSuchFieldError, readField } from "../../format/json.ts";
 import { changeDocument, changeLine } from "./change_fields.ts";
 
 /** What is done with the changes of a watch; only one that runs programs has any to stop. */

@@ -21,7 +21,7 @@ import { RevisionCompactedError } from "../../../../base/errors.ts";
 import type { SignalName } from "../../../../base/runtime/process.ts";
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 import { keyBytes, toBytes } from "../../bytes_text.ts";
-import type { KeyValueAccess } from "../../cluster/cluster.ts";
+import type { KeyValueAccess } from "../../cluster_client.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT, CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { prefixHint, readOptions } from "../../key_value_requests.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { Cluster } from "../../../../../src/tools/cli/cluster/cluster.ts";
+import type { Cluster } from "../../../../../src/tools/cli/cluster_client.ts";
 import { DemoError, DemoStory } from "../../../../../src/tools/cli/commands/demo/demo_story.ts";
 import type { LocalCluster } from "../../../../../src/tools/cli/commands/demo/local_cluster.ts";
 import { detectRuntime } from "../../../../../src/base/runtime/detect.ts";

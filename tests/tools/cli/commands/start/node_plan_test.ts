@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { resolveSettings } from "../../../../../src/tools/cli/line/resolve_settings.ts";
+import { resolveSettings } from "../../../../../src/tools/cli/settings/resolve_settings.ts";
 import {
   listenOf,
   type NodePlan,

@@ -9,7 +9,7 @@ import {
   type SettingSources,
   unknownVariables,
   unseenEnds,
-} from "../../../../src/tools/cli/line/resolve_settings.ts";
+} from "../../../../src/tools/cli/settings/resolve_settings.ts";
 import { configurationJsonSchema } from "../../../../src/core/config/configuration_file.ts";
 import { configurableFields } from "../../../../src/core/config/configuration_file.ts";
 import { globalSettings } from "../../../../src/core/config/global_settings.ts";

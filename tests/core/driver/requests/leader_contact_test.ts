@@ -1,11 +1,15 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { Consensus } from "../../../src/core/consensus/consensus.ts";
-import { AgeTokens, Freshness, LeaderContact } from "../../../src/core/driver/leader_contact.ts";
-import { staleReadError } from "../../../src/core/driver/requests/reads.ts";
-import { AGE_TOKEN_MS, AGE_TOKENS_KEPT } from "../../../src/base/limits.ts";
-import { silentLogger } from "../../../src/core/observability/logger.ts";
-import { DriverClock, NotingDriver } from "./driver_world.ts";
+import type { Consensus } from "../../../../src/core/consensus/consensus.ts";
+import {
+  AgeTokens,
+  Freshness,
+  LeaderContact,
+} from "../../../../src/core/driver/requests/leader_contact.ts";
+import { staleReadError } from "../../../../src/core/driver/requests/reads.ts";
+import { AGE_TOKEN_MS, AGE_TOKENS_KEPT } from "../../../../src/base/limits.ts";
+import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { DriverClock, NotingDriver } from "../driver_world.ts";
 
 class Ages {
   readonly clock = new DriverClock();

@@ -11,7 +11,7 @@ import { sleep } from "../../base/runtime/next_turn.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../raft_client.ts";
-import type { ClusterMember, Membership } from "./membership.ts";
+import type { ClusterMember, Membership } from "../administration/membership.ts";
 
 /** A leader that is new has to hear from the spares first: so often each is offered to it. */
 const OFFERS_MAX = 3;

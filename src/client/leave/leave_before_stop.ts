@@ -24,7 +24,7 @@ import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index, MemberChangeRequest, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../raft_client.ts";
 import { furthestFirst, heirsOf } from "./leave_cluster.ts";
-import type { ClusterMember, Membership } from "./membership.ts";
+import type { ClusterMember, Membership } from "../administration/membership.ts";
 
 /** The pause between two rounds, in milliseconds. */
 const ROUND_PAUSE_MS = 50;

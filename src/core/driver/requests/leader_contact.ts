@@ -19,16 +19,16 @@
  *
  * @module
  */
-import type { SoftState } from "../consensus/effects.ts";
-import type { Input } from "../consensus/input.ts";
-import { hasQuorum, memberOf } from "../consensus/quorum.ts";
-import { NotLeaderError } from "../../base/errors.ts";
-import { AGE_TOKEN_MS, AGE_TOKENS_KEPT } from "../../base/limits.ts";
-import type { Clock } from "../../base/runtime/runtime.ts";
-import type { Index, Term } from "../../base/types.ts";
-import type { DriverOptions } from "./driver_options.ts";
-import type { Facts } from "./inbox.ts";
-import type { LeaderHint } from "./requests/requests.ts";
+import type { SoftState } from "../../consensus/effects.ts";
+import type { Input } from "../../consensus/input.ts";
+import { hasQuorum, memberOf } from "../../consensus/quorum.ts";
+import { NotLeaderError } from "../../../base/errors.ts";
+import { AGE_TOKEN_MS, AGE_TOKENS_KEPT } from "../../../base/limits.ts";
+import type { Clock } from "../../../base/runtime/runtime.ts";
+import type { Index, Term } from "../../../base/types.ts";
+import type { DriverOptions } from "../driver_options.ts";
+import type { Facts } from "../inbox.ts";
+import type { LeaderHint } from "./requests.ts";
 
 type LeaderContactOptions = Pick<DriverOptions, "clock" | "consensus" | "random" | "logger">;
 

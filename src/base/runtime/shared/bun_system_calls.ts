@@ -5,7 +5,7 @@
  * @module
  */
 import process from "node:process";
-import { type KernelLock, lockByDescriptor } from "../shared/file_lock.ts";
+import { type KernelLock, lockByDescriptor } from "./file_lock.ts";
 
 /** A function of the C library; bytes are handed over as a pointer to them. */
 export type ForeignFunction = (...args: (number | Uint8Array)[]) => number;

@@ -1,7 +1,7 @@
 /** The codes by which `statusOfAll` and request reports state why a node did not respond. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { ProbeFailure } from "../../../src/client/connections/probe_failure.ts";
+import type { ProbeFailure } from "../../../src/client/pending/probe_failure.ts";
 import { requestReportOf } from "../../../src/client/pending/request_report.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";

@@ -8,7 +8,7 @@ import {
   wrapCommand,
   wrapMessage,
   wrapText,
-} from "../../../../src/tools/cli/output/style.ts";
+} from "../../../../src/tools/cli/format/style.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
 

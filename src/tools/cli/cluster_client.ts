@@ -4,13 +4,13 @@
  *
  * @module
  */
-import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
-import type { ProposeOptions, ProposeOutcome } from "../../../client/proposer.ts";
-import { RaftClient } from "../../../client/raft_client.ts";
-import { reportsAttemptOnly } from "../../../client/retry_error.ts";
-import type { Runtime } from "../../../base/runtime/runtime.ts";
-import { Credentials, type TlsFiles } from "../../../core/transport/credentials.ts";
-import type { Address } from "../../../base/types.ts";
+import { KeyValueClient } from "../../client/key_value/key_value_client.ts";
+import type { ProposeOptions, ProposeOutcome } from "../../client/proposer.ts";
+import { RaftClient } from "../../client/raft_client.ts";
+import { reportsAttemptOnly } from "../../client/retry_error.ts";
+import type { Runtime } from "../../base/runtime/runtime.ts";
+import { Credentials, type TlsFiles } from "../../core/transport/credentials.ts";
+import type { Address } from "../../base/types.ts";
 
 /** The key-value operations that commands use: they read page by page where there are many keys. */
 export type KeyValueAccess = Omit<KeyValueClient, "getText" | "getJson">;

@@ -7,8 +7,8 @@
 import type { CommandResult } from "../../command.ts";
 import { counted } from "../../../../base/counted.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
-import type { JsonObject } from "../../output/json.ts";
-import { type Style, wrapMessage } from "../../output/style.ts";
+import type { JsonObject } from "../../format/json.ts";
+import { type Style, wrapMessage } from "../../format/style.ts";
 import type { Check } from "./check.ts";
 
 const STATUS_WIDTH = 9;

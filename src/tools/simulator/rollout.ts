@@ -8,15 +8,15 @@
  *
  * @module
  */
-import { allServers } from "../../../core/consensus/quorum.ts";
-import { DeniedError } from "../../../base/errors.ts";
-import { hasReasonCode } from "../../../base/reason_codes.ts";
-import { type MachineVersion, machineVersionOf, type NodeId } from "../../../base/types.ts";
-import { PropertyViolation } from "../checkers/raft_properties.ts";
-import type { SubjectScene } from "../clients/workload.ts";
-import type { Prng } from "../prng.ts";
-import type { Release } from "../releases.ts";
-import { isRefusing, type SimulatedNode } from "./simulated_cluster.ts";
+import { allServers } from "../../core/consensus/quorum.ts";
+import { DeniedError } from "../../base/errors.ts";
+import { hasReasonCode } from "../../base/reason_codes.ts";
+import { type MachineVersion, machineVersionOf, type NodeId } from "../../base/types.ts";
+import { PropertyViolation } from "./checkers/raft_properties.ts";
+import type { SubjectScene } from "./clients/workload.ts";
+import type { Prng } from "./prng.ts";
+import type { Release } from "./releases.ts";
+import { isRefusing, type SimulatedNode } from "./cluster/simulated_cluster.ts";
 
 /** How often the operator looks at what is waited for, in milliseconds. */
 const LOOK_EVERY_MS = 100;
