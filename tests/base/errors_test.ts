@@ -8,7 +8,7 @@ import * as endpointAdvice from "../../src/client/connections/endpoint_advice.ts
 import * as driverAdvice from "../../src/core/driver/driver_advice.ts";
 import * as stateMachineAdvice from "../../src/core/state_machine/state_machine_advice.ts";
 import * as storageAdvice from "../../src/core/storage/storage_advice.ts";
-import * as securityAdvice from "../../src/core/transport/security_advice.ts";
+import * as securityAdvice from "../../src/base/security_advice.ts";
 import * as membershipAdvice from "../../src/server/node/membership_advice.ts";
 import * as incidentAdvice from "../../src/tools/incident/incident_advice.ts";
 import { endNeedFix } from "../../src/tools/cli/cluster/machine_view.ts";

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { MAKE_CERTIFICATES_FIX } from "./security_advice.ts";
+import { MAKE_CERTIFICATES_FIX } from "../../base/security_advice.ts";
 import { checkObject, checkText, invalid } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { sleep } from "../../base/runtime/next_turn.ts";

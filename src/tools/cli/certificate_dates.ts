@@ -8,7 +8,7 @@
  * @module
  */
 import { commandWords } from "../../base/advice.ts";
-import { certificateDatesFix, clockFix } from "../../core/transport/security_advice.ts";
+import { certificateDatesFix, clockFix } from "../../base/security_advice.ts";
 import { CERTIFICATE_WAIT_LOOK_MS, CERTIFICATE_WAIT_REMIND_MS } from "../../base/limits.ts";
 import type { HttpPages } from "../../server/pages/http_pages.ts";
 import type { Logger } from "../../core/observability/logger.ts";

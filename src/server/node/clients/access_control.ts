@@ -14,7 +14,7 @@ import {
   allowFix,
   NODES_WITHOUT_TLS_FIX,
   SHOW_CERTIFICATE_FIX,
-} from "../../../core/transport/security_advice.ts";
+} from "../../../base/security_advice.ts";
 import { DeniedError, type RaftError, SessionExpiredError } from "../../../base/errors.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { Clock, PeerCertificate } from "../../../base/runtime/runtime.ts";

@@ -12,7 +12,7 @@
  * @module
  */
 import type { Words } from "../../../base/advice.ts";
-import { certificateFix } from "../../../core/transport/security_advice.ts";
+import { certificateFix } from "../../../base/security_advice.ts";
 import {
   findMembersFix,
   joinAnewFix,

@@ -10,7 +10,7 @@
  * @module
  */
 import { splitAddress } from "../../../base/address.ts";
-import { certificateFix } from "../../../core/transport/security_advice.ts";
+import { certificateFix } from "../../../base/security_advice.ts";
 import { movedFix, WRONG_CLUSTER_FIX } from "../membership_advice.ts";
 import type { MembershipView } from "../../../core/consensus/consensus.ts";
 import { allMembers, isSameMembers, memberOf } from "../../../core/consensus/quorum.ts";

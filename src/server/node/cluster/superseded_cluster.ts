@@ -20,7 +20,7 @@
  *
  * @module
  */
-import { certificateFix } from "../../../core/transport/security_advice.ts";
+import { certificateFix } from "../../../base/security_advice.ts";
 import {
   joinSuccessorFix,
   keepingKind,

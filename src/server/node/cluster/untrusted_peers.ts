@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { certificateFix } from "../../../core/transport/security_advice.ts";
+import { certificateFix } from "../../../base/security_advice.ts";
 import { DeniedError, type RaftError } from "../../../base/errors.ts";
 import { type CodedReason, isAboutDates } from "../../../base/reason_codes.ts";
 import type { NodeId } from "../../../base/types.ts";

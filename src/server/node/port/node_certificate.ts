@@ -10,7 +10,7 @@ import {
   certificateDatesFix,
   certificateFix,
   certificateRenewalFix,
-} from "../../../core/transport/security_advice.ts";
+} from "../../../base/security_advice.ts";
 import { splitAddress } from "../../../base/address.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import type { Logger } from "../../../core/observability/logger.ts";

@@ -6,7 +6,7 @@
  * @module
  */
 import { type HostAndPort, hostOf, joinAddress } from "../../../base/address.ts";
-import { NO_TLS, PLAIN_FIX } from "../../../core/transport/security_advice.ts";
+import { NO_TLS, PLAIN_FIX } from "../../../base/security_advice.ts";
 import { HELLO_TIMEOUT_MS, MEMBERS_MAX, STOP_GRACE_MS } from "../../../base/limits.ts";
 import { LimitReports } from "../../../core/observability/limit_reports.ts";
 import { type Logger, silentLogger } from "../../../core/observability/logger.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { commandWords } from "../../../base/advice.ts";
-import { clockFix, EXPIRED_AUTHORITY_FIX } from "../../../core/transport/security_advice.ts";
+import { clockFix, EXPIRED_AUTHORITY_FIX } from "../../../base/security_advice.ts";
 import { requestReportOf } from "../../../client/pending/request_report.ts";
 import type { DeniedError } from "../../../base/errors.ts";
 import { isAboutDates, type ReasonCode } from "../../../base/reason_codes.ts";

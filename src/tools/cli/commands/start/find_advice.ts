@@ -6,7 +6,7 @@
  */
 import { commandWords } from "../../../../base/advice.ts";
 import { REPAIR_FIX, REPAIR_OR_REPLACE_FIX } from "../../../../core/storage/storage_advice.ts";
-import { certificateFix } from "../../../../core/transport/security_advice.ts";
+import { certificateFix } from "../../../../base/security_advice.ts";
 import { commandFixOf, RaftError, saidOf } from "../../../../base/errors.ts";
 import {
   RemovalRecordedError,

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { clockFix, renewalCommand } from "../../../../core/transport/security_advice.ts";
+import { clockFix, renewalCommand } from "../../../../base/security_advice.ts";
 import { roleOf } from "../../../../server/node/clients/caller.ts";
 import type { PrivateKeyForms } from "../../../../base/runtime/shared/private_key.ts";
 import {

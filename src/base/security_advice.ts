@@ -1,6 +1,6 @@
 /** Advice for errors of certificates, plaintext connections, and access rules. */
-import { byCommand, shellText, type Words } from "../../base/advice.ts";
-import { ANY_ID, type NodeId } from "../../base/types.ts";
+import { byCommand, shellText, type Words } from "./advice.ts";
+import { ANY_ID, type NodeId } from "./types.ts";
 
 /** For a node whose certificate is not its own, or not valid. */
 export function certificateFix(id: NodeId): Words {
