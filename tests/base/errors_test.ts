@@ -7,6 +7,7 @@ import * as baseAdvice from "../../src/base/advice.ts";
 import * as endpointAdvice from "../../src/client/connections/endpoint_advice.ts";
 import * as driverAdvice from "../../src/core/driver/driver_advice.ts";
 import * as stateMachineAdvice from "../../src/core/state_machine/state_machine_advice.ts";
+import * as etcdAdvice from "../../src/core/storage/directory/etcd_directory_advice.ts";
 import * as storageAdvice from "../../src/core/storage/storage_advice.ts";
 import * as securityAdvice from "../../src/base/security_advice.ts";
 import * as membershipAdvice from "../../src/server/node/membership_advice.ts";
@@ -20,6 +21,7 @@ const advice = {
   ...endpointAdvice,
   ...driverAdvice,
   ...stateMachineAdvice,
+  ...etcdAdvice,
   ...storageAdvice,
   ...securityAdvice,
   ...membershipAdvice,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ETCD_DIRECTORY_FIX } from "../storage_advice.ts";
+import { ETCD_DIRECTORY_FIX } from "./etcd_directory_advice.ts";
 import { BadDataError } from "../../../base/errors.ts";
 import type { FileSystem } from "../../../base/runtime/runtime.ts";
 

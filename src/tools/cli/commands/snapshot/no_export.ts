@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { ETCD_DATABASE_FIX } from "../../../../core/storage/storage_advice.ts";
+import { ETCD_DATABASE_FIX } from "../../../../core/storage/directory/etcd_directory_advice.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { BadDataError } from "../../../../base/errors.ts";
 import { printable, toBytes } from "../../bytes_text.ts";
