@@ -104,7 +104,7 @@ async function measure(system: System, scenario: Scenario, results: Results): Pr
     folder: join(values.dir, system.name),
     heartbeatMs: readPositive(values, "heartbeat"),
     electionTimeoutMs: readPositive(values, "election-timeout"),
-    compaction: scenario.compaction,
+    compaction: scenario.compaction ?? true,
     nodeCount: nodes,
   });
   try {

@@ -19,7 +19,6 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { raftSystem } from "./bench/against/raft_system.ts";
-import type { Cluster, ClusterOptions } from "./bench/cluster.ts";
 import { endOnSignal } from "./bench/end_on_signal.ts";
 import { mediansOf } from "./bench/figures.ts";
 import { plotsOf } from "./bench/growth_plots.ts";
@@ -45,21 +44,18 @@ function read(): Measured {
   return existsSync(dataPath) ? JSON.parse(readFileSync(dataPath, "utf8")) : {};
 }
 
-/** Runs a fresh cluster for one point. */
-async function onCluster<T>(
-  options: Partial<ClusterOptions>,
-  body: (cluster: Cluster) => Promise<T>,
-): Promise<T> {
+/** Measures one point on a new cluster. */
+async function measurePoint(growth: Growth, x: number, durationMs: number): Promise<Point> {
   const cluster = await raftSystem("raft").create({
     folder: join(values.dir, "raft"),
     heartbeatMs: 100,
     electionTimeoutMs: 1_000,
     compaction: true,
-    ...options,
+    ...growth.optionsAt?.(x),
   });
   try {
     await cluster.start();
-    return await body(cluster);
+    return await growth.measure(cluster, x, durationMs);
   } finally {
     await cluster.dispose();
   }
@@ -71,7 +67,7 @@ async function measure(growth: Growth): Promise<Point[]> {
   const rounds: Point[][] = growth.at.map(() => []);
   for (let round = 0; round < readWholeNumber(values, "rounds"); round += 1) {
     for (const [position, x] of growth.at.entries()) {
-      const point = await growth.measure(x, { durationMs, onCluster });
+      const point = await measurePoint(growth, x, durationMs);
       console.error(`${growth.name} ${x}: ${JSON.stringify(point)}`);
       rounds[position]!.push({ x, ...point });
     }

@@ -13,7 +13,7 @@
  * the TypeScript that it would install: an override in package.json gives it an older one.
  */
 import { spawnSync } from "node:child_process";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -85,24 +85,16 @@ function adapt(source: string): string {
     .replace(/from "\.\/(\w+)\.capnp\.js"/g, 'from "./$1.ts"');
 }
 
-function readExisting(path: string): string | null {
-  try {
-    return readFileSync(path, "utf8");
-  } catch {
-    return null;
-  }
-}
-
 function main(): void {
-  const values = readOptions(import.meta.url, { check: { type: "boolean", default: false } });
+  const { check } = readOptions(import.meta.url, { check: { type: "boolean", default: false } });
   const generated = generate(compileSchemas());
-  const check = values.check;
+
   if (!check) {
     for (const folder of [PROGRAM, TESTS]) mkdirSync(join(root, folder), { recursive: true });
   }
   for (const [name, text] of generated) {
     const path = join(root, name);
-    const differs = readExisting(path) !== text;
+    const differs = !existsSync(path) || readFileSync(path, "utf8") !== text;
     if (check && differs) {
       console.error(`${name} differs from the schema: run npm run schema`);
       process.exitCode = 1;

@@ -153,12 +153,9 @@ async function restartOne(cluster: Cluster): Promise<void> {
   const index = await cluster.appliedIndex(leader) ?? 0;
   await cluster.kill(position);
   cluster.spawn(position);
-  const look = async () => !node.isRunning || (await cluster.appliedIndex(node) ?? -1) >= index;
-  await eventually({
-    what: "a restart",
-    withinMs: WAIT_MS,
-    look: async () => await look() || null,
-  });
+  const look = async () =>
+    !node.isRunning || (await cluster.appliedIndex(node) ?? -1) >= index || null;
+  await eventually({ what: "a restart", withinMs: WAIT_MS, look });
 }
 
 /** The groups of the nodes, and the system whose nodes enter them. */

@@ -98,7 +98,7 @@ const trace = await openTrace();
 const program = { version: packageVersion(), commit: commitOf() };
 
 if (stride === undefined) await runAsParent();
-else await runAsChild(stride);
+else for await (const run of runHere(stride)) process.stdout.write(`${JSON.stringify(run)}\n`);
 
 /** The file for the transitions of the one seed; null where none is named. */
 async function openTrace(): Promise<TraceWriter | null> {
@@ -110,17 +110,9 @@ async function openTrace(): Promise<TraceWriter | null> {
   });
 }
 
-/** The seeds of one process, each printed as a record. */
-async function runAsChild(stride: number): Promise<void> {
-  for (let seed = first; seed < first + count; seed += stride) {
-    const { record, text } = await runOne(seed);
-    process.stdout.write(`${JSON.stringify({ record, text })}\n`);
-  }
-}
-
 async function runAsParent(): Promise<void> {
   const startedAtMs = performance.now();
-  const seeds = jobs > 1 ? runJobs() : runHere();
+  const seeds = jobs > 1 ? runJobs() : runHere(1);
   for await (const { record, text } of seeds) {
     records.push(record);
     if (values.resume !== undefined) {
@@ -134,8 +126,8 @@ async function runAsParent(): Promise<void> {
   process.exitCode = records.every(({ isOk }) => isOk) ? 0 : 1;
 }
 
-async function* runHere(): AsyncGenerator<{ record: SeedRecord; text: string }> {
-  for (let seed = first; seed < first + count; seed += 1) yield await runOne(seed);
+async function* runHere(step: number): AsyncGenerator<{ record: SeedRecord; text: string }> {
+  for (let seed = first; seed < first + count; seed += step) yield await runOne(seed);
 }
 
 /** Several processes, each with its share of the seeds. */

@@ -10,29 +10,22 @@ import { decodeHelloFrame } from "../../src/core/wire/messages/hello_codec.ts";
 /** How late the words of the node with this id arrive, in milliseconds. */
 type Delay = (dialerId: number) => number;
 
-/** Who the first message of a connection names: a node, or 0 for a client; null for "not yet". */
-class Greeting {
-  readonly #decoder = new FrameDecoder();
-  nodeId: number | null = null;
-
-  read(chunk: Uint8Array): void {
-    if (this.nodeId !== null) return;
-    this.#decoder.push(chunk);
-    const frame = this.#decoder.next();
-    if (frame !== null) this.nodeId = decodeHelloFrame(frame).nodeId;
-  }
-}
-
 /** Passes on what a dialer says, and that it has ended, later where it is a node. */
 function forwardLate(dialer: Socket, node: Socket, delay: Delay): void {
-  const greeting = new Greeting();
+  const decoder = new FrameDecoder();
+  // The node id from the handshake: 0 for a client, null until the first frame is complete.
+  let nodeId: number | null = null;
   const late = (step: () => void): void => {
-    const delayMs = greeting.nodeId ? delay(greeting.nodeId) : 0;
+    const delayMs = nodeId ? delay(nodeId) : 0;
     if (delayMs > 0) setTimeout(step, delayMs);
     else step();
   };
   dialer.on("data", (chunk: Uint8Array) => {
-    greeting.read(chunk);
+    if (nodeId === null) {
+      decoder.push(chunk);
+      const frame = decoder.next();
+      if (frame !== null) nodeId = decodeHelloFrame(frame).nodeId;
+    }
     late(() => node.write(chunk));
   });
   dialer.on("close", () => late(() => node.destroy()));
@@ -47,11 +40,7 @@ function forwardLate(dialer: Socket, node: Socket, delay: Delay): void {
  */
 export class DelayProxy {
   readonly #sockets = new Set<Socket>();
-  readonly #server: Server;
-
-  private constructor(server: Server) {
-    this.#server = server;
-  }
+  readonly #server: Server = createServer({ noDelay: true });
 
   /** Starts to listen on loopback. */
   static start(
@@ -61,8 +50,8 @@ export class DelayProxy {
       readonly delayMs: number | Delay;
     },
   ): Promise<DelayProxy> {
-    const server = createServer({ noDelay: true });
-    const proxy = new DelayProxy(server);
+    const proxy = new DelayProxy();
+    const server = proxy.#server;
     server.on("connection", (dialer) => {
       const node = connect({ host: "127.0.0.1", port: target, noDelay: true });
       forwardLate(dialer, node, typeof delayMs === "number" ? () => delayMs : delayMs);

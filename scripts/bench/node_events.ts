@@ -50,3 +50,13 @@ export async function secondsUntilApplied(
   });
   return (performance.now() - startMs) / 1000;
 }
+
+/** Kills and restarts a follower. Returns its new pid and the seconds until it has caught up. */
+export async function restartFollower(cluster: Cluster): Promise<{ pid: number; seconds: number }> {
+  const position = await followerOf(cluster);
+  const index = (await cluster.appliedIndex(cluster.nodes[position]!)) ?? 0;
+  await cluster.kill(position);
+  cluster.spawn(position);
+  const seconds = await secondsUntilApplied(cluster, { position, index });
+  return { pid: cluster.nodes[position]!.pid, seconds };
+}

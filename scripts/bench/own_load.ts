@@ -33,48 +33,24 @@ export interface KeyValueConnection {
   close(): void;
 }
 
+type Operation = (keyNumber: number, slot: LoadSlot) => void;
+
 const LETTER_V = 118;
 const PRELOAD_IN_FLIGHT = 256;
 const PRELOAD_MS_MAX = 600_000;
 
-/** The connections, and what goes over them. */
-class Target {
-  readonly #connections: readonly KeyValueConnection[];
-  readonly #plan: LoadPlan;
-  readonly #value: Uint8Array;
-
-  constructor(connections: readonly KeyValueConnection[], plan: LoadPlan) {
-    this.#connections = connections;
-    this.#plan = plan;
-    this.#value = new Uint8Array(plan.valueBytes).fill(LETTER_V);
-  }
-
-  put(keyNumber: number, slot: LoadSlot): void {
-    this.#connectionOf(slot).put(benchKey(keyNumber), this.#value, slot);
-  }
-
-  get(keyNumber: number, slot: LoadSlot): void {
-    this.#connectionOf(slot).get(benchKey(keyNumber), this.#plan.valueBytes, slot);
-  }
-
-  /** Writes every key once, so that reads find something. */
-  async preload(clock: Clock): Promise<void> {
-    let next = 0;
-    const { keys } = this.#plan;
-    const report = await generateLoad({
-      clock,
-      start: (slot) => this.put(next++ % keys, slot),
-      inFlight: Math.min(PRELOAD_IN_FLIGHT, keys),
-      durationMs: PRELOAD_MS_MAX,
-      operationsMax: keys,
-      rate: null,
-    });
-    if (report.firstError !== null) throw report.firstError;
-  }
-
-  #connectionOf({ number }: LoadSlot): KeyValueConnection {
-    return this.#connections[number % this.#connections.length]!;
-  }
+/** Writes every key once, so that each get finds a value. */
+async function preload(clock: Clock, keys: number, put: Operation): Promise<void> {
+  let next = 0;
+  const report = await generateLoad({
+    clock,
+    start: (slot) => put(next++ % keys, slot),
+    inFlight: Math.min(PRELOAD_IN_FLIGHT, keys),
+    durationMs: PRELOAD_MS_MAX,
+    operationsMax: keys,
+    rate: null,
+  });
+  if (report.firstError !== null) throw report.firstError;
 }
 
 /** Draws the number of the key of each operation. */
@@ -104,12 +80,16 @@ export async function runLoad(
     (_, number) => connect(endpoints[number % endpoints.length]!),
   );
   await Promise.all(connections.map((connection) => connection.connected()));
-  const target = new Target(connections, plan);
-  if (plan.operation === "get" && !plan.skipPreload) await target.preload(clock);
+  const value = new Uint8Array(plan.valueBytes).fill(LETTER_V);
+  const connectionOf = ({ number }: LoadSlot) => connections[number % connections.length]!;
+  const put: Operation = (key, slot) => connectionOf(slot).put(benchKey(key), value, slot);
+  const get: Operation = (key, slot) => connectionOf(slot).get(benchKey(key), value.length, slot);
+  if (plan.operation === "get" && !plan.skipPreload) await preload(clock, plan.keys, put);
+  const operate = plan.operation === "put" ? put : get;
   const nextKey = keysOf(plan);
   const report = await generateLoad({
     clock,
-    start: (slot) => target[plan.operation](nextKey(), slot),
+    start: (slot) => operate(nextKey(), slot),
     inFlight: plan.inFlight,
     warmUpMs: plan.warmUpMs,
     durationMs: plan.durationMs,

@@ -21,33 +21,26 @@ export interface Result {
 
 /** Collects measurements. */
 export class Results {
-  readonly #rounds = new Map<string, { scenario: string; system: string; rounds: Measurement[] }>();
+  readonly #results = new Map<string, Omit<Result, "medians">>();
 
   /** Takes what one round has measured. */
   add(
     { scenario, system }: { readonly scenario: string; readonly system: string },
     measurements: readonly Measurement[],
   ): void {
-    for (const measurement of measurements) {
-      const key = JSON.stringify([scenario, measurement.name, system]);
-      const entry = this.#rounds.get(key) ?? { scenario, system, rounds: [] };
-      entry.rounds.push(measurement);
-      this.#rounds.set(key, entry);
+    for (const { name, figures } of measurements) {
+      const key = JSON.stringify([scenario, name, system]);
+      const rounds = [...this.#results.get(key)?.rounds ?? [], figures];
+      this.#results.set(key, { scenario, name, system, rounds });
     }
   }
 
   /** Every measurement of every system; those of one measurement stand together. */
   list(): Result[] {
-    const results = [...this.#rounds.values()].map(({ scenario, system, rounds }): Result => {
-      const figures = rounds.map((round) => round.figures);
-      return {
-        scenario,
-        name: rounds[0]!.name,
-        system,
-        rounds: figures,
-        medians: mediansOf(figures),
-      };
-    });
+    const results = [...this.#results.values()].map((result): Result => ({
+      ...result,
+      medians: mediansOf(result.rounds),
+    }));
     const whatOf = ({ scenario, name }: Result): string => JSON.stringify([scenario, name]);
     return [...new Set(results.map(whatOf))].flatMap((what) => {
       const [first, ...others] = results.filter((result) => whatOf(result) === what);

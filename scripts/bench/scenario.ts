@@ -32,8 +32,8 @@ export interface Scenario {
   /** As in `--scenarios`. */
   readonly name: string;
   readonly summary: string;
-  /** Whether logs are compacted meanwhile. */
-  readonly compaction: boolean;
+  /** False if the nodes must keep their whole log. The default is true. */
+  readonly compaction?: boolean;
   /** Fewer nodes do not show it; 1 unless given. */
   readonly nodesMin?: number;
   /** Whether it takes so long that it is measured only where it is named. */
@@ -53,6 +53,12 @@ export interface CountScenario {
   count(): Readonly<Record<string, readonly Measurement[]>>;
 }
 
+/** The settings that a load uses unless its plan overrides them. */
+type LoadSettings = Pick<
+  BenchSettings,
+  "clients" | "valueBytes" | "keys" | "warmUpMs" | "durationMs"
+>;
+
 const KEYS_DEFAULT = 10_000;
 
 /**
@@ -64,7 +70,7 @@ const KEYS_DEFAULT = 10_000;
  */
 export async function load(
   cluster: Cluster,
-  settings: BenchSettings,
+  settings: LoadSettings,
   plan: Pick<LoadPlan, "operation" | "inFlight"> & Partial<LoadPlan>,
 ): Promise<LoadResult> {
   const { address } = await cluster.leader();
@@ -96,7 +102,10 @@ const filling = {
 } as const;
 
 /** Writes as many entries as the settings say. */
-export function fill(cluster: Cluster, settings: BenchSettings): Promise<LoadResult> {
+export function fill(
+  cluster: Cluster,
+  settings: LoadSettings & Pick<BenchSettings, "entries">,
+): Promise<LoadResult> {
   return load(cluster, settings, { ...filling, count: settings.entries });
 }
 

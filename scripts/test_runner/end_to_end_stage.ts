@@ -85,24 +85,19 @@ export async function runEndToEnd(
     if ((context.results.get(needed)?.failed ?? 0) === 0) continue;
     return oneFailed(`There is nothing to test: the stage "${needed}" failed`);
   }
-  const waiting = [...groupFiles(files).entries()];
+  // The workers share one iterator, so each group runs once.
+  const waiting = groupFiles(files).entries();
   const results: StageResult[] = [];
   const work = async (): Promise<void> => {
-    for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
-      const [i, [group, own]] = next;
+    for (const [i, [group, own]] of waiting) {
       const variables = {
         // Two gates at the same time differ as well.
         TEST_PORT_BLOCK: String(process.pid + i),
         INSTALLED_PACKAGE: packageFolder(context),
         ...env,
       };
-      const run = {
-        runtime: "bun",
-        name: `${stage}_${group}`,
-        files: own,
-        env: variables,
-      } as const;
-      results.push(await runTests(context, run));
+      const name = `${stage}_${group}`;
+      results.push(await runTests(context, { runtime: "bun", name, files: own, env: variables }));
     }
   };
   await Promise.all(Array.from({ length: AT_ONCE }, work));

@@ -1,16 +1,8 @@
-import type { Outcome, TestCase } from "./stage.ts";
+import type { TestCase } from "./stage.ts";
 
 /** A start, end or empty tag of the report; text between tags is only needed for humans. */
 const tagPattern = /<(\/?)(testsuites|testsuite|testcase|failure|error|skipped)\b([^>]*?)(\/?)>/g;
 const attributePattern = /([\w-]+)="([^"]*)"/g;
-
-/** A test case while its inner tags are still being read. */
-interface OpenCase {
-  file: string;
-  path: string[];
-  outcome: Outcome;
-  reason?: string;
-}
 
 function decode(text: string): string {
   return text
@@ -31,7 +23,7 @@ function readAttributes(text: string): Map<string, string> {
 }
 
 /** Notes what an inner tag says about the test case around it. */
-function applyVerdict(open: OpenCase, tag: string, attributes: Map<string, string>): void {
+function applyVerdict(open: TestCase, tag: string, attributes: Map<string, string>): void {
   if (tag === "failure" || tag === "error") {
     open.outcome = "failed";
     const message = attributes.get("message");
@@ -57,7 +49,7 @@ function applyVerdict(open: OpenCase, tag: string, attributes: Map<string, strin
 export function parseJunit(xml: string): TestCase[] {
   const cases: TestCase[] = [];
   const suites: string[] = [];
-  let open: OpenCase | undefined;
+  let open: TestCase | undefined;
   for (const [, closing, tag = "", rest = "", empty] of xml.matchAll(tagPattern)) {
     const attributes = readAttributes(rest);
     if (tag === "testsuite") {

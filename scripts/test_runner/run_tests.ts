@@ -6,7 +6,7 @@ import { parseJunit } from "./junit_report.ts";
 import { FILE_MARK, parseNodeReport } from "./node_report.ts";
 import { type CommandResult, runCommand } from "./run_command.ts";
 import { variablesOf } from "./slice.ts";
-import type { StageContext, StageResult, TestCase } from "./stage.ts";
+import type { Stage, StageContext, StageResult, TestCase } from "./stage.ts";
 
 /** The runtimes that every test file must pass on. */
 export const runtimes = ["bun", "deno", "node"] as const;
@@ -150,4 +150,15 @@ export async function runTests(context: StageContext, run: TestRun): Promise<Sta
     if (one.outcome === "skipped") one.reason ||= reasons.get(one.file) ?? "";
   }
   return countCases([...cases, ...findCrashes(run, ended, cases)], output);
+}
+
+/** A stage that runs its test files in one process. */
+export function testStage(
+  stage: Omit<Stage, "parts">,
+  runtime: RuntimeName,
+  findFiles: (root: string) => readonly string[],
+): Stage {
+  const run = (context: StageContext) =>
+    runTests(context, { runtime, name: stage.name, files: findFiles(context.root) });
+  return { ...stage, parts: (context) => [() => run(context)] };
 }

@@ -5,7 +5,7 @@
  */
 import { join } from "node:path";
 import { compareTraces } from "./compare_runtimes.ts";
-import { runTests, type RuntimeName, runtimes } from "./run_tests.ts";
+import { runTests, type RuntimeName, runtimes, testStage } from "./run_tests.ts";
 import type { Stage } from "./stage.ts";
 
 /** Only Bun searches for failures. Node and Deno run enough seeds to compare their traces. */
@@ -23,15 +23,11 @@ const BUN_SETTINGS: Readonly<Record<string, string>> = {
   "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp": "640000",
 };
 
-export const sampleStage: Stage = {
-  name: "simulator",
-  summary: "A few simulator seeds of each kind",
-  tier: "quick",
-  parts: (context) => [() => {
-    const files = ["tests/tools/simulator_sample_test.ts"];
-    return runTests(context, { runtime: "bun", name: "simulator", files });
-  }],
-};
+export const sampleStage: Stage = testStage(
+  { name: "simulator", summary: "A few simulator seeds of each kind", tier: "quick" },
+  "bun",
+  () => ["tests/tools/simulator_sample_test.ts"],
+);
 
 /**
  * The simulator's tests read two variables. SIMULATOR_SEEDS limits the number of seeds.

@@ -8,7 +8,7 @@ import { bareStage } from "./bare_stage.ts";
 import { endToEndStage, packageStage, smokeStage } from "./end_to_end_stage.ts";
 import { findFiles } from "./find_files.ts";
 import { runCommand } from "./run_command.ts";
-import { runTests } from "./run_tests.ts";
+import { testStage } from "./run_tests.ts";
 import { schemaStage } from "./schema_stage.ts";
 import { sampleStage, simulatorStage, tracesStage } from "./simulator_stages.ts";
 import { oneFailed, onePassed, type Stage, type StageContext, type StageResult } from "./stage.ts";
@@ -54,25 +54,17 @@ const docsStage: Stage = {
   parts: (context) => [() => runExamples(context)],
 };
 
-const tidyStage: Stage = {
-  name: "tidy",
-  summary: "Layers, purity, dead exports and links",
-  tier: "quick",
-  parts: (context) => [
-    () => runTests(context, { runtime: "bun", name: "tidy", files: ["tests/tidy_test.ts"] }),
-  ],
-};
+const tidyStage = testStage(
+  { name: "tidy", summary: "Layers, purity, dead exports and links", tier: "quick" },
+  "bun",
+  () => ["tests/tidy_test.ts"],
+);
 
-const browserStage: Stage = {
-  name: "browser",
-  summary: "The pages work in a browser",
-  tier: "extended",
-  parts: (context) => [() => {
-    const files = findFiles(context.root, "tests/tools/browser")
-      .filter((file) => file.endsWith("_test.ts"));
-    return runTests(context, { runtime: "bun", name: "browser", files });
-  }],
-};
+const browserStage = testStage(
+  { name: "browser", summary: "The pages work in a browser", tier: "extended" },
+  "bun",
+  (root) => findFiles(root, "tests/tools/browser").filter((file) => file.endsWith("_test.ts")),
+);
 
 /** In starting order: fast checks for early failures, then long stages, then short ones. */
 export const stages: readonly Stage[] = [

@@ -5,7 +5,7 @@
  * @module
  */
 import { findFiles } from "./find_files.ts";
-import { runTests, type RuntimeName } from "./run_tests.ts";
+import { runTests, type RuntimeName, testStage } from "./run_tests.ts";
 import { findRuntimeTests } from "./runtime_tests.ts";
 import { SLOW_TESTS } from "./slow_tests.ts";
 import type { Part, Stage, StageContext } from "./stage.ts";
@@ -71,12 +71,8 @@ export const slowUnitStage: Stage = {
 
 export function contractStage(runtime: RuntimeName): Stage {
   const name = `contract_${runtime}`;
-  return {
-    name,
-    summary: `The runtime contract on ${runtime}`,
-    tier: "quick",
-    parts: (context) => [() => runTests(context, { runtime, name, files: CONTRACT_TESTS })],
-  };
+  const summary = `The runtime contract on ${runtime}`;
+  return testStage({ name, summary, tier: "quick" }, runtime, () => CONTRACT_TESTS);
 }
 
 /** The unit test files that a runtime other than Bun can run, apart from the contract. */
@@ -87,17 +83,12 @@ function findPortableTests(root: string, runtime: "node" | "deno"): string[] {
 }
 
 export function runtimeUnitStage(runtime: "node" | "deno"): Stage {
-  const name = `unit_${runtime}`;
-  return {
-    name,
-    summary: `Unit tests that use the runtime, on ${runtime}`,
-    tier: "extended",
-    parts: (context) => [() => {
-      const { root } = context;
-      const files = [...findRuntimeTests(findPortableTests(root, runtime), readBelow(root))];
-      return runTests(context, { runtime, name, files });
-    }],
-  };
+  const summary = `Unit tests that use the runtime, on ${runtime}`;
+  return testStage(
+    { name: `unit_${runtime}`, summary, tier: "extended" },
+    runtime,
+    (root) => [...findRuntimeTests(findPortableTests(root, runtime), readBelow(root))],
+  );
 }
 
 /** Runs a slice of each file, because Bun runs every case. */

@@ -44,7 +44,6 @@ export const craftSystem: System = {
     return `cannot build it: ${error?.message ?? stderr}\n` +
       "apt-get install gcc libraft-dev libuv1-dev";
   },
-  create: async (options) => {
-    return new CraftCluster(options, await findFreePorts(2 * nodeCountOf(options)));
-  },
+  create: async (options) =>
+    new CraftCluster(options, await findFreePorts(2 * nodeCountOf(options))),
 };

@@ -147,9 +147,8 @@ export const etcdSystem: System = {
   },
   readsAtFollowers: true,
   hasWatches: true,
-  create: async (options) => {
-    return new EtcdCluster(options, await findFreePorts(3 * nodeCountOf(options)));
-  },
+  create: async (options) =>
+    new EtcdCluster(options, await findFreePorts(3 * nodeCountOf(options))),
 };
 
 /** The same under the load of etcd's own client, in Go, in place of ours. */
@@ -157,7 +156,6 @@ export const etcdByClientv3System: System = {
   name: "etcd-clientv3",
   describe: () => `${etcdSystem.describe()}, driven by etcd's client for Go`,
   missing: () => etcdSystem.missing() ?? clientv3Program.build(),
-  create: async (options) => {
-    return new EtcdByClientv3(options, await findFreePorts(3 * nodeCountOf(options)));
-  },
+  create: async (options) =>
+    new EtcdByClientv3(options, await findFreePorts(3 * nodeCountOf(options))),
 };

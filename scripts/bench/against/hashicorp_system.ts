@@ -26,7 +26,6 @@ export const hashicorpSystem: System = {
   name: "hashicorp",
   describe: () => "hashicorp/raft with raft-boltdb, behind scripts/bench/against/hashicorp/main.go",
   missing: () => program.build(),
-  create: async (options) => {
-    return new HashicorpCluster(options, await findFreePorts(2 * nodeCountOf(options)));
-  },
+  create: async (options) =>
+    new HashicorpCluster(options, await findFreePorts(2 * nodeCountOf(options))),
 };

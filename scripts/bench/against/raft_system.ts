@@ -47,33 +47,25 @@ interface EtcdPort {
 
 /** This project's cluster, by whatever command runs the program. */
 class RaftCluster extends Cluster {
-  readonly #command: readonly string[];
-  readonly #peers: string;
-  readonly #client: RaftClient;
-  readonly #proxies: readonly DelayProxy[];
-  readonly #etcd: EtcdPort | null;
+  readonly #parts: RaftClusterParts;
 
   constructor(options: ClusterOptions, parts: RaftClusterParts) {
-    const { command, ports, client, proxies, etcd } = parts;
-    super(options, ports.map(({ port }) => `127.0.0.1:${port}`));
-    this.#command = command;
-    this.#client = client;
-    this.#proxies = proxies;
-    this.#etcd = etcd;
-    this.#peers = ports.map(({ peerPort }, position) => `${position + 1}=127.0.0.1:${peerPort}`)
-      .join(",");
+    super(options, parts.ports.map(({ port }) => `127.0.0.1:${port}`));
+    this.#parts = parts;
   }
 
   protected override nodeCommand(position: number): readonly string[] {
     const { heartbeatMs, electionTimeoutMs, compaction } = this.options;
     const { address, dataPath } = this.nodes[position]!;
+    const { command, ports, etcd } = this.#parts;
+    const peers = ports.map(({ peerPort }, at) => `${at + 1}=127.0.0.1:${peerPort}`).join(",");
     return [
-      ...this.#command,
+      ...command,
       ...["start", "--id", String(position + 1), "--data", dataPath, "--listen", address],
-      ...["--peers", this.#peers, "--cluster", "bench", "--log-format", "text"],
+      ...["--peers", peers, "--cluster", "bench", "--log-format", "text"],
       ...["--heartbeat", `${heartbeatMs}ms`, "--election-timeout", `${electionTimeoutMs}ms`],
       ...(compaction ? [] : SNAPSHOT_NEVER),
-      ...(this.#etcd === null ? [] : ["--etcd", `127.0.0.1:${this.#etcd.ports[position]}`]),
+      ...(etcd === null ? [] : ["--etcd", `127.0.0.1:${etcd.ports[position]}`]),
     ];
   }
 
@@ -82,10 +74,11 @@ class RaftCluster extends Cluster {
   }
 
   override loadCommand(plan: LoadPlan): readonly string[] {
-    if (this.#etcd !== null) {
+    const { etcd } = this.#parts;
+    if (etcd !== null) {
       const position = this.nodes.findIndex(({ address }) => address === plan.endpoint);
-      const endpoint = `127.0.0.1:${this.#etcd.ports[position]}`;
-      return this.#etcd.loadCommand({ ...plan, endpoint });
+      const endpoint = `127.0.0.1:${etcd.ports[position]}`;
+      return etcd.loadCommand({ ...plan, endpoint });
     }
     if (plan.boundTo !== undefined || plan.eachKeyOnce === true) {
       return [...loadProgram, "raft", JSON.stringify(plan)];
@@ -112,7 +105,7 @@ class RaftCluster extends Cluster {
   }
 
   #status(endpoint: string): Promise<StatusAnswer | null> {
-    return this.#client.status({ endpoint, timeoutMs: STATUS_TIMEOUT_MS }).catch(() => null);
+    return this.#parts.client.status({ endpoint, timeoutMs: STATUS_TIMEOUT_MS }).catch(() => null);
   }
 
   override async watcher({ address }: ClusterNode): Promise<WatchConnection> {
@@ -135,9 +128,9 @@ class RaftCluster extends Cluster {
   }
 
   override async dispose(): Promise<void> {
-    this.#client.close();
+    this.#parts.client.close();
     await super.dispose();
-    for (const proxy of this.#proxies) proxy.close();
+    for (const proxy of this.#parts.proxies) proxy.close();
   }
 }
 

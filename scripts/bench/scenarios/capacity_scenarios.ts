@@ -5,7 +5,7 @@
  */
 import { elapse } from "../../../tests/e2e/kit/eventually.ts";
 import type { Cluster } from "../cluster.ts";
-import { followerOf, positionOf, rolesOf, secondsUntilApplied } from "../node_events.ts";
+import { positionOf, restartFollower, rolesOf } from "../node_events.ts";
 import { memoryMebibytes } from "../processes.ts";
 import { fillKeys, load, loadFigures, type Measurement, type Scenario } from "../scenario.ts";
 
@@ -20,7 +20,6 @@ const MIB = 1024 * 1024;
 export const connections: Scenario = {
   name: "connections",
   summary: `puts and gets of ${CONNECTIONS} connections, one under way on each`,
-  compaction: true,
   measure: async (cluster, settings) => {
     const measurements: Measurement[] = [];
     const { pid } = await cluster.leader();
@@ -52,22 +51,10 @@ function memoryOf(
   });
 }
 
-/** Ends a follower and gives what its start with so many keys takes. */
-async function restartFollower(cluster: Cluster, keys: number): Promise<Measurement> {
-  const position = await followerOf(cluster);
-  const index = (await cluster.appliedIndex(cluster.nodes[position]!)) ?? 0;
-  await cluster.kill(position);
-  cluster.spawn(position);
-  const seconds = await secondsUntilApplied(cluster, { position, index });
-  const mostMiB = memoryMebibytes(cluster.nodes[position]!.pid).most;
-  return { name: `restart of a node, ${keys} keys`, figures: { seconds, mostMiB } };
-}
-
 /** More keys than most have: memory, time, and what is left of the speed. */
 export const many: Scenario = {
   name: "many",
   summary: "--keys small keys, 10,000,000 unless given: time, memory a key, puts then, restart",
-  compaction: true,
   isOnRequest: true,
   isFor: ({ isOwn }) => isOwn === true,
   measure: async (cluster, settings) => {
@@ -81,11 +68,13 @@ export const many: Scenario = {
     const plan = { ...small, operation: "put", inFlight: PEAK_IN_FLIGHT } as const;
     const after = await load(cluster, settings, plan);
     await elapse(SETTLE_MS);
+    const { pid, seconds } = await restartFollower(cluster);
+    const mostMiB = memoryMebibytes(pid).most;
     return [
       { name: `fill, ${keys} keys`, figures: { ...loadFigures(filled), seconds: filled.seconds } },
       ...memory,
       { name: `put, ${keys} keys`, figures: loadFigures(after) },
-      await restartFollower(cluster, keys),
+      { name: `restart of a node, ${keys} keys`, figures: { seconds, mostMiB } },
     ];
   },
 };

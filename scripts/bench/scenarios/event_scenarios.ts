@@ -6,7 +6,7 @@
 import { elapse } from "../../../tests/e2e/kit/eventually.ts";
 import type { Cluster, Prober } from "../cluster.ts";
 import { type Figures, median } from "../figures.ts";
-import { followerOf, positionOf, secondsUntilApplied } from "../node_events.ts";
+import { followerOf, positionOf, restartFollower, secondsUntilApplied } from "../node_events.ts";
 import { memoryMebibytes, processorSeconds } from "../processes.ts";
 import { fill, type Scenario } from "../scenario.ts";
 
@@ -56,7 +56,6 @@ async function outages(cluster: Cluster, count: number, end: Ending): Promise<Fi
 export const failover: Scenario = {
   name: "failover",
   summary: "kill -9 of the leader to the next acknowledged write",
-  compaction: true,
   nodesMin: 3,
   measure: async (cluster, { kills }) => {
     const figures = await outages(cluster, kills, (position) => cluster.kill(position));
@@ -71,7 +70,6 @@ export const failover: Scenario = {
 export const death: Scenario = {
   name: "death",
   summary: "kill -STOP of the leader, as if its machine died, to the next acknowledged write",
-  compaction: true,
   nodesMin: 3,
   measure: async (cluster, { kills }) => {
     const figures = await outages(cluster, kills, (position) => cluster.freeze(position));
@@ -87,12 +85,7 @@ export const restart: Scenario = {
   measure: async (cluster, settings) => {
     await fill(cluster, settings);
     await elapse(SETTLE_MS);
-    const position = await followerOf(cluster);
-    const index = (await cluster.appliedIndex(cluster.nodes[position]!)) ?? 0;
-    await cluster.kill(position);
-    cluster.spawn(position);
-    const seconds = await secondsUntilApplied(cluster, { position, index });
-    const { pid } = cluster.nodes[position]!;
+    const { pid, seconds } = await restartFollower(cluster);
     const one: Figures = {
       seconds,
       processorSeconds: processorSeconds(pid) ?? 0,
@@ -162,7 +155,6 @@ async function idleFigures(cluster: Cluster, leader: number): Promise<Figures> {
 export const idle: Scenario = {
   name: "idle",
   summary: "processor time of a node while nothing happens, just started and at rest",
-  compaction: true,
   measure: async (cluster) => {
     const leader = positionOf(cluster, (await cluster.leader()).address);
     await elapse(SETTLE_MS);

@@ -8,7 +8,6 @@ import { load, loadFigures, type Measurement, type Scenario } from "../scenario.
 export const followers: Scenario = {
   name: "followers",
   summary: "linearizable gets at the leader alone, and spread over all nodes",
-  compaction: true,
   nodesMin: 3,
   isFor: ({ readsAtFollowers }) => readsAtFollowers === true,
   measure: async (cluster, settings) => {

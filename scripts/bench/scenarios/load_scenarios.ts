@@ -11,42 +11,35 @@ const PEAK_IN_FLIGHT = 1_000;
 /** An open loop needs room for what is under way during a stall. */
 const OPEN_IN_FLIGHT = 20_000;
 
-/** Puts, closed loop. */
-export const puts: Scenario = {
-  name: "put",
-  summary: "puts, each answer starts the next",
-  compaction: true,
-  measure: async (cluster, settings) => {
-    const measurements = [];
-    for (const inFlight of settings.inFlight) {
-      const result = await load(cluster, settings, { operation: "put", inFlight });
-      measurements.push({ name: `put, ${inFlight} in flight`, figures: loadFigures(result) });
-    }
-    return measurements;
-  },
-};
+/** A closed loop: each response starts the next request. Runs once for each --in-flight value. */
+function closedLoop(operation: "put" | "get", summary: string): Scenario {
+  return {
+    name: operation,
+    summary,
+    measure: async (cluster, settings) => {
+      const measurements = [];
+      for (const inFlight of settings.inFlight) {
+        const skipPreload = operation === "get" && measurements.length > 0;
+        const figures = loadFigures(
+          await load(cluster, settings, { operation, inFlight, skipPreload }),
+        );
+        measurements.push({ name: `${operation}, ${inFlight} in flight`, figures });
+      }
+      return measurements;
+    },
+  };
+}
 
-/** Linearizable gets, closed loop. */
-export const gets: Scenario = {
-  name: "get",
-  summary: "linearizable gets, each answer starts the next",
-  compaction: true,
-  measure: async (cluster, settings) => {
-    const measurements = [];
-    for (const inFlight of settings.inFlight) {
-      const skipPreload = measurements.length > 0;
-      const result = await load(cluster, settings, { operation: "get", inFlight, skipPreload });
-      measurements.push({ name: `get, ${inFlight} in flight`, figures: loadFigures(result) });
-    }
-    return measurements;
-  },
-};
+/** Throughput and latency of puts. */
+export const puts: Scenario = closedLoop("put", "puts, each answer starts the next");
+
+/** Throughput and latency of linearizable gets. */
+export const gets: Scenario = closedLoop("get", "linearizable gets, each answer starts the next");
 
 /** Puts of 1 MiB; etcd takes no more than 1.5. */
 export const large: Scenario = {
   name: "large",
   summary: "puts of 1 MiB",
-  compaction: true,
   measure: async (cluster, settings) => {
     const measurements = [];
     for (const inFlight of [1, 8]) {
@@ -65,7 +58,6 @@ export const large: Scenario = {
 export const openLoop: Scenario = {
   name: "open",
   summary: "puts and gets at a fixed rate, half of the peak unless --rate says otherwise",
-  compaction: true,
   measure: async (cluster, settings) => {
     const measurements = [];
     for (const operation of ["put", "get"] as const) {
@@ -87,7 +79,6 @@ export const openLoop: Scenario = {
 export const memory: Scenario = {
   name: "memory",
   summary: "memory of a node after --entries puts on 10,000 keys, logs compacted",
-  compaction: true,
   measure: async (cluster, settings) => {
     const result = await fill(cluster, settings);
     return [{ name: `memory after ${settings.entries} puts`, figures: loadFigures(result) }];

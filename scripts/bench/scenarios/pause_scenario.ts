@@ -53,7 +53,6 @@ async function rateOf(
 export const pauses: Scenario = {
   name: "pauses",
   summary: "a stale get of each node every few ms beside puts on --keys, 1,000,000 unless given",
-  compaction: true,
   isFor: ({ isOwn }) => isOwn === true,
   measure: async (cluster, settings) => {
     const keys = settings.keys ?? KEYS;

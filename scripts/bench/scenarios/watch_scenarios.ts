@@ -75,7 +75,6 @@ function watchScenario(name: string, keys: number): Scenario {
   return {
     name,
     summary: `puts with 64 in flight to ${keys} keys that ${WATCHES} watches watch`,
-    compaction: true,
     isOnRequest: true,
     isFor: ({ hasWatches }) => hasWatches === true,
     measure: async (cluster, settings) => {
