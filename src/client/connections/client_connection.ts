@@ -115,11 +115,7 @@ export type Unnumbered<Request> = Request extends unknown
 export type OutgoingRequest = Unnumbered<Exclude<ClientRequest, CancelWatchRequest>>;
 
 /** The cluster of whoever answers at an endpoint. */
-export interface ClusterSeen {
-  readonly clusterId: ClusterId | "";
-  readonly clusterName: string;
-  readonly nodeId: NodeId;
-}
+export type ClusterSeen = Pick<HelloReply, "clusterId" | "clusterName" | "nodeId">;
 
 /** Why a request has no answer from its connection. */
 export interface SendFailure {

@@ -79,14 +79,9 @@ export class EventsOperation extends ReadOperation<EventsAnswer> {
 
   /** The answer of the node. */
   answered(answer: ClientAnswer): void {
-    switch (answer.type) {
-      case "eventsAnswer":
-        return this.succeed(answer);
-      case "errorAnswer":
-        return this.refused(answer);
-      default:
-        this.failForeign(answer);
-    }
+    if (answer.type === "eventsAnswer") this.succeed(answer);
+    else if (answer.type === "errorAnswer") this.refused(answer);
+    else this.failForeign(answer);
   }
 
   protected giveUpError(): RaftError {
@@ -101,14 +96,9 @@ export class TriggerSnapshotOperation extends ReadOperation<SnapshotAnswer> {
 
   /** The answer of the node. */
   answered(answer: ClientAnswer): void {
-    switch (answer.type) {
-      case "snapshotAnswer":
-        return this.succeed(answer);
-      case "errorAnswer":
-        return this.refused(answer);
-      default:
-        this.failForeign(answer);
-    }
+    if (answer.type === "snapshotAnswer") this.succeed(answer);
+    else if (answer.type === "errorAnswer") this.refused(answer);
+    else this.failForeign(answer);
   }
 
   /** The attempt has no answer. */

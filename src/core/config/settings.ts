@@ -456,3 +456,11 @@ export function jsonSchemaOf({ schema, metadata }: Setting<unknown>): Record<str
   const { $schema: _, ...json } = z.toJSONSchema(schema(), { io: "input" });
   return { description: metadata.summary, ...json };
 }
+
+/** Lets environment variables and the configuration file set every setting of `shape`. */
+export function configurable<S extends SettingShape>(shape: S): S {
+  const entries = Object.entries(shape).map((
+    [key, { schema, metadata }],
+  ) => [key, { schema, metadata: { ...metadata, isConfigurable: true } }]);
+  return Object.fromEntries(entries) as S;
+}

@@ -36,6 +36,7 @@ import {
   addressList,
   byteCount,
   choice,
+  configurable,
   duration,
   integer,
   keepRule,
@@ -43,7 +44,6 @@ import {
   peerList,
   type Setting,
   settings,
-  type SettingShape,
   size,
   sizeOrZero,
   text,
@@ -59,7 +59,7 @@ export const CLUSTER_DEFAULT = "raft";
 function clientBound(summary: string): Setting<number | undefined> {
   const defaultNote = "75% of the overall limit";
   return optional(
-    integer({ placeholder: "N", summary, min: 1, defaultNote, isConfigurable: true }),
+    integer({ placeholder: "N", summary, min: 1, defaultNote }),
   );
 }
 
@@ -67,14 +67,13 @@ function clientBound(summary: string): Setting<number | undefined> {
  * What the node is told word by word: each is the option of that name in node/raft_options.ts, and
  * a new one needs no more than to stand in both places.
  */
-export const nodeSettings = {
+export const nodeSettings = configurable({
   heartbeatMs: duration({
     flag: "heartbeat",
     summary: "Interval between the leader's heartbeats",
     min: 1,
     max: ELECTION_TIMEOUT_MS_MAX,
     defaultText: formatDuration(HEARTBEAT_MS_DEFAULT),
-    isConfigurable: true,
   }),
   electionTimeoutMs: duration({
     flag: "election-timeout",
@@ -83,22 +82,18 @@ export const nodeSettings = {
     min: 1,
     max: ELECTION_TIMEOUT_MS_MAX,
     defaultText: formatDuration(ELECTION_TIMEOUT_MS_DEFAULT),
-    isConfigurable: true,
   }),
   leaseReads: toggle({
     summary: "Let the leader serve --consistency lease reads without contacting a quorum. Set " +
       "it on all nodes. Their clock rates must differ by less than 10%",
-    isConfigurable: true,
   }),
   holdFormat: toggle({
     summary: "During an upgrade of raft: keep the old data format, so that you can roll back " +
       "to the older release",
-    isConfigurable: true,
   }),
   holdVersion: toggle({
     summary: "During an upgrade of your own state machine: keep its current version active, so " +
       "that you can roll back",
-    isConfigurable: true,
   }),
   snapshotEvery: integer({
     placeholder: "ENTRIES",
@@ -106,13 +101,11 @@ export const nodeSettings = {
       "entries are slow to apply, and later if the state is large",
     min: 1,
     defaultText: String(SNAPSHOT_EVERY_DEFAULT),
-    isConfigurable: true,
   }),
   snapshotBytes: size({
     summary: "Take a snapshot after the log has grown by this size",
     min: SNAPSHOT_BYTES_MIN,
     defaultText: formatSize(SNAPSHOT_BYTES_DEFAULT),
-    isConfigurable: true,
   }),
   trailingEntries: integer({
     placeholder: "ENTRIES",
@@ -120,20 +113,17 @@ export const nodeSettings = {
       "short outage without a snapshot transfer",
     min: 0,
     defaultText: String(TRAILING_ENTRIES_DEFAULT),
-    isConfigurable: true,
   }),
   trailingBytes: size({
     summary: "Maximum size of the log files retained for --trailing-entries. None are retained " +
       "if disk space is low",
     min: 0,
     defaultText: formatSize(TRAILING_BYTES_DEFAULT),
-    isConfigurable: true,
   }),
   rehearsalBytes: size({
     summary: "Maximum size of older snapshots and log files to retain for raft rehearse",
     min: 0,
     defaultText: formatSize(0),
-    isConfigurable: true,
   }),
   blackBoxBytes: sizeOrZero({
     summary: "Size of the flight recorder, which stores recent events for raft incident save. " +
@@ -141,12 +131,10 @@ export const nodeSettings = {
     min: BLACK_BOX_BYTES_MIN,
     max: BLACK_BOX_BYTES_MAX,
     defaultText: formatSize(BLACK_BOX_BYTES_DEFAULT),
-    isConfigurable: true,
   }),
   witness: toggle({
     summary: "With --join or --find: run as a witness, a voter without a copy of the data, for " +
       "a cluster of two or four servers",
-    isConfigurable: true,
   }),
   witnessStoreBytes: size({
     flag: "witness-store",
@@ -154,7 +142,6 @@ export const nodeSettings = {
       "unreachable",
     min: 1,
     defaultText: formatSize(WITNESS_STORE_BYTES_DEFAULT),
-    isConfigurable: true,
   }),
   segmentBytes: size({
     summary: "Size of each log segment file",
@@ -162,7 +149,6 @@ export const nodeSettings = {
     max: SEGMENT_BYTES_MAX,
     step: SEGMENT_BYTES_STEP,
     defaultText: formatSize(SEGMENT_BYTES_DEFAULT),
-    isConfigurable: true,
   }),
   connectionsMax: integer({
     placeholder: "N",
@@ -170,60 +156,51 @@ export const nodeSettings = {
       "process is too small",
     min: 1,
     defaultText: String(CONNECTIONS_MAX),
-    isConfigurable: true,
   }),
   connectionsPerAddress: clientBound("Maximum number of client connections from one IP address"),
   watchesPerClient: clientBound("Maximum number of watches per client"),
   sessionsPerClient: clientBound("Maximum number of sessions per client, enforced by the leader"),
   leasesPerClient: clientBound("Maximum number of leases per client, enforced by the leader"),
-} satisfies SettingShape;
+});
 
-/** The settings of `raft start`. */
-export const startSettings = settings({
+/** The settings of `raft start` that a flag, a variable or the configuration file can set. */
+const configurableSettings = configurable({
   id: optional(integer({
     placeholder: "N",
     summary: "Node id: a positive integer that never changes. Required unless you use --find",
     min: 1,
-    isConfigurable: true,
   })),
   data: optional(text({
     placeholder: "DIR",
     summary: "Data directory",
     defaultNote: "raft-data/ID, or raft-data/CLUSTER with --find",
-    isConfigurable: true,
   })),
   listen: optional(address({
     summary: "Address to listen on, for both peers and clients",
     defaultNote: "this node's entry in --peers, its stored address, or 127.0.0.1:7238; " +
       "0.0.0.0:7238 with --find",
-    isConfigurable: true,
   })),
   advertise: optional(address({
     summary: "Address that peers and clients use to reach this node. Required if --listen is a " +
       "wildcard address such as 0.0.0.0",
     defaultNote: "this node's stored address, its entry in --peers, or --listen",
-    isConfigurable: true,
   })),
   bootstrap: toggle({
     summary: "On the first start: create a new cluster with this node as its only member",
-    isConfigurable: true,
   }),
   peers: optional(peerList({
     placeholder: "1=H:P,2=H:P,…",
     summary: "On the first start: create a new cluster with these members, including this node",
-    isConfigurable: true,
   })),
   join: optional(addressList({
     summary: "On the first start: join the existing cluster at these addresses. The node is a " +
       "learner until it has caught up",
-    isConfigurable: true,
   })),
   find: optional(text({
     placeholder: "NAME|LIST|FILE",
     summary: "Discover the other nodes, and get a node id automatically. Give a DNS name that " +
       "resolves to all nodes, a comma-separated list of HOST[:PORT], or a file of " +
       "addresses (its path must contain a /)",
-    isConfigurable: true,
   })),
   expect: optional(integer({
     placeholder: "N",
@@ -232,7 +209,6 @@ export const startSettings = settings({
     min: 1,
     max: FOUNDERS_MAX,
     defaultNote: "--voters",
-    isConfigurable: true,
   })),
   voters: optional(integer({
     placeholder: "N",
@@ -241,7 +217,6 @@ export const startSettings = settings({
     min: 1,
     max: FOUNDERS_MAX,
     defaultNote: "no automatic replacement",
-    isConfigurable: true,
   })),
   replaceAfterMs: duration({
     flag: "replace-after",
@@ -249,54 +224,45 @@ export const startSettings = settings({
       "removed",
     min: 1_000,
     defaultText: formatDuration(REPLACE_AFTER_MS_DEFAULT),
-    isConfigurable: true,
   }),
   selfRepair: toggle({
     summary: "If checksums show that the data directory is corrupt, restore it from the other " +
       "nodes automatically, at most once a day",
-    isConfigurable: true,
   }),
   leaveOnStop: toggle({
     summary: "Leave the cluster on every shutdown, as raft leave does. Use it if the data " +
       "directory does not survive a restart",
-    isConfigurable: true,
   }),
   learner: toggle({
     summary: "With --join or --find: remain a learner, which replicates the data but does not " +
       "vote",
-    isConfigurable: true,
   }),
   cluster: optional(text({
     placeholder: "NAME",
     summary: "Cluster name",
     defaultNote: "the stored name, or raft",
-    isConfigurable: true,
   })),
   backup: optional(text({
     placeholder: "DIR|URL",
     summary: "Enable scheduled backups. The leader writes and verifies them in this " +
       "destination: a directory that all nodes share, or s3://BUCKET/PREFIX",
     defaultNote: "no backups",
-    isConfigurable: true,
   })),
   backupEveryMs: duration({
     flag: "backup-every",
     summary: "With --backup: interval between backups",
     min: BACKUP_EVERY_MS_MIN,
     defaultText: formatDuration(BACKUP_EVERY_MS_DEFAULT),
-    isConfigurable: true,
   }),
   backupKeep: optional(keepRule({
     summary: "With --backup: retention policy. 24h,7d,4w keeps all backups for 24 hours, one " +
       "per day for 7 days, and one per week for 4 weeks",
     defaultNote: "keep all",
-    isConfigurable: true,
   })),
   ...storeSettings,
   restore: optional(choice(["latest"], {
     summary: "With --backup, on the first start: restore a new cluster from the latest backup " +
       "with the same cluster name",
-    isConfigurable: true,
   })),
   restoreAfterMs: duration({
     flag: "restore-after",
@@ -304,30 +270,25 @@ export const startSettings = settings({
       "that may have data, before a cluster is restored or created. 0s skips the wait",
     min: 0,
     defaultText: formatDuration(RESTORE_AFTER_MS_DEFAULT),
-    isConfigurable: true,
   }),
   new: toggle({
     summary: "Allow the first start to create an empty cluster, even if --backup already has " +
       "backups. With --restore, the cluster starts empty only if there is no backup",
-    isConfigurable: true,
   }),
   stateMachine: text({
     placeholder: "FILE",
     summary: "The .ts or .js file that exports your state machine, or kv for the built-in " +
       "key-value store. Use the same one on every node",
     defaultText: "kv",
-    isConfigurable: true,
   }),
   http: optional(address({
     summary: "Serve the cluster's web page, /metrics (Prometheus), /health, /status, /readyz " +
       "and /livez on this address",
     defaultNote: "disabled",
-    isConfigurable: true,
   })),
   etcd: optional(address({
     summary: "Serve the etcd v3 API on this address",
     defaultNote: "disabled",
-    isConfigurable: true,
   })),
   etcdWatchProgressMs: duration({
     flag: "etcd-watch-progress",
@@ -335,7 +296,6 @@ export const startSettings = settings({
       "Kubernetes",
     min: ETCD_WATCH_PROGRESS_MS_MIN,
     defaultText: formatDuration(ETCD_WATCH_PROGRESS_MS),
-    isConfigurable: true,
   }),
   etcdMaxRequestBytes: byteCount({
     flag: "etcd-max-request-bytes",
@@ -343,41 +303,34 @@ export const startSettings = settings({
     min: 1,
     max: ENTRY_BYTES_MAX,
     defaultText: formatSize(ENTRY_BYTES_MAX),
-    isConfigurable: true,
   }),
   tlsOptional: toggle({
     summary: "With the TLS flags: also allow unencrypted connections with nodes and clients. " +
       "Use it while you migrate a cluster to TLS",
-    isConfigurable: true,
   }),
   insecure: toggle({
     summary: "Suppress the warning about running without TLS. Use it only on a trusted private " +
       "network",
-    isConfigurable: true,
   }),
   httpToken: optional(text({
     placeholder: "FILE",
     summary: "With --http: file with the access token that the web page requires to show " +
       "events and changed keys",
     defaultNote: "no access by token",
-    isConfigurable: true,
   })),
   httpTls: toggle({
     summary: "With --http and the TLS flags: serve HTTPS only. A browser with an operator's " +
       "certificate sees events and changed keys without a token",
-    isConfigurable: true,
   }),
   ...nodeSettings,
   ready: choice(["listening", "joined", "leader"], {
     summary: "When the node reports that it is ready: after it has replayed its log and is " +
       "listening, after it has joined the cluster, or after it knows a leader",
     defaultText: "listening",
-    isConfigurable: true,
   }),
   readyFile: optional(text({
     placeholder: "FILE",
     summary: "Create this file when the node is ready",
-    isConfigurable: true,
   })),
   stopTimeoutMs: duration({
     flag: "stop-timeout",
@@ -386,18 +339,20 @@ export const startSettings = settings({
     min: 1_000,
     max: 3_600_000,
     defaultText: "5s",
-    isConfigurable: true,
   }),
   logLevel: choice(["debug", "info", "warn", "error"], {
     summary: "Minimum level of log messages",
     defaultText: "info",
-    isConfigurable: true,
   }),
   logFormat: choice(["auto", "text", "json"], {
     summary: "Log format. auto selects text on a terminal, and JSON otherwise",
     defaultText: "auto",
-    isConfigurable: true,
   }),
+});
+
+/** The settings of `raft start`. */
+export const startSettings = settings({
+  ...configurableSettings,
   trace: optional(text({
     placeholder: "FILE",
     summary: "Write every Raft state transition to this file, for a model checker. See " +

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { optional, type SettingShape, text } from "./settings.ts";
+import { configurable, optional, text } from "./settings.ts";
 
 /** The variables with credentials. */
 export const CREDENTIAL_VARIABLES: readonly string[] = [
@@ -13,24 +13,21 @@ export const CREDENTIAL_VARIABLES: readonly string[] = [
   "RAFT_S3_SESSION_TOKEN",
 ];
 
-export const storeSettings = {
+export const storeSettings = configurable({
   s3Endpoint: optional(text({
     placeholder: "URL",
     summary: "For s3:// destinations: URL of the S3 service, as https://HOST[:PORT] or " +
       "https://{bucket}.HOST",
-    isConfigurable: true,
   })),
   s3Region: optional(text({
     placeholder: "REGION",
     summary: "For s3:// destinations: region of the bucket. Most services without regions " +
       "accept us-east-1",
-    isConfigurable: true,
   })),
   s3Credentials: optional(text({
     placeholder: "FILE",
     summary: "For s3:// destinations: file that contains aws_access_key_id=… and " +
       "aws_secret_access_key=…",
     defaultNote: "RAFT_S3_ACCESS_KEY_ID and RAFT_S3_SECRET_ACCESS_KEY",
-    isConfigurable: true,
   })),
-} satisfies SettingShape;
+});

@@ -6,6 +6,8 @@
  */
 import {
   CALL_LABELS,
+  counter,
+  gauge,
   labelsOf,
   type Metric,
   metricCatalogue,
@@ -45,32 +47,23 @@ function ofPeers<Key extends keyof PeerReadings>(label: "To" | "From", key: Key)
 }
 
 function clientTraffic(way: "sent" | "received"): Metric {
-  return {
-    type: "counter",
-    name: `etcd_network_client_grpc_${way}_bytes_total`,
+  return counter(`etcd_network_client_grpc_${way}_bytes_total`, {
     help: `Bytes of gRPC messages ${way} on etcd client connections`,
     worry: "the rate is near the network bandwidth",
-    labels: [],
-    read: ({ etcdCalls }) => [
-      { labels: {}, value: etcdCalls.reduce((sum, call) => sum + call[`${way}Bytes`], 0) },
-    ],
-  };
+    value: ({ etcdCalls }) => etcdCalls.reduce((sum, call) => sum + call[`${way}Bytes`], 0),
+  });
 }
 
 export const etcdMetrics: readonly Metric[] = [
   ...Object.entries(SAME).flatMap(([name, own]) =>
     metricCatalogue.filter((metric) => metric.name === own).map((metric) => ({ ...metric, name }))
   ),
-  {
-    type: "gauge",
-    name: "etcd_server_quota_backend_bytes",
+  gauge("etcd_server_quota_backend_bytes", {
     // Alerts divide by it: they would take 0 for a full database.
     help: "The storage quota in bytes; +Inf if no quota is set",
     worry: "no quota is set",
-    labels: [],
-    read: ({ quota }) =>
-      quota === null ? [] : [{ labels: {}, value: quota.quotaBytes || Infinity }],
-  },
+    value: ({ quota }) => quota === null ? null : quota.quotaBytes || Infinity,
+  }),
   {
     type: "histogram",
     name: "etcd_network_peer_round_trip_time_seconds",

@@ -181,15 +181,17 @@ interface Reader<Parts extends readonly unknown[]> extends Explanation {
   readonly value: (...parts: Parts) => Value;
 }
 
-function gauge(name: string, { value, ...words }: Reader<[MetricReadings]>): Metric {
+/** A gauge without labels. It has no sample if its value is null. */
+export function gauge(name: string, { value, ...words }: Reader<[MetricReadings]>): Metric {
   return { type: "gauge", name, ...words, labels: [], read: (all) => samples(value(all)) };
 }
 
-/** A metric that a node has only once it takes part in a cluster. */
-function counter(name: string, { value, ...words }: Reader<[MetricReadings]>): Metric {
+/** A counter without labels. It has no sample if its value is null. */
+export function counter(name: string, { value, ...words }: Reader<[MetricReadings]>): Metric {
   return { type: "counter", name, ...words, labels: [], read: (all) => samples(value(all)) };
 }
 
+/** A metric that has a sample only after the node has become part of a cluster. */
 function raftMetric(
   type: ValueMetric["type"],
   name: string,
@@ -636,12 +638,9 @@ export const metricCatalogue: readonly Metric[] = [
     worry: "near the memory size of the machine",
     value: (readings) => readings.process?.residentBytes ?? null,
   }),
-  {
-    type: "counter",
-    name: "process_cpu_seconds_total",
+  counter("process_cpu_seconds_total", {
     help: "User and system CPU time of all threads",
     worry: "the process keeps using a full CPU core",
-    labels: [],
-    read: (readings) => samples(readings.process?.cpuSeconds ?? null),
-  },
+    value: (readings) => readings.process?.cpuSeconds ?? null,
+  }),
 ];

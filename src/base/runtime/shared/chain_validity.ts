@@ -9,6 +9,7 @@
  * @module
  */
 import { X509Certificate } from "node:crypto";
+import { orElse } from "../../or_else.ts";
 
 /** Both in milliseconds since 1970. */
 export interface Validity {
@@ -68,11 +69,7 @@ export function isRoot({ subject, issuer }: X509Certificate): boolean {
 
 /** These are bytes of the other side: an error here would end the process. */
 function readable(raw: Uint8Array): X509Certificate[] {
-  try {
-    return [new X509Certificate(raw)];
-  } catch {
-    return [];
-  }
+  return orElse(() => [new X509Certificate(raw)], []);
 }
 
 /** Whether the key of `issuer` has signed it. */

@@ -7,18 +7,15 @@
 import { readFileSync } from "node:fs";
 import process from "node:process";
 import { plainBytes } from "../../bytes.ts";
+import { orElse } from "../../or_else.ts";
 import { escapeBytes, LOST_BYTES, REPLACEMENT } from "../escaped_text.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /** The words of a file that Linux ends with a zero byte each; null where there is no such file. */
 function readWords(path: string): string[] | null {
-  let bytes: Uint8Array;
-  try {
-    bytes = plainBytes(readFileSync(path));
-  } catch {
-    return null;
-  }
+  const bytes = orElse(() => plainBytes(readFileSync(path)), null);
+  if (bytes === null) return null;
   const words: string[] = [];
   for (let start = 0; start < bytes.length;) {
     const end = bytes.indexOf(0, start);

@@ -41,6 +41,7 @@
  */
 import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { orElse } from "../../or_else.ts";
 import { type FileLock, LockedError, type LockHolder } from "../runtime.ts";
 import {
   formatLockRecord,
@@ -394,12 +395,8 @@ class LockAttempt {
   /** Whether an unnamed generation was left by a process that can be seen to be gone. */
   #isAbandoned(path: string): boolean {
     if (!path.startsWith(`${this.#path}.new-`)) return false;
-    let text: string;
-    try {
-      text = this.#starter.files.readFileSync(path, "utf8");
-    } catch {
-      return false;
-    }
+    // The file may be gone or unreadable. An empty text parses as no record.
+    const text = orElse(() => this.#starter.files.readFileSync(path, "utf8"), "");
     const record = parseLockRecord(text);
     // Another container's starter may be at work right now: only those that can be seen.
     if (record === null || record.pidNamespace !== this.#starter.own.pidNamespace) return false;

@@ -19,6 +19,7 @@ import * as fs from "node:fs";
 import * as net from "node:net";
 import { dirname, join } from "node:path";
 import process from "node:process";
+import { orElse } from "../../or_else.ts";
 import { systemErrorCode } from "./system_error.ts";
 
 /** Who took a lock. */
@@ -40,12 +41,7 @@ export function formatLockRecord(record: LockRecord): string {
 
 /** The record in `text`, or null where there is none. */
 export function parseLockRecord(text: string): LockRecord | null {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    return null;
-  }
+  const value: unknown = orElse(() => JSON.parse(text), null);
   if (typeof value !== "object" || value === null) return null;
   const { pid, startTime, bootId, pidNamespace, kernelLock, socket = null, released } = value as {
     readonly [Key in keyof LockRecord]?: unknown;
@@ -81,8 +77,8 @@ export function ownIdentity(): ProcessIdentity {
   return {
     pid,
     startTime: stat?.startTime ?? String(performance.timeOrigin),
-    bootId: read(() => fs.readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim()),
-    pidNamespace: read(() => fs.readlinkSync("/proc/self/ns/pid")),
+    bootId: orElse(() => fs.readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim(), null),
+    pidNamespace: orElse(() => fs.readlinkSync("/proc/self/ns/pid"), null),
   };
 }
 
@@ -112,7 +108,7 @@ function differ(left: string | null, right: string | null): boolean {
 
 /** State and start time of a process, or null where /proc does not know it. */
 function readStat(pid: number): { state: string; startTime: string } | null {
-  const text = read(() => fs.readFileSync(`/proc/${pid}/stat`, "utf8"));
+  const text = orElse(() => fs.readFileSync(`/proc/${pid}/stat`, "utf8"), null);
   if (text === null) return null;
   // Field 2 is the program's name in parentheses and may hold spaces and parentheses itself.
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
@@ -128,14 +124,6 @@ function answersSignals(pid: number): boolean {
   } catch (error) {
     // Any other refusal, such as EPERM, comes from a process that exists.
     return systemErrorCode(error) !== "ESRCH";
-  }
-}
-
-function read(call: () => string): string | null {
-  try {
-    return call();
-  } catch {
-    return null;
   }
 }
 

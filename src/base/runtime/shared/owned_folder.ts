@@ -16,6 +16,7 @@
 import * as fs from "node:fs";
 import { basename, dirname } from "node:path";
 import { promisify } from "node:util";
+import { orElse } from "../../or_else.ts";
 import { ROOT_ID } from "../runtime.ts";
 import { systemErrorCode } from "./system_error.ts";
 import { mayGiveAway, thisUser } from "./this_user.ts";
@@ -155,11 +156,10 @@ export class OwnedFolder {
   /** Null for others than root, and where the folder cannot be opened: the next call says why. */
   static around(path: string): OwnedFolder | null {
     if (!mayGiveAway()) return null;
-    try {
-      return new OwnedFolder(fs.openSync(dirname(path), O_RDONLY | O_DIRECTORY), path);
-    } catch {
-      return null;
-    }
+    return orElse(
+      () => new OwnedFolder(fs.openSync(dirname(path), O_RDONLY | O_DIRECTORY), path),
+      null,
+    );
   }
 
   /** Owner and mode of the file `name`, where nobody but root can have put it here; else null. */

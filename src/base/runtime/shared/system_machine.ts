@@ -40,11 +40,8 @@ const OPEN_FILES = /^Max open files +(\d+)/m;
 
 /** The limit (`ulimit -n`), or null where the system does not tell it or has none. */
 export async function openFilesMax(): Promise<number | null> {
-  try {
-    // Linux alone says it in a file, and no runtime offers the call.
-    const limit = OPEN_FILES.exec(await readFile("/proc/self/limits", "utf8"))?.[1];
-    return limit === undefined ? null : Number(limit);
-  } catch {
-    return null;
-  }
+  // Only Linux reports the limit in a file, and no runtime exposes getrlimit.
+  const limits = await readFile("/proc/self/limits", "utf8").catch(() => "");
+  const limit = OPEN_FILES.exec(limits)?.[1];
+  return limit === undefined ? null : Number(limit);
 }

@@ -9,6 +9,7 @@ import { join, resolve } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
 import { plainBytes } from "../../bytes.ts";
+import { orElse } from "../../or_else.ts";
 import type { AppendFile, FileStream, UserFiles } from "../process.ts";
 import { createFolders, createSuccessor } from "./owned_folder.ts";
 import { explain, fileError } from "./system_error.ts";
@@ -35,11 +36,7 @@ export function openToAppend(path: string): number {
 export class SystemUserFiles implements UserFiles {
   /** The path as it is where the working directory is gone. */
   absolute(path: string): string {
-    try {
-      return resolve(path);
-    } catch {
-      return path;
-    }
+    return orElse(() => resolve(path), path);
   }
 
   /** The whole file. */
@@ -70,12 +67,8 @@ export class SystemUserFiles implements UserFiles {
 
   /** Whether there is something that is neither a file nor a directory. */
   async isStream(path: string): Promise<boolean> {
-    try {
-      const facts = await fs.promises.stat(path);
-      return !facts.isFile() && !facts.isDirectory();
-    } catch {
-      return false;
-    }
+    const facts = await fs.promises.stat(path).catch(() => null);
+    return facts !== null && !facts.isFile() && !facts.isDirectory();
   }
 
   /** Opens a pipe or a device. */

@@ -169,8 +169,7 @@ class Restorer {
 
   finish(): Deduplication {
     if (this.#table.count !== this.#count || !this.#reader.isEmpty) {
-      throw badSnapshot(
-        ANSWERS_FORMAT,
+      throw damaged(
         `it ends after ${counted(this.#table.count, "answer")}, expected ` +
           `${Math.max(0, this.#count)}`,
       );
@@ -184,19 +183,13 @@ class Restorer {
     const [nowMs = 0, floorMs = 0, carriesSaved = 0, count = 0] = integers;
     const { idsMax, windowMs } = this.#table.limits;
     if (count > idsMax) {
-      throw badSnapshot(ANSWERS_FORMAT, `it has ${count} results, expected at most ${idsMax}`);
+      throw damaged(`it has ${count} results, expected at most ${idsMax}`);
     }
     if (carriesSaved >= CARRIES_SAVED_MAX + CARRIES_PER_COMMAND) {
-      throw badSnapshot(
-        ANSWERS_FORMAT,
-        `it has ${carriesSaved} carry records, expected at most ${CARRIES_SAVED_MAX}`,
-      );
+      throw damaged(`it has ${carriesSaved} carry records, expected at most ${CARRIES_SAVED_MAX}`);
     }
     if (floorMs > nowMs + windowMs) {
-      throw badSnapshot(
-        ANSWERS_FORMAT,
-        `its expiry threshold ${floorMs} is later than its log time ${nowMs}`,
-      );
+      throw damaged(`its expiry threshold ${floorMs} is later than its log time ${nowMs}`);
     }
     this.#reader.takeBytes(0);
     this.#table.restoreCounters({ nowMs, floorMs, carriesSaved });
@@ -211,10 +204,7 @@ class Restorer {
     const [flags = 0, indexStep = 0, termStep = 0, since = 0, length = 0] = integers;
     const { answerKeptBytesMax } = this.#table.limits;
     if (length > answerKeptBytesMax) {
-      throw badSnapshot(
-        ANSWERS_FORMAT,
-        `a result has ${length} bytes, expected at most ${answerKeptBytesMax}`,
-      );
+      throw damaged(`a result has ${length} bytes, expected at most ${answerKeptBytesMax}`);
     }
     const resultStart = COMMAND_ID_BYTES + (flags & FLAG_DIGEST ? DIGEST_BYTES : 0);
     const bytes = this.#reader.takeBytes(resultStart + length);
@@ -223,7 +213,7 @@ class Restorer {
     const term = this.#term + (flags & FLAG_TERM_FALLS ? -termStep : termStep);
     const sinceMs = requestIssueTimeMs(bytes) || since;
     if (!isPosition(index) || !isPosition(term) || flags > FLAGS_MAX || since > this.#nowMs) {
-      throw badSnapshot(ANSWERS_FORMAT, `result ${this.#table.count} has a field out of range`);
+      throw damaged(`result ${this.#table.count} has a field out of range`);
     }
     const result = flags & FLAG_FORGOTTEN ? null : bytes.subarray(resultStart);
     const digest = flags & FLAG_DIGEST ? getUint32(bytes, COMMAND_ID_BYTES) | 0 : 0;
@@ -236,4 +226,8 @@ class Restorer {
 
 function isPosition(value: number): boolean {
   return value >= 1 && value <= INTEGER_MAX;
+}
+
+function damaged(fault: string): Error {
+  return badSnapshot(ANSWERS_FORMAT, fault);
 }

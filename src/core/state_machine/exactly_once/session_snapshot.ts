@@ -114,8 +114,7 @@ class Restorer {
   finish(): SessionTable {
     const isWhole = this.#table.count === this.#count && this.#answersLeft === 0;
     if (!isWhole || !this.#reader.isEmpty) {
-      throw badSnapshot(
-        SESSIONS_FORMAT,
+      throw damaged(
         `it ends after ${this.#table.count} sessions, expected ${Math.max(0, this.#count)}`,
       );
     }
@@ -128,10 +127,7 @@ class Restorer {
     const [nowMs = 0, count = 0] = integers;
     const { sessionsMax } = this.#table.limits;
     if (count > sessionsMax) {
-      throw badSnapshot(
-        SESSIONS_FORMAT,
-        `it has ${count} sessions, expected at most ${sessionsMax}`,
-      );
+      throw damaged(`it has ${count} sessions, expected at most ${sessionsMax}`);
     }
     this.#reader.takeBytes(0);
     this.#table.restoreNow(nowMs);
@@ -149,7 +145,7 @@ class Restorer {
     const isInRange = number > this.#number && term >= 1 && timeoutMs <= SESSION_TIMEOUT_MS_MAX &&
       deadlineMs <= this.#nowMs + timeoutMs && lowest >= 1 && lowest <= SESSION_SEQUENCE_MAX;
     if (!isInRange || answers > this.#table.limits.answersMax) {
-      throw badSnapshot(SESSIONS_FORMAT, `session ${this.#table.count} has a field out of range`);
+      throw damaged(`session ${this.#table.count} has a field out of range`);
     }
     const nonce = toByteString(bytes);
     const lowestUnanswered = lowest;
@@ -169,22 +165,20 @@ class Restorer {
     const isInRange = above < answersMax && index <= INTEGER_MAX && term >= 1 &&
       size <= 1 + answerBytesMax && this.#table.answerCount < answersTotalMax;
     if (!isInRange) {
-      throw badSnapshot(
-        SESSIONS_FORMAT,
-        `a result of session ${this.#number} has a field out of range`,
-      );
+      throw damaged(`a result of session ${this.#number} has a field out of range`);
     }
     const bytes = this.#reader.takeBytes(Math.max(0, size - 1));
     if (bytes === null) return false;
     const result = size === 0 ? null : bytes.slice();
     const sequence = this.#lowestUnanswered + above;
     if (!this.#table.restoreAnswer(this.#number, sequence, { index, term, result })) {
-      throw badSnapshot(
-        SESSIONS_FORMAT,
-        `command ${sequence} of session ${this.#number} appears twice`,
-      );
+      throw damaged(`command ${sequence} of session ${this.#number} appears twice`);
     }
     this.#answersLeft -= 1;
     return true;
   }
+}
+
+function damaged(fault: string): Error {
+  return badSnapshot(SESSIONS_FORMAT, fault);
 }

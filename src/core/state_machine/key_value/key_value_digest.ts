@@ -77,36 +77,26 @@ function hashCommand(command: KvCommand): number {
     case "increment":
       return hashInteger(tagged(command.type, command.key), command.amount);
     case "leaseGrant":
-      return hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.ttlMs);
+      return hashFields(command.type, command.ttlMs);
     case "leaseGrantAs": {
       const { ttlMs, etcdId, remainingSeconds = 0 } = command;
-      return [ttlMs, ...halvesOf(etcdId), remainingSeconds].reduce(
-        hashInteger,
-        hashInteger(HASH_SEED, TAGS[command.type]),
-      );
+      return hashFields(command.type, ttlMs, ...halvesOf(etcdId), remainingSeconds);
     }
     case "leaseKeepAlive":
     case "leaseRevoke":
-      return hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.leaseId);
+      return hashFields(command.type, command.leaseId);
     case "transaction":
       return withTransaction(HASH_SEED, command);
     case "compact":
-      return hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.revision);
-    case "keepHistory": {
-      const hash = hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.changesMax);
-      return hashInteger(hash, command.bytesMax);
-    }
+      return hashFields(command.type, command.revision);
+    case "keepHistory":
+      return hashFields(command.type, command.changesMax, command.bytesMax);
     case "setAccess":
-      return hashInteger(
-        hashRules(hashInteger(HASH_SEED, TAGS[command.type]), command.rules),
-        command.revision,
-      );
+      return hashInteger(hashRules(hashFields(command.type), command.rules), command.revision);
     case "setQuota":
-      return hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.quotaBytes);
-    case "raiseRevision": {
-      const hash = hashInteger(hashInteger(HASH_SEED, TAGS[command.type]), command.above);
-      return hashInteger(hash, command.despiteKeys ? 1 : 0);
-    }
+      return hashFields(command.type, command.quotaBytes);
+    case "raiseRevision":
+      return hashFields(command.type, command.above, command.despiteKeys ? 1 : 0);
     default:
       return unreachable(command);
   }
@@ -181,4 +171,9 @@ function withStep(hash: number, step: KvOperation): number {
 
 function withKeys(hash: number, { key, end }: KvKeys): number {
   return hashBytes(hashKey(hash, key), end);
+}
+
+/** Hashes the tag of a command type, followed by the integer fields of the command. */
+function hashFields(type: keyof typeof TAGS, ...fields: readonly number[]): number {
+  return fields.reduce(hashInteger, hashInteger(HASH_SEED, TAGS[type]));
 }

@@ -4,7 +4,6 @@
  *
  * @module
  */
-import type { Words } from "../../../base/advice.ts";
 import { foreignFilesFix, foreignLinksFix } from "../storage_advice.ts";
 import { FOREIGN_NAMES_SHOWN_MAX } from "../../../base/limits.ts";
 import {
@@ -63,7 +62,7 @@ export async function checkLinks(files: FileSystem, path: string): Promise<void>
   if (links.length === 0) return;
   const message = `Cannot use "${path}" as root: it belongs to user ${userId}, but contains ` +
     `links to files of other users: ${listed(links)}`;
-  throw denial(path, { message, fix: foreignLinksFix(userId) });
+  throw new FileError("EACCES", path, message, { fix: foreignLinksFix(userId) });
 }
 
 /** Whether the directory belongs to root. */
@@ -95,8 +94,8 @@ function unusableError(owners: DirectoryOwners, path: string): FileError | null 
   const isBehind = ({ name }: OwnedEntry, link: OwnedEntry) =>
     `${name}/`.startsWith(`${link.name}/`);
   const ownerId = owners.owner?.userId ?? null;
-  return denial(path, {
-    message: `Cannot use "${path}" as ${userName(user.userId)}: ${reason}`,
+  const message = `Cannot use "${path}" as ${userName(user.userId)}: ${reason}`;
+  return new FileError("EACCES", path, message, {
     fix: foreignFilesFix({
       path: owners.path,
       user,
@@ -124,11 +123,4 @@ function listed(entries: readonly OwnedEntry[]): string {
     );
   const more = entries.length - shown.length;
   return shown.join(", ") + (more > 0 ? `, and ${more} more` : "");
-}
-
-function denial(
-  path: string,
-  { message, fix }: { readonly message: string; readonly fix: readonly Words[] },
-): FileError {
-  return new FileError("EACCES", path, message, { fix });
 }

@@ -106,11 +106,8 @@ export interface KnownAs {
  */
 export async function readKnownAs(runtime: Runtime, path: string): Promise<KnownAs | null> {
   try {
-    const { born, clusterId, clusterName, members, nodeId, replaces, isWitness } =
-      await readIdentity(
-        runtime,
-        path,
-      );
+    const identity = await readIdentity(runtime, path);
+    const { born, clusterId, clusterName, members, nodeId, replaces, isWitness } = identity;
     const own = members.find(({ id }) => id === nodeId);
     const isKnown = born || replaces.length > 0;
     return isKnown && own !== undefined

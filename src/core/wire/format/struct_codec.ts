@@ -230,11 +230,11 @@ export function unionOf<Value extends { readonly type: string }, Common>(
     /** Where the union tag is. */
     readonly tagByte: number;
     /** The fields that all members have in common. */
-    readonly common: Fields<Common>;
+    readonly common?: Fields<Common>;
     readonly members: Members<Value, Common>;
   },
 ): Codec<Value> {
-  const common = allOf(union.common);
+  const common = allOf(union.common ?? {} as Fields<Common>);
   const members = union.members as unknown as Readonly<Record<string, Member<object>>>;
   const types = new Map(Object.entries(members).map(([type, { tag }]) => [tag, type]));
   return {

@@ -68,56 +68,45 @@ export interface QueryOutcome<Content extends Uint8Array = Bytes> {
   readonly ageMs: number;
 }
 
-/** A command for the state machine. */
-export interface ProposeRequest {
-  readonly type: "propose";
+/** The fields that every request and response has. */
+interface Envelope<Type extends string> {
+  readonly type: Type;
+  /** Chosen by the client and repeated in the response. For a watch, it identifies the watch. */
   readonly requestId: number;
+}
+
+/** A command for the state machine. */
+export interface ProposeRequest extends Envelope<"propose"> {
   /** 16 bytes that name the command (exactly_once/command_id.ts): a retry repeats them. */
   readonly commandId: Uint8Array;
   readonly command: Uint8Array;
 }
 
 /** A read-only query for the state machine of the node that is asked. */
-export interface QueryRequest extends QueryFreshness {
-  readonly type: "query";
-  readonly requestId: number;
+export interface QueryRequest extends Envelope<"query">, QueryFreshness {
   readonly query: Uint8Array;
 }
 
 /** A question about the node that is asked. */
-export interface StatusRequest {
-  readonly type: "status";
-  readonly requestId: number;
-}
+export type StatusRequest = Envelope<"status">;
 
 /** The same with what the node is doing, from protocol version 6 on. */
-export interface ActivityRequest {
-  readonly type: "activity";
-  readonly requestId: number;
-}
+export type ActivityRequest = Envelope<"activity">;
 
 /** Has the node that is asked tell what changes, from protocol version 5 on. */
-export interface WatchRequest extends QueryFreshness {
-  readonly type: "watch";
-  /** Names the watch until it ends. */
-  readonly requestId: number;
+export interface WatchRequest extends Envelope<"watch">, QueryFreshness {
   /** What the state machine gets: what to watch, and from where on. */
   readonly watch: Uint8Array;
 }
 
 /** Ends the watch with this `requestId`; answers that were under way still come. */
-export interface CancelWatchRequest {
-  readonly type: "cancelWatch";
-  readonly requestId: number;
-}
+export type CancelWatchRequest = Envelope<"cancelWatch">;
 
 /** The request of an answer that tells all watches of a connection how far they are. */
 export const EVERY_WATCH = 0;
 
 /** What a watch has to tell; any number of these follow one request. */
-export interface WatchAnswer {
-  readonly type: "watchAnswer";
-  readonly requestId: number;
+export interface WatchAnswer extends Envelope<"watchAnswer"> {
   /** The node that answers. */
   readonly servedBy: NodeId;
   /** More watches of the connection that are told the same, by their request ids. */
@@ -127,9 +116,7 @@ export interface WatchAnswer {
 }
 
 /** Asks a node what has happened, from protocol version 5 on. */
-export interface EventsRequest {
-  readonly type: "events";
-  readonly requestId: number;
+export interface EventsRequest extends Envelope<"events"> {
   /** Only events with a larger number. */
   readonly after: number;
   /** How long the node waits for one where there is none. */
@@ -159,59 +146,51 @@ export interface EventsAnswer {
 }
 
 /** Reads some of the black box of the node that is asked, from protocol version 9 on. */
-export interface ReadBlackBoxRequest {
-  readonly type: "readBlackBox";
-  readonly requestId: number;
+export interface ReadBlackBoxRequest extends Envelope<"readBlackBox"> {
   /** Only stretches with at least this number. */
   readonly fromStretch: number;
 }
 
 /** The pages of whole stretches (black_box/pages.ts). */
-export interface BlackBoxDataAnswer {
-  readonly type: "blackBoxData";
-  readonly requestId: number;
+export interface BlackBoxDataAnswer extends Envelope<"blackBoxData"> {
   /** What to ask for next; 0 where these were the last. */
   readonly nextStretch: number;
   readonly bytes: Uint8Array;
 }
 
 /** The command was applied, now or (a retry) before. */
-export interface ProposeAnswer extends ProposalOutcome {
-  readonly type: "proposeAnswer";
-  readonly requestId: number;
-}
+export type ProposeAnswer = Envelope<"proposeAnswer"> & ProposalOutcome;
 
 /** The answer of a query. */
-export interface QueryAnswer extends QueryOutcome<Uint8Array> {
-  readonly type: "queryAnswer";
-  readonly requestId: number;
-}
+export type QueryAnswer = Envelope<"queryAnswer"> & QueryOutcome<Uint8Array>;
 
 /** A node's view of itself and the cluster: {@linkcode NodeStatus} says what the fields mean. */
 export type StatusAnswer = ToldStatus;
 
+/** The error codes. A position is the value on the wire, so add new codes only at the end. */
+export const ERROR_CODES = [
+  "notLeader",
+  "overloaded",
+  "noQuorum",
+  "leadershipLost",
+  "requestExpired",
+  "tooLarge",
+  "invalidRequest",
+  "shutdown",
+  "tooStale",
+  "internal",
+  "refused",
+  "changeInProgress",
+  "answerForgotten",
+  "notFound",
+  "sessionExpired",
+] as const;
+
 /** Why a request has no answer. */
-export type ErrorCode =
-  | "notLeader"
-  | "overloaded"
-  | "noQuorum"
-  | "leadershipLost"
-  | "requestExpired"
-  | "tooLarge"
-  | "invalidRequest"
-  | "shutdown"
-  | "tooStale"
-  | "internal"
-  | "refused"
-  | "changeInProgress"
-  | "answerForgotten"
-  | "notFound"
-  | "sessionExpired";
+export type ErrorCode = typeof ERROR_CODES[number];
 
 /** The request was not answered. */
-export interface ErrorAnswer extends CodedReason {
-  readonly type: "errorAnswer";
-  readonly requestId: number;
+export interface ErrorAnswer extends Envelope<"errorAnswer">, CodedReason {
   readonly code: ErrorCode;
   readonly applied: "no" | "yes" | "unknown";
   readonly message: string;
@@ -231,9 +210,7 @@ export interface ErrorAnswer extends CodedReason {
 }
 
 /** Changes of the members, all at once; only a leader takes it. */
-export interface ChangeMembershipRequest {
-  readonly type: "changeMembership";
-  readonly requestId: number;
+export interface ChangeMembershipRequest extends Envelope<"changeMembership"> {
   /** At least one. */
   readonly changes: readonly MemberChange[];
   /** Also where too few of the voters that would be left are up to form a quorum. */
@@ -249,9 +226,7 @@ export interface ChangeMembershipRequest {
 }
 
 /** The change is committed. */
-export interface MembershipAnswer {
-  readonly type: "membershipAnswer";
-  readonly requestId: number;
+export interface MembershipAnswer extends Envelope<"membershipAnswer"> {
   /** The index of the configuration that holds now. */
   readonly configurationIndex: Index;
   /** The id of a data directory that has asked for any; left out elsewhere. */
@@ -259,63 +234,46 @@ export interface MembershipAnswer {
 }
 
 /** The leader is to hand leadership over. */
-export interface TransferLeadershipRequest {
-  readonly type: "transferLeadership";
-  readonly requestId: number;
+export interface TransferLeadershipRequest extends Envelope<"transferLeadership"> {
   /** To whom; 0 for the follower that is furthest. */
   readonly target: NodeId;
 }
 
 /** Another node leads. */
-export interface TransferAnswer {
-  readonly type: "transferAnswer";
-  readonly requestId: number;
+export interface TransferAnswer extends Envelope<"transferAnswer"> {
   readonly leaderId: NodeId;
   readonly term: Term;
 }
 
 /** The node that is asked is to take a snapshot. */
-export interface TriggerSnapshotRequest {
-  readonly type: "triggerSnapshot";
-  readonly requestId: number;
-}
+export type TriggerSnapshotRequest = Envelope<"triggerSnapshot">;
 
 /** A snapshot was taken. */
-export interface SnapshotAnswer {
-  readonly type: "snapshotAnswer";
-  readonly requestId: number;
+export interface SnapshotAnswer extends Envelope<"snapshotAnswer"> {
   /** The last entry that it covers. */
   readonly index: Index;
 }
 
 /** Retires the node that receives it: the node records that durably, responds, and stops. */
-export interface RetireRequest {
-  readonly type: "retire";
-  readonly requestId: number;
+export interface RetireRequest extends Envelope<"retire"> {
   /** A node of another cluster refuses. */
   readonly clusterId: string;
 }
 
 /** The node is retired. */
-export interface RetireAnswer {
-  readonly type: "retireAnswer";
-  readonly requestId: number;
+export interface RetireAnswer extends Envelope<"retireAnswer"> {
   /** Why the backup destination was not marked; empty if it was, or if the node has none. */
   readonly backupFailure: string;
 }
 
 /** Opens a snapshot of what the node that is asked has applied, for this connection. */
-export interface OpenSnapshotRequest {
-  readonly type: "openSnapshot";
-  readonly requestId: number;
+export interface OpenSnapshotRequest extends Envelope<"openSnapshot"> {
   /** Linearizable (and lease): with all that was acknowledged before; stale: as it is. */
   readonly consistency: Consistency;
 }
 
 /** A snapshot is open. */
-export interface SnapshotOpenedAnswer {
-  readonly type: "snapshotOpened";
-  readonly requestId: number;
+export interface SnapshotOpenedAnswer extends Envelope<"snapshotOpened"> {
   readonly nodeId: NodeId;
   readonly snapshotId: SnapshotId;
   readonly clusterId: ClusterId;
@@ -327,33 +285,25 @@ export interface SnapshotOpenedAnswer {
 }
 
 /** Reads some bytes of the snapshot that is open on this connection. */
-export interface ReadSnapshotRequest {
-  readonly type: "readSnapshot";
-  readonly requestId: number;
+export interface ReadSnapshotRequest extends Envelope<"readSnapshot"> {
   readonly offset: number;
 }
 
 /** Bytes of a snapshot file. */
-export interface SnapshotDataAnswer {
-  readonly type: "snapshotData";
-  readonly requestId: number;
+export interface SnapshotDataAnswer extends Envelope<"snapshotData"> {
   readonly offset: number;
   /** SNAPSHOT_SEND_BYTES_MAX bytes; fewer only at the end, none behind it. */
   readonly data: Uint8Array;
 }
 
 /** Opens a snapshot that the node has anyway, and the committed entries behind it. */
-export interface OpenRecordingRequest {
-  readonly type: "openRecording";
-  readonly requestId: number;
+export interface OpenRecordingRequest extends Envelope<"openRecording"> {
   /** The oldest version of the state machine that the client has rules for. */
   readonly version: number;
 }
 
 /** A snapshot and entries are open. */
-export interface RecordingOpenedAnswer {
-  readonly type: "recordingOpened";
-  readonly requestId: number;
+export interface RecordingOpenedAnswer extends Envelope<"recordingOpened"> {
   readonly nodeId: NodeId;
   /** The length of the snapshot's file; 0 where the entries begin with the first of all. */
   readonly snapshotBytes: number;
@@ -365,16 +315,12 @@ export interface RecordingOpenedAnswer {
 }
 
 /** Reads some of the entries that are open on this connection. */
-export interface ReadEntriesRequest {
-  readonly type: "readEntries";
-  readonly requestId: number;
+export interface ReadEntriesRequest extends Envelope<"readEntries"> {
   readonly index: Index;
 }
 
 /** Whole records: APPEND_BYTES_MAX bytes at most, or one that is larger. */
-export interface EntriesDataAnswer {
-  readonly type: "entriesData";
-  readonly requestId: number;
+export interface EntriesDataAnswer extends Envelope<"entriesData"> {
   readonly data: Uint8Array;
 }
 

@@ -49,13 +49,14 @@ import type {
   WitnessStatus,
 } from "./node_status.ts";
 import { NOTE_CODES, type NoteCode } from "./note_codes.ts";
-import type {
-  ChangeMembershipRequest,
-  ClientMessage,
-  ErrorAnswer,
-  MemberChange,
-  MembershipAnswer,
-  StatusAnswer,
+import {
+  type ChangeMembershipRequest,
+  type ClientMessage,
+  ERROR_CODES,
+  type ErrorAnswer,
+  type MemberChange,
+  type MembershipAnswer,
+  type StatusAnswer,
 } from "./client_messages.ts";
 import type { Greeting } from "./hello.ts";
 import type { NodeActivity } from "./node_activity.ts";
@@ -64,23 +65,6 @@ import { reasonCodeField } from "./reason_fields.ts";
 /** The values of the schema's enum, in its order. */
 export const CONSISTENCIES = ["linearizable", "lease", "stale"] as const;
 
-const ERROR_CODES = [
-  "notLeader",
-  "overloaded",
-  "noQuorum",
-  "leadershipLost",
-  "requestExpired",
-  "tooLarge",
-  "invalidRequest",
-  "shutdown",
-  "tooStale",
-  "internal",
-  "refused",
-  "changeInProgress",
-  "answerForgotten",
-  "notFound",
-  "sessionExpired",
-] as const;
 const LACKS = ["nothing", "room", "share", "upgrade"] as const;
 const APPLIED = ["no", "yes", "unknown"] as const;
 

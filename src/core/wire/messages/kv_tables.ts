@@ -87,7 +87,6 @@ import {
 
 const CONDITION = unionOf<KvCondition, unknown>(kvConditionLayout, {
   tagByte: 0,
-  common: {},
   members: {
     none: group(Condition_Which.NONE, {}),
     revision: group(Condition_Which.REVISION, { revision: integer(8) }),
@@ -132,7 +131,6 @@ const PERMANENT = unionOf<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">
   kvCommandLayout,
   {
     tagByte: 2,
-    common: {},
     members: {
       put: group(Command_Which.PUT, PUT),
       delete: {
@@ -198,7 +196,6 @@ const LATER_COMMAND_MEMBERS: Members<LaterCommand> = {
 /** The fields of the other ones. */
 export const LATER_COMMANDS: Codec<LaterCommand> = unionOf<LaterCommand, unknown>(kvCommandLayout, {
   tagByte: 2,
-  common: {},
   members: LATER_COMMAND_MEMBERS,
 });
 
@@ -214,7 +211,6 @@ type LaterQuery = Exclude<KvQuery, FirstQuery>;
 /** The fields of the queries that it knows. */
 export const QUERIES: Codec<FirstQuery> = unionOf<FirstQuery, unknown>(kvQueryLayout, {
   tagByte: 0,
-  common: {},
   members: {
     get: group(Query_Which.GET, { key: data(0) }),
     list: group(Query_Which.LIST, {
@@ -240,7 +236,6 @@ const LATER_QUERY_MEMBERS: Members<LaterQuery> = {
 /** The fields of the other ones. */
 export const LATER_QUERIES: Codec<LaterQuery> = unionOf<LaterQuery, unknown>(kvQueryLayout, {
   tagByte: 0,
-  common: {},
   members: LATER_QUERY_MEMBERS,
 });
 
@@ -335,7 +330,6 @@ export const RESULTS: Codec<Exclude<KvResult, KvChanges>> = unionOf<
   unknown
 >(kvResultLayout, {
   tagByte: 10,
-  common: {},
   members: {
     put: group(Result_Which.PUT, { revision, created: bool(64), previous: nullable(0, ITEM) }),
     delete: group(Result_Which.DELETE, { revision, count: integer(16) }),

@@ -154,7 +154,6 @@ const OPERATION = unionOf<Exclude<KvOperation, KvTransaction> | Branches, unknow
   kvOperationLayout,
   {
     tagByte: 0,
-    common: {},
     members: {
       range: memberOf(Operation_Which.RANGE, RANGE),
       put: member<Omit<KvPutOperation, "type">>(Operation_Which.PUT, kvOperationPutLayout, {
@@ -252,7 +251,6 @@ type FlatResult =
 /** What was found, without its revision: all steps have that of the whole transaction. */
 const OPERATION_RESULT = unionOf<FlatResult, unknown>(kvOperationResultLayout, {
   tagByte: 10,
-  common: {},
   members: {
     range: group(OperationResult_Which.RANGE, {
       entries: list(0, ENTRY),

@@ -38,6 +38,7 @@ import {
   storageSnapshotHeaderLayout,
 } from "../format/generated/layouts.ts";
 import { bytesToId, bytesToIds, idsToBytes, idToBytes } from "../format/id_bytes.ts";
+import { integers } from "../format/struct_codec.ts";
 import { type StructView, viewFramed } from "../format/struct_view.ts";
 import { buildFramed, type StructSize, type StructWriter } from "../format/struct_writer.ts";
 import { NEWCOMER, type Newcomer } from "./newcomer.ts";
@@ -355,12 +356,12 @@ function writeConfiguration(struct: StructWriter, configuration: Configuration):
     promotions.length <= learners.length,
     () => `${promotions.length} promotions are of learners`,
   );
-  writeIds(struct, 3, promotions);
+  integers(3, storageMemberIdLayout).write(struct, promotions);
   if (format > FORMAT_MIN) {
     struct.uint32(0, format);
     struct.uint16(4, configuration.machineVersion ?? 0);
     struct.uint16(6, configuration.firstMachineVersion ?? 0);
-    writeIds(struct, 4, drained);
+    integers(4, storageMemberIdLayout).write(struct, drained);
   }
   const { witness = 0 } = configuration;
   assert(witness === 0 || format >= WITNESS_FORMAT, () => `format ${format} has no witness`);
@@ -368,19 +369,13 @@ function writeConfiguration(struct: StructWriter, configuration: Configuration):
   const { spares = [], lastId = 0 } = configuration;
   if (spares.length === 0 && lastId === 0) return;
   assert(format >= SPARE_FORMAT, () => `format ${format} has no spares and no last id`);
-  writeIds(struct, 5, spares);
+  integers(5, storageMemberIdLayout).write(struct, spares);
   struct.integer(16, lastId);
-}
-
-function writeIds(struct: StructWriter, slot: number, values: readonly NodeId[]): void {
-  struct.structs(slot, { size: storageMemberIdLayout, values }, (element, id) => {
-    element.integer(0, id);
-  });
 }
 
 function readConfiguration(root: StructView): Configuration {
   const learners = readMembers(root.structs(2));
-  const idsAt = (slot: number) => root.structs(slot).map((struct) => struct.integer(0));
+  const idsAt = (slot: number) => integers(slot, storageMemberIdLayout).read(root);
   const promotions = idsAt(3);
   const format = root.uint32(0) || FORMAT_MIN;
   const drained = format === FORMAT_MIN ? [] : idsAt(4);
