@@ -10,48 +10,54 @@ import {
   assertPattern,
   beforeTicks,
   type ContractTest,
+  contractTest,
   patternBytes,
   roundTrips,
-  type RuntimeHarness,
+  type StreamPair,
   StreamRecorder,
-  withBarrier,
   withOnePair,
   withPair,
 } from "./_runtime_harness.ts";
 
 const MIB = 1024 * 1024;
 
+/** A test that runs on a connection twice: once for each direction of dialing. */
+function pairTest(name: string, body: (pair: StreamPair) => Promise<void>): ContractTest {
+  return contractTest(name, (harness) => withPair(harness, body));
+}
+
+/** A pair test with a second connection, whose round trips let pending events run. */
+function barrierTest(
+  name: string,
+  body: (pair: StreamPair, barrier: StreamPair) => Promise<void>,
+): ContractTest {
+  return contractTest(
+    name,
+    (harness) =>
+      withOnePair(harness, (barrier) => withPair(harness, (pair) => body(pair, barrier))),
+  );
+}
+
+/** Returns a validator for `assert.rejects` that expects a NetworkError with `code`. */
+function networkErrorWith(code: string): (error: unknown) => boolean {
+  return (error) => {
+    assert.ok(error instanceof NetworkError);
+    assert.equal(error.code, code);
+    return true;
+  };
+}
+
 /** The tests of the network. */
 export const networkContract: readonly ContractTest[] = [
-  { name: "network carries bytes both ways", body: carriesBothWays },
-  { name: "network keeps the order of many writes of all sizes", body: keepsOrder },
-  { name: "network moves a large transfer in pieces", body: movesLargeTransfer },
-  { name: "network is done with what write says so of", body: isDoneWithBytes },
-  { name: "network gives chunks that nobody writes to again", body: givesChunksAway },
-  { name: "network gives chunks whose slices are copies", body: givesPlainBytes },
-  { name: "network says who is on the other side", body: saysRemoteAddress },
-  { name: "network keeps what arrives before start", body: keepsBytesBeforeStart },
-  { name: "network holds the sender back while the receiver pauses", body: holdsSenderBack },
-  { name: "network serves many connections at once", body: servesManyConnections },
-  { name: "connect rejects with ECONNREFUSED where nobody listens", body: refusesConnection },
-  { name: "connect rejects with ETIMEDOUT where nobody answers", body: timesOut },
-  { name: "connect can be given up", body: givesUpDial },
-  { name: "listen rejects with EADDRINUSE on a port in use", body: refusesUsedPort },
-  { name: "listener close keeps accepted connections", body: closesListenerOnly },
-];
-
-function carriesBothWays(harness: RuntimeHarness): Promise<void> {
-  return withPair(harness, async ({ client, server }) => {
+  pairTest("network carries bytes both ways", async ({ client, server }) => {
     server.onData = (chunk) => server.stream.write(chunk);
     client.stream.write(patternBytes(1000));
     await client.received(1000);
     assertPattern(client.bytes());
     assertPattern(server.bytes());
-  });
-}
+  }),
 
-function keepsOrder(harness: RuntimeHarness): Promise<void> {
-  return withPair(harness, async ({ client, server }) => {
+  pairTest("network keeps the order of many writes of all sizes", async ({ client, server }) => {
     let sent = 0;
     for (let write = 0; write < 2000; write += 1) {
       const length = (write * 37) % 997;
@@ -61,35 +67,30 @@ function keepsOrder(harness: RuntimeHarness): Promise<void> {
     await server.received(sent);
     assert.equal(server.receivedBytes, sent);
     assertPattern(server.bytes());
-  });
-}
+  }),
 
-function movesLargeTransfer(
-  harness: RuntimeHarness,
-  options: { readonly transferBytes?: number },
-): Promise<void> {
-  const totalBytes = options.transferBytes ?? 64 * MIB;
-  // A multiple of the pattern's period, so that each piece is the same.
-  const piece = patternBytes(251 * 1024);
-  return withPair(harness, async ({ client, server }) => {
-    let checked = 0;
-    server.onData = (chunk) => {
-      assertPattern(chunk, checked % 251);
-      checked += chunk.length;
-      server.chunks.length = 0;
-    };
-    let sent = 0;
-    for (; sent < totalBytes; sent += piece.length) client.stream.write(piece);
-    await server.received(sent);
-    assert.equal(checked, sent);
-  });
-}
+  contractTest("network moves a large transfer in pieces", (harness, options) => {
+    const totalBytes = options.transferBytes ?? 64 * MIB;
+    // A multiple of the pattern's period, so that each piece is the same.
+    const piece = patternBytes(251 * 1024);
+    return withPair(harness, async ({ client, server }) => {
+      let checked = 0;
+      server.onData = (chunk) => {
+        assertPattern(chunk, checked % 251);
+        checked += chunk.length;
+        server.chunks.length = 0;
+      };
+      let sent = 0;
+      for (; sent < totalBytes; sent += piece.length) client.stream.write(piece);
+      await server.received(sent);
+      assert.equal(checked, sent);
+    });
+  }),
 
-/** Writes from one piece of memory for as long as that is allowed, and more than fits anywhere. */
-function isDoneWithBytes(harness: RuntimeHarness): Promise<void> {
-  // A multiple of the pattern's period, so that each piece is the same.
-  const piece = patternBytes(251 * 16);
-  return withPair(harness, async ({ client, server }) => {
+  // Writes from one piece of memory for as long as that is allowed, and more than fits anywhere.
+  pairTest("network is done with what write says so of", async ({ client, server }) => {
+    // A multiple of the pattern's period, so that each piece is the same.
+    const piece = patternBytes(251 * 16);
     let memory = new Uint8Array(piece.length);
     let sent = 0;
     for (; sent < 8 * MIB; sent += piece.length) {
@@ -99,11 +100,9 @@ function isDoneWithBytes(harness: RuntimeHarness): Promise<void> {
     }
     await server.received(sent);
     assertPattern(server.bytes());
-  });
-}
+  }),
 
-function givesChunksAway(harness: RuntimeHarness): Promise<void> {
-  return withPair(harness, async ({ client, server }) => {
+  pairTest("network gives chunks that nobody writes to again", async ({ client, server }) => {
     const copies: Uint8Array[] = [];
     server.onData = (chunk) => copies.push(chunk.slice());
     for (let trip = 0; trip < 50; trip += 1) {
@@ -117,12 +116,10 @@ function givesChunksAway(harness: RuntimeHarness): Promise<void> {
     client.stream.write(new Uint8Array(100).fill(7));
     await server.received(150_100);
     assert.deepEqual(server.bytes().slice(-100), new Uint8Array(100).fill(7));
-  });
-}
+  }),
 
-/** A Buffer's slice is a view: whoever keeps one sees it change. */
-function givesPlainBytes(harness: RuntimeHarness): Promise<void> {
-  return withPair(harness, async ({ client, server }) => {
+  // A Buffer's slice is a view: whoever keeps one sees it change.
+  pairTest("network gives chunks whose slices are copies", async ({ client, server }) => {
     server.onData = (chunk) => server.stream.write(chunk);
     client.stream.write(patternBytes(1000));
     await client.received(1000);
@@ -132,176 +129,158 @@ function givesPlainBytes(harness: RuntimeHarness): Promise<void> {
       chunk[0]! ^= 255;
       assert.notEqual(kept[0], chunk[0]);
     }
-  });
-}
+  }),
 
-function saysRemoteAddress(harness: RuntimeHarness): Promise<void> {
-  return withOnePair(harness, async ({ client, server, listener }) => {
-    assert.equal(client.stream.remoteAddress, `${harness.host}:${listener.port}`);
-    assert.match(server.stream.remoteAddress, /^.+:[0-9]+$/);
-    assert.notEqual(server.stream.remoteAddress, client.stream.remoteAddress);
-    await roundTrips({ client, server, listener }, 1);
-  });
-}
+  contractTest("network says who is on the other side", (harness) => {
+    return withOnePair(harness, async ({ client, server, listener }) => {
+      assert.equal(client.stream.remoteAddress, `${harness.host}:${listener.port}`);
+      assert.match(server.stream.remoteAddress, /^.+:[0-9]+$/);
+      assert.notEqual(server.stream.remoteAddress, client.stream.remoteAddress);
+      await roundTrips({ client, server, listener }, 1);
+    });
+  }),
 
-function keepsBytesBeforeStart(harness: RuntimeHarness): Promise<void> {
-  const { runtime, host } = harness;
-  return withOnePair(harness, async (barrier) => {
+  contractTest("network keeps what arrives before start", (harness) => {
+    const { runtime, host } = harness;
+    return withOnePair(harness, async (barrier) => {
+      const listener = await runtime.network.listen({
+        host,
+        port: 0,
+        onConnection: (stream) => {
+          stream.start(new StreamRecorder(stream));
+          stream.write(patternBytes(5000));
+          stream.close();
+        },
+      });
+      try {
+        const { port } = listener;
+        const stream = await runtime.network.connect({ host, port, timeoutMs: 10_000 });
+        await roundTrips(barrier, 10);
+        const client = new StreamRecorder(stream);
+        stream.start(client);
+        assert.equal(client.receivedBytes, 0, "data was called from within start");
+        await client.ended();
+        assert.equal(client.receivedBytes, 5000);
+        assertPattern(client.bytes());
+        assert.equal(client.closedError, null);
+      } finally {
+        await listener.close();
+      }
+    });
+  }),
+
+  barrierTest(
+    "network holds the sender back while the receiver pauses",
+    async ({ client, server }, barrier) => {
+      server.stream.pause();
+      const piece = patternBytes(251 * 1024);
+      let sent = 0;
+      for (; sent < 32 * MIB; sent += piece.length) client.stream.write(piece);
+      await roundTrips(barrier, 20);
+      assert.equal(server.receivedBytes, 0, "data was called while paused");
+      // The kernels in between take some MiB; the rest must wait, and be seen waiting, here.
+      const buffered = client.stream.writeBufferedBytes;
+      assert.ok(buffered > 16 * MIB, `Buffered ${buffered} of ${sent} bytes`);
+      assert.ok(buffered <= sent, `Buffered ${buffered} of ${sent} bytes`);
+      server.stream.resume();
+      await server.received(sent);
+      assertPattern(server.bytes());
+      while (client.stream.writeBufferedBytes > 0) await roundTrips(barrier, 1);
+    },
+  ),
+
+  contractTest("network serves many connections at once", async (harness) => {
+    const { runtime, host } = harness;
     const listener = await runtime.network.listen({
       host,
       port: 0,
       onConnection: (stream) => {
-        stream.start(new StreamRecorder(stream));
-        stream.write(patternBytes(5000));
-        stream.close();
+        const recorder = new StreamRecorder(stream);
+        recorder.onData = (chunk) => stream.write(chunk);
+        stream.start(recorder);
       },
     });
-    try {
-      const { port } = listener;
-      const stream = await runtime.network.connect({ host, port, timeoutMs: 10_000 });
-      await roundTrips(barrier, 10);
+    const clients = await Promise.all(Array.from({ length: 50 }, async (_, index) => {
+      const stream = await runtime.network.connect({
+        host,
+        port: listener.port,
+        timeoutMs: 10_000,
+      });
       const client = new StreamRecorder(stream);
       stream.start(client);
-      assert.equal(client.receivedBytes, 0, "data was called from within start");
-      await client.ended();
-      assert.equal(client.receivedBytes, 5000);
-      assertPattern(client.bytes());
-      assert.equal(client.closedError, null);
-    } finally {
-      await listener.close();
-    }
-  });
-}
+      stream.write(new Uint8Array(200).fill(index));
+      return client;
+    }));
+    await Promise.all(clients.map((client) => client.received(200)));
+    clients.forEach((client, index) => {
+      assert.deepEqual(client.bytes(), new Uint8Array(200).fill(index));
+      client.stream.destroy();
+    });
+    await listener.close();
+  }),
 
-function holdsSenderBack(harness: RuntimeHarness): Promise<void> {
-  return withBarrier(harness, async ({ client, server }, barrier) => {
-    server.stream.pause();
-    const piece = patternBytes(251 * 1024);
-    let sent = 0;
-    for (; sent < 32 * MIB; sent += piece.length) client.stream.write(piece);
-    await roundTrips(barrier, 20);
-    assert.equal(server.receivedBytes, 0, "data was called while paused");
-    // The kernels in between take some MiB; the rest must wait, and be seen waiting, here.
-    const buffered = client.stream.writeBufferedBytes;
-    assert.ok(buffered > 16 * MIB, `Buffered ${buffered} of ${sent} bytes`);
-    assert.ok(buffered <= sent, `Buffered ${buffered} of ${sent} bytes`);
-    server.stream.resume();
-    await server.received(sent);
-    assertPattern(server.bytes());
-    while (client.stream.writeBufferedBytes > 0) await roundTrips(barrier, 1);
-  });
-}
+  contractTest("connect rejects with ECONNREFUSED where nobody listens", async (harness) => {
+    const { runtime, host } = harness;
+    const listener = await runtime.network.listen({ host, port: 0, onConnection: () => {} });
+    await listener.close();
+    const dial = runtime.network.connect({ host, port: listener.port, timeoutMs: 10_000 });
+    await assert.rejects(dial, (error: unknown) => {
+      assert.ok(error instanceof NetworkError);
+      assert.equal(error.code, "ECONNREFUSED");
+      assert.match(error.message, new RegExp(`^Cannot connect to "${host}:${listener.port}": `));
+      return true;
+    });
+  }),
 
-async function servesManyConnections(harness: RuntimeHarness): Promise<void> {
-  const { runtime, host } = harness;
-  const listener = await runtime.network.listen({
-    host,
-    port: 0,
-    onConnection: (stream) => {
-      const recorder = new StreamRecorder(stream);
-      recorder.onData = (chunk) => stream.write(chunk);
-      stream.start(recorder);
-    },
-  });
-  const clients = await Promise.all(Array.from({ length: 50 }, async (_, index) => {
-    const stream = await runtime.network.connect({ host, port: listener.port, timeoutMs: 10_000 });
-    const client = new StreamRecorder(stream);
-    stream.start(client);
-    stream.write(new Uint8Array(200).fill(index));
-    return client;
-  }));
-  await Promise.all(clients.map((client) => client.received(200)));
-  clients.forEach((client, index) => {
-    assert.deepEqual(client.bytes(), new Uint8Array(200).fill(index));
-    client.stream.destroy();
-  });
-  await listener.close();
-}
+  contractTest("connect rejects with ETIMEDOUT where nobody answers", async (harness) => {
+    const { network, clock } = harness.runtime;
+    // Only the real runtimes may lack one: a test of theirs says so.
+    const address = await harness.silentAddress?.();
+    if (address === undefined) return;
+    const startMs = clock.nowMs();
+    await assert.rejects(
+      network.connect({ ...address, timeoutMs: 200 }),
+      networkErrorWith("ETIMEDOUT"),
+    );
+    assert.ok(clock.nowMs() - startMs >= 199, "connect gave up before its time");
+  }),
 
-async function refusesConnection(harness: RuntimeHarness): Promise<void> {
-  const { runtime, host } = harness;
-  const listener = await runtime.network.listen({ host, port: 0, onConnection: () => {} });
-  await listener.close();
-  const dial = runtime.network.connect({ host, port: listener.port, timeoutMs: 10_000 });
-  await assert.rejects(dial, (error: unknown) => {
-    assert.ok(error instanceof NetworkError);
-    assert.equal(error.code, "ECONNREFUSED");
-    assert.match(error.message, new RegExp(`^Cannot connect to "${host}:${listener.port}": `));
-    return true;
-  });
-}
+  contractTest("connect can be given up", async (harness) => {
+    const { network } = harness.runtime;
+    const address = await harness.silentAddress?.();
+    if (address === undefined) return;
+    const dial = new AbortController();
+    const dialled = network.connect({ ...address, timeoutMs: 60_000, signal: dial.signal });
+    dial.abort();
+    await assert.rejects(dialled, networkErrorWith("ECANCELED"));
+  }),
 
-async function timesOut(harness: RuntimeHarness): Promise<void> {
-  const { network, clock } = harness.runtime;
-  // Only the real runtimes may lack one: a test of theirs says so.
-  const address = await harness.silentAddress?.();
-  if (address === undefined) return;
-  const startMs = clock.nowMs();
-  await assert.rejects(network.connect({ ...address, timeoutMs: 200 }), (error: unknown) => {
-    assert.ok(error instanceof NetworkError);
-    assert.equal(error.code, "ETIMEDOUT");
-    return true;
-  });
-  assert.ok(clock.nowMs() - startMs >= 199, "connect gave up before its time");
-}
+  contractTest("listen rejects with EADDRINUSE on a port in use", async (harness) => {
+    const { network } = harness.runtime;
+    const { host } = harness;
+    const listener = await network.listen({ host, port: 0, onConnection: () => {} });
+    const second = network.listen({ host, port: listener.port, onConnection: () => {} });
+    await assert.rejects(second, networkErrorWith("EADDRINUSE"));
+    await listener.close();
+    const third = await network.listen({ host, port: listener.port, onConnection: () => {} });
+    assert.equal(third.port, listener.port);
+    await third.close();
+  }),
 
-async function givesUpDial(harness: RuntimeHarness): Promise<void> {
-  const { network } = harness.runtime;
-  const address = await harness.silentAddress?.();
-  if (address === undefined) return;
-  const dial = new AbortController();
-  const dialled = network.connect({ ...address, timeoutMs: 60_000, signal: dial.signal });
-  dial.abort();
-  await assert.rejects(dialled, (error: unknown) => {
-    assert.ok(error instanceof NetworkError);
-    assert.equal(error.code, "ECANCELED");
-    return true;
-  });
-}
-
-async function refusesUsedPort(harness: RuntimeHarness): Promise<void> {
-  const { network } = harness.runtime;
-  const { host } = harness;
-  const listener = await network.listen({ host, port: 0, onConnection: () => {} });
-  const second = network.listen({ host, port: listener.port, onConnection: () => {} });
-  await assert.rejects(second, (error: unknown) => {
-    assert.ok(error instanceof NetworkError);
-    assert.equal(error.code, "EADDRINUSE");
-    return true;
-  });
-  await listener.close();
-  const third = await network.listen({ host, port: listener.port, onConnection: () => {} });
-  assert.equal(third.port, listener.port);
-  await third.close();
-}
-
-function closesListenerOnly(harness: RuntimeHarness): Promise<void> {
-  return withOnePair(harness, async (pair) => {
-    await pair.listener.close();
-    await roundTrips(pair, 3);
-    const { host, runtime } = harness;
-    const dial = runtime.network.connect({ host, port: pair.listener.port, timeoutMs: 10_000 });
-    await assert.rejects(dial, NetworkError);
-  });
-}
+  contractTest("listener close keeps accepted connections", (harness) => {
+    return withOnePair(harness, async (pair) => {
+      await pair.listener.close();
+      await roundTrips(pair, 3);
+      const { host, runtime } = harness;
+      const dial = runtime.network.connect({ host, port: pair.listener.port, timeoutMs: 10_000 });
+      await assert.rejects(dial, NetworkError);
+    });
+  }),
+];
 
 /** The tests of the end of a stream. */
 export const streamEndContract: readonly ContractTest[] = [
-  { name: "close sends what was written", body: closeFlushes },
-  { name: "close loses no answer while the other side still sends", body: closeAvoidsReset },
-  { name: "close ends the other side without an error", body: closeEndsOtherSide },
-  { name: "close ends a stream whose own reading is paused", body: closeWhilePaused },
-  { name: "close ends a stream whose other side has stopped reading", body: closeWhileStalled },
-  { name: "closed is called once, however often a stream is closed", body: closedOnce },
-  { name: "closed is called once when both sides close at once", body: closedOnceOnBoth },
-  { name: "destroy ends both sides", body: destroyEndsBoth },
-  { name: "destroy delivers nothing more", body: destroyDeliversNothing },
-  { name: "write is ignored after the end", body: writeAfterEnd },
-  { name: "write to a side that is gone ends the stream", body: writeToGoneSide },
-];
-
-function closeFlushes(harness: RuntimeHarness): Promise<void> {
-  return withPair(harness, async ({ client, server }) => {
+  pairTest("close sends what was written", async ({ client, server }) => {
     const bytes = patternBytes(8 * MIB);
     client.stream.write(bytes);
     client.stream.close();
@@ -310,80 +289,78 @@ function closeFlushes(harness: RuntimeHarness): Promise<void> {
     assertPattern(server.bytes());
     assert.equal(server.closedError, null);
     assert.equal(client.closedError, null);
-  });
-}
+  }),
 
-function closeAvoidsReset(harness: RuntimeHarness): Promise<void> {
-  return withBarrier(harness, async ({ client, server }, barrier) => {
-    server.onData = () => {
-      server.stream.write(patternBytes(1000));
-      server.stream.close();
-    };
-    // The answer and the end wait in the kernel while the sender is busy: a reset would get there.
-    client.stream.pause();
-    client.stream.write(new Uint8Array(4 * MIB));
-    await server.received(1);
-    await roundTrips(barrier, 20);
-    client.stream.resume();
-    await client.ended();
-    assert.equal(client.receivedBytes, 1000);
-    assertPattern(client.bytes());
-    assert.equal(client.closedError, null);
-  });
-}
+  barrierTest(
+    "close loses no answer while the other side still sends",
+    async ({ client, server }, barrier) => {
+      server.onData = () => {
+        server.stream.write(patternBytes(1000));
+        server.stream.close();
+      };
+      // The answer and the end wait in the kernel while the sender is busy: a reset would get there.
+      client.stream.pause();
+      client.stream.write(new Uint8Array(4 * MIB));
+      await server.received(1);
+      await roundTrips(barrier, 20);
+      client.stream.resume();
+      await client.ended();
+      assert.equal(client.receivedBytes, 1000);
+      assertPattern(client.bytes());
+      assert.equal(client.closedError, null);
+    },
+  ),
 
-function closeEndsOtherSide(harness: RuntimeHarness): Promise<void> {
-  return withPair(harness, async ({ client, server }) => {
+  pairTest("close ends the other side without an error", async ({ client, server }) => {
     server.stream.close();
     await client.ended();
     assert.equal(client.closedError, null);
     await server.ended();
     assert.equal(server.closedError, null);
-  });
-}
+  }),
 
-function closeWhilePaused(harness: RuntimeHarness): Promise<void> {
-  return withPair(harness, async ({ client, server }) => {
-    server.stream.pause();
-    client.stream.write(patternBytes(8 * MIB));
-    server.stream.close();
-    const { clock } = harness.runtime;
-    await beforeTicks(clock, Promise.all([server.ended(), client.ended()]));
-    assert.equal(server.receivedBytes, 0);
-  });
-}
-
-async function closeWhileStalled(harness: RuntimeHarness): Promise<void> {
-  const stalled = async (closing: "client" | "server", reading: "client" | "server") => {
-    await withOnePair(harness, async (pair) => {
-      pair[reading].stream.pause();
-      pair[closing].stream.write(patternBytes(32 * MIB));
-      assert.ok(pair[closing].stream.writeBufferedBytes > 0, "the kernels took everything");
-      pair[closing].stream.close();
-      await pair[closing].ended();
-      assert.equal(pair[closing].closedError, null);
+  contractTest("close ends a stream whose own reading is paused", (harness) => {
+    return withPair(harness, async ({ client, server }) => {
+      server.stream.pause();
+      client.stream.write(patternBytes(8 * MIB));
+      server.stream.close();
+      const { clock } = harness.runtime;
+      await beforeTicks(clock, Promise.all([server.ended(), client.ended()]));
+      assert.equal(server.receivedBytes, 0);
     });
-  };
-  // Both at once, as each lasts for as long as the other side is given.
-  await Promise.all([stalled("client", "server"), stalled("server", "client")]);
-}
+  }),
 
-function closedOnce(harness: RuntimeHarness): Promise<void> {
-  return withBarrier(harness, async ({ client, server }, barrier) => {
-    client.stream.close();
-    client.stream.close();
-    await Promise.all([client.ended(), server.ended()]);
-    client.stream.destroy();
-    server.stream.close();
-    server.stream.destroy();
-    await roundTrips(barrier, 10);
-    assert.equal(client.closedCalls, 1);
-    assert.equal(server.closedCalls, 1);
-  });
-}
+  contractTest("close ends a stream whose other side has stopped reading", async (harness) => {
+    const stalled = async (closing: "client" | "server", reading: "client" | "server") => {
+      await withOnePair(harness, async (pair) => {
+        pair[reading].stream.pause();
+        pair[closing].stream.write(patternBytes(32 * MIB));
+        assert.ok(pair[closing].stream.writeBufferedBytes > 0, "the kernels took everything");
+        pair[closing].stream.close();
+        await pair[closing].ended();
+        assert.equal(pair[closing].closedError, null);
+      });
+    };
+    // Both at once, as each lasts for as long as the other side is given.
+    await Promise.all([stalled("client", "server"), stalled("server", "client")]);
+  }),
 
-function closedOnceOnBoth(harness: RuntimeHarness): Promise<void> {
-  return withPair(harness, async ({ client, server }) => {
+  barrierTest(
+    "closed is called once, however often a stream is closed",
+    async ({ client, server }, barrier) => {
+      client.stream.close();
+      client.stream.close();
+      await Promise.all([client.ended(), server.ended()]);
+      client.stream.destroy();
+      server.stream.close();
+      server.stream.destroy();
+      await roundTrips(barrier, 10);
+      assert.equal(client.closedCalls, 1);
+      assert.equal(server.closedCalls, 1);
+    },
+  ),
+
+  pairTest("closed is called once when both sides close at once", async ({ client, server }) => {
     client.stream.write(patternBytes(100));
     server.stream.write(patternBytes(100));
     client.stream.close();
@@ -391,11 +368,9 @@ function closedOnceOnBoth(harness: RuntimeHarness): Promise<void> {
     await Promise.all([client.ended(), server.ended()]);
     assert.deepEqual([client.closedCalls, server.closedCalls], [1, 1]);
     assert.deepEqual([client.closedError, server.closedError], [null, null]);
-  });
-}
+  }),
 
-function destroyEndsBoth(harness: RuntimeHarness): Promise<void> {
-  return withPair(harness, async (pair) => {
+  pairTest("destroy ends both sides", async (pair) => {
     const { client, server } = pair;
     await roundTrips(pair, 1);
     client.stream.destroy();
@@ -403,21 +378,17 @@ function destroyEndsBoth(harness: RuntimeHarness): Promise<void> {
     await Promise.all([client.ended(), server.ended()]);
     assert.deepEqual([client.closedCalls, server.closedCalls], [1, 1]);
     assert.equal(client.closedError, null);
-  });
-}
+  }),
 
-function destroyDeliversNothing(harness: RuntimeHarness): Promise<void> {
-  return withPair(harness, async ({ client, server }) => {
+  pairTest("destroy delivers nothing more", async ({ client, server }) => {
     server.onData = () => server.stream.destroy();
     client.stream.write(new Uint8Array(8 * MIB));
     await Promise.all([client.ended(), server.ended()]);
     assert.equal(server.chunks.length, 1);
     assert.equal(server.closedError, null);
-  });
-}
+  }),
 
-function writeAfterEnd(harness: RuntimeHarness): Promise<void> {
-  return withPair(harness, async ({ client, server }) => {
+  pairTest("write is ignored after the end", async ({ client, server }) => {
     client.stream.write(patternBytes(100));
     client.stream.close();
     client.stream.write(patternBytes(100));
@@ -426,18 +397,19 @@ function writeAfterEnd(harness: RuntimeHarness): Promise<void> {
     server.stream.write(patternBytes(100));
     assert.equal(server.receivedBytes, 100);
     assert.deepEqual([client.closedCalls, server.closedCalls], [1, 1]);
-  });
-}
+  }),
 
-function writeToGoneSide(harness: RuntimeHarness): Promise<void> {
-  return withBarrier(harness, async ({ client, server }, barrier) => {
-    client.stream.pause();
-    server.stream.destroy();
-    while (client.closedCalls === 0) {
-      client.stream.write(patternBytes(64 * 1024));
-      await roundTrips(barrier, 1);
-      client.stream.resume();
-    }
-    assert.equal(client.closedCalls, 1);
-  });
-}
+  barrierTest(
+    "write to a side that is gone ends the stream",
+    async ({ client, server }, barrier) => {
+      client.stream.pause();
+      server.stream.destroy();
+      while (client.closedCalls === 0) {
+        client.stream.write(patternBytes(64 * 1024));
+        await roundTrips(barrier, 1);
+        client.stream.resume();
+      }
+      assert.equal(client.closedCalls, 1);
+    },
+  ),
+];

@@ -53,6 +53,11 @@ export interface ContractTest {
   readonly body: (harness: RuntimeHarness, options: RuntimeContractOptions) => Promise<void>;
 }
 
+/** Declares a test of the runtime contract. */
+export function contractTest(name: string, body: ContractTest["body"]): ContractTest {
+  return { name, body };
+}
+
 /** Somebody who waits for `bytes` to have arrived, or for the end where `bytes` is null. */
 interface Waiter {
   readonly bytes: number | null;
@@ -190,14 +195,6 @@ export async function withOnePair(
     pair.server.stream.destroy();
     await pair.listener.close();
   }
-}
-
-/** Like {@linkcode withPair}, with another pair beside it for {@linkcode roundTrips}. */
-export function withBarrier(
-  harness: RuntimeHarness,
-  body: (pair: StreamPair, barrier: StreamPair) => Promise<void>,
-): Promise<void> {
-  return withOnePair(harness, (barrier) => withPair(harness, (pair) => body(pair, barrier)));
 }
 
 /**
