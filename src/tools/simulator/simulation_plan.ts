@@ -127,6 +127,7 @@ export function drawPlan(seed: number | string, overrides: PlanOverrides = {}): 
   const prng = new Prng(seed).fork("plan");
   const [heartbeatMs, electionTimeoutMs] = prng.fork("timing").pick(TIMINGS);
   const sizes = prng.fork("sizes");
+  const snapshots = prng.fork("snapshots");
   const intensity = prng.fork("intensity").pick<Intensity>([
     ...["calm", "brisk", "brisk"] as const,
     ...["rough", "rough", "furious"] as const,
@@ -141,7 +142,8 @@ export function drawPlan(seed: number | string, overrides: PlanOverrides = {}): 
     appendBytesMax: sizes.pick([1, 300, 4 * KIB, 1024 * KIB]),
     tailCacheBytesMax: prng.fork("cache").pick([1, 1, 1024 * KIB]),
     unreceivedBytesMax: prng.fork("bulk").pick([0, 300, 2 * KIB, 256 * KIB]),
-    ...drawSnapshots(prng.fork("snapshots")),
+    snapshotEvery: snapshots.pick([5, 20, 50, 200]),
+    trailingEntries: snapshots.pick([0, 5, 50, 10_000]),
     leaseReads,
     olderChance: prng.fork("older").pick([0, 0, 0, 0.3, 0.7]),
     upgradeAtMs: prng.fork("upgrade").pick([null, 2_000, 5_000, 10_000]),
@@ -171,15 +173,6 @@ function withWitness(plan: SimulationPlan, prng: Prng, overrides: PlanOverrides)
     // It cannot join before.
     upgradeAtMs: 2_000,
     faults: { ...plan.faults, kinds: overrides.kinds ?? [...kinds, ...often] },
-  };
-}
-
-function drawSnapshots(
-  prng: Prng,
-): { readonly snapshotEvery: number; readonly trailingEntries: number } {
-  return {
-    snapshotEvery: prng.pick([5, 20, 50, 200]),
-    trailingEntries: prng.pick([0, 5, 50, 10_000]),
   };
 }
 

@@ -134,39 +134,25 @@ function failureResult(
 
 /** Adds results up. */
 export function summarize(results: Iterable<SeedResult>): SeriesSummary {
-  let seeds = 0;
-  let virtualMs = 0;
-  let events = 0;
-  let operations = 0;
-  let undecidedKeys = 0;
-  let electionTimeoutsToServeMax: number | null = null;
+  const all = [...results];
+  const sum = (field: "virtualMs" | "events" | "operations" | "undecidedKeys"): number =>
+    all.reduce((total, result) => total + result[field], 0);
+  const toServe = all.flatMap((result) => result.electionTimeoutsToServe ?? []);
   const faults: Record<string, number> = {};
-  const violations: number[] = [];
-  for (const result of results) {
-    seeds += 1;
-    virtualMs += result.virtualMs;
-    events += result.events;
-    operations += result.operations;
-    undecidedKeys += result.undecidedKeys;
-    const toServe = result.electionTimeoutsToServe;
-    if (toServe !== null) {
-      electionTimeoutsToServeMax = Math.max(electionTimeoutsToServeMax ?? 0, toServe);
-    }
-    for (const [kind, count] of Object.entries(result.faults)) {
-      faults[kind] = (faults[kind] ?? 0) + count;
-    }
-    if (!result.isOk) violations.push(result.seed);
+  for (const [kind, count] of all.flatMap((result) => Object.entries(result.faults))) {
+    faults[kind] = (faults[kind] ?? 0) + count;
   }
-  const virtualHours = virtualMs / 3_600_000;
   return {
-    seeds,
-    virtualHours,
-    events,
-    operations,
-    undecidedKeys,
-    electionTimeoutsToServeMax,
+    seeds: all.length,
+    virtualHours: sum("virtualMs") / 3_600_000,
+    events: sum("events"),
+    operations: sum("operations"),
+    undecidedKeys: sum("undecidedKeys"),
+    electionTimeoutsToServeMax: toServe.length === 0
+      ? null
+      : toServe.reduce((a, b) => Math.max(a, b), 0),
     faults,
-    violations,
+    violations: all.filter(({ isOk }) => !isOk).map(({ seed }) => seed),
   };
 }
 
@@ -255,7 +241,9 @@ class Shrinker {
     for (const dropped of kinds) {
       const { faults } = this.best.fields;
       const left = faults.filter(({ kind }) => kind !== dropped);
-      if (left.length < faults.length) await this.#try({ faults: left.map(numberOf) });
+      if (left.length < faults.length) {
+        await this.#try({ faults: left.map(({ number }) => number) });
+      }
     }
   }
 
@@ -265,7 +253,7 @@ class Shrinker {
     for (let size = Math.ceil(count / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
       let start = 0;
       while (start < this.best.fields.faults.length) {
-        const numbers = this.best.fields.faults.map(numberOf);
+        const numbers = this.best.fields.faults.map(({ number }) => number);
         const left = [...numbers.slice(0, start), ...numbers.slice(start + size)];
         if (!await this.#try({ faults: left })) start += size;
       }
@@ -297,8 +285,4 @@ class Shrinker {
       return true;
     }
   }
-}
-
-function numberOf({ number }: { readonly number: number }): number {
-  return number;
 }

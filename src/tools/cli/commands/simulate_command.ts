@@ -20,7 +20,7 @@ import { TraceWriter } from "../../../core/observability/trace_writer.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
 import { runDisasters } from "../../simulator/disasters/run_disasters.ts";
 import { allFaultKinds, type FaultKind } from "../../simulator/faults/fault_table.ts";
-import { type DeploymentOutcome, runDeployment } from "../../simulator/fleet/deployment.ts";
+import { runDeployment } from "../../simulator/fleet/deployment.ts";
 import {
   describeFailure,
   describePlan,
@@ -39,6 +39,7 @@ import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import type { JsonObject } from "../format/json.ts";
 import { onStopSignals } from "../terminal.ts";
 import { runIncident } from "./incident/run_incident.ts";
+import type { FleetOutcome } from "../../simulator/fleet/fleet_outcome.ts";
 
 const SEED_MAX = 2 ** 32 - 1;
 const SEEDS_MAX = 1_000_000;
@@ -115,9 +116,13 @@ const options = settings({
 type SimulateOptions = SettingValues<(typeof options)["shape"]>;
 
 /** What became of a seed, of either kind. */
-interface SeedOutcome extends DeploymentOutcome {
+interface SeedOutcome extends FleetOutcome {
   /** The last operations before a failure, a line each. */
   readonly operations?: readonly string[];
+}
+
+function conflict(flag: string, mode: string, why: string): UsageError {
+  return new UsageError(`Cannot use --${flag} with ${mode}: ${why}`, { fix: [`omit --${flag}`] });
 }
 
 /** Refuses what a deployment would not heed: its seed decides all, also how long it takes. */
@@ -136,12 +141,7 @@ function checkDeployments(values: SimulateOptions): void {
   }
   if (!(values.deployments || values.disasters) || !flag) return;
   const mode = values.disasters ? "--disasters" : "--deployments";
-  throw new UsageError(
-    `Cannot use --${flag} with ${mode}: in this mode the seed determines the whole scenario`,
-    {
-      fix: [`omit --${flag}`],
-    },
-  );
+  throw conflict(flag, mode, "in this mode the seed determines the whole scenario");
 }
 
 /** Refuses every other flag of its own: an incident has happened as it has. */
@@ -149,12 +149,7 @@ function checkIncident({ incident: _, seeds, durationMs, ...others }: SimulateOp
   const given = { ...others, seeds: seeds !== 1, for: durationMs !== DURATION_MS_DEFAULT };
   const [flag] = Object.entries(given).find(([, value]) => (value ?? false) !== false) ?? [];
   if (flag === undefined) return;
-  throw new UsageError(
-    `Cannot use --${flag} with --incident: the recording determines the whole run`,
-    {
-      fix: [`omit --${flag}`],
-    },
-  );
+  throw conflict(flag, "--incident", "the recording determines the whole run");
 }
 
 function faultNumbers(list: string): number[] {

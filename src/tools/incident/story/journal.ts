@@ -85,8 +85,6 @@ export class Journal implements Watcher {
     }
   }
 
-  finish(): void {}
-
   #tell(kind: MomentKind, { id }: Figure, [weight, what]: Told, sort: string = kind): void {
     const rejectsWrites = sort === "proposal no_room" || sort === "proposal overloaded";
     const moment = { kind, atMs: this.#scene.nowMs, nodes: [id], weight, rejectsWrites };

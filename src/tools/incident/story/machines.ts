@@ -96,8 +96,6 @@ export class Machines implements Watcher {
     }
   }
 
-  finish(): void {}
-
   get #longMs(): number {
     return Math.max(LONG_MS, 2 * this.#scene.heartbeatMs);
   }

@@ -23,7 +23,7 @@ import { lasting } from "./wording.ts";
 export interface Watcher {
   see(happening: IncidentHappening, node: Figure): void;
   /** There are no more: it tells what has not ended. */
-  finish(): void;
+  finish?(): void;
 }
 
 /** What comes again within so many milliseconds is the same moment. */

@@ -70,7 +70,7 @@ export async function tellStory({ header, turns }: Incident): Promise<Story> {
   }
   const recorded = unionOf([...scene.nodes.values()].flatMap(({ runs }) => runs));
   if (recorded.length === 0) throw damaged("it contains no events");
-  for (const watcher of watchers) watcher.finish();
+  for (const watcher of watchers) watcher.finish?.();
   const moments = scene.moments();
   return {
     startsAtMs,

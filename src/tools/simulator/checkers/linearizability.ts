@@ -101,7 +101,7 @@ class KeyCheck<State, Input, Output> {
 
   #search(operations: readonly Operation<Input, Output>[]): SearchResult<State> {
     const model = this.#model;
-    const result = searchLinearization({ model, operations, stepsMax: this.#stepsMax });
+    const result = new Search({ model, operations, stepsMax: this.#stepsMax }).run();
     this.steps += result.steps;
     return result;
   }
@@ -142,8 +142,11 @@ class KeyCheck<State, Input, Output> {
     operations.sort((one, other) => one.callOrder - other.callOrder);
     const result = this.#search(operations);
     assert(result.linearizable === false, "what is left of a violation is one");
-    const total = this.#operations.length;
-    return describeCounterexample({ model: this.#model, operations, result, total });
+    return describeCounterexample(
+      { model: this.#model, operations },
+      result,
+      this.#operations.length,
+    );
   }
 }
 
@@ -250,15 +253,6 @@ export class History<Input, Output> {
       },
     };
   }
-}
-
-/** What {@linkcode searchLinearization} is given. */
-export interface SearchOptions<State, Input, Output> {
-  readonly model: SequentialModel<State, Input, Output>;
-  /** The operations on one key, in any order. */
-  readonly operations: readonly Operation<Input, Output>[];
-  /** The search gives up after so many steps. */
-  readonly stepsMax: number;
 }
 
 /** What a search found. */
@@ -390,30 +384,6 @@ function sortedEvents<Input, Output>(operations: readonly Operation<Input, Outpu
   return events.map(({ event }) => event);
 }
 
-/**
- * Looks for an order in which the operations on one key could have taken effect.
- *
- * The algorithm is Wing and Gong's (1993) with Lowe's memory of what was tried (2017), as in
- * Porcupine: calls and returns are a list in the order of time; only an operation whose call comes
- * before every return that is left may be next. One is taken, the model says whether its answer
- * fits, and where it does not go on, the step is taken back. A set of operations done and the state
- * they lead to is tried once only.
- *
- * An operation with an unknown outcome has no return: it may be taken at any time, and need not be
- * taken at all. Two rules keep their number from exploding. Of two ways to the same state by the
- * same known operations, the one that took fewer unknown ones can do whatever the other can. And an
- * unknown one is taken only if the next operation notices: where the next leads to the same state
- * without it, the order without it is found as well, by trying the next one step earlier.
- *
- * A read that may come now and fits is taken at once and for good: if any order works, it works
- * with the read moved to the front.
- */
-function searchLinearization<State, Input, Output>(
-  options: SearchOptions<State, Input, Output>,
-): SearchResult<State> {
-  return new Search(options).run();
-}
-
 /** One operation that was taken, and how to take it back. */
 interface Frame<State> {
   readonly operation: number;
@@ -451,7 +421,7 @@ class Search<State, Input, Output> {
   #common = 0;
   #longestState: State;
 
-  constructor(options: SearchOptions<State, Input, Output>) {
+  constructor(options: Required<LinearizabilityOptions<State, Input, Output>>) {
     const { model, operations, stepsMax } = options;
     this.#model = model;
     this.#operations = operations;
@@ -587,22 +557,12 @@ class Search<State, Input, Output> {
 /** More operations than this are not printed, but for those at the end. */
 const LINES_MAX = 24;
 
-/** What {@linkcode describeCounterexample} is given. */
-export interface CounterexampleOptions<State, Input, Output> {
-  readonly model: SequentialModel<State, Input, Output>;
-  /** The operations of the counterexample, by their calls. */
-  readonly operations: readonly Operation<Input, Output>[];
-  /** What the search found in them. */
-  readonly result: SearchResult<State>;
-  /** How many operations the key has in all. */
-  readonly total: number;
-}
-
 /** The operations of a violation, the best order that was found, and what does not fit it. */
 function describeCounterexample<State, Input, Output>(
-  options: CounterexampleOptions<State, Input, Output>,
+  { model, operations }: LinearizabilityOptions<State, Input, Output>,
+  result: SearchResult<State>,
+  total: number,
 ): string {
-  const { model, operations, result, total } = options;
   const key = operations[0]?.key;
   assert(key !== undefined, "a violation has operations");
   const lines = [
@@ -611,7 +571,9 @@ function describeCounterexample<State, Input, Output>(
   const skipped = Math.max(0, operations.length - LINES_MAX);
   if (skipped > 0) lines.push(`  … ${skipped} earlier operations`);
   operations.forEach((operation, place) => {
-    if (place >= skipped) lines.push(describeLine({ model, operation, place }));
+    if (place >= skipped) {
+      lines.push(`${describeCall(operation, place)}  ${model.describe(operation)}`);
+    }
   });
   const order = result.longest.map((place) => `#${place + 1}`);
   const shown = order.length > LINES_MAX ? ["…", ...order.slice(-LINES_MAX)] : order;
@@ -625,17 +587,10 @@ function describeCounterexample<State, Input, Output>(
   return lines.join("\n");
 }
 
-function describeLine<State, Input, Output>(line: {
-  model: SequentialModel<State, Input, Output>;
-  operation: Operation<Input, Output>;
-  place: number;
-}): string {
-  const { model, operation, place } = line;
+function describeCall(operation: Operation<unknown, unknown>, place: number): string {
   const called = operation.callMs.toFixed(3).padStart(12);
   const returned = operation.output === null ? "?" : operation.returnMs.toFixed(3);
   const client = operation.client.padEnd(8);
   const number = `#${place + 1}`.padStart(5);
-  return `${number} ${client} ${called} – ${returned.padStart(12)} ms  ${
-    model.describe(operation)
-  }`;
+  return `${number} ${client} ${called} – ${returned.padStart(12)} ms`;
 }

@@ -187,13 +187,10 @@ export class LogMatching {
 
   /** What was seen first of the same index and term: this very observation where it is new. */
   #firstOf(observation: AppendObservation): AppendObservation {
-    const terms = this.#entries.get(observation.index);
-    if (terms === undefined) {
-      this.#entries.set(observation.index, [observation]);
-      return observation;
-    }
+    const terms = this.#entries.get(observation.index) ?? [];
     for (const known of terms) if (known.term === observation.term) return known;
     terms.push(observation);
+    this.#entries.set(observation.index, terms);
     return observation;
   }
 
@@ -201,18 +198,16 @@ export class LogMatching {
   checkLogs(logs: ReadonlyMap<NodeId, ObservedLog>): void {
     const list = [...logs];
     for (const [nodeId, log] of list) assertContiguous(nodeId, log);
-    list.forEach(([nodeId, log], position) => {
-      for (const [otherId, other] of list.slice(position + 1)) {
-        checkPair({ nodeId, log, otherId, other });
-      }
+    list.forEach((one, position) => {
+      for (const other of list.slice(position + 1)) checkPair(one, other);
     });
   }
 }
 
 function checkPair(
-  pair: { nodeId: NodeId; log: ObservedLog; otherId: NodeId; other: ObservedLog },
+  [nodeId, log]: [NodeId, ObservedLog],
+  [otherId, other]: [NodeId, ObservedLog],
 ): void {
-  const { nodeId, log, otherId, other } = pair;
   const first = Math.max(log.lastIncludedIndex, other.lastIncludedIndex) + 1;
   let matched = false;
   // From the end: below the last entry with equal terms everything must be equal.
@@ -292,7 +287,7 @@ export class LeaderCompleteness {
     assert(leader.lastIndex >= leader.lastIncludedIndex, "a log ends behind its snapshot");
     for (let index = leader.lastIncludedIndex + 1; index <= this.#committedMax; index++) {
       const entry = this.#committed.get(index);
-      if (entry !== undefined) check({ leader, index, entry });
+      if (entry !== undefined) check(leader, index, entry);
     }
   }
 
@@ -312,7 +307,7 @@ export class LeaderCompleteness {
     this.#committed.set(index, entry);
     this.#committedMax = Math.max(this.#committedMax, index);
     if (!isNews) return;
-    for (const leader of this.#leaders) check({ leader, index, entry });
+    for (const leader of this.#leaders) check(leader, index, entry);
   }
 }
 
@@ -332,8 +327,7 @@ function lastIndexOf(log: ObservedLog): Index {
   return log.lastIncludedIndex + log.entries.length;
 }
 
-function check(facts: { leader: ElectedLog; index: Index; entry: Committed }): void {
-  const { leader, index, entry } = facts;
+function check(leader: ElectedLog, index: Index, entry: Committed): void {
   // A snapshot holds committed entries only; what it holds is State Machine Safety's concern.
   if (entry.commitTerm >= leader.term || index <= leader.lastIncludedIndex) return;
   let held: Term | null = null;

@@ -209,10 +209,8 @@ export class PromiseRule {
     if (readSequence === 0 || this.#rounds.has(name)) return;
     this.#rounds.set(name, nowMs);
     if (this.#rounds.size <= ROUNDS_MAX) return;
-    for (const oldest of this.#rounds.keys()) {
-      this.#rounds.delete(oldest);
-      return;
-    }
+    const [oldest] = this.#rounds.keys();
+    this.#rounds.delete(oldest!);
   }
 
   #promise(
@@ -522,9 +520,7 @@ export class QuorumRule {
   /** A node says that it votes for a candidate. */
   onVote(voter: InstanceId, vote: { readonly term: Term; readonly candidateId: NodeId }): void {
     const name = `${vote.term}/${vote.candidateId}`;
-    const voters = this.#votes.get(name);
-    if (voters === undefined) this.#votes.set(name, new Set([voter]));
-    else voters.add(voter);
+    this.#votes.set(name, (this.#votes.get(name) ?? new Set<InstanceId>()).add(voter));
   }
 
   /** A node leads, by the configuration in its log. */

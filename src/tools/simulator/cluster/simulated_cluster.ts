@@ -256,12 +256,12 @@ export class SimulatedCluster {
 
   /** The addresses of the nodes. */
   get addresses(): Address[] {
-    return this.nodes.map(({ id }) => addressOf(id));
+    return this.nodes.map(({ id }) => this.addressOf(id));
   }
 
   /** Where a node listens. */
   addressOf(id: NodeId): Address {
-    return addressOf(id);
+    return `${machineName(id)}:${PORT}`;
   }
 
   /** The leader with the latest term, if any node leads. */
@@ -482,12 +482,11 @@ export class SimulatedCluster {
 
   #formation(node: SimulatedNode): ClusterFormation {
     if (node.dataPath === DATA_PATH && node !== this.witness) {
-      return {
-        kind: "peers",
-        peers: this.servers.map(({ id }) => ({ id, address: addressOf(id) })),
-      };
+      const peers = this.servers.map(({ id }) => ({ id, address: this.addressOf(id) }));
+      return { kind: "peers", peers };
     }
-    const endpoints = this.nodes.filter((other) => other !== node).map(({ id }) => addressOf(id));
+    const others = this.nodes.filter((other) => other !== node);
+    const endpoints = others.map(({ id }) => this.addressOf(id));
     return { kind: "join", endpoints, learner: false };
   }
 
@@ -585,10 +584,6 @@ function staysDown(node: SimulatedNode): boolean {
 /** The machine of a node. */
 export function machineName(id: NodeId): string {
   return `node-${id}`;
-}
-
-function addressOf(id: NodeId): Address {
-  return `${machineName(id)}:${PORT}`;
 }
 
 function etcdOptions(id: NodeId): EtcdOptions {

@@ -99,9 +99,7 @@ export class CoreCluster implements CoreObserver {
 
   /** The nodes that run, by ascending id. */
   get nodesUp(): CoreNode[] {
-    const up: CoreNode[] = [];
-    for (const node of this.nodes.values()) if (node.isUp) up.push(node);
-    return up;
+    return [...this.nodes.values()].filter((node) => node.isUp);
   }
 
   /** The leader of the highest term, if there is one. */

@@ -123,7 +123,7 @@ export class CoreNode {
   /** What it does in its term, as its core told last. */
   role: Role = "follower";
   /** The entries of the log, durable or not. */
-  log: CoreEntry[];
+  log: CoreEntry[] = [];
   /** How many times each timer was armed; absent where it is not armed. */
   readonly timers = new Map<Timer, number>();
   /** Sends of entries that were not carried out. */
@@ -133,7 +133,7 @@ export class CoreNode {
   /** Snapshots that are being received. */
   receptions: CoreSnapshot[] = [];
   /** The last entry that is compacted. */
-  baseIndex: Index;
+  baseIndex: Index = 0;
   refusals: Refusal[] = [];
   reads: ReadOutcome[] = [];
   /** How changes of the members ended. */
@@ -166,8 +166,6 @@ export class CoreNode {
     this.entriesPerMessageMax = options.entriesPerMessageMax ?? Infinity;
     this.#configuration = options.configuration;
     this.#observer = options.observer ?? null;
-    this.log = [];
-    this.baseIndex = 0;
     const { promiseMs = 0, heartbeatsPerAnswer = 1 } = options;
     this.#timing = { promiseMs, heartbeatsPerAnswer };
     this.#formatMax = options.formatMax ?? options.configuration.format;
@@ -288,10 +286,7 @@ export class CoreNode {
   /** Takes a snapshot of what is applied. */
   takeSnapshot(): void {
     const index = this.appliedIndex;
-    assert(
-      index > (this.storage.snapshot?.lastIncludedIndex ?? 0),
-      () => `nothing new at ${index}`,
-    );
+    assert(index > coveredIndex(this.storage), () => `nothing new at ${index}`);
     const entries = this.log.slice(0, index);
     const configuration = this.#configurations(entries).pop()!;
     this.storage.snapshot = {
@@ -306,7 +301,7 @@ export class CoreNode {
 
   /** Removes the entries up to `index`, which the snapshot covers. */
   stepCompaction(index: Index): void {
-    const covered = this.storage.snapshot?.lastIncludedIndex ?? 0;
+    const covered = coveredIndex(this.storage);
     assert(
       index <= covered,
       () => `entries up to ${index} are compacted, covered up to ${covered}`,
@@ -377,7 +372,7 @@ export class CoreNode {
     this.hasJoined = storage.hasJoined || this.#isIn(entries);
     this.log = [...entries];
     this.baseIndex = baseIndex;
-    this.appliedIndex = storage.snapshot?.lastIncludedIndex ?? 0;
+    this.appliedIndex = coveredIndex(storage);
     const configurations = this.#configurations(entries);
     while (configurations.length > 1 && configurations[1]!.index <= baseIndex) {
       configurations.shift();

@@ -183,9 +183,7 @@ export class DisasterRules {
     this.#sampled = new Map();
     for (const machine of fleet.machines) if (isRunning(machine)) this.#sampleMachine(machine);
     const running = fleet.histories.filter((one) => fleet.nodesOf(one).length > 0);
-    for (const history of running) {
-      this.#sampleCluster(history, running);
-    }
+    for (const history of running) this.#sampleCluster(history, running);
     this.#sinceMs = this.#sampled;
     fleet.world.scheduler.schedule(() => this.#sample(), SAMPLE_MS);
   }

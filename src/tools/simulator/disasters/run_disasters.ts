@@ -4,15 +4,14 @@
  *
  * @module
  */
-import type { DeploymentOutcome } from "../fleet/deployment.ts";
 import { FleetFaults } from "../fleet/fleet_faults.ts";
-import { describeTimeline, type SimulationHooks, SimulationStopped } from "../simulation_report.ts";
-import type { SeedResult } from "../simulation_series.ts";
+import { type SimulationHooks, SimulationStopped } from "../simulation_report.ts";
 import { DisasterFleet, type History } from "./disaster_fleet.ts";
 import { commandOf, drawDisasterPlan, REPLACE_AFTER_MS } from "./disaster_plan.ts";
 import { DisasterRules } from "./disaster_rules.ts";
 import { type Disaster, disasters, finalDisaster } from "./disaster_table.ts";
 import { type DisasterScene, NAME_LATE_MS_MAX, Site } from "./site.ts";
+import { type FleetOutcome, fleetOutcome } from "../fleet/fleet_outcome.ts";
 
 const FINAL_CHANCE = 0.5;
 
@@ -20,7 +19,7 @@ const FINAL_CHANCE = 0.5;
 export async function runDisasters(
   seed: number,
   hooks: Pick<SimulationHooks, "drain" | "breathe"> = {},
-): Promise<DeploymentOutcome | null> {
+): Promise<FleetOutcome | null> {
   const plan = drawDisasterPlan(seed);
   const command = commandOf(plan, { at: 0, addresses: [] });
   const fleet = new DisasterFleet({ ...hooks, seed, command, nameLateMsMax: NAME_LATE_MS_MAX });
@@ -39,26 +38,15 @@ export async function runDisasters(
     if (error instanceof SimulationStopped) return null;
     violation = error instanceof Error ? error.message : String(error);
   }
-  const { world, nowMs, timeline: { entries: timeline } } = fleet;
-  const result: SeedResult = {
+  return fleetOutcome(fleet, {
     seed,
-    isOk: violation === null,
     violation,
-    replay: violation === null ? null : ["--disasters", "--seed", String(seed)],
-    virtualMs: Math.round(nowMs),
-    events: world.scheduler.eventCount,
+    flags: ["--disasters"],
+    planText: `formation: ${plan.formation}; ${plan.voters} voting servers; ` +
+      `machines: ${plan.roles.join(", ")}; backups: ${plan.restore ?? "none"}`,
     operations: fleet.histories.reduce((sum, { keys }) => sum + keys.size, 0),
     faults: faults.counts,
-    traceHash: world.trace.digest(),
-    undecidedKeys: 0,
-    electionTimeoutsToServe: null,
-  };
-  const drawn = `formation: ${plan.formation}; ${plan.voters} voting servers; ` +
-    `machines: ${plan.roles.join(", ")}; backups: ${plan.restore ?? "none"}`;
-  const rest = violation === null
-    ? [`trace ${result.traceHash}`]
-    : ["", ...describeTimeline([...timeline, { atMs: nowMs, text: violation }])];
-  return { result, lines: [drawn, ...rest], timeline };
+  });
 }
 
 async function play(scene: DisasterScene): Promise<void> {

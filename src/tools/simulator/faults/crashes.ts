@@ -16,6 +16,7 @@ import {
   isolate,
   readAt,
   readStaleAfterPause,
+  tapUntilMended,
 } from "./fault_scene.ts";
 
 /** One process ends; its machine keeps what was written. */
@@ -81,8 +82,7 @@ export function leaderCrashInBatch(scene: FaultScene): void {
       });
     },
   };
-  cluster.taps.add(tap);
-  scene.mend(() => cluster.taps.delete(tap));
+  tapUntilMended(scene, tap);
 }
 
 /** The leader alone is cut off: it goes on for a while, and another one is elected. */
@@ -119,25 +119,22 @@ export function leaderSwap(scene: FaultScene): void {
       });
     },
   };
-  cluster.taps.add(tap);
-  scene.mend(() => cluster.taps.delete(tap));
+  tapUntilMended(scene, tap);
 }
 
 /** Crashes, freezes or cuts off whoever changes its role, or somebody who may have voted. */
 export function electionCrash(scene: FaultScene): void {
-  const { cluster, prng } = scene;
+  const { prng } = scene;
   const awaited = prng.pick<Role>(["preCandidate", "candidate", "candidate", "leader", "leader"]);
   let left = prng.range(1, 3);
   scene.note(`waits for a ${awaited}`);
-  const tap = {
+  tapUntilMended(scene, {
     roleChanged: (node: SimulatedNode, { role }: { readonly role: Role }): void => {
       if (role !== awaited || left === 0) return;
       left -= 1;
       scene.after(drawMomentMs(prng), () => strike(scene, node));
     },
-  };
-  cluster.taps.add(tap);
-  scene.mend(() => cluster.taps.delete(tap));
+  });
 }
 
 /** Ends a node or cuts it off; or another one. */

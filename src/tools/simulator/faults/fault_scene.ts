@@ -5,6 +5,7 @@
  */
 import { encodeKvQuery } from "../../../core/wire/messages/kv_codec.ts";
 import {
+  type ClusterTap,
   machineName,
   type SimulatedCluster,
   type SimulatedNode,
@@ -18,6 +19,7 @@ import type {
   ObservedFrame,
 } from "../world/simulated_link.ts";
 import type { SimulatedWorld } from "../world/simulated_runtime.ts";
+import type { LinkSelection } from "../world/simulated_network.ts";
 
 /** One fault in one run. */
 export interface FaultScene {
@@ -82,9 +84,21 @@ export function othersThan(
   return names.filter((name) => name !== machineName(node.id));
 }
 
+/** Installs `tap` until the fault ends. */
+export function tapUntilMended(scene: FaultScene, tap: ClusterTap): void {
+  scene.cluster.taps.add(tap);
+  scene.mend(() => scene.cluster.taps.delete(tap));
+}
+
+/** Cuts the selected links until the fault ends. */
+export function cutUntilMended(scene: FaultScene, selection: LinkSelection): void {
+  scene.world.network.cut(selection);
+  scene.mend(() => scene.world.network.mend(selection));
+}
+
 /** Cuts a node off from the others, both ways or one way, until the fault is mended. */
 export function isolate(scene: FaultScene, node: SimulatedNode): void {
-  const { prng, world } = scene;
+  const { prng } = scene;
   const others = othersThan(scene, node, prng.chance(0.25));
   if (others.length === 0) return;
   const alone = [machineName(node.id)];
@@ -93,8 +107,7 @@ export function isolate(scene: FaultScene, node: SimulatedNode): void {
     ? { from: others, to: alone, bothWays: false }
     : { from: alone, to: others, bothWays: way === "both" };
   scene.note(`node ${node.id} is cut off (${way === "both" ? "both ways" : `${way}going`})`);
-  world.network.cut(selection);
-  scene.mend(() => world.network.mend(selection));
+  cutUntilMended(scene, selection);
 }
 
 const DELIVER: FrameVerdict = { kind: "deliver" };

@@ -11,11 +11,13 @@ import { calmNetwork } from "../world/simulated_link.ts";
 import { armHardStateCrash } from "./crashes.ts";
 import {
   crashFor,
+  cutUntilMended,
   drawMomentMs,
   drawNode,
   type FaultScene,
   isolate,
   readAt,
+  tapUntilMended,
 } from "./fault_scene.ts";
 
 /**
@@ -81,8 +83,7 @@ function forgetfulVoters(scene: FaultScene, leader: SimulatedNode): void {
   const to = [machineName(deaf!.id), ...(prng.chance(0.7) ? clients : [])];
   const selection = { from: [machineName(leader.id)], to, bothWays: prng.chance(0.5) };
   scene.note(`leader ${leader.id} cannot reach node ${deaf!.id}, and the other nodes restart`);
-  world.network.cut(selection);
-  scene.mend(() => world.network.mend(selection));
+  cutUntilMended(scene, selection);
   // It stands again after about as long as it took it to stand: the others are back by then.
   const sinceMs = world.scheduler.nowMs;
   const tap = {
@@ -100,8 +101,7 @@ function forgetfulVoters(scene: FaultScene, leader: SimulatedNode): void {
       });
     },
   };
-  cluster.taps.add(tap);
-  scene.mend(() => cluster.taps.delete(tap));
+  tapUntilMended(scene, tap);
 }
 
 /**

@@ -6,7 +6,7 @@
 import { machineName } from "../cluster/simulated_cluster.ts";
 import { calmNetwork, type FrameVerdict, type ObservedFrame } from "../world/simulated_link.ts";
 import type { LinkSelection } from "../world/simulated_network.ts";
-import { drawNode, type FaultScene, othersThan } from "./fault_scene.ts";
+import { cutUntilMended, drawNode, type FaultScene, othersThan } from "./fault_scene.ts";
 
 /** Whole messages disappear from connections that stand. */
 export function frameLoss(scene: FaultScene): void {
@@ -68,12 +68,16 @@ function disturb(
 
 /** The nodes fall into two parts, clients on either side. */
 export function partition(scene: FaultScene): void {
-  cut(scene, divide(scene, true), "partition");
+  const selection = divide(scene, true);
+  scene.note(`partition of ${describe(selection)}`);
+  cutUntilMended(scene, selection);
 }
 
 /** One part hears the other and is not heard. */
 export function oneWayPartition(scene: FaultScene): void {
-  cut(scene, divide(scene, false), "one-way partition");
+  const selection = divide(scene, false);
+  scene.note(`one-way partition of ${describe(selection)}`);
+  cutUntilMended(scene, selection);
 }
 
 /** A wire that is cut and mended again and again. */
@@ -184,12 +188,6 @@ function divide({ cluster, prng, world }: FaultScene, bothWays: boolean): LinkSe
     }
   }
   return { from, to, bothWays };
-}
-
-function cut(scene: FaultScene, selection: LinkSelection, name: string): void {
-  scene.note(`${name} of ${describe(selection)}`);
-  scene.world.network.cut(selection);
-  scene.mend(() => scene.world.network.mend(selection));
 }
 
 function describe({ from, to, bothWays }: LinkSelection): string {

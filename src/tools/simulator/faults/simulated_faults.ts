@@ -124,10 +124,7 @@ export class SimulatedFaults {
         }, delayMs);
       },
       mend: (action) => {
-        if (this.#stopped) {
-          action();
-          return;
-        }
+        if (this.#stopped) return action();
         this.#mends.add(action);
         world.scheduler.schedule(() => {
           if (this.#mends.delete(action)) action();

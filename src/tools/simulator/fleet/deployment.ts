@@ -13,13 +13,12 @@ import { counted } from "../../../base/counted.ts";
 import { FOUNDING_PATIENCE_MS } from "../../../base/limits.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { SimulatedClients } from "../clients/simulated_clients.ts";
-import type { TimelineEntry } from "../cluster/timeline.ts";
 import { Prng } from "../prng.ts";
-import { describeTimeline, type SimulationHooks, SimulationStopped } from "../simulation_report.ts";
-import type { SeedResult } from "../simulation_series.ts";
+import { type SimulationHooks, SimulationStopped } from "../simulation_report.ts";
 import { type FleetFaultPlan, FleetFaults } from "./fleet_faults.ts";
 import { addressOn, type FleetMachine } from "./fleet_machine.ts";
 import { hostName, SimulatedFleet } from "./simulated_fleet.ts";
+import { type FleetOutcome, fleetOutcome } from "./fleet_outcome.ts";
 
 /** Which deployment is run. */
 export interface DeploymentOptions {
@@ -27,14 +26,6 @@ export interface DeploymentOptions {
   readonly seed: number;
   /** Whether machines are replaced without waiting for their successors. */
   readonly isHasty: boolean;
-}
-
-/** What became of a deployment. */
-export interface DeploymentOutcome {
-  readonly result: SeedResult;
-  /** What the seed decided; and where it failed, what happened. For people. */
-  readonly lines: readonly string[];
-  readonly timeline: readonly TimelineEntry[];
 }
 
 /** What a seed decides before the run. */
@@ -71,7 +62,7 @@ const WAY_BACK = /raft recover plan|--restore latest/;
 export async function runDeployment(
   options: DeploymentOptions,
   hooks: Pick<SimulationHooks, "drain" | "breathe"> = {},
-): Promise<DeploymentOutcome | null> {
+): Promise<FleetOutcome | null> {
   const deployment = new Deployment(options, hooks);
   try {
     await deployment.run();
@@ -143,31 +134,23 @@ class Deployment {
     this.#undecidedKeys = clients.check();
   }
 
-  outcome(violation: string | null): DeploymentOutcome {
+  outcome(violation: string | null): FleetOutcome {
     const { seed, isHasty } = this.#options;
-    const { world, timeline: { entries: timeline }, nowMs } = this.#fleet;
     const { voters, machineCount, replaceAfterMs, surge } = this.#plan;
-    const words = ["--deployments", ...(isHasty ? ["--hasty"] : []), "--seed", String(seed)];
-    const result: SeedResult = {
+    const pace = isHasty ? "without waiting" : surge ? "all new ones first" : "one after the other";
+    return fleetOutcome(this.#fleet, {
       seed,
-      isOk: violation === null,
       violation,
-      replay: violation === null ? null : words,
-      virtualMs: Math.round(nowMs),
-      events: world.scheduler.eventCount,
+      flags: isHasty ? ["--deployments", "--hasty"] : ["--deployments"],
+      planText: `${counted(machineCount, "machine")} with ${voters} voters are replaced, ` +
+        `${pace}; an unreachable voter is replaced after ${replaceAfterMs} ms`,
       operations: this.#clients?.calledCount ?? 0,
       faults: this.#faults.counts,
-      traceHash: world.trace.digest(),
-      undecidedKeys: this.#undecidedKeys,
-      electionTimeoutsToServe: this.#electionTimeoutsToServe,
-    };
-    const pace = isHasty ? "without waiting" : surge ? "all new ones first" : "one after the other";
-    const plan = `${counted(machineCount, "machine")} with ${voters} voters are replaced, ` +
-      `${pace}; an unreachable voter is replaced after ${replaceAfterMs} ms`;
-    const rest = violation === null
-      ? [`trace ${result.traceHash}`]
-      : ["", ...describeTimeline([...timeline, { atMs: nowMs, text: violation }])];
-    return { result, lines: [plan, ...rest], timeline };
+      measured: {
+        undecidedKeys: this.#undecidedKeys,
+        electionTimeoutsToServe: this.#electionTimeoutsToServe,
+      },
+    });
   }
 
   /** Clients that know every address that a machine may get. */

@@ -332,10 +332,7 @@ export class FleetMachine {
       },
       roleChanged: (state) => {
         if (state.role === "leader") {
-          this.#note(
-            `becomes leader as node ${nodeId} in term ` +
-              `${state.term}`,
-          );
+          this.#note(`becomes leader as node ${nodeId} in term ${state.term}`);
         }
         rules.roleChanged(state);
       },

@@ -138,10 +138,7 @@ export class HealthScene {
 
   async #require(holds: () => boolean, what: string): Promise<void> {
     if (await this.waitFor(holds, SETTLE_MS_MAX)) return;
-    throw new PropertyViolation(
-      "Liveness",
-      `timed out after ${SETTLE_MS_MAX} ms waiting until ` +
-        `${what}`,
-    );
+    const message = `timed out after ${SETTLE_MS_MAX} ms waiting until ${what}`;
+    throw new PropertyViolation("Liveness", message);
   }
 }

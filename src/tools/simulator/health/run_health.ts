@@ -5,9 +5,7 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
-import type { DeploymentOutcome } from "../fleet/deployment.ts";
-import { describeTimeline, type SimulationHooks } from "../simulation_report.ts";
-import type { SeedResult } from "../simulation_series.ts";
+import type { SimulationHooks } from "../simulation_report.ts";
 import { HealthScene } from "./health_scene.ts";
 import { type LastingFault, lastingFaults } from "./lasting_faults.ts";
 import { moments } from "./moments.ts";
@@ -20,12 +18,13 @@ import {
   type Claim,
   claimsOf,
 } from "./verdict_rules.ts";
+import { type FleetOutcome, fleetOutcome } from "../fleet/fleet_outcome.ts";
 
 /** The leader has seen the connections of a killed process close after this time. */
 const CLOSE_MS_MAX = 500;
 
 /** The result of one seed. */
-export interface HealthOutcome extends DeploymentOutcome {
+export interface HealthOutcome extends FleetOutcome {
   /** What the seed checked. Each key has the form "group: item". */
   readonly coverage: Readonly<Record<string, number>>;
 }
@@ -70,28 +69,23 @@ export async function runHealth(
   } catch (error) {
     violation = error instanceof Error ? error.message : String(error);
   }
-  const { plan, fleet: { world, nowMs, timeline: { entries: timeline } } } = scenes.at(-1)!;
+  const { plan, fleet } = scenes.at(-1)!;
   const total = (of: (scene: HealthScene) => number): number =>
     scenes.reduce((sum, scene) => sum + of(scene), 0);
-  const result: SeedResult = {
+  const outcome = fleetOutcome(fleet, {
     seed,
-    isOk: violation === null,
     violation,
-    replay: violation === null ? null : ["--health", "--seed", String(seed)],
-    virtualMs: Math.round(total(({ fleet }) => fleet.nowMs)),
-    events: total(({ fleet }) => fleet.world.scheduler.eventCount),
+    flags: ["--health"],
+    planText: `${plan.kind} cluster; ${plan.voters} voting servers; ` +
+      `machines: ${plan.roles.join(", ")}`,
     operations: total(({ writer }) => writer?.acknowledgedCount ?? 0),
     faults,
-    traceHash: world.trace.digest(),
-    undecidedKeys: 0,
-    electionTimeoutsToServe: null,
-  };
-  const drawn = `${plan.kind} cluster; ${plan.voters} voting servers; ` +
-    `machines: ${plan.roles.join(", ")}`;
-  const rest = violation === null
-    ? [`trace ${result.traceHash}`]
-    : ["", ...describeTimeline([...timeline, { atMs: nowMs, text: violation }])];
-  return { result, lines: [drawn, ...rest], timeline, coverage };
+    measured: {
+      virtualMs: Math.round(total(({ fleet }) => fleet.nowMs)),
+      events: total(({ fleet }) => fleet.world.scheduler.eventCount),
+    },
+  });
+  return { ...outcome, coverage };
 }
 
 /** Sums the coverage of several seeds, in one line for each group. */
@@ -113,11 +107,8 @@ async function reachInstant(scene: HealthScene): Promise<Instant> {
   await checkFullTolerance(scene);
   const faults: LastingFault[] = [];
   const repairs: Instant["repairs"][number][] = [];
-  for (
-    let left = prng.pick(plan.voters > 3 ? [0, 1, 1, 2] : [0, 0, 1, 1, 1, 2]);
-    left > 0;
-    left--
-  ) {
+  const faultCount = prng.pick(plan.voters > 3 ? [0, 1, 1, 2] : [0, 0, 1, 1, 1, 2]);
+  while (faults.length < faultCount) {
     const fault = prng.pick(lastingFaults.filter(({ fits }) => fits(scene)));
     faults.push(fault);
     repairs.push(await fault.begin(scene));

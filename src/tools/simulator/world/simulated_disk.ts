@@ -49,6 +49,13 @@ interface Request<Result> {
   readonly effect: () => Result;
 }
 
+/** An open file, with the process that has opened it. */
+interface OpenFile {
+  readonly owner: SimulatedProcess;
+  readonly inode: SimulatedInode;
+  readonly path: string;
+}
+
 /** A disk with its page cache. */
 export class SimulatedDisk {
   /** How the disk behaves; may be changed at any time. */
@@ -127,7 +134,7 @@ export class SimulatedDisk {
     const metadata = <Result>(kind: DiskCallKind, path: string, effect: () => Result) =>
       this.#request({ owner, kind, path, latency: this.faults.metadataLatency, effect });
     return {
-      open: (path, mode) => metadata("open", path, () => this.#open({ owner, path, mode })),
+      open: (path, mode) => metadata("open", path, () => this.#open(owner, path, mode)),
       readDirectory: (path) => metadata("readDirectory", path, () => this.#names.list(path)),
       makeDirectory: (path) =>
         metadata("makeDirectory", path, () => this.#names.makeDirectory(path)),
@@ -142,8 +149,7 @@ export class SimulatedDisk {
     };
   }
 
-  #open(call: { owner: SimulatedProcess; path: string; mode: string }): File {
-    const { owner, path, mode } = call;
+  #open(owner: SimulatedProcess, path: string, mode: string): File {
     const known = this.#names.file(path);
     if (known === null && mode === "read") {
       throw new FileError("ENOENT", path, `Cannot open "${path}": there is no such file`);
@@ -152,6 +158,7 @@ export class SimulatedDisk {
       throw new FileError("EEXIST", path, `Cannot create "${path}": it exists`);
     }
     const inode = known ?? this.#names.create(path);
+    const file = { owner, inode, path };
     inode.openCount += 1;
     let isOpen = true;
     const request = <Result>(kind: DiskCallKind, effect: () => Result) =>
@@ -162,14 +169,16 @@ export class SimulatedDisk {
         if (mode === "read") {
           throw new FileError("EBADF", path, `Cannot write "${path}": it is open for reading`);
         }
-        this.#write({ owner, inode, path, parts, position });
+        this.#write(file, parts, position);
       },
-      sync: (done) => this.#sync({ owner, inode, path, done }),
-      read: (target, position) => this.#read({ owner, inode, path, target, position }),
+      sync: (done) => this.#sync(file, done),
+      read: (target, position) => this.#read(file, target, position),
       size: () => request("size", () => inode.sizeBytes),
       truncate: (bytes) =>
         request("truncate", () => {
-          this.#checkSpace(path, bytes - inode.sizeBytes);
+          if (!this.#hasSpace(bytes - inode.sizeBytes)) {
+            throw new FileError("ENOSPC", path, `Cannot extend "${path}": the disk is full`);
+          }
           inode.truncate(bytes);
         }),
       reserve: (bytes) =>
@@ -191,24 +200,17 @@ export class SimulatedDisk {
     };
   }
 
-  #write(call: {
-    owner: SimulatedProcess;
-    inode: SimulatedInode;
-    path: string;
-    parts: readonly Uint8Array[];
-    position: number;
-  }): void {
-    const { owner, inode, path, parts } = call;
+  #write({ owner, inode, path }: OpenFile, parts: readonly Uint8Array[], start: number): void {
     if (!owner.alive) throw new SimulatedCrashError(owner.name);
     const verdict = this.#enter({ owner, kind: "write", path });
     if (verdict === "crash-before") throw new SimulatedCrashError(owner.name);
     if (verdict instanceof Error) throw verdict;
-    let end = call.position;
+    let end = start;
     for (const part of parts) end += part.length;
-    const failure = this.#writeFailure({ path, bytes: end - inode.sizeBytes });
+    const failure = this.#writeFailure(path, end - inode.sizeBytes);
     // A write that fails may have written some of its bytes: a kernel goes on page by page.
-    const limit = failure === null ? end : this.#shortEnd(call.position, end);
-    let position = call.position;
+    const limit = failure === null ? end : this.#shortEnd(start, end);
+    let position = start;
     for (const part of parts) {
       const room = Math.max(0, limit - position);
       const fitting = part.length <= room ? part : part.subarray(0, room);
@@ -234,29 +236,20 @@ export class SimulatedDisk {
     return reached === end ? end : Math.max(position, reached - reached % PAGE_BYTES);
   }
 
-  #writeFailure(write: { path: string; bytes: number }): FileError | null {
-    const { path, bytes } = write;
+  #writeFailure(path: string, bytes: number): FileError | null {
     if (this.faults.writeErrorChance > 0 && this.#prng.chance(this.faults.writeErrorChance)) {
       return new FileError("EIO", path, `Cannot write "${path}": input or output error`);
     }
-    const full = this.faults.capacityBytes !== Infinity && bytes > 0 &&
-      this.usedBytes + bytes > this.faults.capacityBytes;
-    return full ? new FileError("ENOSPC", path, `Cannot write "${path}": the disk is full`) : null;
+    if (this.#hasSpace(bytes)) return null;
+    return new FileError("ENOSPC", path, `Cannot write "${path}": the disk is full`);
   }
 
-  #checkSpace(path: string, bytes: number): void {
-    if (this.faults.capacityBytes === Infinity || bytes <= 0) return;
-    if (this.usedBytes + bytes <= this.faults.capacityBytes) return;
-    throw new FileError("ENOSPC", path, `Cannot extend "${path}": the disk is full`);
+  #hasSpace(bytes: number): boolean {
+    const { capacityBytes } = this.faults;
+    return capacityBytes === Infinity || bytes <= 0 || this.usedBytes + bytes <= capacityBytes;
   }
 
-  #sync(call: {
-    owner: SimulatedProcess;
-    inode: SimulatedInode;
-    path: string;
-    done: (error: Error | null) => void;
-  }): void {
-    const { owner, inode, path, done } = call;
+  #sync({ owner, inode, path }: OpenFile, done: (error: Error | null) => void): void {
     if (!owner.alive) return;
     const verdict = this.#enter({ owner, kind: "sync", path });
     if (verdict === "crash-before") return;
@@ -278,14 +271,7 @@ export class SimulatedDisk {
     }, this.#waitMs(this.faults.syncLatency));
   }
 
-  #read(call: {
-    owner: SimulatedProcess;
-    inode: SimulatedInode;
-    path: string;
-    target: Uint8Array;
-    position: number;
-  }): Promise<number> {
-    const { owner, inode, path, target, position } = call;
+  #read({ owner, inode, path }: OpenFile, target: Uint8Array, position: number): Promise<number> {
     const latency = this.faults.readLatency;
     const effect = () => {
       if (this.faults.readErrorChance > 0 && this.#prng.chance(this.faults.readErrorChance)) {

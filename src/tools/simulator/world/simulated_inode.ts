@@ -28,9 +28,15 @@ const ZERO_PAGE_CHECKSUM = crc32(new Uint8Array(PAGE_BYTES));
 /** A page that is all zero is absent. */
 type Pages = Map<number, Uint8Array>;
 
+/** The changed sectors of a page, and its new content. Null stands for a page of zeros. */
+interface PageChange {
+  readonly mask: number;
+  readonly bytes: Uint8Array | null;
+}
+
 /** What one sync covers: the pages as they were when it was called. */
 export interface SyncBatch {
-  readonly pages: ReadonlyMap<number, { readonly mask: number; readonly bytes: Uint8Array | null }>;
+  readonly pages: ReadonlyMap<number, PageChange>;
   readonly sizeBytes: number;
 }
 
@@ -85,7 +91,7 @@ export class SimulatedInode {
       if (!skip) {
         const isWhole = at === position && pageEnd === end;
         const part = isWhole ? bytes : bytes.subarray(at - position, pageEnd - position);
-        this.#writePage({ page, at, bytes: part });
+        this.#writePage(page, at, part);
       }
       at = pageEnd;
     }
@@ -123,7 +129,7 @@ export class SimulatedInode {
       }
       const tail = firstPage * PAGE_BYTES - sizeBytes;
       if (tail > 0 && this.#visible.has(firstPage - 1)) {
-        this.#writePage({ page: firstPage - 1, at: sizeBytes, bytes: new Uint8Array(tail) });
+        this.#writePage(firstPage - 1, sizeBytes, new Uint8Array(tail));
       }
     }
     this.#sizeBytes = sizeBytes;
@@ -144,7 +150,7 @@ export class SimulatedInode {
         const whole = change.mask === ALL_SECTORS || !this.#forsaken.has(page);
         if (change.mask === ALL_SECTORS) this.#forsaken.delete(page);
         if (whole) this.#replaceDurable(page, change.bytes);
-        else mergePage(this.#durable, { page, ...change });
+        else mergePage(this.#durable, page, change);
       }
       this.#durableSizeBytes = done.sizeBytes;
     }
@@ -160,7 +166,7 @@ export class SimulatedInode {
         let clean = mask & ~(this.#dirty.get(page) ?? 0);
         for (const later of this.#batches) clean &= ~(later.pages.get(page)?.mask ?? 0);
         if (!fromMemory || clean === 0 || page * PAGE_BYTES >= this.#sizeBytes) continue;
-        mergePage(this.#visible, { page, mask: clean, bytes: this.#durable.get(page) ?? null });
+        mergePage(this.#visible, page, { mask: clean, bytes: this.#durable.get(page) ?? null });
       }
       // The size is metadata: the journal writes it all the same.
       this.#durableSizeBytes = failed.sizeBytes;
@@ -174,7 +180,7 @@ export class SimulatedInode {
       if (chosen === 0) continue;
       const change = { mask: chosen, bytes: this.#visible.get(page) ?? null };
       const own = this.#isForked ? undefined : this.#durable.get(page);
-      if (own === undefined) mergePage(this.#durable, { page, ...change });
+      if (own === undefined) mergePage(this.#durable, page, change);
       else copySectors(own, change);
     }
   }
@@ -193,7 +199,7 @@ export class SimulatedInode {
           if (loss.keepsSector((changed & bit) !== 0)) kept |= bit;
         }
         if ((kept & changed) === 0) continue;
-        mergePage(this.#durable, { page, mask: kept & changed, bytes });
+        mergePage(this.#durable, page, { mask: kept & changed, bytes });
       }
     }
     this.#visible = new Map(this.#durable);
@@ -269,15 +275,14 @@ export class SimulatedInode {
   }
 
   #dirtyPages(): SyncBatch["pages"] {
-    const pages = new Map<number, { mask: number; bytes: Uint8Array | null }>();
+    const pages = new Map<number, PageChange>();
     for (const [page, mask] of this.#dirty) {
       pages.set(page, { mask, bytes: this.#visible.get(page) ?? null });
     }
     return pages;
   }
 
-  #writePage(change: { page: number; at: number; bytes: Uint8Array }): void {
-    const { page, at, bytes } = change;
+  #writePage(page: number, at: number, bytes: Uint8Array): void {
     let target = this.#visible.get(page);
     const owned = this.#dirty.get(page);
     if (target === undefined) {
@@ -328,10 +333,7 @@ export class SimulatedInode {
 }
 
 /** Those of the sectors in the mask that are not on the disk as they were written. */
-function changedSectors(
-  durable: Uint8Array | null,
-  change: { readonly mask: number; readonly bytes: Uint8Array | null },
-): number {
+function changedSectors(durable: Uint8Array | null, change: PageChange): number {
   let changed = 0;
   for (let sector = 0; sector < SECTORS_PER_PAGE; sector++) {
     if ((change.mask & (1 << sector)) === 0) continue;
@@ -359,19 +361,13 @@ function pageChecksum(bytes: Uint8Array | null): number {
 }
 
 /** Replaces some sectors of a page; `bytes` null stands for zeros. */
-function mergePage(
-  pages: Pages,
-  change: { page: number; mask: number; bytes: Uint8Array | null },
-): void {
-  const merged = pages.get(change.page)?.slice() ?? new Uint8Array(PAGE_BYTES);
+function mergePage(pages: Pages, page: number, change: PageChange): void {
+  const merged = pages.get(page)?.slice() ?? new Uint8Array(PAGE_BYTES);
   copySectors(merged, change);
-  pages.set(change.page, merged);
+  pages.set(page, merged);
 }
 
-function copySectors(
-  target: Uint8Array,
-  { mask, bytes }: { readonly mask: number; readonly bytes: Uint8Array | null },
-): void {
+function copySectors(target: Uint8Array, { mask, bytes }: PageChange): void {
   for (let sector = 0; sector < SECTORS_PER_PAGE; sector++) {
     if ((mask & (1 << sector)) === 0) continue;
     const start = sector * SECTOR_BYTES;

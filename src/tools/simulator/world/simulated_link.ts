@@ -31,10 +31,7 @@ export interface SimulatedLinkOptions {
 
 /** One direction between two hosts. */
 export class SimulatedLink {
-  readonly #scheduler: SimulatedScheduler;
-  readonly #prng: Prng;
-  readonly #faults: NetworkFaults;
-  readonly #loopback: boolean;
+  readonly #options: SimulatedLinkOptions;
   #held: Packet[] = [];
   #cut = false;
   #stalledUntilMs = 0;
@@ -46,10 +43,7 @@ export class SimulatedLink {
 
   /** Creates a whole link. */
   constructor(options: SimulatedLinkOptions) {
-    this.#scheduler = options.scheduler;
-    this.#prng = options.prng;
-    this.#faults = options.faults;
-    this.#loopback = options.loopback;
+    this.#options = options;
   }
 
   /** Whether nothing passes. */
@@ -59,7 +53,7 @@ export class SimulatedLink {
 
   /** Lets nothing pass from now on; what is on its way and not yet there is held too. */
   cut(): void {
-    assert(!this.#loopback, "the link of a host to itself is never cut");
+    assert(!this.#options.loopback, "the link of a host to itself is never cut");
     this.#cut = true;
   }
 
@@ -69,40 +63,38 @@ export class SimulatedLink {
     const held = this.#held;
     this.#held = [];
     for (const packet of held) {
-      this.#send(packet, drawLatencyMs(this.#prng, this.#faults.retransmitLatency));
+      this.#send(packet, drawLatencyMs(this.#options.prng, this.#options.faults.retransmitLatency));
     }
   }
 
   /** Delays everything that is sent from now on until `durationMs` have passed. */
   stall(durationMs: number): void {
     assert(durationMs >= 0, () => `durationMs ${durationMs} is not negative`);
-    this.#stalledUntilMs = Math.max(this.#stalledUntilMs, this.#scheduler.nowMs + durationMs);
+    const { nowMs } = this.#options.scheduler;
+    this.#stalledUntilMs = Math.max(this.#stalledUntilMs, nowMs + durationMs);
   }
 
   /** When a packet of so many bytes that leaves now arrives, if nothing happens to the wire. */
   drawArrivalMs(bytes = 0): number {
-    const latency = this.#loopback
-      ? this.#faults.loopbackLatency
-      : this.latency ?? this.#faults.latency;
-    let leavesMs = Math.max(this.#scheduler.nowMs, this.#stalledUntilMs);
+    const { scheduler, prng, faults, loopback } = this.#options;
+    const latency = loopback ? faults.loopbackLatency : this.latency ?? faults.latency;
+    let leavesMs = Math.max(scheduler.nowMs, this.#stalledUntilMs);
     if (this.bytesPerMs !== Infinity) {
       leavesMs = Math.max(leavesMs, this.#busyUntilMs) + wholeSteps(bytes / this.bytesPerMs);
       this.#busyUntilMs = leavesMs;
     }
-    return leavesMs + drawLatencyMs(this.#prng, latency);
+    return leavesMs + drawLatencyMs(prng, latency);
   }
 
   /** Sends a packet; `arrivalMs` is a draw of {@linkcode drawArrivalMs}, or later. */
   send(packet: Packet, arrivalMs: number = this.drawArrivalMs()): void {
-    assert(
-      arrivalMs >= this.#scheduler.nowMs,
-      () => `arrival at ${arrivalMs} ms is not in the past`,
-    );
-    this.#send(packet, arrivalMs - this.#scheduler.nowMs);
+    const { nowMs } = this.#options.scheduler;
+    assert(arrivalMs >= nowMs, () => `arrival at ${arrivalMs} ms is not in the past`);
+    this.#send(packet, arrivalMs - nowMs);
   }
 
   #send(packet: Packet, delayMs: number): void {
-    this.#scheduler.schedule(() => {
+    this.#options.scheduler.schedule(() => {
       if (!this.#cut) packet.arrive();
       else if (packet.hold()) this.#held.push(packet);
     }, delayMs);

@@ -128,8 +128,8 @@ export class SimulatedNetwork {
       }
     });
     return {
-      listen: (options) => this.#listen({ host, owner, options }),
-      connect: (options) => this.#connect({ host, owner, options }),
+      listen: (options) => this.#listen(host, owner, options),
+      connect: (options) => this.#connect(host, owner, options),
     };
   }
 
@@ -172,17 +172,14 @@ export class SimulatedNetwork {
    * lost. With `halfOpen` only one side learns of it, the other when it writes.
    */
   reset(options: { hosts?: readonly string[]; halfOpen?: boolean } = {}): number {
-    let count = 0;
-    for (const [dialed, accepted] of this.#liveConnections()) {
-      const ends = [dialed.hostName, accepted.hostName];
-      if (options.hosts?.every((host) => ends.includes(host)) === false) continue;
+    const connections = this.#connectionsOf(options.hosts);
+    for (const [dialed, accepted] of connections) {
       const silent = options.halfOpen === true ? this.#prng.pick([dialed, accepted]) : null;
       for (const side of [dialed, accepted]) {
         side.sever(side === silent ? null : drawLatencyMs(this.#prng, this.faults.latency));
       }
-      count++;
     }
-    return count;
+    return connections.length;
   }
 
   /**
@@ -191,17 +188,14 @@ export class SimulatedNetwork {
    * way first; the other way lasts until TCP misses the acknowledgements.
    */
   forget(options: { hosts?: readonly string[] } = {}): number {
-    let count = 0;
-    for (const [dialed, accepted] of this.#liveConnections()) {
-      const ends = [dialed.hostName, accepted.hostName];
-      if (options.hosts?.every((host) => ends.includes(host)) === false) continue;
+    const connections = this.#connectionsOf(options.hosts);
+    for (const [dialed, accepted] of connections) {
       const [first, second] = this.#prng.chance(0.5) ? [dialed, accepted] : [accepted, dialed];
       first.cutOff();
       if (this.#prng.chance(0.5)) second.cutOff();
       else this.#scheduler.schedule(() => second.cutOff(), this.#prng.range(1, ONE_WAY_MS_MAX));
-      count++;
     }
-    return count;
+    return connections.length;
   }
 
   /** How many connections at least one side believes in. */
@@ -216,6 +210,13 @@ export class SimulatedNetwork {
     return [...this.#connections];
   }
 
+  /** Returns the live connections that have each of `hosts` at one of their ends. */
+  #connectionsOf(hosts: readonly string[] = []): [SimulatedStream, SimulatedStream][] {
+    return this.#liveConnections().filter((ends) =>
+      hosts.every((host) => ends.some(({ hostName }) => hostName === host))
+    );
+  }
+
   #select(selection: LinkSelection): SimulatedLink[] {
     const links: SimulatedLink[] = [];
     for (const from of selection.from) {
@@ -228,10 +229,7 @@ export class SimulatedNetwork {
     return links;
   }
 
-  #listen(
-    call: { host: Host; owner: SimulatedProcess; options: ListenOptions },
-  ): Promise<Listener> {
-    const { host, owner, options } = call;
+  #listen(host: Host, owner: SimulatedProcess, options: ListenOptions): Promise<Listener> {
     return new Promise((resolve, reject) => {
       const fail = (code: string) => {
         const message = `Cannot listen on "${options.host}:${options.port}": ${code}`;
@@ -245,14 +243,13 @@ export class SimulatedNetwork {
         const port = options.port === 0 ? host.freePort() : options.port;
         const open: OpenPort = { owner, options };
         host.ports.set(port, open);
-        const close = () => this.#closeListener({ host, port, open });
+        const close = () => this.#closeListener(host, port, open);
         resolve({ port, openFilesMax: this.openFilesMax, close });
       }, 0);
     });
   }
 
-  #closeListener(listener: { host: Host; port: number; open: OpenPort }): Promise<void> {
-    const { host, port, open } = listener;
+  #closeListener(host: Host, port: number, open: OpenPort): Promise<void> {
     return new Promise((resolve) => {
       if (!open.owner.alive) return;
       if (host.ports.get(port) === open) host.ports.delete(port);
@@ -261,10 +258,7 @@ export class SimulatedNetwork {
   }
 
   /** Dials: SYN goes out, and SYN-ACK or a refusal comes back, or nothing in time. */
-  #connect(
-    call: { host: Host; owner: SimulatedProcess; options: ConnectOptions },
-  ): Promise<ByteStream> {
-    const { host, owner, options } = call;
+  #connect(host: Host, owner: SimulatedProcess, options: ConnectOptions): Promise<ByteStream> {
     assert(options.timeoutMs > 0, () => `timeoutMs ${options.timeoutMs} is positive`);
     return new Promise((resolve, reject) => {
       if (!owner.alive) return;

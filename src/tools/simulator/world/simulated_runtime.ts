@@ -78,7 +78,7 @@ export class SimulatedMachine {
     this.disk = new SimulatedDisk({
       scheduler: world.scheduler,
       prng: this.#prng.fork("disk"),
-      ...(options.disk === undefined ? {} : { faults: options.disk }),
+      faults: options.disk ?? {},
     });
   }
 
@@ -142,7 +142,7 @@ export class SimulatedWorld {
     this.network = new SimulatedNetwork({
       scheduler: this.scheduler,
       prng: this.prng.fork("network"),
-      ...(options.network === undefined ? {} : { faults: options.network }),
+      faults: options.network ?? {},
     });
   }
 
@@ -154,11 +154,7 @@ export class SimulatedWorld {
   /** Adds a machine that runs nothing yet. */
   addMachine(name: string, disk?: Partial<DiskFaults>): SimulatedMachine {
     assert(!this.#machines.has(name), () => `machine "${name}" is new`);
-    const machine = new SimulatedMachine({
-      world: this,
-      name,
-      ...(disk === undefined ? {} : { disk }),
-    });
+    const machine = new SimulatedMachine({ world: this, name, disk: disk ?? {} });
     this.#machines.set(name, machine);
     return machine;
   }
