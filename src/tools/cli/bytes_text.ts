@@ -18,6 +18,11 @@ export function toBytes(text: string): Uint8Array {
   return unescapeBytes(text);
 }
 
+/** Whether `bytes` begins with `prefix`. */
+export function startsWithBytes(bytes: Uint8Array, prefix: Uint8Array): boolean {
+  return prefix.every((byte, position) => bytes[position] === byte);
+}
+
 /** The bytes of base64; throws a {@linkcode UsageError} where it is none. */
 export function fromBase64(text: string): Uint8Array {
   // Some programs break it into lines.

@@ -11,7 +11,7 @@ import type { ProposeOptions, QueryOptions } from "../../client/raft_client.ts";
 import { integer, optional, type Setting, text } from "../../core/config/settings.ts";
 import { RaftError } from "../../base/errors.ts";
 import { requestIdFromText } from "../../core/state_machine/exactly_once/command_id.ts";
-import type { KvCondition } from "../../core/wire/messages/kv_messages.ts";
+import type { KvCondition, KvLifetime } from "../../core/wire/messages/kv_messages.ts";
 import { printable, toBytes } from "./bytes_text.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
@@ -35,6 +35,12 @@ export function revisionSetting(): Setting<number | undefined> {
     summary: "Read the data as of this past revision. See raft history",
     min: 1,
   }));
+}
+
+/** The lifetime option of a put: a TTL, a lease, or none. */
+export function lifetimeFields(ttlMs?: number, leaseId?: number): { lifetime?: KvLifetime } {
+  if (ttlMs !== undefined) return { lifetime: { type: "ttl", ttlMs } };
+  return leaseId === undefined ? {} : { lifetime: { type: "lease", leaseId } };
 }
 
 /** How a command that writes is sent. */

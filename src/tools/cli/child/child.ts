@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { HostProcess, NamedProcess, SignalName } from "../../../base/runtime/process.ts";
+import type { HostProcess, ProcessGroup, SignalName } from "../../../base/runtime/process.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
 
 /** How to start a {@linkcode Child}. */
@@ -14,23 +14,6 @@ export interface ChildOptions {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** What it reads: the standard input of this process, or these bytes and then the end. */
   readonly input: "inherit" | Uint8Array;
-}
-
-/** A running program. */
-export interface Child {
-  /**
-   * How it ended, as a shell would say it: its own code, 126 where it cannot be executed, 127 where
-   * there is no such program, 128+N where signal N has ended it. Never rejects.
-   */
-  readonly ended: Promise<number>;
-  /** Names it with all that it has started; empty where it was never started. */
-  readonly group: string;
-  /** Whether anybody is left in its group, also after it has ended itself. */
-  isAlive(): boolean;
-  /** Sends a signal to all in its group. */
-  signal(name: SignalName): void;
-  /** Those in its group that take no signal, as they run as another user. */
-  outOfReach(): readonly NamedProcess[];
 }
 
 const NOT_EXECUTABLE = 126;
@@ -52,7 +35,7 @@ const FROM_TERMINAL = ["SIGINT", "SIGQUIT", "SIGWINCH", "SIGCONT"] as const;
  */
 export function forwardSignals(
   host: HostProcess,
-  send: Child["signal"],
+  send: ProcessGroup["signal"],
   isAtTerminal: boolean,
 ): () => void {
   const releases = FORWARDED.map((name) => host.onSignal(name, () => send(name)));
@@ -73,8 +56,11 @@ export function forwardSignals(
 /**
  * Starts a program. While it runs, it gets the signals that this process gets; on a terminal Ctrl-C
  * and Ctrl-Z do what they always do.
+ *
+ * `ended` never rejects. It resolves to 126 if the program cannot be executed, and to 127 if the
+ * program does not exist, as in a shell.
  */
-export function startChild(host: HostProcess, options: ChildOptions): Child {
+export function startChild(host: HostProcess, options: ChildOptions): ProcessGroup {
   // Before it runs: a signal that ends this process alone would leave it behind.
   const isAtTerminal = options.input === "inherit" && host.isAtTerminal;
   const release = forwardSignals(host, (name) => group.signal(name), isAtTerminal);
@@ -86,7 +72,7 @@ export function startChild(host: HostProcess, options: ChildOptions): Child {
   }).finally(release);
   return {
     ended,
-    group: group.id,
+    id: group.id,
     isAlive: () => group.isAlive(),
     signal: (name) => group.signal(name),
     outOfReach: () => group.outOfReach(),

@@ -7,12 +7,13 @@ import type {
   HostProcess,
   NamedProcess,
   PartnerLine,
+  ProcessGroup,
   SignalName,
 } from "../../../base/runtime/process.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 import { SystemClock } from "../../../base/runtime/system_clock.ts";
 import { printable, toBytes } from "../bytes_text.ts";
-import { type Child, ENDING_SIGNALS, startChild } from "./child.ts";
+import { ENDING_SIGNALS, startChild } from "./child.ts";
 import {
   type LeaseMessage,
   readMessages,
@@ -48,7 +49,7 @@ class GuardPartner {
   readonly #line: PartnerLine;
   readonly #clock: Clock;
   #lease: LeaseMessage = { type: "lease", ttlMs: 0, endsAtMs: 0 };
-  #child: Child | null = null;
+  #child: ProcessGroup | null = null;
   #what = "";
   #startedAtMs = 0;
   /** When to look next who runs as another user. */
@@ -102,7 +103,7 @@ class GuardPartner {
     this.#what = what;
     this.#startedAtMs = this.#host.nowMs();
     this.#reachAtMs = this.#startedAtMs + REACH_FIRST_MS;
-    sendMessage(this.#line, { type: "started", group: child.group });
+    sendMessage(this.#line, { type: "started", group: child.id });
     this.#look();
     const code = await child.ended;
     this.#endedAtMs = this.#host.nowMs();

@@ -12,7 +12,7 @@ import type { CommandContext, CommandResult } from "../command.ts";
 import { denialAdviceFor } from "../errors/denial_advice.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { onStopSignals } from "../terminal.ts";
-import { startGuardedChild } from "./guarded_child.ts";
+import { type GuardedChildOptions, startGuardedChild } from "./guarded_child.ts";
 
 /** What hangs on a lease. */
 export interface Held {
@@ -22,12 +22,7 @@ export interface Held {
 }
 
 /** The program behind `--`. */
-export interface Program {
-  /** It and its arguments. */
-  readonly command: readonly string[];
-  /** What is added to the environment of this process. */
-  readonly environment: Readonly<Record<string, string>>;
-}
+export type Program = Pick<GuardedChildOptions, "command" | "environment">;
 
 /** Whether it is gone already, and not only out of reach. */
 function isGone({ lost }: KeptLease): boolean {

@@ -35,6 +35,7 @@ import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import {
   explainCondition,
   explainLease,
+  lifetimeFields,
   prefixHint,
   readOptions,
   requestIdSetting,
@@ -156,8 +157,7 @@ function lifetimeOf({ ttl, lease }: PutOptions): { readonly lifetime?: KvLifetim
       ],
     });
   }
-  if (ttl !== undefined) return { lifetime: { type: "ttl", ttlMs: ttl } };
-  return lease === undefined ? {} : { lifetime: { type: "lease", leaseId: lease } };
+  return lifetimeFields(ttl, lease);
 }
 
 /** `raft put KEY VALUE` */

@@ -32,6 +32,7 @@ import { givenRevisions } from "../../../server/backup/given_revisions.ts";
 import type { JsonObject } from "../format/json.ts";
 import { type Progress, withProgress } from "../output/progress_bar.ts";
 import { alignColumns } from "../format/style.ts";
+import { aboveSetting } from "./snapshot/restored_result.ts";
 
 /** Reads one directory after the other. */
 async function readAll(context: CommandContext, paths: readonly string[]): Promise<Survivor[]> {
@@ -331,11 +332,7 @@ export const recoverApply = declareCommand({
       placeholder: "CLUSTER",
       summary: "The old cluster's id (from raft recover plan) or its name",
     })),
-    above: optional(integer({
-      placeholder: "REVISION",
-      summary: "Start new revisions above this number, such as the last revision that clients saw",
-      min: 0,
-    })),
+    above: aboveSetting,
   }),
   async run(context, { options: { data, id, confirm, above } }) {
     const runtime = await context.runtime();

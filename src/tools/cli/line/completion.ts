@@ -306,14 +306,8 @@ function fishScript(nodes: readonly Node[]): string {
  */
 export function completionScript(shell: CompletionShell, commands: readonly Command[]): string {
   const nodes = nodesOf(commands);
-  switch (shell) {
-    case "bash":
-      return bashScript(nodes);
-    case "zsh":
-      return zshScript(nodes);
-    case "fish":
-      return fishScript(nodes);
-  }
+  const scripts = { bash: bashScript, zsh: zshScript, fish: fishScript };
+  return scripts[shell](nodes);
 }
 
 /** Finds keys that begin with a text. */

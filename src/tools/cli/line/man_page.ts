@@ -59,17 +59,13 @@ function comparisonPart({ title, rows }: CommandComparison): string {
   return `.SS "${plain(title)}"\n${items.join("")}`;
 }
 
-function argumentItem(field: SettingField): string {
-  return item(placeholderOf(field), flagText(field));
-}
-
 function commandPart(command: Command): string {
   const examples = Object.entries(command.examples)
     .map(([line, what]) => `${plain(line)}\n${plain(`    # ${what}`)}\n`);
   return [
     `.SS "${plain(usageLine(command)).replaceAll('"', '""')}"\n`,
     `${plain(`${command.summary}.`)}\n.PP\n${paragraphs(command.description)}\n`,
-    ...fieldsOf(command.arguments).map(argumentItem),
+    ...fieldsOf(command.arguments).map((field) => item(placeholderOf(field), flagText(field))),
     ...flagSections(command).map(flagPart),
     `.PP\n.nf\n${examples.join("")}.fi\n`,
   ].join("");

@@ -39,6 +39,7 @@ import type { JsonObject } from "../../format/json.ts";
 import { interruptible, onStopSignals } from "../../terminal.ts";
 import { explainSilence, placeArgument } from "./backup_arguments.ts";
 import { openPlace } from "./named_place.ts";
+import { alignColumns } from "../../format/style.ts";
 
 /** Where backups go, and which stay. */
 interface Target {
@@ -277,12 +278,6 @@ export const backupLs = declareCommand({
       stateOf(one),
       one.file,
     ]);
-    const lines = [columns.map((column) => column.toUpperCase()), ...rows];
-    const widths = columns.map((_, at) =>
-      lines.reduce((w, row) => Math.max(w, row[at]!.length), 0)
-    );
-    const lineOf = (row: readonly string[]): string =>
-      row.map((cell, at) => cell.padEnd(widths[at]!)).join("  ").trimEnd();
     const whose = cluster === undefined ? "" : ` of cluster "${cluster}"`;
     return {
       document: {
@@ -295,7 +290,7 @@ export const backupLs = declareCommand({
       },
       text: rows.length === 0
         ? `no backups${whose} at ${place.name}`
-        : lines.map(lineOf).join("\n"),
+        : alignColumns([columns.map((column) => column.toUpperCase()), ...rows]),
       table: { columns, rows },
     };
   },
@@ -315,10 +310,7 @@ export const backupRetire = declareCommand({
       "make --restore latest skip this cluster id; raft backup ls shows the ids",
   },
   arguments: settings({
-    place: text({
-      placeholder: "DIR|URL",
-      summary: "An existing directory, or s3://BUCKET/PREFIX",
-    }),
+    ...placeArgument.shape,
     clusterId: text({
       placeholder: "CLUSTER_ID",
       summary: "The id of the cluster whose backups " +

@@ -19,7 +19,7 @@ import { NotFoundError } from "../../../../base/errors.ts";
 import { type CommandResult, declareCommand } from "../../command.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { withProgress } from "../../output/progress_bar.ts";
-import { restoredResult } from "../snapshot/restored_result.ts";
+import { aboveSetting, restoredResult } from "../snapshot/restored_result.ts";
 import { explainSilence, placeArgument } from "./backup_arguments.ts";
 import { openPlace } from "./named_place.ts";
 
@@ -50,11 +50,7 @@ export const backupRestore = declareCommand({
     })),
     data: text({ placeholder: "DIR", summary: "The data directory to create" }),
     id: integer({ placeholder: "N", summary: "The id of the node", min: 1 }),
-    above: optional(integer({
-      placeholder: "REVISION",
-      summary: "Start new revisions above this number, such as the last revision that clients saw",
-      min: 0,
-    })),
+    above: aboveSetting,
     ...storeSettings,
   }),
   async run(context, { arguments: { place: named }, options: values }) {

@@ -144,8 +144,9 @@ function wayBack(
   const them = count === 1 ? "it" : "them";
   // An earlier attempt has deleted them, and may have saved a file.
   if (duplicate) {
+    const listing = typedAgain(context, ["undelete", flagWithValue("--prefix", prefix)]);
     return {
-      lines: [`to restore ${them}, find the deletion with: ${listing(context, prefix)}`],
+      lines: [`to restore ${them}, find the deletion with: ${listing}`],
       fields: {},
     };
   }
@@ -166,10 +167,6 @@ function wayBack(
   const kept = `too large for the history: saved ${them} to ${file}, which is kept for ` +
     `${DELETED_FILE_DAYS} days`;
   return { lines: [kept + lack, `to restore ${them}: ${undo}`], fields: { undo, file } };
-}
-
-function listing(context: CommandContext, prefix: Uint8Array): string {
-  return typedAgain(context, ["undelete", flagWithValue("--prefix", prefix)]);
 }
 
 async function deletePrefix(

@@ -7,7 +7,7 @@
 import { counted } from "../../../../base/counted.ts";
 import { RefusedError } from "../../../../base/errors.ts";
 import type { Index } from "../../../../base/types.ts";
-import { keyFields, printable } from "../../bytes_text.ts";
+import { keyFields, printable, startsWithBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
 import type { JsonObject } from "../../format/json.ts";
@@ -46,10 +46,6 @@ export function undeleteCommand(
 /** A file that `raft del` saved. */
 type SavedFile = { readonly file: string; readonly savedAt: string; readonly undo: string };
 
-function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
-  return prefix.every((byte, position) => bytes[position] === byte);
-}
-
 /** The complete files of this cluster that can contain the selected keys, the latest first. */
 async function savedFiles(context: CommandContext, keys: MeantKeys): Promise<SavedFile[]> {
   const clusterId = await clusterIdOf(context);
@@ -58,8 +54,8 @@ async function savedFiles(context: CommandContext, keys: MeantKeys): Promise<Sav
     if (isPartial) continue;
     const origin = await readOrigin(context, path).catch(() => null);
     if (origin?.clusterId !== clusterId) continue;
-    const isWholeFile = keys.isPrefix && startsWith(origin.prefix, keys.key);
-    if (!isWholeFile && !startsWith(keys.key, origin.prefix)) continue;
+    const isWholeFile = keys.isPrefix && startsWithBytes(origin.prefix, keys.key);
+    if (!isWholeFile && !startsWithBytes(keys.key, origin.prefix)) continue;
     const undo = isWholeFile
       ? undoOfFile(context, path)
       : undeleteCommand(context, { keys, flags: [flagWithValue("--file", path)] });

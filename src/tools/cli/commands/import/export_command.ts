@@ -13,7 +13,7 @@ import {
 import { readBackup, verifyBackup } from "../../../../core/storage/snapshots/snapshot_file.ts";
 import { keyDocument } from "./key_line.ts";
 import { verifySnapshot } from "../../../../server/backup/verified_state.ts";
-import { toBytes } from "../../bytes_text.ts";
+import { startsWithBytes, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
 import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
@@ -31,10 +31,6 @@ interface Exported {
   readonly origin: string;
 }
 
-function hasPrefix(key: Uint8Array, prefix: Uint8Array): boolean {
-  return key.length >= prefix.length && prefix.every((byte, at) => key[at] === byte);
-}
-
 /** Prints the keys with the prefix, and counts them; null once nobody reads any more. */
 async function print(
   context: CommandContext,
@@ -45,7 +41,7 @@ async function print(
   let keys = 0;
   for await (const items of batches) {
     for (const item of items) {
-      if (!hasPrefix(item.key, prefix)) continue;
+      if (!startsWithBytes(item.key, prefix)) continue;
       const document = (): JsonObject => keyDocument(item);
       sink.add({ document, line: () => JSON.stringify(document()) });
       keys += 1;

@@ -4,19 +4,11 @@
  * @module
  */
 import { observeElection } from "../../../../client/recipes/election.ts";
-import {
-  data,
-  duration,
-  optional,
-  program,
-  settings,
-  text,
-} from "../../../../core/config/settings.ts";
+import { data, optional, program, settings, text } from "../../../../core/config/settings.ts";
 import { AbortedError } from "../../../../base/errors.ts";
-import { TTL_MS_MAX } from "../../../../base/limits.ts";
 import { printable } from "../../bytes_text.ts";
 import { declareCommand } from "../../command.ts";
-import { describeHost, holdLock, placeFields, waitSetting } from "./held_lock.ts";
+import { describeHost, holdLock, placeFields, ttlSetting, waitSetting } from "./held_lock.ts";
 import { readOptions } from "../../key_value_requests.ts";
 import { onTimeOver } from "../../output/repeated_view.ts";
 import { onStopSignals } from "../../terminal.ts";
@@ -56,12 +48,7 @@ export const elect = declareCommand({
       summary: "The value to publish while elected",
       defaultNote: "host, process id and time",
     })),
-    ttl: duration({
-      summary: "How soon another candidate takes over if this one fails",
-      min: 1_000,
-      max: TTL_MS_MAX,
-      defaultText: "10s",
-    }),
+    ttl: ttlSetting("How soon another candidate takes over if this one fails"),
     wait: waitSetting(),
   }),
   run(context, { arguments: { name, command }, options: { value, ttl, wait } }) {

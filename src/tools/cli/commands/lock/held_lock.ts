@@ -24,6 +24,7 @@ import { reportError } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { interruptible } from "../../terminal.ts";
+import { TTL_MS_MAX } from "../../../../base/limits.ts";
 
 /** A lock that a command wants. */
 export interface WantedLock {
@@ -47,6 +48,11 @@ export function waitSetting(): Setting<number | undefined> {
     summary: "Maximum time to wait, including for unreachable nodes",
     defaultNote: "no limit for the lock, and --timeout for finding a leader",
   }));
+}
+
+/** The `--ttl` flag of the commands that hold a lock. */
+export function ttlSetting(summary: string): Setting<number> {
+  return duration({ summary, min: 1_000, max: TTL_MS_MAX, defaultText: "10s" });
 }
 
 /** Throws what was thrown before a place in the queue was got; says how to wait for a leader. */

@@ -4,22 +4,21 @@
  * @module
  */
 import { breakLock, type LockPlace, lockPlaces } from "../../../../client/recipes/lock.ts";
-import {
-  duration,
-  optional,
-  program,
-  settings,
-  text,
-  toggle,
-} from "../../../../core/config/settings.ts";
+import { optional, program, settings, text, toggle } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { TTL_MS_MAX } from "../../../../base/limits.ts";
 import { toText } from "../../../../base/runtime/escaped_text.ts";
 import { printable, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
-import { describeHost, holdLock, placeFields, placeText, waitSetting } from "./held_lock.ts";
+import {
+  describeHost,
+  holdLock,
+  placeFields,
+  placeText,
+  ttlSetting,
+  waitSetting,
+} from "./held_lock.ts";
 import { readOptions } from "../../key_value_requests.ts";
 
 /** How long a holder may take to end its work when its lock is broken, in milliseconds. */
@@ -65,12 +64,7 @@ export const lock = declareCommand({
     command: program({ summary: "The command to run while the lock is held" }),
   }),
   options: settings({
-    ttl: duration({
-      summary: "How long the lock stays held after its holder fails",
-      min: 1_000,
-      max: TTL_MS_MAX,
-      defaultText: "10s",
-    }),
+    ttl: ttlSetting("How long the lock stays held after its holder fails"),
     wait: waitSetting(),
     try: toggle({ summary: "Do not wait if the lock is already held" }),
   }),

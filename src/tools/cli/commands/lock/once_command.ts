@@ -21,7 +21,6 @@ import {
 import { formatDuration } from "../../../../core/config/units.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { AbortedError } from "../../../../base/errors.ts";
-import { TTL_MS_MAX } from "../../../../base/limits.ts";
 import type { SignalName } from "../../../../base/runtime/process.ts";
 import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { shellWord, toBytes } from "../../bytes_text.ts";
@@ -35,6 +34,7 @@ import {
   explainNoLeader,
   holderText,
   lockVariables,
+  ttlSetting,
   waitSetting,
 } from "./held_lock.ts";
 import { signalExitCode } from "../../terminal.ts";
@@ -229,12 +229,7 @@ export const once = declareCommand({
       summary: "Retry a failed job at most this many times",
       min: 0,
     })),
-    ttl: duration({
-      summary: "How soon another machine restarts the job if this one fails",
-      min: 1_000,
-      max: TTL_MS_MAX,
-      defaultText: "10s",
-    }),
+    ttl: ttlSetting("How soon another machine restarts the job if this one fails"),
     wait: waitSetting(),
   }),
   run(context, { arguments: { name, command }, options: { within, ttl, retries = 0, wait } }) {

@@ -74,9 +74,10 @@ export function decodeEntry(entry: StoredEntry, options: DecodeOptions): Decoded
     }
     if (kind !== EntryKind.command || payload.length < COMMAND_ID_BYTES) return null;
     const bytes = payload.subarray(COMMAND_ID_BYTES);
-    return isSessionCommand(payload)
-      ? sessionCommand(payload, bytes, options)
-      : requestCommand(payload, bytes, options);
+    if (isSessionCommand(payload)) return sessionCommand(payload, bytes, options);
+    const requestId = formatRequestId(payload.slice(0, COMMAND_ID_BYTES));
+    const { document, text } = keyValueCommand(bytes, options);
+    return { document: { requestId, command: document }, text };
   } catch (error) {
     // Of another state machine, or of a newer program.
     if (error instanceof ProtocolError) return null;
@@ -123,12 +124,6 @@ export function configurationText(configuration: Configuration): string {
     ...(learners.length === 0 ? [] : [`learners ${list(learners)}`]),
     ...(configuration.witness === undefined ? [] : [`witness ${configuration.witness}`]),
   ].join("; ");
-}
-
-function requestCommand(payload: Uint8Array, bytes: Uint8Array, options: DecodeOptions): Decoded {
-  const requestId = formatRequestId(payload.slice(0, COMMAND_ID_BYTES));
-  const { document, text } = keyValueCommand(bytes, options);
-  return { document: { requestId, command: document }, text };
 }
 
 function sessionCommand(
@@ -243,11 +238,8 @@ function putFields(command: KvPut, isWhole: boolean): JsonObject {
     ...keyFields(key),
     ...cutValue(value, isWhole),
     ...conditionFields(condition, isWhole),
-    ...(lifetime === undefined
-      ? {}
-      : lifetime.type === "ttl"
-      ? { ttlMs: lifetime.ttlMs }
-      : { leaseId: lifetime.leaseId }),
+    ...(lifetime?.type === "ttl" ? { ttlMs: lifetime.ttlMs } : {}),
+    ...(lifetime?.type === "lease" ? { leaseId: lifetime.leaseId } : {}),
   };
 }
 

@@ -33,10 +33,7 @@ export const directoryArgument = settings({ directory: directoryText });
 
 /** Refuses a path at which there is no directory, or none of a node. */
 export async function requireDirectory(runtime: Runtime, path: string): Promise<void> {
-  let names: readonly string[];
-  try {
-    names = await runtime.files.readDirectory(path);
-  } catch (error) {
+  const names = await runtime.files.readDirectory(path).catch((error) => {
     if (!isMissing(error)) throw error;
     throw new CommandFailure(`Cannot find the data directory "${path}"`, {
       exit: ExitCode.notFound,
@@ -44,7 +41,7 @@ export async function requireDirectory(runtime: Runtime, path: string): Promise<
       fix: ["use the directory that was passed to raft start --data"],
       cause: error,
     });
-  }
+  });
   // One that has lost its identity alone is damaged, and can still be looked at.
   const hasData = names.includes("log") || names.includes("hard_state");
   const isNewcomer = names.includes(NEWCOMER_FILE) && !names.includes("identity");
@@ -63,22 +60,17 @@ export async function withLog<Result>(
   path: string,
   read: (view: LogView) => Promise<Result>,
 ): Promise<Result> {
-  const view = await openLogOf(await context.runtime(), path);
-  return await read(view).finally(() => view.close());
-}
-
-async function openLogOf(runtime: Runtime, path: string): Promise<LogView> {
+  const runtime = await context.runtime();
   await requireDirectory(runtime, path);
-  try {
-    return await LogView.open(runtime, path);
-  } catch (error) {
+  const view = await LogView.open(runtime, path).catch((error) => {
     if (!isMissing(error)) throw error;
     throw new CommandFailure(`Cannot find the log: the directory "${path}/log" does not exist`, {
       exit: ExitCode.badData,
       fix: [`check the data directory: raft log verify ${shellPath(path)}`],
       cause: error,
     });
-  }
+  });
+  return await read(view).finally(() => view.close());
 }
 
 /** A problem in a document. */

@@ -13,6 +13,7 @@ import { machineVersionOf, type NodeId } from "../../../../base/types.ts";
 import { shellPath } from "../../bytes_text.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { machineVersionText } from "../log/command_decoding.ts";
+import { integer, optional } from "../../../../core/config/settings.ts";
 
 /** The node that a restore has created. */
 interface RestoredNode extends RestoredDirectory {
@@ -21,6 +22,13 @@ interface RestoredNode extends RestoredDirectory {
   readonly clusterName: string;
   readonly hasCustomMachine: boolean;
 }
+
+/** The `--above` flag of the commands that create a new cluster from old data. */
+export const aboveSetting = optional(integer({
+  placeholder: "REVISION",
+  summary: "Start new revisions above this number, such as the last revision that clients saw",
+  min: 0,
+}));
 
 /** Describes the restored directory, and the commands that start the new cluster. */
 export async function restoredResult(

@@ -29,7 +29,7 @@ import {
   machineVersionText,
 } from "../log/command_decoding.ts";
 import { readContents, type SnapshotContents } from "../../../../server/backup/read_contents.ts";
-import { restoredResult } from "./restored_result.ts";
+import { aboveSetting, restoredResult } from "./restored_result.ts";
 import { readSnapshotFile, snapshotFields } from "./snapshot_contents.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { openTarget, type Target } from "../../output/save_target.ts";
@@ -179,11 +179,7 @@ export const snapshotRestore = declareCommand({
     data: text({ placeholder: "DIR", summary: "The data directory to create" }),
     id: integer({ placeholder: "N", summary: "The id of the node", min: 1 }),
     cluster: optional(text({ placeholder: "NAME", summary: "A name for the new cluster" })),
-    above: optional(integer({
-      placeholder: "REVISION",
-      summary: "Start new revisions above this number, such as the last revision that clients saw",
-      min: 0,
-    })),
+    above: aboveSetting,
   }),
   async run(context, { arguments: { file }, options: { data, id, cluster, above } }) {
     const clusterName = cluster ?? CLUSTER_DEFAULT;
@@ -241,6 +237,10 @@ function contentsText(contents: SnapshotContents | null): string {
   return `${state}, ${counted(sessions, "session")}, ${counted(answers, "cached result")}`;
 }
 
+const snapshotArgument = settings({
+  file: text({ placeholder: "FILE", summary: "The snapshot file" }),
+});
+
 /** `raft snapshot inspect FILE` */
 export const snapshotInspect = declareCommand({
   name: "snapshot inspect",
@@ -253,9 +253,7 @@ export const snapshotInspect = declareCommand({
     "raft snapshot inspect backup.snapshot": "print a summary",
     "raft snapshot inspect backup.snapshot --field index": "print one field, for scripts",
   },
-  arguments: settings({
-    file: text({ placeholder: "FILE", summary: "The snapshot file" }),
-  }),
+  arguments: snapshotArgument,
   async run(context, { arguments: { file } }) {
     const runtime = await context.runtime();
     const { snapshot, contents } = await readSnapshotFile(context, file, async (path) => {
@@ -323,9 +321,7 @@ export const snapshotVerify = declareCommand({
   description: "If the file is damaged or truncated, the command prints the offset and exits " +
     "with code 9. FILE can be a backup, or a file in snapshots/ in a data directory.",
   examples: { "raft snapshot verify backup.snapshot": "check a backup before you rely on it" },
-  arguments: settings({
-    file: text({ placeholder: "FILE", summary: "The snapshot file" }),
-  }),
+  arguments: snapshotArgument,
   async run(context, { arguments: { file } }) {
     const runtime = await context.runtime();
     try {

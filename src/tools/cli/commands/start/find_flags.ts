@@ -105,6 +105,7 @@ export function findingOf(
   };
 }
 
-function refusal(what: string, fix: string): UsageError {
+/** The error for a flag that cannot be used, with one fix. */
+export function refusal(what: string, fix: string): UsageError {
   return new UsageError(`Cannot use ${what}`, { fix: [fix] });
 }

@@ -25,7 +25,7 @@ import type { Address, NodeId } from "../../../../base/types.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ResolvedField } from "../../settings/resolve_settings.ts";
 import { checkBackupFlags } from "./backup_flags.ts";
-import { checkFindFlags } from "./find_flags.ts";
+import { checkFindFlags, refusal } from "./find_flags.ts";
 import { BUILT_IN } from "./user_machine.ts";
 
 /** The checked flags of `raft start`. */
@@ -88,8 +88,6 @@ function formationOf({ bootstrap, peers, join, learner }: StartValues): Formatio
 /** Refuses what only a witness can do for a server, and the other way round. */
 function checkWitness(values: StartValues, known: KnownAs | null): void {
   const { id, witness, witnessStoreBytes, etcd, stateMachine, learner, bootstrap, peers } = values;
-  const refusal = (what: string, fix: string): UsageError =>
-    new UsageError(`Cannot use ${what}`, { fix: [fix] });
   if (witness && known !== null && !known.isWitness) {
     throw new UsageError(
       `Cannot use --witness on "${dataPathOf(values)}": this data directory ` +
@@ -235,9 +233,10 @@ function checkPorts(listen: Address, { http, etcd }: StartValues): void {
     if (address === undefined) continue;
     const other = taken.find((one) => meets(one.address, address));
     if (other !== undefined) {
-      throw new UsageError(`Cannot use ${address} for both ${other.flag} and ${flag}`, {
-        fix: ["use a different port for each flag"],
-      });
+      throw refusal(
+        `${address} for both ${other.flag} and ${flag}`,
+        "use a different port for each flag",
+      );
     }
     taken.push({ flag, address });
   }
@@ -263,13 +262,9 @@ export function dataPathOf({ data, id, find, cluster = CLUSTER_DEFAULT }: StartV
 
 function checkTiming({ heartbeatMs, electionTimeoutMs }: StartValues): void {
   if (electionTimeoutMs >= heartbeatMs * HEARTBEATS_IN_ELECTION_TIMEOUT_MIN) return;
-  throw new UsageError(
-    `Cannot use --election-timeout ${electionTimeoutMs}ms with --heartbeat ${heartbeatMs}ms`,
-    {
-      fix: [
-        `set --election-timeout to at least ${HEARTBEATS_IN_ELECTION_TIMEOUT_MIN} times --heartbeat`,
-      ],
-    },
+  throw refusal(
+    `--election-timeout ${electionTimeoutMs}ms with --heartbeat ${heartbeatMs}ms`,
+    `set --election-timeout to at least ${HEARTBEATS_IN_ELECTION_TIMEOUT_MIN} times --heartbeat`,
   );
 }
 
@@ -416,15 +411,15 @@ export async function startRefusals(
     const shape = { [field.key]: startSettings.shape[field.key as keyof StartValues] };
     const group = settings(shape);
     const check = (): unknown => checkSettings({ group, raw, nameOf: () => nameOf(one) });
-    const refusal = await refusalOf(check);
-    if (refusal !== null) refusals.push(refusal);
+    const message = await refusalOf(check);
+    if (message !== null) refusals.push(message);
   }
   // Without an id nothing says yet which node is meant: it comes with the command.
   if (refusals.length > 0 || (raw["id"] ?? raw["find"]) === undefined) return refusals;
   const values = checkSettings({ group: startSettings, raw, nameOf: ({ flag }) => `--${flag}` });
   const known = await readKnownAs(await context.runtime(), dataPathOf(values)).catch(() => null);
-  const refusal = await refusalOf(() =>
+  const message = await refusalOf(() =>
     isNamed(values) ? planNode(values, known) : planFound(values, known)
   );
-  return refusal === null ? [] : [refusal];
+  return message === null ? [] : [message];
 }

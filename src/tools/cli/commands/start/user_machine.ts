@@ -183,24 +183,6 @@ export async function notedMachine(
   return note && new TextDecoder().decode(note).trim();
 }
 
-/**
- * Refuses the key-value store for data of another machine: it would take each command for a wrong
- * one, and serve a state that is none.
- *
- * @throws {UsageError} If the flag was forgotten.
- */
-async function checkBuiltIn(context: CommandContext, dataPath: string): Promise<void> {
-  const made = await notedMachine(context, dataPath);
-  if (made === null) return;
-  throw new UsageError(
-    `Cannot run the key-value store on ${dataPath}: its data was written by ` +
-      `the state machine ${made}`,
-    {
-      fix: [`start the node as before: --state-machine ${made}`],
-    },
-  );
-}
-
 /** Notes in the data directory which machine it belongs to, for a start without the flag. */
 export async function noteMachine(
   { host }: Pick<CommandContext, "host">,
@@ -216,8 +198,13 @@ export async function openMachine(
   { dataPath, path }: { readonly dataPath: string; readonly path: string },
 ): Promise<Partial<UserMachine>> {
   if (path !== BUILT_IN) return await loadUserMachine(context, path);
-  await checkBuiltIn(context, dataPath);
-  return {};
+  const made = await notedMachine(context, dataPath);
+  if (made === null) return {};
+  throw new UsageError(
+    `Cannot run the key-value store on ${dataPath}: its data was written by ` +
+      `the state machine ${made}`,
+    { fix: [`start the node as before: --state-machine ${made}`] },
+  );
 }
 
 /**

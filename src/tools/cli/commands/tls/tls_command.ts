@@ -12,6 +12,7 @@ import {
   integer,
   optional,
   settings,
+  type SettingValues,
   text,
   toggle,
 } from "../../../../core/config/settings.ts";
@@ -19,11 +20,11 @@ import { CLUSTER_DEFAULT } from "../../../../core/config/start_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { FileError } from "../../../../base/runtime/runtime.ts";
 import { HOST_NAME_PREFIX, nodeNamedBy } from "../../../../core/transport/node_identity.ts";
-import { type CommandContext, declareCommand } from "../../command.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { reportChecks } from "../checks/check_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import type { CredentialChecks } from "./credential_checks.ts";
-import type { IssueOptions } from "./issued_files.ts";
+import type { Holder, IssueOptions } from "./issued_files.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 
 const DAY_MS = 86_400_000;
@@ -79,6 +80,20 @@ async function issueOptions(
 ): Promise<IssueOptions> {
   const { clock } = await context.runtime();
   return { out, validMs: valid, renew, nowMs: clock.wallMs() };
+}
+
+/** Issues a certificate. `usage` is the command that uses it, without its `--tls-dir` flag. */
+async function issueFor(
+  context: CommandContext,
+  options: SettingValues<typeof issueSettings>,
+  { usage, folder, ...holder }: Omit<Holder, "newKey"> & { usage: string; folder: string },
+): Promise<CommandResult> {
+  const { ca, out = `${ca}/${folder}`, newKey, cluster } = options;
+  const { writeCertificate } = await import("./issued_files.ts");
+  const issue = { ...await issueOptions(context, { ...options, out }), ca };
+  const result = await writeCertificate(context.host.files, issue, { ...holder, cluster, newKey });
+  const use = `use it: ${usage} --tls-dir ${out}${holder.kind === "node" ? " …" : ""}`;
+  return { ...result, notes: [...result.notes ?? [], use] };
 }
 
 /** `raft tls ca` */
@@ -143,18 +158,10 @@ export const tlsIssue = declareCommand({
     ),
     ...issueSettings,
   }),
-  async run(context, { arguments: { id }, options }) {
-    const { ca, out, san, newKey, cluster } = options;
+  run(context, { arguments: { id }, options: { san: hosts, ...options } }) {
     const name = `node-${id}`;
-    const directory = out ?? `${ca}/${name}`;
-    const { writeCertificate } = await import("./issued_files.ts");
-    const issue = await issueOptions(context, { ...options, out: directory });
-    const holder = { name, kind: "node", hosts: san, cluster, newKey } as const;
-    const result = await writeCertificate(context.host.files, { ...issue, ca }, holder);
-    return {
-      ...result,
-      notes: [...result.notes ?? [], `use it: raft start --id ${id} --tls-dir ${directory} …`],
-    };
+    const usage = `raft start --id ${id}`;
+    return issueFor(context, options, { name, kind: "node", hosts, folder: name, usage });
   },
 });
 
@@ -182,25 +189,16 @@ export const tlsHost = declareCommand({
   }),
   options: settings(issueSettings),
   async run(context, { arguments: { hosts }, options }) {
-    const { ca, out, newKey, cluster } = options;
     const name = `${HOST_NAME_PREFIX}${hosts[0]}`;
     checkName(name, "the name of a certificate (derived from the first host)");
-    const directory = out ?? `${ca}/${name.replace(/[^\w.-]/g, "_")}`;
-    const { writeCertificate } = await import("./issued_files.ts");
-    const issue = await issueOptions(context, { ...options, out: directory });
     const keepsHosts = options.renew && hosts.length === 1;
-    const holder = {
+    return await issueFor(context, options, {
       name,
       kind: "node",
-      cluster,
-      newKey,
-      ...(keepsHosts ? {} : { hosts }),
-    } as const;
-    const result = await writeCertificate(context.host.files, { ...issue, ca }, holder);
-    return {
-      ...result,
-      notes: [...result.notes ?? [], `use it: raft start --find LIST --tls-dir ${directory} …`],
-    };
+      hosts: keepsHosts ? undefined : hosts,
+      folder: name.replace(/[^\w.-]/g, "_"),
+      usage: "raft start --find LIST",
+    });
   },
 });
 
@@ -227,7 +225,7 @@ export const tlsClient = declareCommand({
     ...issueSettings,
   }),
   async run(context, { arguments: { name }, options }) {
-    const { ca, out, role, newKey, cluster } = options;
+    const { out, role } = options;
     checkName(name, "the name of a client");
     const id = nodeNamedBy({ commonName: name });
     if (id !== null) {
@@ -245,15 +243,8 @@ export const tlsClient = declareCommand({
     if (out === undefined && !isFileName) {
       throw new UsageError(`Cannot use "${name}" as a directory name`, { fix: ["add --out DIR"] });
     }
-    const directory = out ?? `${ca}/${name}`;
-    const { writeCertificate } = await import("./issued_files.ts");
-    const issue = await issueOptions(context, { ...options, out: directory });
-    const holder = { name, kind: "client", role, cluster, newKey } as const;
-    const result = await writeCertificate(context.host.files, { ...issue, ca }, holder);
-    return {
-      ...result,
-      notes: [...result.notes ?? [], `use it: raft status --tls-dir ${directory}`],
-    };
+    const usage = "raft status";
+    return await issueFor(context, options, { name, kind: "client", role, folder: name, usage });
   },
 });
 

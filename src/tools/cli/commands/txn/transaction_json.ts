@@ -26,6 +26,7 @@ import { toBase64 } from "../../../../base/runtime/base64.ts";
 import { fromBase64, keyFieldsAs, toBytes } from "../../bytes_text.ts";
 import { describeJsonFault } from "../../errors/json_fault.ts";
 import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
+import { lifetimeFields } from "../../key_value_requests.ts";
 
 /** Where keys stand. */
 const KEY_FIELDS = ["key", "prefix", "put", "get", "list", "delete", "deletePrefix"];
@@ -70,12 +71,8 @@ function readStep(document: Json): TransactionStep {
   if (ttlMs !== undefined && leaseId !== undefined) {
     throw new UsageError("Cannot use both ttlMs and leaseId in a step");
   }
-  const lifetime = ttlMs !== undefined
-    ? { lifetime: { type: "ttl", ttlMs } }
-    : leaseId !== undefined
-    ? { lifetime: { type: "lease", leaseId } }
-    : {};
-  // What else is wrong with it the client says.
+  // The client validates the remaining fields.
+  const lifetime = lifetimeFields(ttlMs as number | undefined, leaseId as number | undefined);
   return { ...step, ...lifetime } as unknown as TransactionStep;
 }
 

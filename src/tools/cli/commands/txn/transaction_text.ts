@@ -36,6 +36,7 @@ import { toBytes } from "../../bytes_text.ts";
 import { readFlags } from "../../line/parser.ts";
 import { splitWords } from "../shell/run_batch.ts";
 import { splitCompare, splitStep } from "./etcdctl_words.ts";
+import { lifetimeFields } from "../../key_value_requests.ts";
 
 type Words = readonly string[];
 
@@ -220,11 +221,7 @@ function parseStep([name, ...words]: Words): TransactionStep {
       if (ttl !== undefined && lease !== undefined) {
         throw new UsageError("Cannot use --ttl and --lease together");
       }
-      const lifetime = ttl !== undefined
-        ? { lifetime: { type: "ttl", ttlMs: ttl } as const }
-        : lease !== undefined
-        ? { lifetime: { type: "lease", leaseId: lease } as const }
-        : {};
+      const lifetime = lifetimeFields(ttl, lease);
       const returnPrevious = options.previous || options.prevKv;
       return { put: toBytes(key!), value: toBytes(value!), returnPrevious, ...lifetime };
     }

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { HostProcess } from "../../../../base/runtime/process.ts";
+import type { HostProcess, ProcessGroup } from "../../../../base/runtime/process.ts";
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 import type { KvChange } from "../../../../core/wire/messages/kv_messages.ts";
-import { type Child, startChild } from "../../child/child.ts";
+import { startChild } from "../../child/child.ts";
 import type { CommandResult } from "../../command.ts";
 import { changeInput } from "./change_fields.ts";
 import type { ChangeReaction } from "./change_printer.ts";
@@ -41,7 +41,7 @@ export class ChangeRunner implements ChangeReaction {
   readonly #options: ChangeRunnerOptions;
   /** The change that is next. */
   #next: KvChange | null = null;
-  #child: Child | null = null;
+  #child: ProcessGroup | null = null;
   /** It ends because it was asked to, which is nothing to tell. */
   #isStopping = false;
   #work: Promise<void> | null = null;

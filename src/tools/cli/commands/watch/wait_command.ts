@@ -228,20 +228,12 @@ export const waitIndex = declareCommand({
 
 const STATES = ["caught-up", "voter", "gone"] as const;
 
-/** What is so in the end. */
-const REACHED = {
-  "caught-up": "has caught up",
-  "voter": "is a voter",
-  "gone": "is not a member",
-} as const;
-
 type State = (typeof STATES)[number];
 
-/** The same, where it is still to come. */
-const AWAITED: Readonly<Record<State, string>> = {
-  "caught-up": "to catch up",
-  "voter": "to become a voter",
-  "gone": "to be removed",
+const STATE_TEXTS: Readonly<Record<State, { awaited: string; reached: string }>> = {
+  "caught-up": { awaited: "to catch up", reached: "has caught up" },
+  "voter": { awaited: "to become a voter", reached: "is a voter" },
+  "gone": { awaited: "to be removed", reached: "is not a member" },
 };
 
 /** What is missing until the member is as wanted; null where nothing is. */
@@ -313,7 +305,7 @@ export const waitMember = declareCommand({
     // Fixed at its first use, because under load a follower is always a few entries behind.
     let index: Index | undefined;
     return waitUntil(context, {
-      what: `node ${id} ${AWAITED[state]}`,
+      what: `node ${id} ${STATE_TEXTS[state].awaited}`,
       look: async (): Promise<Look> => {
         const membership = await cluster.members({ timeoutMs: context.remainingMs() });
         const lack = missing(membership, id, state) ??
@@ -321,7 +313,7 @@ export const waitMember = declareCommand({
         if (lack !== null) return { missing: lack };
         const { configurationIndex } = membership;
         const document = { id, state, configurationIndex };
-        return { result: { document, text: `node ${id} ${REACHED[state]}` } };
+        return { result: { document, text: `node ${id} ${STATE_TEXTS[state].reached}` } };
       },
     });
   },
