@@ -62,7 +62,10 @@ describe("runAutopilot", () => {
       const world = new FleetWorld({ ...command, node: { ...command.node, holdFormat: true } });
       for (const machine of [world.add(), world.add({ command }), world.add()]) machine.start();
       const hasBegun = ({ identity }: FleetMachine): boolean => identity !== null;
-      await world.until(() => world.machines.some(hasBegun), "one founds", { everyMs: 1 });
+      // Each event belongs to one machine, so this stops before a second node starts.
+      const { scheduler } = world.world;
+      await scheduler.run({ untilMs: TEMPTATION_MS, until: () => world.machines.some(hasBegun) });
+      assert.equal(world.machines.filter(hasBegun).length, 1);
       world.retire(world.machines.findLast((machine) => !hasBegun(machine))!);
       await world.join();
       await world.healthy();
