@@ -3,7 +3,6 @@
  * node lives in bounded memory, serves the others, and says why it has refused.
  */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { joinBytes } from "../../src/base/bytes.ts";
 import { Flag, FrameType, PREFACE } from "../../src/server/gateways/http/http2/frames.ts";
@@ -17,7 +16,8 @@ import {
 } from "../server/gateways/http/http2_peer.ts";
 import { eventually } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
-import { describeCluster, type TestCluster } from "./kit/test_cluster.ts";
+import { describeCluster } from "./kit/test_cluster.ts";
+import { assertServes, residentBytes } from "./kit/node_checks.ts";
 
 /** What the memory of the node may grow by, all attacks together. */
 const GROWTH_BYTES_MAX = 300 * 2 ** 20;
@@ -60,18 +60,6 @@ function repeat(frame: Uint8Array): Uint8Array {
   return joinBytes(new Array<Uint8Array>(500).fill(frame));
 }
 
-async function assertServes(cluster: TestCluster): Promise<void> {
-  const { raft, store } = await cluster.client();
-  await store.put("key", "value");
-  raft.close();
-  assert.ok(cluster.node(1).isRunning);
-}
-
-function residentBytes(cluster: TestCluster): number {
-  const status = readFileSync(`/proc/${cluster.node(1).process.pid}/status`, "utf8");
-  return 1024 * Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)![1]);
-}
-
 const options = {
   name: "a hostile client of HTTP/2",
   nodeCount: 1,
@@ -83,7 +71,7 @@ describeCluster(options, (clusterIt) => {
 
   clusterIt("serves before anything else", async (cluster) => {
     await assertServes(cluster);
-    residentBefore = residentBytes(cluster);
+    residentBefore = residentBytes(cluster.node(1));
   });
 
   const floods: Readonly<Record<string, (round: number) => Uint8Array>> = {
@@ -150,7 +138,7 @@ describeCluster(options, (clusterIt) => {
       });
       assert.equal(said.length, 1, said.join("\n"));
     }
-    const grown = residentBytes(cluster) - residentBefore;
+    const grown = residentBytes(cluster.node(1)) - residentBefore;
     assert.ok(grown < GROWTH_BYTES_MAX, `it has grown by ${Math.round(grown / 2 ** 20)} MiB`);
   });
 });

@@ -4,37 +4,20 @@
  * of bytes and of hellos that lie depends on time, and is tested on virtual time: tests/server/node/port.
  */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { connect as connectTls } from "node:tls";
 import { putUint32 } from "../../src/base/bytes.ts";
 import { Fuzzer } from "../fuzz/fuzzer.ts";
 import { targets } from "../fuzz/targets.ts";
 import { clientHello, helloBytes, HostileConnection } from "./hostile_connection.ts";
 import { eventually } from "./kit/eventually.ts";
-import { describeCluster, type TestCluster } from "./kit/test_cluster.ts";
-import type { TestNode } from "./kit/test_node.ts";
+import { describeCluster } from "./kit/test_cluster.ts";
+import { assertServes, residentBytes } from "./kit/node_checks.ts";
 
 /** What the memory of a node may grow by, all attacks together: garbage that waits for its end. */
 const GROWTH_BYTES_MAX = 160 * 1024 * 1024;
 
 const FUZZED_CONNECTIONS = 100;
 const SILENT_CONNECTIONS = 300;
-
-/** The resident memory of a node. */
-function residentBytes(node: TestNode): number {
-  const status = readFileSync(`/proc/${node.process.pid}/status`, "utf8");
-  return 1024 * Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)![1]);
-}
-
-/** Requires that a put works. */
-async function assertServes(cluster: TestCluster): Promise<void> {
-  const { raft, store } = await cluster.client();
-  const value = crypto.randomUUID();
-  await store.put("key", value);
-  assert.equal(await store.getText("key"), value);
-  raft.close();
-  assert.ok(cluster.node(1).isRunning);
-}
 
 function frameHeader(segments: number, words: number): Uint8Array {
   const bytes = new Uint8Array(8);

@@ -4,14 +4,14 @@
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { runtimeCommand } from "../../kit/runtime_command.ts";
 import { needsTool, sayNeed } from "../../kit/tools.ts";
+import { temporaryFolder } from "../../kit/temporary_folder.ts";
 
 const NAMESPACES = ["--net", "--mount"];
 const SETUP = 'ip link set lo up && mount --bind "$0" /etc/resolv.conf && ' +
@@ -21,25 +21,21 @@ const skip = needsTool("unshare", "ip", "mount", "taskset") ||
   (spawnSync("unshare", [...NAMESPACES, "true"]).status !== 0 && sayNeed("network namespaces"));
 
 it("syncs a file while S3 requests wait for DNS", { skip }, () => {
-  const folder = mkdtempSync(join(tmpdir(), "raft-dns-"));
-  try {
-    const resolvConf = join(folder, "resolv.conf");
-    writeFileSync(resolvConf, "nameserver 127.0.0.1\noptions timeout:30 attempts:1\n");
-    const program = fileURLToPath(new URL("./dns_outage_program.ts", import.meta.url));
-    const command = [...runtimeCommand(program), join(folder, "log")];
-    const variables = Object.entries(process.env).filter(([name]) => !/_proxy$/i.test(name));
-    const { stdout, stderr } = spawnSync(
-      "unshare",
-      [...NAMESPACES, "sh", "-c", SETUP, resolvConf, ...command],
-      {
-        encoding: "utf8",
-        env: Object.fromEntries(variables),
-        timeout: 40_000,
-        killSignal: "SIGKILL",
-      },
-    );
-    assert.equal(stdout, "synced", stderr);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  using folder = temporaryFolder();
+  const resolvConf = join(folder.path, "resolv.conf");
+  writeFileSync(resolvConf, "nameserver 127.0.0.1\noptions timeout:30 attempts:1\n");
+  const program = fileURLToPath(new URL("./dns_outage_program.ts", import.meta.url));
+  const command = [...runtimeCommand(program), join(folder.path, "log")];
+  const variables = Object.entries(process.env).filter(([name]) => !/_proxy$/i.test(name));
+  const { stdout, stderr } = spawnSync(
+    "unshare",
+    [...NAMESPACES, "sh", "-c", SETUP, resolvConf, ...command],
+    {
+      encoding: "utf8",
+      env: Object.fromEntries(variables),
+      timeout: 40_000,
+      killSignal: "SIGKILL",
+    },
+  );
+  assert.equal(stdout, "synced", stderr);
 });

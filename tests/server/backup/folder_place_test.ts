@@ -1,55 +1,46 @@
 /** The place in a folder, on the file system of this machine. */
 import assert from "node:assert/strict";
-import { chmodSync, chownSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { chmodSync, chownSync, readdirSync, statSync } from "node:fs";
 import { describe, it } from "node:test";
 import { FolderPlace } from "../../../src/server/backup/folder_place.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import type { FileSystem } from "../../../src/base/runtime/runtime.ts";
 import { needsRoot } from "../../kit/tools.ts";
+import { temporaryFolder } from "../../kit/temporary_folder.ts";
 
 const runtime = await detectRuntime();
 
 describe("FolderPlace", () => {
   it("writes a file as a whole or not at all, by no call that blocks the loop", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "raft-place-"));
+    using folder = temporaryFolder();
     const open: FileSystem["open"] = async (...given) =>
       Object.assign(await runtime.files.open(...given), { write: () => assert.fail("it blocks") });
     const files = new Proxy(runtime.files, {
       get: (real, key) => key === "open" ? open : Reflect.get(real, key).bind(real),
     });
-    const place = new FolderPlace({ ...runtime, files }, folder)
+    const place = new FolderPlace({ ...runtime, files }, folder.path)
       .visit(new AbortController().signal);
     function* broken(): Generator<Uint8Array> {
       yield Uint8Array.of(1);
       throw new Error("The source is gone");
     }
-    try {
-      const chunks = [Uint8Array.of(0, 1, 2).subarray(1), Uint8Array.of(3)];
-      await place.write("a.snapshot", { totalBytes: 3, chunks });
-      await assert.rejects(place.write("b.snapshot", { totalBytes: 3, chunks: broken() }), /gone/);
-      assert.deepEqual(readdirSync(folder), ["a.snapshot"]);
-      assert.deepEqual([...await place.read("a.snapshot", { offset: 0, bytes: 9 })], [1, 2, 3]);
-    } finally {
-      rmSync(folder, { recursive: true });
-    }
+    const chunks = [Uint8Array.of(0, 1, 2).subarray(1), Uint8Array.of(3)];
+    await place.write("a.snapshot", { totalBytes: 3, chunks });
+    await assert.rejects(place.write("b.snapshot", { totalBytes: 3, chunks: broken() }), /gone/);
+    assert.deepEqual(readdirSync(folder.path), ["a.snapshot"]);
+    assert.deepEqual([...await place.read("a.snapshot", { offset: 0, bytes: 9 })], [1, 2, 3]);
   });
 
   it(
     "gives a file that root writes to the owner of the folder",
     { skip: needsRoot() },
     async () => {
-      const folder = mkdtempSync(join(tmpdir(), "raft-place-"));
-      try {
-        chownSync(folder, 1500, 1600);
-        const place = new FolderPlace(runtime, folder).visit(new AbortController().signal);
-        await place.write("a.snapshot", { totalBytes: 1, chunks: [Uint8Array.of(1)] });
-        const { uid, gid, mode } = statSync(`${folder}/a.snapshot`);
-        assert.deepEqual([uid, gid, mode & 0o777], [1500, 1600, 0o600]);
-      } finally {
-        rmSync(folder, { recursive: true });
-      }
+      using folder = temporaryFolder();
+      chownSync(folder.path, 1500, 1600);
+      const place = new FolderPlace(runtime, folder.path).visit(new AbortController().signal);
+      await place.write("a.snapshot", { totalBytes: 1, chunks: [Uint8Array.of(1)] });
+      const { uid, gid, mode } = statSync(`${folder.path}/a.snapshot`);
+      assert.deepEqual([uid, gid, mode & 0o777], [1500, 1600, 0o600]);
     },
   );
 
@@ -57,7 +48,7 @@ describe("FolderPlace", () => {
     "lets the group read in a folder that root shares only with it",
     { skip: needsRoot() },
     async () => {
-      const folder = mkdtempSync(join(tmpdir(), "raft-place-"));
+      using folder = temporaryFolder();
       const cases = [
         { uid: 0, gid: 1600, folderMode: 0o770, fileMode: 0o640 },
         { uid: 0, gid: 1600, folderMode: 0o750, fileMode: 0o600 },
@@ -65,17 +56,13 @@ describe("FolderPlace", () => {
         { uid: 0, gid: 0, folderMode: 0o770, fileMode: 0o600 },
         { uid: 1500, gid: 1600, folderMode: 0o770, fileMode: 0o600 },
       ];
-      try {
-        const place = new FolderPlace(runtime, folder).visit(new AbortController().signal);
-        for (const { uid, gid, folderMode, fileMode } of cases) {
-          chownSync(folder, uid, gid);
-          chmodSync(folder, folderMode);
-          await place.write("a.snapshot", { totalBytes: 1, chunks: [Uint8Array.of(1)] });
-          const file = statSync(`${folder}/a.snapshot`);
-          assert.deepEqual([file.uid, file.gid, file.mode & 0o777], [uid, gid, fileMode]);
-        }
-      } finally {
-        rmSync(folder, { recursive: true });
+      const place = new FolderPlace(runtime, folder.path).visit(new AbortController().signal);
+      for (const { uid, gid, folderMode, fileMode } of cases) {
+        chownSync(folder.path, uid, gid);
+        chmodSync(folder.path, folderMode);
+        await place.write("a.snapshot", { totalBytes: 1, chunks: [Uint8Array.of(1)] });
+        const file = statSync(`${folder.path}/a.snapshot`);
+        assert.deepEqual([file.uid, file.gid, file.mode & 0o777], [uid, gid, fileMode]);
       }
     },
   );

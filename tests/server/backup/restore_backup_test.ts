@@ -7,6 +7,7 @@ import { restoreBackup } from "../../../src/server/backup/restore_backup.ts";
 import { BadDataError } from "../../../src/base/errors.ts";
 import { silentLogger } from "../../../src/core/observability/logger.ts";
 import { BackupWorld, PLACE } from "./backup_world.ts";
+import { rejectionOf } from "../../kit/rejection_of.ts";
 
 describe("restoreBackup", () => {
   it("explains how to skip a backup with a damaged header or state", async () => {
@@ -26,11 +27,11 @@ describe("restoreBackup", () => {
     for (const offset of [40, backup.bytes - 100]) {
       const flip = { path: `${PLACE}/${backup.file}`, offset, mask: 1 };
       world.store.disk.corrupt(flip);
-      await assert.rejects(world.result(restoreBackup(target, { backup, nodeId: 1 })), (error) => {
-        assert.ok(error instanceof BadDataError);
-        assert.ok(error.fix.join().includes(fileOf(backup, "verified")), error.fix.join());
-        return true;
-      });
+      const error = await rejectionOf(
+        world.result(restoreBackup(target, { backup, nodeId: 1 })),
+        BadDataError,
+      );
+      assert.ok(error.fix.join().includes(fileOf(backup, "verified")), error.fix.join());
       // The second flip repairs the byte.
       world.store.disk.corrupt(flip);
     }

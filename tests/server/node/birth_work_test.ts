@@ -9,6 +9,7 @@ import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_run
 import { drain } from "../../kit/microtask_drain.ts";
 import { settle } from "../../kit/settle.ts";
 import { countedRuntime, noWork } from "./counted_work.ts";
+import { simulatedOptions } from "./simulated_options.ts";
 
 const MIB = 2 ** 20;
 const FIRST_BYTES = SEGMENT_BYTES_DEFAULT * SEGMENT_FIRST_PART;
@@ -17,16 +18,8 @@ describe("the work of a new node", () => {
   it("is to write one segment, and another one only when that is in use", async () => {
     const world = new SimulatedWorld({ seed: 1, drain });
     const work = noWork();
-    const node = await settle(
-      world,
-      startNode(countedRuntime(world.addMachine("n1").boot(), work), {
-        nodeId: 1,
-        dataPath: "/data",
-        listen: { host: "0.0.0.0", port: 7238 },
-        advertise: "n1:7238",
-        formation: { kind: "bootstrap" },
-      }),
-    );
+    const runtime = countedRuntime(world.addMachine("n1").boot(), work);
+    const node = await settle(world, startNode(runtime, simulatedOptions(1)));
     const client = new RaftClient(world.addMachine("client").boot(), { endpoints: ["n1:7238"] });
     const store = new KeyValueClient(client);
     await settle(world, store.put("greeting", "hello"));

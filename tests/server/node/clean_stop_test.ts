@@ -17,19 +17,12 @@ import {
   REQUEST_ID_RANDOM_BYTES,
 } from "../../../src/core/state_machine/exactly_once/command_id.ts";
 import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
-import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
-import { NO_CONDITION } from "../../../src/core/wire/messages/kv_messages.ts";
 import { ClusterWorld } from "./cluster_world.ts";
+import { encodePut } from "../../kit/plain_put.ts";
 
 await preloadEtcdPort();
 
-const PUT = encodeKvCommand({
-  type: "put",
-  key: Uint8Array.of(1),
-  value: Uint8Array.of(2),
-  condition: NO_CONDITION,
-  returnPrevious: false,
-});
+const PUT = encodePut(Uint8Array.of(1), Uint8Array.of(2));
 const POST = 'POST /v3/kv/put HTTP/1.1\r\nHost: a\r\nContent-Length: 14\r\n\r\n{"key":"YQ=="}';
 
 class StopWorld extends ClusterWorld {

@@ -10,6 +10,7 @@ import {
   MembershipWorld,
   type MemberStart,
 } from "./cluster/membership_world.ts";
+import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const PEERS = [1, 2, 3].map((id) => ({ id, address: addressOf(id) }));
 const FOUNDING: MemberStart = { formation: { kind: "peers", peers: PEERS } };
@@ -124,8 +125,7 @@ describe("the format of a cluster", () => {
 
   it("locks older programs out once it has risen, and tells them the way out", async () => {
     const world = await founded("after");
-    const older = world.start(3, OLDER);
-    await world.until(() => older.ended !== null);
+    const older = await world.startUntilEnded(3, OLDER);
     assert.ok(older.ended!.error instanceof BadDataError);
     assert.match(
       older.failure,
@@ -133,8 +133,7 @@ describe("the format of a cluster", () => {
         `its format version is ${FORMAT_MAX}, but this program supports only versions up to 1`,
       ),
     );
-    const joiner = world.start(4, { ...OLDER, formation: joining(false) });
-    await world.until(() => joiner.ended !== null);
+    const joiner = await world.startUntilEnded(4, { ...OLDER, formation: joining(false) });
     assert.ok(joiner.ended!.error instanceof DeniedError);
     assert.match(
       joiner.failure,
@@ -180,12 +179,9 @@ describe("the format of a cluster", () => {
     Object.assign(machine, { formatOf, formatOfQuery: formatOf });
     const { raft } = world.leader!;
     for (const asked of [raft!.propose(Uint8Array.of(7)), raft!.query(Uint8Array.of(7))]) {
-      await assert.rejects(world.result<unknown>(asked), (error) => {
-        assert.ok(error instanceof RefusedError);
-        assert.match(error.message, /node 3: it is configured to block format upgrades/);
-        assert.deepEqual(error.fix, ["start node 3 without holdFormat"]);
-        return true;
-      });
+      const error = await rejectionOf(world.result<unknown>(asked), RefusedError);
+      assert.match(error.message, /node 3: it is configured to block format upgrades/);
+      assert.deepEqual(error.fix, ["start node 3 without holdFormat"]);
     }
     await world.works([1, 2, 3]);
   });

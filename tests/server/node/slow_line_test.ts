@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { PROPOSALS_BATCH_MAX } from "../../../src/base/limits.ts";
 import { machineName } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { encodeKvCommand, encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
 import { ClusterWorld } from "./cluster_world.ts";
+import { encodePut } from "../../kit/plain_put.ts";
 
 const ELECTION_TIMEOUT_MS = 1_000;
 
@@ -32,13 +33,7 @@ class SlowLineWorld extends ClusterWorld {
 }
 
 function put(key: string, bytes: number): Uint8Array {
-  return encodeKvCommand({
-    type: "put",
-    key: new TextEncoder().encode(key),
-    value: new Uint8Array(bytes),
-    condition: { type: "none" },
-    returnPrevious: false,
-  });
+  return encodePut(key, new Uint8Array(bytes));
 }
 
 describe("a slow line", () => {

@@ -10,6 +10,7 @@ import type { DiskFaults } from "../../../src/tools/simulator/world/simulated_di
 import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../kit/microtask_drain.ts";
 import { settle } from "../../kit/settle.ts";
+import { simulatedOptions } from "./simulated_options.ts";
 
 const MIB = 1024 * 1024;
 /** Less than what is written, and less than lies between two snapshots. */
@@ -27,15 +28,7 @@ async function write(
   const machine = world.addMachine("n1");
   machine.disk.faults.capacityBytes = capacityBytes;
   spoil(machine.disk.faults);
-  await settle(
-    world,
-    startNode(machine.boot(), {
-      nodeId: 1,
-      dataPath: "/data",
-      listen: { host: "n1", port: 7238 },
-      formation: { kind: "bootstrap" },
-    }),
-  );
+  await settle(world, startNode(machine.boot(), simulatedOptions(1)));
   const runtime = world.addMachine("client").boot();
   const client = new RaftClient(runtime, { endpoints: ["n1:7238"] });
   await settle(world, send(new KeyValueClient(client), runtime.clock), 120_000);

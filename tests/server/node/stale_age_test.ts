@@ -5,8 +5,9 @@ import {
   machineName,
   type SimulatedNode,
 } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { encodeKvCommand, encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
 import { ClusterWorld } from "./cluster_world.ts";
+import { encodePut } from "../../kit/plain_put.ts";
 
 const HEARTBEAT_MS = 100;
 const KEY = new TextEncoder().encode("k");
@@ -30,13 +31,7 @@ class AgeWorld extends ClusterWorld {
 
   /** Writes at a leader; returns the index once it is acknowledged. */
   async put(leader: SimulatedNode): Promise<number> {
-    const command = encodeKvCommand({
-      type: "put",
-      key: KEY,
-      value: KEY,
-      condition: { type: "none" },
-      returnPrevious: false,
-    });
+    const command = encodePut(KEY, KEY);
     let index = 0;
     leader.running!.raft.propose(command).then((outcome) => index = outcome.index);
     while (index === 0) await this.pass(1);

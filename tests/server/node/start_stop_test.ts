@@ -1,13 +1,13 @@
 /** A program that starts and stops its node again and again keeps nothing of the nodes before. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { it } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { KeyValueClient, Raft } from "../../../mod.ts";
+import { temporaryFolder } from "../../kit/temporary_folder.ts";
 
 const CYCLES = 10;
 
@@ -44,13 +44,13 @@ const LOOKS_MAX = 6_000;
 const skip = process.platform === "linux" ? false : "needs /proc/self/fd";
 
 it("ten nodes, one after the other, leave nothing behind", { skip }, async () => {
-  const folder = mkdtempSync(join(tmpdir(), "raft-cycles-"));
+  using folder = temporaryFolder();
   const waits = countedSignal();
   const nodes: WeakRef<Raft>[] = [];
   const cycle = async (): Promise<void> => {
     await using raft = await Raft.start({
       nodeId: 1,
-      dataPath: join(folder, "data"),
+      dataPath: join(folder.path, "data"),
       listen: "127.0.0.1:0",
       formation: { kind: "bootstrap" },
       segmentBytes: 64 * 1024,
@@ -64,24 +64,20 @@ it("ten nodes, one after the other, leave nothing behind", { skip }, async () =>
     files: readdirSync("/proc/self/fd").length,
     listeners: process.eventNames().reduce((sum, name) => sum + process.listenerCount(name), 0),
   });
-  try {
-    // The first one loads what all of them share.
-    await cycle();
-    const before = count();
-    for (let done = 0; done < CYCLES; done += 1) await cycle();
-    // A file is open until the system has closed it, which may take its time.
-    for (let looks = 0; count().files > before.files && looks < LOOKS_MAX; looks += 1) {
-      await new Promise((resolve) => setTimeout(resolve, 10));
-    }
-    const after = count();
-    assert.ok(after.files <= before.files, `${before.files} open files became ${after.files}`);
-    assert.ok(after.listeners <= before.listeners, "the process has more listeners");
-    assert.equal(waits.count, 0);
-    await collectGarbage();
-    const kept = nodes.filter((node) => node.deref() !== undefined).length;
-    // An engine may hold the last of them for the function that has just ended.
-    assert.ok(kept <= 2, `${kept} nodes are still in memory`);
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
+  // The first one loads what all of them share.
+  await cycle();
+  const before = count();
+  for (let done = 0; done < CYCLES; done += 1) await cycle();
+  // A file is open until the system has closed it, which may take its time.
+  for (let looks = 0; count().files > before.files && looks < LOOKS_MAX; looks += 1) {
+    await new Promise((resolve) => setTimeout(resolve, 10));
   }
+  const after = count();
+  assert.ok(after.files <= before.files, `${before.files} open files became ${after.files}`);
+  assert.ok(after.listeners <= before.listeners, "the process has more listeners");
+  assert.equal(waits.count, 0);
+  await collectGarbage();
+  const kept = nodes.filter((node) => node.deref() !== undefined).length;
+  // An engine may hold the last of them for the function that has just ended.
+  assert.ok(kept <= 2, `${kept} nodes are still in memory`);
 });

@@ -6,6 +6,7 @@ import type { NodeId } from "../../../src/base/types.ts";
 import { legacyErrorArgs } from "../../../src/core/wire/messages/legacy_text.ts";
 import { change } from "./cluster/membership_world.ts";
 import { IDS, release, ReleaseWorld, silentRelease } from "./release_world.ts";
+import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const alarmsAt = (world: ReleaseWorld, id: NodeId) => world.node(id).raft!.status().alarms;
 
@@ -67,12 +68,9 @@ describe("a node that cannot apply an entry", () => {
     const { raft } = world.node(2);
     await assert.rejects(world.read(2), RefusedError);
     await assert.rejects(world.result(raft!.query(new Uint8Array(), { consistency: "stale" })));
-    await assert.rejects(world.send(1, 3), (error) => {
-      assert.ok(error instanceof RefusedError);
-      assert.equal(error.reasonCode, "node_stuck");
-      assert.deepEqual(error.reasonArgs, legacyErrorArgs(error.message));
-      return true;
-    });
+    const error = await rejectionOf(world.send(1, 3), RefusedError);
+    assert.equal(error.reasonCode, "node_stuck");
+    assert.deepEqual(error.reasonArgs, legacyErrorArgs(error.message));
     await assert.rejects(world.result(raft!.triggerSnapshot()), RefusedError);
     await assert.rejects(world.result(raft!.openSnapshot("stale")), RefusedError);
     await world.result(raft!.stop());

@@ -16,27 +16,20 @@ import type {
 import { SnapshotDirectory } from "../../../src/core/storage/snapshots/snapshot_directory.ts";
 import { encodeBase } from "../../../src/core/storage/snapshots/snapshot_format.ts";
 import { WITNESS_FORMAT } from "../../../src/base/types.ts";
-import { encodeKvCommand, encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
-import { NO_CONDITION } from "../../../src/core/wire/messages/kv_messages.ts";
+import { encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
 import { bytesOf, configuration, identity } from "../../core/wire/wire_samples.ts";
 import { addressOf, MembershipWorld, type MemberStart } from "./cluster/membership_world.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 import { release, ReleaseWorld, silentRelease } from "./release_world.ts";
 import { WaitingWorld } from "./waiting_world.ts";
+import { encodePut } from "../../kit/plain_put.ts";
 
 const HEARTBEAT_MS = 100;
 const ELECTION_TIMEOUT_MS = 1_000;
 const KEY = bytesOf("key");
 const GET = encodeKvQuery({ type: "get", key: KEY });
 
-const put = (bytes: number): Uint8Array =>
-  encodeKvCommand({
-    type: "put",
-    key: KEY,
-    value: new Uint8Array(bytes),
-    condition: NO_CONDITION,
-    returnPrevious: false,
-  });
+const put = (bytes: number): Uint8Array => encodePut(KEY, new Uint8Array(bytes));
 
 const statusOf = (node: SimulatedNode) => node.running!.status();
 
@@ -411,8 +404,7 @@ describe("a node that was added as the other kind", () => {
       const world = await MembershipWorld.grown("kind", 2);
       await world.pass(ELECTION_TIMEOUT_MS);
       await world.change({ action, id: 3, address: addressOf(3), instanceId: "" });
-      const node = world.start(3, { witness, isForeign: true });
-      await world.until(() => node.ended !== null);
+      const node = await world.startUntilEnded(3, { witness, isForeign: true });
       const [fix = ""] = (node.ended!.error as RaftError).fix;
       assert.match(fix, /with an empty directory: start it with/);
       assert.equal(fix.includes("witness: true"), !witness);

@@ -17,6 +17,7 @@ import { Credentials } from "../../../src/core/transport/credentials.ts";
 import { DriverClock } from "../../core/driver/driver_world.ts";
 import { type CertificateTexts, TestAuthority } from "../../e2e/kit/certificates.ts";
 import { HandStream } from "../gateways/http/hand_stream.ts";
+import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const HOST = "127.0.0.1";
 const ANY_PORT = { host: HOST, port: 0 };
@@ -188,12 +189,9 @@ function testPages(secure: tls.ConnectionOptions | null): void {
   it("rejects where the port is taken, with the address", async () => {
     const answer = () => Promise.reject(new Error("nobody asks"));
     const taken = { host: HOST, port: server.port };
-    await assert.rejects(servePages(taken, { ...runtime, answer }), (error) => {
-      assert.ok(error instanceof NetworkError);
-      assert.equal(error.code, "EADDRINUSE");
-      assert.match(error.message, new RegExp(`Cannot listen on "127.0.0.1:${server.port}"`));
-      return true;
-    });
+    const error = await rejectionOf(servePages(taken, { ...runtime, answer }), NetworkError);
+    assert.equal(error.code, "EADDRINUSE");
+    assert.match(error.message, new RegExp(`Cannot listen on "127.0.0.1:${server.port}"`));
   });
 }
 

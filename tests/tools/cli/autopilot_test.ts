@@ -366,7 +366,7 @@ describe("the flags by which a node finds the others", () => {
     const check = async (settings: object): Promise<string> => {
       const host = new FakeHost();
       host.files.set("raft.json", JSON.stringify(settings));
-      const { exit, output, errors } = await runLine(["config", "check", "raft.json"], { host });
+      const { exit, output, errors } = await runLine("config check raft.json", { host });
       return `${exit} ${output}${errors}`;
     };
     const all = { find: "a,b", expect: 3, voters: 3, replaceAfter: "1m", selfRepair: true };

@@ -51,7 +51,7 @@ describe("-q", () => {
   it("leaves of a transaction what it has read", async () => {
     const host = new FakeHost();
     host.standardInput.bytes = new TextEncoder().encode("then put a 1\nthen get a\nthen del b\n");
-    assert.equal((await runLine(["txn", "-q"], { host })).output, "a = 1\n");
+    assert.equal((await runLine("txn -q", { host })).output, "a = 1\n");
   });
 });
 
@@ -93,11 +93,11 @@ describe("what is clear is taken", () => {
   });
 
   it("other names of commands, but not the name of a lock", async () => {
-    const { cluster } = await runLine(["set", "a", "1"]);
-    assert.equal((await runLine(["list"], { cluster })).output, "a\n");
-    assert.match((await runLine(["rm", "a"], { cluster })).output, /^deleted 1 key/);
-    assert.match((await runLine(["member", "list"])).output, /^ID /);
-    assert.match((await runLine(["member", "rm", "3"])).output, /node 3 .* is no longer a member/);
+    const { cluster } = await runLine("set a 1");
+    assert.equal((await runLine("list", { cluster })).output, "a\n");
+    assert.match((await runLine("rm a", { cluster })).output, /^deleted 1 key/);
+    assert.match((await runLine("member list")).output, /^ID /);
+    assert.match((await runLine("member rm 3")).output, /node 3 .* is no longer a member/);
     const world = await formed();
     world.start("lock list -- work");
     await world.until(() => world.programs.length === 1, "a lock of that name");
@@ -149,7 +149,7 @@ describe("a path that begins with ~", () => {
     const host = new FakeHost();
     host.environment = { HOME: "/users/ann", RAFT_TLS_DIR: "~/no such/tls" };
     host.files.set("node.json", '{"data":"~/no such/data"}');
-    const { output, errors } = await runLine(["config", "show", "--config", "node.json"], { host });
+    const { output, errors } = await runLine("config show --config node.json", { host });
     assert.match(output, /\/users\/ann\/no such\/data/);
     assert.match(output, /\/users\/ann\/no such\/tls/);
     assert.equal(errors, "");

@@ -16,27 +16,27 @@ function hostWith(environment: Record<string, string>): FakeHost {
 describe("LineSession", () => {
   it("prints a value byte for byte when it is piped", async () => {
     const cluster = new FakeCluster();
-    await runLine(["put", "k", "v"], { cluster });
-    const { output, exit } = await runLine(["get", "k"], { cluster });
+    await runLine("put k v", { cluster });
+    const { output, exit } = await runLine("get k", { cluster });
     assert.deepEqual({ output, exit }, { output: "v", exit: 0 });
   });
 
   it("adds a line end on a terminal", async () => {
     const host = new FakeHost();
     host.standardOutput.isTerminal = true;
-    const { cluster } = await runLine(["put", "k", "v"]);
-    assert.equal((await runLine(["get", "k"], { host, cluster })).output, "v\n");
+    const { cluster } = await runLine("put k v");
+    assert.equal((await runLine("get k", { host, cluster })).output, "v\n");
   });
 
   it("prints bytes that are no text, and base64 in JSON", async () => {
     const host = new FakeHost();
     host.files.contents.set("f", Uint8Array.of(0, 255, 10));
-    const { cluster } = await runLine(["put", "k", "@f"], { host });
-    const raw = await runLine(["get", "k"], { cluster });
+    const { cluster } = await runLine("put k @f", { host });
+    const raw = await runLine("get k", { cluster });
     assert.deepEqual([...raw.host.standardOutput.chunks[0]!], [0, 255, 10]);
-    const field = await runLine(["get", "k", "--field", "value"], { cluster });
+    const field = await runLine("get k --field value", { cluster });
     assert.deepEqual([...field.host.standardOutput.chunks[0]!], [0, 255, 10]);
-    const { output } = await runLine(["get", "k", "-o", "json"], { cluster });
+    const { output } = await runLine("get k -o json", { cluster });
     assert.deepEqual(JSON.parse(output), {
       key: "k",
       value: "AP8K",
@@ -49,11 +49,11 @@ describe("LineSession", () => {
   });
 
   it("tells people of a name with an end that nobody sees, and scripts nothing", async () => {
-    const { cluster } = await runLine(["put", "k", "v"]);
+    const { cluster } = await runLine("put k v");
     const told = async (isTerminal: boolean): Promise<string> => {
       const host = hostWith({ RAFT_CLUSTER: "blue\r" });
       host.standardError.isTerminal = isTerminal;
-      return (await runLine(["get", "k"], { host, cluster })).errors;
+      return (await runLine("get k", { host, cluster })).errors;
     };
     assert.match(await told(true), /RAFT_CLUSTER ends with a carriage return/);
     assert.equal(await told(false), "");
@@ -62,16 +62,16 @@ describe("LineSession", () => {
   it("reads a value from standard input, all of it", async () => {
     const host = new FakeHost();
     host.standardInput.bytes = new TextEncoder().encode("one line\nand another\n");
-    const { cluster } = await runLine(["put", "k", "-"], { host });
-    assert.equal((await runLine(["get", "k"], { cluster })).output, "one line\nand another\n");
+    const { cluster } = await runLine("put k -", { host });
+    assert.equal((await runLine("get k", { cluster })).output, "one line\nand another\n");
   });
 
   it("ends with 3 for a key that does not exist, with 0 if there is a default", async () => {
-    const missing = await runLine(["get", "k", "-o", "json"]);
+    const missing = await runLine("get k -o json");
     assert.equal(missing.exit, 3);
     assert.equal(missing.output, "");
     assert.equal(JSON.parse(missing.errors).error.code, "not_found");
-    const known = await runLine(["get", "k", "--default", "d"]);
+    const known = await runLine("get k --default d");
     assert.deepEqual([known.exit, known.output], [0, "d"]);
   });
 
@@ -120,25 +120,25 @@ describe("LineSession", () => {
   });
 
   it("ends with 4 where a condition does not hold, and says what was found", async () => {
-    const { cluster } = await runLine(["put", "k", "v"]);
+    const { cluster } = await runLine("put k v");
     for (const flags of [["--if-absent"], ["--if-revision", "3"], ["--if-value", "x"]]) {
       const { exit, errors } = await runLine(["put", "k", "w", ...flags], { cluster });
       assert.equal(exit, 4);
       assert.match(errors, /the key has revision 11/);
     }
-    const good = await runLine(["put", "k", "w", "--if-value", "v"], { cluster });
+    const good = await runLine("put k w --if-value v", { cluster });
     assert.equal(good.exit, 0);
   });
 
   it("ends with 4 for an increment of what is no number", async () => {
-    const { cluster } = await runLine(["put", "k", "v"]);
-    const { exit, errors } = await runLine(["incr", "k"], { cluster });
+    const { cluster } = await runLine("put k v");
+    const { exit, errors } = await runLine("incr k", { cluster });
     assert.equal(exit, 4);
     assert.match(errors, /Cannot increment "k"/);
   });
 
   it("refuses two conditions and asks nobody", async () => {
-    const { exit, cluster } = await runLine(["put", "k", "v", "--if-absent", "--if-present"]);
+    const { exit, cluster } = await runLine("put k v --if-absent --if-present");
     assert.equal(exit, 2);
     assert.deepEqual(cluster.asked, []);
   });
@@ -149,26 +149,26 @@ describe("LineSession", () => {
     assert.deepEqual(cluster.asked, []);
     const host = new FakeHost();
     host.files.contents.set("f", new Uint8Array(8 * 2 ** 20 + 1));
-    assert.equal((await runLine(["put", "k", "@f"], { host })).exit, 10);
+    assert.equal((await runLine("put k @f", { host })).exit, 10);
     assert.equal((await runLine(["put", "", "v"])).exit, 2);
   });
 
   it("prints one field raw, and ends with 3 where there is none", async () => {
-    const { output } = await runLine(["status", "--field", "leader.id"]);
+    const { output } = await runLine("status --field leader.id");
     assert.equal(output, "1\n");
-    const { exit, errors } = await runLine(["status", "--field", "leader.ide"]);
+    const { exit, errors } = await runLine("status --field leader.ide");
     assert.equal(exit, 3);
     assert.match(errors, /did you mean "id"\?/);
   });
 
   it("has all of the timeout for the cluster, however long the client takes to load", async () => {
-    const { cluster } = await runLine(["get", "k", "-t", "60s"], { loadMs: 59_990 });
+    const { cluster } = await runLine("get k -t 60s", { loadMs: 59_990 });
     const { timeoutMs } = cluster.asked[0]?.options as { timeoutMs: number };
     assert.ok(timeoutMs > 30_000, `${timeoutMs} ms are left`);
   });
 
   it("passes consistency, deadline and request id on", async () => {
-    const { cluster } = await runLine(["get", "k", "--consistency", "stale:2s", "-t", "60s"]);
+    const { cluster } = await runLine("get k --consistency stale:2s -t 60s");
     const { timeoutMs, ...read } = cluster.asked[0]?.options as { timeoutMs: number };
     assert.deepEqual(read, { consistency: "stale", maxAgeMs: 2000 });
     assert.ok(timeoutMs > 0 && timeoutMs <= 60_000);
@@ -179,44 +179,44 @@ describe("LineSession", () => {
   });
 
   it("prints an error as the format asks, also when the line is not understood", async () => {
-    const text = await runLine(["gett"]);
+    const text = await runLine("gett");
     assert.match(text.errors, /^error: Unknown command "gett" +\[usage, exit 2\]\n {2}fix: /);
-    const json = await runLine(["gett", "-o", "json"]);
+    const json = await runLine("gett -o json");
     assert.equal(JSON.parse(json.errors).error.exit, 2);
-    const byVariable = await runLine(["gett"], { host: hostWith({ RAFT_OUTPUT: "json" }) });
+    const byVariable = await runLine("gett", { host: hostWith({ RAFT_OUTPUT: "json" }) });
     assert.equal(JSON.parse(byVariable.errors).error.code, "usage");
   });
 
   it("reports the errors of the client with their exit codes", async () => {
     const cluster = new FakeCluster();
     cluster.error = new NoQuorumError("No leader");
-    const { exit, errors } = await runLine(["put", "k", "v", "--json"], { cluster });
+    const { exit, errors } = await runLine("put k v --json", { cluster });
     assert.equal(exit, 6);
     assert.equal(JSON.parse(errors).error.applied, "no");
   });
 
   it("warns of an unknown variable, but not with --quiet", async () => {
     const environment = { RAFT_ENDPIONTS: "x" };
-    const warned = await runLine(["leader"], { host: hostWith(environment) });
+    const warned = await runLine("leader", { host: hostWith(environment) });
     assert.match(warned.errors, /did you mean RAFT_ENDPOINTS/);
-    assert.equal((await runLine(["leader", "-q"], { host: hostWith(environment) })).errors, "");
+    assert.equal((await runLine("leader -q", { host: hostWith(environment) })).errors, "");
   });
 
   it("closes the connection after the line", async () => {
-    assert.equal((await runLine(["leader"])).cluster.isClosed, true);
+    assert.equal((await runLine("leader")).cluster.isClosed, true);
   });
 
   it("reads the file that --config names", async () => {
     const host = new FakeHost();
     host.files.set("raft.json", '{"output":"json"}');
-    const { output } = await runLine(["leader", "--config", "raft.json"], { host });
+    const { output } = await runLine("leader --config raft.json", { host });
     assert.equal(JSON.parse(output).id, 1);
-    assert.equal((await runLine(["leader", "--config", "none.json"])).exit, 3);
+    assert.equal((await runLine("leader --config none.json")).exit, 3);
   });
 
   it("explains where each setting comes from", async () => {
     const host = hostWith({ RAFT_TIMEOUT: "9s" });
-    const { output } = await runLine(["config", "show", "--explain", "-o", "json"], { host });
+    const { output } = await runLine("config show --explain -o json", { host });
     const shown = JSON.parse(output);
     assert.deepEqual(shown.timeout, {
       value: "9s",
@@ -231,7 +231,7 @@ describe("LineSession", () => {
     const host = new FakeHost();
     host.standardOutput.write = () =>
       Promise.reject(new FileError("ENOSPC", "standard output", "Cannot write: no space left"));
-    const { exit, errors } = await runLine(["put", "key", "value", "-o", "json"], { host });
+    const { exit, errors } = await runLine("put key value -o json", { host });
     const { error } = JSON.parse(errors);
     assert.deepEqual([exit, error.exit, error.applied, error.retryable], [1, 1, "yes", false]);
     assert.match(error.message, /was executed/);
@@ -239,7 +239,7 @@ describe("LineSession", () => {
   });
 
   it("prints a table", async () => {
-    const { output } = await runLine(["status", "-o", "table"]);
+    const { output } = await runLine("status -o table");
     assert.match(output, /│ 1 +│ 127\.0\.0\.1:7238 │ leader/);
   });
 
@@ -247,8 +247,8 @@ describe("LineSession", () => {
     for (const code of ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "123", "137"]) {
       assert.equal((await runLine(["error", code])).exit, 0, code);
     }
-    assert.match((await runLine(["error", "141"])).output, /The output is incomplete/);
-    assert.equal((await runLine(["error", "99"])).exit, 2);
+    assert.match((await runLine("error 141")).output, /The output is incomplete/);
+    assert.equal((await runLine("error 99")).exit, 2);
   });
 });
 

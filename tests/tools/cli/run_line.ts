@@ -35,8 +35,9 @@ export interface World {
   readonly signal?: AbortSignal;
 }
 
-/** Runs a command line against a cluster in memory. */
-export async function runLine(words: readonly string[], world: World = {}): Promise<Ran> {
+/** Runs a command line against a cluster in memory. A string is split at spaces. */
+export async function runLine(line: string | readonly string[], world: World = {}): Promise<Ran> {
+  const words = typeof line === "string" ? line.split(" ") : line;
   const host = world.host ?? new FakeHost();
   const cluster = world.cluster ?? new FakeCluster();
   const session = new LineSession({

@@ -11,7 +11,7 @@ describe("a stopped command line", () => {
     const stop = new AbortController();
     const cluster = new FakeCluster();
     cluster.onAsk = () => stop.abort();
-    const ran = await runLine(["wait", "key", "never", "-t", "1h"], {
+    const ran = await runLine("wait key never -t 1h", {
       cluster,
       signal: stop.signal,
     });
@@ -21,7 +21,7 @@ describe("a stopped command line", () => {
 
   it("ends what looks again and again, and leaves the shell its connection", async () => {
     const stop = new AbortController();
-    const { exit, cluster } = await runVirtualLine(["top", "--interval", "1h"], {
+    const { exit, cluster } = await runVirtualLine("top --interval 1h", {
       signal: stop.signal,
       action: { atMs: 50, act: () => stop.abort() },
     });
@@ -40,7 +40,7 @@ describe("a stopped command line", () => {
       await closed;
       throw new UnknownOutcomeError("The client was closed");
     };
-    const { exit, errors } = await runLine(["put", "k", "v"], { cluster, signal: stop.signal });
+    const { exit, errors } = await runLine("put k v", { cluster, signal: stop.signal });
     assert.equal(exit, 7);
     assert.match(errors, /may have been applied/);
   });
@@ -52,7 +52,7 @@ describe("a stopped command line", () => {
       stop.abort();
       return new Promise(() => {});
     };
-    const { exit, host } = await runVirtualLine(["get", "k"], { cluster, signal: stop.signal });
+    const { exit, host } = await runVirtualLine("get k", { cluster, signal: stop.signal });
     assert.deepEqual([exit, host.endsOnceWritten], [1, false]);
   });
 });

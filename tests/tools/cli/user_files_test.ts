@@ -24,7 +24,7 @@ describe("a duplicate key in the configuration file", () => {
   });
 
   it("fails config check", async () => {
-    const { exit, errors } = await runLine(["config", "check", "c.json"], {
+    const { exit, errors } = await runLine("config check c.json", {
       host: hostWith(files),
     });
     assert.equal(exit, 2);
@@ -50,7 +50,7 @@ describe("a duplicate key in the configuration file", () => {
     for (const isTerminal of [false, true]) {
       const host = hostWith(files);
       host.standardError.isTerminal = isTerminal;
-      const { exit, errors } = await runLine(["version", "--config", "c.json"], { host });
+      const { exit, errors } = await runLine("version --config c.json", { host });
       assert.deepEqual([exit, errors.includes('"backup"')], [0, isTerminal]);
     }
   });
@@ -69,11 +69,11 @@ describe("~ at the start of a path", () => {
 
   it("is expanded in file arguments and @FILE, but not in keys or values", async () => {
     const host = hostWith({ "/users/ann/t": "then put a 1", "/users/ann/v": "2" });
-    assert.equal((await runLine(["txn", "~/t"], { host })).exit, 0);
-    const { cluster } = await runLine(["put", "~/k", "@~/v"], { host });
-    await runLine(["put", "literal", "~/v"], { host, cluster });
-    assert.equal((await runLine(["get", "~/k"], { cluster })).output, "2");
-    assert.equal((await runLine(["get", "literal"], { cluster })).output, "~/v");
+    assert.equal((await runLine("txn ~/t", { host })).exit, 0);
+    const { cluster } = await runLine("put ~/k @~/v", { host });
+    await runLine("put literal ~/v", { host, cluster });
+    assert.equal((await runLine("get ~/k", { cluster })).output, "2");
+    assert.equal((await runLine("get literal", { cluster })).output, "~/v");
   });
 });
 
@@ -81,7 +81,7 @@ describe("a number that raft import cannot use", () => {
   const LONG = "12345678901234567890";
 
   async function errorsOf(text: string): Promise<string> {
-    const { exit, errors } = await runLine(["import", "f"], { host: hostWith({ f: text }) });
+    const { exit, errors } = await runLine("import f", { host: hostWith({ f: text }) });
     assert.equal(exit, 2, text);
     return errors;
   }

@@ -15,7 +15,7 @@ export interface TimedAction {
 
 /** Like `runLine`, but waits take no real time, and the load of the machine has no effect. */
 export function runVirtualLine(
-  words: readonly string[],
+  line: string | readonly string[],
   options: Omit<World, "runtime" | "catalogue"> & { readonly action?: TimedAction } = {},
 ): Promise<Ran> {
   const { host = new FakeHost(), action, ...rest } = options;
@@ -23,5 +23,5 @@ export function runVirtualLine(
   const runtime = world.addMachine("desk").boot();
   host.nowMs = () => runtime.clock.nowMs() + host.aheadMs;
   if (action !== undefined) runtime.clock.setTimer(action.act, action.atMs);
-  return settle(world, runLine(words, { ...rest, host, runtime, catalogue: loadedCatalogue }));
+  return settle(world, runLine(line, { ...rest, host, runtime, catalogue: loadedCatalogue }));
 }

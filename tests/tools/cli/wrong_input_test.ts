@@ -61,7 +61,7 @@ const LINES: readonly (readonly [line: string, says: RegExp])[] = [
 describe("a message", () => {
   it("names what was meant, for each command", async () => {
     for (const [words, says] of MISTAKES) {
-      const { exit, errors } = await runLine(words.split(" "));
+      const { exit, errors } = await runLine(words);
       assert.ok(exit === 2 || exit === 3, words);
       assert.match(errors, says);
     }
@@ -70,15 +70,15 @@ describe("a message", () => {
   it("says nothing of a deadline of 0 where no cluster is asked", async () => {
     const host = new FakeHost();
     host.environment = { RAFT_TIMEOUT: "0s" };
-    assert.equal((await runLine(["config", "show"], { host })).exit, 0);
-    assert.match((await runLine(["get", "a"], { host })).errors, /expected at least 1ms/);
+    assert.equal((await runLine("config show", { host })).exit, 0);
+    assert.match((await runLine("get a", { host })).errors, /expected at least 1ms/);
   });
 
   it("says what is wrong with a line that is imported", async () => {
     for (const [line, says] of LINES) {
       const host = new FakeHost();
       host.standardInput.bytes = new TextEncoder().encode(line);
-      const { exit, errors } = await runLine(["import"], { host });
+      const { exit, errors } = await runLine("import", { host });
       assert.equal(exit, 2);
       assert.match(errors, says);
       assert.match(errors, /nothing was imported/);

@@ -13,6 +13,7 @@ import {
 } from "../../../src/tools/testing/mod.ts";
 import { RELEASE_SEEDS, seedsOf } from "../../kit/slice.ts";
 import { firstTill, through, till, trialOf } from "./release_trials.ts";
+import { rejectionOf } from "../../kit/rejection_of.ts";
 
 /** The second release, with something in the place of what it should do. */
 function second(mistake: (good: VersionedStateMachine) => object): () => StateMachine {
@@ -86,11 +87,11 @@ describe("simulateStateMachine with earlier releases", () => {
       // Without faults nothing is made smaller, which would take many runs.
       // The seed decides which check reports a mistake first, and so the message.
       const calm = { faults: [], nodeCount: 3, durationMs: 0, seed: 2, seeds: 30 };
-      await assert.rejects(simulateStateMachine({ ...through(...releases), ...calm }), (error) => {
-        assert.ok(error instanceof StateMachineSimulationError);
-        assert.match(error.message, found);
-        return true;
-      });
+      const error = await rejectionOf(
+        simulateStateMachine({ ...through(...releases), ...calm }),
+        StateMachineSimulationError,
+      );
+      assert.match(error.message, found);
     });
   }
 

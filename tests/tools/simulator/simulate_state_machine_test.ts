@@ -8,6 +8,7 @@ import {
   StateMachineSimulationError,
   type StateMachineSimulationOptions,
 } from "../../../src/tools/testing/mod.ts";
+import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 
@@ -37,16 +38,10 @@ class Counter implements StateMachine {
 const short = { createCommand: () => encode("up"), queries: [encode("all")], durationMs: 3_000 };
 
 /** What is found wrong in the first seeds. */
-async function findFault<Machine extends StateMachine>(
+function findFault<Machine extends StateMachine>(
   options: Omit<StateMachineSimulationOptions<Machine>, "createCommand" | "queries">,
 ): Promise<StateMachineSimulationError> {
-  try {
-    await simulateStateMachine({ ...short, ...options });
-  } catch (error) {
-    if (error instanceof StateMachineSimulationError) return error;
-    throw error;
-  }
-  return assert.fail("nothing was found");
+  return rejectionOf(simulateStateMachine({ ...short, ...options }), StateMachineSimulationError);
 }
 
 describe("simulateStateMachine", () => {

@@ -14,22 +14,15 @@ import {
   type SimulatedNode,
 } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { WatchRequest, WatchResponse } from "../../../../src/core/wire/etcd/watch_messages.ts";
-import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
-import { NO_CONDITION } from "../../../../src/core/wire/messages/kv_messages.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { ClusterWorld } from "../../node/cluster_world.ts";
+import { encodePut } from "../../../kit/plain_put.ts";
 
 await preloadEtcdPort();
 
 /** Half as much as a file of the log takes. */
 const VALUE = new Uint8Array(32 * 1024);
-const PUT = encodeKvCommand({
-  type: "put",
-  key: Uint8Array.of(1),
-  value: VALUE,
-  condition: NO_CONDITION,
-  returnPrevious: false,
-});
+const PUT = encodePut(Uint8Array.of(1), VALUE);
 
 async function connect(world: ClusterWorld, node: SimulatedNode): Promise<ByteStream> {
   const { network } = world.world.addMachine(`client-${world.world.scheduler.nowMs}`).boot();

@@ -14,11 +14,11 @@ import type { Clock, PeerCertificate } from "../../../../src/base/runtime/runtim
 import { helloOfClient } from "../../../../src/core/transport/dial.ts";
 import { AccessControl } from "../../../../src/server/node/clients/access_control.ts";
 import { makeSessionCommandId } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
-import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import type { MemberChange } from "../../../../src/base/types.ts";
 import type { Role } from "../../../../src/core/wire/messages/hello.ts";
 import { ClusterWorld } from "../cluster_world.ts";
+import { encodePut } from "../../../kit/plain_put.ts";
 
 function certificate(commonName: string, role: Role | null = null): PeerCertificate {
   const units = role === null ? [] : [role];
@@ -218,13 +218,7 @@ describe("access rules", () => {
         prefix: `${name}/`,
       })),
     );
-    const sent = encodeKvCommand({
-      type: "put",
-      key: new TextEncoder().encode("eve/1"),
-      value: new Uint8Array(0),
-      condition: { type: "none" },
-      returnPrevious: false,
-    });
+    const sent = encodePut("eve/1", new Uint8Array(0));
     // As the next command of ann, who would take the answer for that of her own.
     const id = { session: session.number, sequence: 1, lowestUnanswered: 1 };
     const taken = await world.settle(eve.propose(sent, { commandId: makeSessionCommandId(id) }));

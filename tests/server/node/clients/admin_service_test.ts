@@ -23,8 +23,7 @@ const requests: readonly ClientMessage[] = [
 
 describe("ClientService: what operators ask for", () => {
   it("is handed to the backend, and its outcome answered", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     client.send(...requests);
     await world.run(10);
     assert.deepEqual(world.backend.administered, [
@@ -51,8 +50,7 @@ describe("ClientService: what operators ask for", () => {
       [new NotLeaderError(2, "n2:7238"), "notLeader", "no"],
     ];
     for (const [error, code, applied] of cases) {
-      const world = await ServiceWorld.start();
-      const client = await world.connect();
+      const { world, client } = await ServiceWorld.withClient();
       world.backend.adminError = error;
       client.send(...requests);
       await world.run(10);
@@ -65,8 +63,7 @@ describe("ClientService: what operators ask for", () => {
   });
 
   it("is bounded like other requests, and may be answered after its client has gone", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     let open: () => void = () => {};
     world.backend.adminGate = new Promise((resolve) => open = resolve);
     for (let requestId = 1; requestId <= CLIENT_REQUESTS_MAX + 1; requestId += 1) {

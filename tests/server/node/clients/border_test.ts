@@ -15,6 +15,7 @@ import type { StateMachine } from "../../../../src/core/state_machine/state_mach
 import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 import { settle } from "../../../kit/settle.ts";
+import { rejectionOf } from "../../../kit/rejection_of.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (content: Uint8Array): string => new TextDecoder().decode(content);
@@ -194,11 +195,8 @@ describe("startNode", () => {
     };
     for (const [options, message] of wrong) {
       const started = startNode(machine.boot(), { ...sound, ...options } as NodeOptions);
-      await assert.rejects(started, (error: Error) => {
-        assert.ok(error instanceof InvalidRequestError, String(error));
-        assert.match(error.message, message);
-        return true;
-      });
+      const error = await rejectionOf(started, InvalidRequestError);
+      assert.match(error.message, message);
       machine.crash("kill");
     }
     assert.equal(machine.disk.callCount, 0);

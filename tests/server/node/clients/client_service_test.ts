@@ -68,8 +68,7 @@ describe("ClientService", () => {
   });
 
   it("hands requests on with their ids, and answers in any order with one write", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     client.propose(11, 12);
     client.query(13);
     await world.run(10);
@@ -102,8 +101,7 @@ describe("ClientService", () => {
   });
 
   it("answers what came together and is ready at once with one write", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     const writes = countWrites(world);
     world.backend.proposeTo = (_id, result, sink, requestId) => {
       sink.proposalApplied(requestId, { index: 7, term: 3, duplicate: false, result });
@@ -115,8 +113,7 @@ describe("ClientService", () => {
   });
 
   it("names the leader with every other error, and keeps what the error concludes", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     client.propose(1, 2, 3);
     await world.run(10);
     const errors: RaftError[] = [
@@ -147,16 +144,10 @@ describe("ClientService", () => {
     const { sink } = world.backend.taken[0]!;
     const answer = (requestId: number): void =>
       sink.queryAnswered(requestId, { servedBy: 1, index: 7, ageMs: 0, result: NOTHING });
-    const stream = world.accepted[0]!;
-    const write = stream.write.bind(stream);
-    let writeCount = 0;
-    stream.write = (bytes) => {
-      writeCount += 1;
-      return write(bytes);
-    };
+    const writes = countWrites(world);
     for (const requestId of [1, 2]) {
       assert.equal(sink.beforeBlockingQuery!(), true);
-      assert.equal(writeCount, 1, "the notice is written before the query runs");
+      assert.equal(writes(), 1, "the notice is written before the query runs");
       answer(requestId);
     }
     await world.run(10);
@@ -198,8 +189,7 @@ describe("ClientService", () => {
   });
 
   it("drops answers for a client that is gone (ancestor A10 the other way)", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     client.propose(1);
     await world.run(10);
     client.stream.destroy();
@@ -211,8 +201,7 @@ describe("ClientService", () => {
   });
 
   it("answers what is done before it closes, and takes no new clients", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     client.propose(1);
     await world.run(10);
     world.answerAll(NOTHING);
@@ -264,8 +253,7 @@ describe("ClientService: bounds", () => {
   });
 
   it("refuses more requests than it may have unanswered", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     const ids = Array.from({ length: CLIENT_REQUESTS_MAX + 2 }, (_, index) => index + 1);
     client.propose(...ids);
     await world.run(1_000);
@@ -281,8 +269,7 @@ describe("ClientService: bounds", () => {
   });
 
   it("refuses a command behind too many bytes of others, until some are answered", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     const command = new Uint8Array(8 * 1024 * 1024);
     const send = async (requestId: number): Promise<void> => {
       client.send({ type: "propose", requestId, commandId: COMMAND_ID, command });
@@ -319,8 +306,7 @@ describe("ClientService: bounds", () => {
   });
 
   it("does not read on from a client that does not read", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     client.stream.pause();
     const large = new Uint8Array(VALUE_BYTES_MAX);
     client.query(1, 2, 3);
@@ -340,8 +326,7 @@ describe("ClientService: bounds", () => {
   });
 
   it("hands out no more of its black box than a client reads", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     client.stream.pause();
     const count = WRITE_BUFFER_BYTES_MAX / (256 * 1024) + 10;
     const request = { type: "readBlackBox", requestId: 1, fromStretch: 0 } as const;
@@ -353,8 +338,7 @@ describe("ClientService: bounds", () => {
   });
 
   it("refuses reads whose answers pile up, and cuts off who still does not read", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     client.stream.pause();
     const large = new Uint8Array(VALUE_BYTES_MAX);
     const readsKept = Math.floor(REFUSE_READS_BYTES / VALUE_BYTES_MAX);
@@ -378,7 +362,6 @@ describe("ClientService: bounds", () => {
   });
 });
 
-/** A stream that swallows what is written. */
 /** Tells how often the only connection was written to since this call. */
 function countWrites({ accepted }: ServiceWorld): () => number {
   const [stream] = accepted;
@@ -392,6 +375,7 @@ function countWrites({ accepted }: ServiceWorld): () => number {
   return () => writes;
 }
 
+/** Passes written bytes to a callback, and never receives any. */
 class NullStream implements ByteStream {
   readonly remoteAddress = "nobody:1";
   readonly writeBufferedBytes = 0;

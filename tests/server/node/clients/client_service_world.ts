@@ -22,7 +22,7 @@ import {
   type SimulatedRuntime,
   SimulatedWorld,
 } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
-import type { NodeId } from "../../../../src/base/types.ts";
+import { configurationOf, type NodeId } from "../../../../src/base/types.ts";
 import { ByteBuilder } from "../../../../src/core/wire/format/byte_builder.ts";
 import { FrameDecoder } from "../../../../src/core/wire/format/frame.ts";
 import {
@@ -62,14 +62,7 @@ const META: StoredSnapshot["meta"] = {
   lastIncludedTerm: 3,
   logTimeMs: 9,
   configurationIndex: 1,
-  configuration: {
-    voters: [],
-    votersOld: [],
-    learners: [],
-    promotions: [],
-    drained: [],
-    format: 1,
-  },
+  configuration: configurationOf([], 1),
 };
 
 interface TakenWatch {
@@ -309,6 +302,12 @@ export class ServiceWorld {
     await started.run(1);
     await listening;
     return started;
+  }
+
+  /** Starts a node and connects one client to it. */
+  static async withClient(): Promise<{ world: ServiceWorld; client: RawClient }> {
+    const world = await ServiceWorld.start();
+    return { world, client: await world.connect() };
   }
 
   async run(durationMs: number): Promise<void> {

@@ -8,6 +8,7 @@ import { startNode } from "../../../../src/server/library/start_node.ts";
 import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 import { settle } from "../../../kit/settle.ts";
+import { simulatedOptions } from "../simulated_options.ts";
 
 const PEERS = [1, 2, 3].map((id) => ({ id, address: `n${id}:7238` }));
 const FLOOD = 16_000;
@@ -16,14 +17,9 @@ const PATIENCE_MS = 60_000;
 /** A cluster with two clients on machines of their own, both connected to the leader. */
 async function startWorld() {
   const world = new SimulatedWorld({ seed: 1, drain });
-  const starting = PEERS.map(({ id, address }) =>
-    startNode(world.addMachine(`n${id}`).boot(), {
-      nodeId: id,
-      dataPath: "/data",
-      listen: { host: "0.0.0.0", port: 7238 },
-      advertise: address,
-      formation: { kind: "peers", peers: PEERS },
-    })
+  const formation = { kind: "peers", peers: PEERS } as const;
+  const starting = PEERS.map(({ id }) =>
+    startNode(world.addMachine(`n${id}`).boot(), simulatedOptions(id, { formation }))
   );
   const nodes = await settle(world, Promise.all(starting));
   const stores: KeyValueClient[] = [];

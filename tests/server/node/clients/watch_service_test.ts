@@ -9,8 +9,7 @@ const WATCH = { type: "watch", consistency: "stale", maxAgeMs: 0, watch: NOTHING
 
 describe("ClientService: watches", () => {
   it("are told together what is the same for them, and end with their client", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     client.send({ ...WATCH, requestId: 1 }, { ...WATCH, requestId: 2 });
     await world.run(10);
     const { sink } = world.backend.watches.get(1)!;
@@ -25,8 +24,7 @@ describe("ClientService: watches", () => {
   });
 
   it("wait in the history while their client does not read, and count as no request", async () => {
-    const world = await ServiceWorld.start();
-    const client = await world.connect();
+    const { world, client } = await ServiceWorld.withClient();
     const ids = Array.from({ length: CLIENT_REQUESTS_MAX + 1 }, (_, i) => i + 1);
     client.send(...ids.map((requestId) => ({ ...WATCH, requestId })));
     await world.run(10);

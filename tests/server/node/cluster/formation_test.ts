@@ -5,7 +5,7 @@ import { DeniedError } from "../../../../src/base/errors.ts";
 import { NetworkError, type Runtime } from "../../../../src/base/runtime/runtime.ts";
 import type { DiskVerdict } from "../../../../src/tools/simulator/world/simulated_disk.ts";
 import { dialingBy } from "../../../kit/altered_runtime.ts";
-import { FormationWorld, type FormingNode, peersOf } from "./formation_world.ts";
+import { FormationWorld, peersOf } from "./formation_world.ts";
 import { numbersOf, sliceOf } from "../../../kit/slice.ts";
 
 const three = { formation: peersOf(1, 2, 3) };
@@ -13,11 +13,7 @@ const three = { formation: peersOf(1, 2, 3) };
 /** A world in which nodes 1 to 3 have formed a cluster. */
 async function formedWorld(seed: string) {
   const world = new FormationWorld(seed);
-  const nodes = [1, 2, 3].map((id) => world.start(id, three)) as [
-    FormingNode,
-    FormingNode,
-    FormingNode,
-  ];
+  const nodes = [world.start(1, three), world.start(2, three), world.start(3, three)] as const;
   await world.formed(...nodes);
   return { world, nodes };
 }
@@ -75,14 +71,16 @@ describe("formation", () => {
     const slow = { minMs: 10, typicalMs: 50, tailChance: 0.3, tailMs: 300 };
     for (const seed of sliceOf([...Array(20).keys()], { oneIn: 5 })) {
       const world = new FormationWorld(`slow ${seed}`);
-      const nodes = [1, 2, 3].map((id) => world.start(id, patient, { syncLatency: slow }));
+      const nodes = [1, 2, 3].map((id) =>
+        world.start(id, { ...patient, disk: { syncLatency: slow } })
+      );
       await world.formed(...nodes);
     }
   });
 
   it("a node that formed ignores the list, and needs the others no more", async () => {
     const { world, nodes: [one, two, other] } = await formedWorld("restart");
-    for (const node of [one, two, other]) world.crash(node, "power_loss");
+    for (const node of [one, two, other]) world.kill(node.id, "power_loss");
     const restarted = [
       world.start(1, { formation: { kind: "existing" } }),
       world.start(2, { formation: peersOf(2, 7) }),
@@ -97,7 +95,7 @@ describe("formation", () => {
       await world.until(() => node.isBorn);
       // Election timeouts are a second.
       await world.until(() => node.raft!.leader !== null, 100);
-      world.crash(node, "kill");
+      world.kill(node.id);
     }
   });
 
@@ -126,18 +124,13 @@ describe("formation", () => {
 
   it("a node that is not in its own list does not start", async () => {
     const world = new FormationWorld("self");
-    const node = world.start(4, three);
-    await world.until(() => node.ended !== null);
-    assert.match(
-      node.ended!.error!.message,
-      /node 4 because it is not in the list of peers: 1, 2, 3/,
-    );
+    const node = await world.startUntilEnded(4, three);
+    assert.match(node.failure, /node 4 because it is not in the list of peers: 1, 2, 3/);
   });
 
   it("a node without an identity needs a formation", async () => {
     const world = new FormationWorld("existing");
-    const node = world.start(1, { formation: { kind: "existing" } });
-    await world.until(() => node.ended !== null);
+    const node = await world.startUntilEnded(1, { formation: { kind: "existing" } });
     assert.match(
       node.ended!.error!.message,
       /does not belong to a cluster yet: set formation.kind to "bootstrap" for a new/,
@@ -148,7 +141,7 @@ describe("formation", () => {
     const world = new FormationWorld("mended");
     const one = world.start(1, { formation: peersOf(1, 9) });
     await world.pass(2_000);
-    world.crash(one, "kill");
+    world.kill(one.id);
     const pair = { formation: peersOf(1, 2) };
     await world.formed(world.start(1, pair), world.start(2, pair));
   });
@@ -160,8 +153,8 @@ describe("formation", () => {
     const two = world.start(2, before);
     await world.until(() => one.raft?.status().members[1]?.reachable === true);
     await world.pass(1_000);
-    world.crash(one, "kill");
-    world.crash(two, "kill");
+    world.kill(one.id);
+    world.kill(two.id);
     const pair = { formation: peersOf(1, 2) };
     const other = { ...pair, dataPath: "/other" };
     await world.formed(world.start(1, pair), world.start(2, other));
@@ -171,7 +164,7 @@ describe("formation", () => {
 describe("a wiped node", () => {
   it("trap 14: is refused by a cluster that formed, and stops", async () => {
     const { world, nodes: [one, two, other] } = await formedWorld("wiped");
-    world.crash(two, "power_loss");
+    world.kill(two.id, "power_loss");
     world.start(2, { ...three, dataPath: "/empty" });
     await world.until(() => two.raft !== null);
     const ready = two.raft!.ready("joined").then(() => null, (error) => error);
@@ -186,7 +179,7 @@ describe("a wiped node", () => {
 
   it("trap 14: is refused by nodes that were restarted meanwhile", async () => {
     const { world, nodes } = await formedWorld("wiped, all restarted");
-    for (const node of nodes) world.crash(node, "power_loss");
+    for (const node of nodes) world.kill(node.id, "power_loss");
     const two = world.start(2, { ...three, dataPath: "/empty" });
     world.start(1, three);
     await world.until(() => two.ended !== null);
@@ -199,8 +192,8 @@ describe("a wiped node", () => {
     const two = world.start(2, three);
     await world.until(() => one.raft?.status().members[1]?.reachable === true);
     await world.pass(1_000);
-    world.crash(two, "power_loss");
-    world.crash(one, "power_loss");
+    world.kill(two.id, "power_loss");
+    world.kill(one.id, "power_loss");
     world.start(1, three);
     world.start(2, { ...three, dataPath: "/empty" });
     await world.until(() => two.ended !== null);
@@ -210,11 +203,11 @@ describe("a wiped node", () => {
 
   it("trap 14: does not form by being dialed, where it reaches nobody itself", async () => {
     const { world, nodes: [one, two, other] } = await formedWorld("one way");
-    world.crash(two, "kill");
-    two.firstEntry = null;
+    world.kill(two.id);
+    world.firstEntries.delete(two.id);
     await world.pass(100);
     const linesBefore = one.lines.length;
-    world.start(2, { ...three, dataPath: "/empty", runtime: cannotDial });
+    world.start(2, { ...three, dataPath: "/empty", wrapRuntime: cannotDial });
     await world.pass(30_000);
     assert.equal(two.isBorn, false, "it was born again without its votes");
     assert.deepEqual([one.ended, other.ended], [null, null]);
@@ -233,14 +226,14 @@ describe("a wiped node", () => {
   it("trap 14: two wiped nodes of three do not found the cluster anew", async () => {
     const { world, nodes: [one, two, other] } = await formedWorld("two wiped");
     for (const node of [two, other]) {
-      world.crash(node, "power_loss");
-      node.firstEntry = null;
+      world.kill(node.id, "power_loss");
+      world.firstEntries.delete(node.id);
     }
     const wiped = [2, 3].map((id) =>
       world.start(id, {
         ...three,
         dataPath: "/empty",
-        runtime: (runtime) => cannotDialHost(runtime, "node-1"),
+        wrapRuntime: (runtime) => cannotDialHost(runtime, "node-1"),
       })
     );
     await world.pass(30_000);
@@ -252,14 +245,10 @@ describe("a wiped node", () => {
 /** A node that cannot dial one other. */
 function cannotDialHost(runtime: Runtime, host: string): Runtime {
   const blocked = cannotDial(runtime);
-  return {
-    ...blocked,
-    network: {
-      listen: blocked.network.listen,
-      connect: (options) =>
-        options.host === host ? blocked.network.connect(options) : runtime.network.connect(options),
-    },
-  };
+  return dialingBy(runtime, (options) => {
+    const { network } = options.host === host ? blocked : runtime;
+    return network.connect(options);
+  });
 }
 
 /** Makes a disk lose power at its call `number`; tells whether it came to that. */
@@ -283,7 +272,7 @@ async function crashAt(
   const formation = ids.length === 1 ? { kind: "bootstrap" as const } : peersOf(...ids);
   const others = ids.slice(1).map((id) => world.start(id, { formation }));
   const { trap, disk } = crashOnce(verdict, number);
-  const one = world.start(1, { formation }, disk);
+  const one = world.start(1, { formation, disk });
   await world.until(() => one.machine.runtime === null || (one.raft?.leader ?? null) !== null);
   if (!trap.sprung) return false;
   await world.pass(one.machine.runtime === null ? number % 7 : 5);
@@ -293,30 +282,21 @@ async function crashAt(
 }
 
 describe("a loss of power during birth", () => {
+  const clusters = [
+    { name: "a node of two", ids: [1, 2], callsAbove: 60 },
+    { name: "a bootstrap", ids: [1], callsAbove: 50 },
+  ];
   for (const verdict of ["crash-before", "crash-after"] as const) {
-    it(
-      `at any disk call (${verdict}) is survived by a node of two`,
-      async () => {
+    for (const { name, ids, callsAbove } of clusters) {
+      it(`at any disk call (${verdict}) is survived by ${name}`, async () => {
         let last = 0;
         for (const number of numbersOf({ oneIn: 5 })) {
           last = number;
-          if (!await crashAt(verdict, { number, ids: [1, 2] })) break;
+          if (!await crashAt(verdict, { number, ids })) break;
         }
-        assert.ok(last > 60, `there were only ${last} calls`);
-      },
-    );
-
-    it(
-      `at any disk call (${verdict}) is survived by a bootstrap`,
-      async () => {
-        let last = 0;
-        for (const number of numbersOf({ oneIn: 5 })) {
-          last = number;
-          if (!await crashAt(verdict, { number, ids: [1] })) break;
-        }
-        assert.ok(last > 50, `there were only ${last} calls`);
-      },
-    );
+        assert.ok(last > callsAbove, `there were only ${last} calls`);
+      });
+    }
   }
 
   it("never lets a node be born whom the other may forget", async () => {
@@ -326,13 +306,13 @@ describe("a loss of power during birth", () => {
       const world = new FormationWorld(`forget ${number}`);
       const two = world.start(2, pair);
       const { trap, disk } = crashOnce("crash-before", number);
-      const one = world.start(1, pair, disk);
+      const one = world.start(1, { ...pair, disk });
       await world.until(() => one.machine.runtime === null || (one.raft?.leader ?? null) !== null);
       if (!trap.sprung) break;
       await world.pass(200);
       if (!two.isBorn) continue;
       bornCount += 1;
-      world.crash(two, "power_loss");
+      world.kill(two.id, "power_loss");
       world.start(1, pair);
       world.start(2, { ...pair, dataPath: "/empty" });
       await world.until(() => two.ended !== null);

@@ -11,14 +11,24 @@ import {
   MembershipWorld,
   membersSeen,
 } from "./membership_world.ts";
+import { rejectionOf } from "../../../kit/rejection_of.ts";
 
 /** An entry that needs 10 ms on the link of `startSlowLeader`. */
 const SLOW_ENTRY = new Uint8Array(16_000);
 
 /** Bootstraps node 1, which sends its log to node 2 entry by entry over a slow link. */
-function startSlowLeader(world: MembershipWorld): void {
+async function startSlowLeader(seed: string): Promise<MembershipWorld> {
+  const world = new MembershipWorld(seed);
   world.world.network.link("node-1", "node-2").bytesPerMs = SLOW_ENTRY.length / 10;
   world.start(1, { formation: { kind: "bootstrap" }, appendBytesMax: 1 });
+  await world.settled([1]);
+  return world;
+}
+
+async function writeSlowEntries(world: MembershipWorld, count: number): Promise<void> {
+  for (let written = 0; written < count; written += 1) {
+    await world.result(world.leader!.raft!.propose(SLOW_ENTRY));
+  }
 }
 
 /** Waits until a joining node has applied an entry. It must not have the next ten entries yet. */
@@ -33,8 +43,7 @@ describe("membership of whole nodes", () => {
     for (const size of [3, 5]) {
       for (const id of [size - 1, size]) world.start(id);
       const ids = Array.from({ length: size }, (_, i) => i + 1);
-      await world.settled(ids);
-      await world.works(ids);
+      await world.settledAndWorking(ids);
     }
     assert.match(world.node(5).text, /Join request accepted/);
     assert.equal(world.node(5).raft!.clusterId, world.node(1).raft!.clusterId);
@@ -55,8 +64,7 @@ describe("membership of whole nodes", () => {
     world.start(3);
     await world.settled([1, 2, 3]);
     world.start(2, { formation: { kind: "existing" } });
-    await world.settled([1, 2, 3]);
-    await world.works([1, 2, 3]);
+    await world.settledAndWorking([1, 2, 3]);
   });
 
   it("two of three members are replaced at once, and the old ones are told and stop", async () => {
@@ -88,8 +96,7 @@ describe("membership of whole nodes", () => {
     await world.until(() => world.node(1).ended !== null);
     assert.match(world.node(1).failure, /Node 1 was removed/);
     assert.match(world.node(1).text, /removed from the cluster .*recorded in this node's log/);
-    await world.settled([2, 3]);
-    await world.works([2, 3]);
+    await world.settledAndWorking([2, 3]);
   });
 
   it("trap 27: an id is removed and comes back with an empty directory in one term", async () => {
@@ -99,8 +106,7 @@ describe("membership of whole nodes", () => {
     await world.change(change("remove", 3));
     await world.until(() => world.node(3).ended !== null);
     const again = world.start(3, { dataPath: "/data-2" });
-    await world.settled([1, 2, 3]);
-    await world.works([1, 2, 3]);
+    await world.settledAndWorking([1, 2, 3]);
     assert.equal(world.leader!.raft!.status().term, term);
     assert.equal(again.raft!.status().lastIndex, world.node(1).raft!.status().lastIndex);
   });
@@ -113,8 +119,7 @@ describe("membership of whole nodes", () => {
     await world.change(change("remove", 3));
     await world.until(() => world.node(3).ended !== null);
     world.start(3, { dataPath: "/data-2" });
-    await world.settled([1, 2, 3]);
-    await world.works([1, 2, 3]);
+    await world.settledAndWorking([1, 2, 3]);
   });
 
   it("a node whose log the others have forgotten joins by a snapshot", async () => {
@@ -128,8 +133,7 @@ describe("membership of whole nodes", () => {
     await world.settled([1, 2, 3, 4]);
     assert.ok(node.raft!.status().firstIndex > 10, "its log starts behind a snapshot");
     world.start(4, { formation: { kind: "existing" } });
-    await world.settled([1, 2, 3, 4]);
-    await world.works([1, 2, 3, 4]);
+    await world.settledAndWorking([1, 2, 3, 4]);
   });
 
   it("a removed directory is refused at its next start, at once", async () => {
@@ -152,8 +156,7 @@ describe("membership of whole nodes", () => {
     await world.change(change("remove", 3));
     await world.settled([1, 2]);
     const { term } = world.leader!.raft!.status();
-    const node = world.start(3);
-    await world.until(() => node.ended !== null);
+    const node = await world.startUntilEnded(3);
     assert.match(node.text, /This node was removed from the cluster .*reported by node [12]/);
     await world.pass(5_000);
     assert.equal(world.leader!.raft!.status().term, term, "it disturbed nobody");
@@ -165,14 +168,12 @@ describe("membership of whole nodes", () => {
     await world.change(change("remove", 3));
     await world.settled([1, 2]);
     await world.change(change("add", 3));
-    const removed = world.start(3);
-    await world.until(() => removed.ended !== null);
+    const removed = await world.startUntilEnded(3);
     assert.match(removed.text, /This node was removed from the cluster/);
     assert.equal(membersSeen(world.leader!), "[[1,2],[3]]");
 
     world.start(3, { dataPath: "/empty" });
-    await world.settled([1, 2, 3]);
-    await world.works([1, 2, 3]);
+    await world.settledAndWorking([1, 2, 3]);
     world.kill(2);
     await world.works([1, 3]);
 
@@ -207,17 +208,12 @@ describe("membership of whole nodes", () => {
       await world.pass(pauseMs);
       world.start(4);
     }
-    await world.settled([1, 2, 3, 4]);
-    await world.works([1, 2, 3, 4]);
+    await world.settledAndWorking([1, 2, 3, 4]);
   });
 
   it("trap 23: what a joining node has acknowledged outlives a crash", async () => {
-    const world = new MembershipWorld("half-joined");
-    startSlowLeader(world);
-    await world.settled([1]);
-    for (let count = 0; count < 40; count += 1) {
-      await world.result(world.leader!.raft!.propose(SLOW_ENTRY));
-    }
+    const world = await startSlowLeader("half-joined");
+    await writeSlowEntries(world, 40);
     const node = world.start(2);
     const lastIndex = () => node.raft?.status().lastIndex ?? 0;
     await world.until(() => lastIndex() > 5);
@@ -225,27 +221,19 @@ describe("membership of whole nodes", () => {
     await world.until(() => world.leader!.raft!.status().members[1]!.matchIndex > 5);
     assert.equal(membersSeen(node), "[[1],[]]", "it has not met itself yet");
     world.start(2);
-    await world.settled([1, 2]);
-    await world.works([1, 2]);
+    await world.settledAndWorking([1, 2]);
   });
 
   it("a node that was removed before it heard of its join may join again", async () => {
-    const world = new MembershipWorld("removed-unborn");
     // Node 2 reads its removal before it reads that it was added again.
-    startSlowLeader(world);
-    await world.settled([1]);
+    const world = await startSlowLeader("removed-unborn");
     world.start(2);
     await world.until(() => world.leader!.raft!.status().members.length === 2);
     world.kill(2);
-    const write = async () => {
-      for (let count = 0; count < 10; count += 1) {
-        await world.result(world.leader!.raft!.propose(SLOW_ENTRY));
-      }
-    };
-    await write();
+    await writeSlowEntries(world, 10);
     await world.change({ action: "remove", id: 2, address: "", instanceId: "" });
     const removalIndex = world.leader!.raft!.status().lastIndex;
-    await write();
+    await writeSlowEntries(world, 10);
     const node = world.start(2);
     await untilApplied(world, node, removalIndex);
     await world.settled([1, 2]);
@@ -257,9 +245,7 @@ describe("membership of whole nodes", () => {
   });
 
   it("a voter whose birth was not stored is back, though nobody can take it in", async () => {
-    const world = new MembershipWorld("unborn-voter");
-    world.start(1, { formation: { kind: "bootstrap" } });
-    await world.settled([1]);
+    const world = await MembershipWorld.grown("unborn-voter", 1);
     const { disk } = world.start(2).machine;
     const calm = disk.faults.metadataLatency;
     let identities = 0;
@@ -279,8 +265,7 @@ describe("membership of whole nodes", () => {
     assert.equal(identities, 4);
     Object.assign(disk.faults, { onCall: null, metadataLatency: calm });
     world.start(2);
-    await world.settled([1, 2]);
-    await world.works([1, 2]);
+    await world.settledAndWorking([1, 2]);
   });
 
   it("a join follows the hint from a follower to the leader", async () => {
@@ -313,23 +298,16 @@ describe("membership of whole nodes", () => {
   });
 
   it("trap 14: who joins anew does not take the slot of its predecessor for its own", async () => {
-    const world = new MembershipWorld("slot-again");
-    startSlowLeader(world);
-    await world.settled([1]);
-    const fill = async () => {
-      for (let count = 0; count < 10; count += 1) {
-        await world.result(world.leader!.raft!.propose(SLOW_ENTRY));
-      }
-    };
+    const world = await startSlowLeader("slot-again");
     await world.change(change("addLearner", 2));
-    await fill();
+    await writeSlowEntries(world, 10);
     world.start(2);
     await world.settled([1], [2]);
-    await fill();
+    await writeSlowEntries(world, 10);
     await world.change(change("remove", 2));
     const removalIndex = world.leader!.raft!.status().lastIndex;
     await world.until(() => world.node(2).ended !== null);
-    await fill();
+    await writeSlowEntries(world, 10);
     // All of it comes to the next one: the slot, its predecessor in it, and the removal.
     const node = world.start(2, { dataPath: "/data-2" });
     await untilApplied(world, node, removalIndex);
@@ -342,23 +320,19 @@ describe("membership of whole nodes", () => {
     const world = await MembershipWorld.grown("quorum", 3);
     world.kill(3);
     await world.pass(3_000);
-    await assert.rejects(world.change(change("remove", 2)), (error) => {
-      assert.ok(error instanceof RefusedError);
-      assert.match(
-        error.message,
-        /after the change, 1 of 2 voters would be reachable, and 2 are needed/,
-      );
-      assert.match(error.message, /unreachable: node 3/);
-      return true;
-    });
+    const error = await rejectionOf(world.change(change("remove", 2)), RefusedError);
+    assert.match(
+      error.message,
+      /after the change, 1 of 2 voters would be reachable, and 2 are needed/,
+    );
+    assert.match(error.message, /unreachable: node 3/);
     assert.equal(membersSeen(world.leader!), "[[1,2,3],[]]");
   });
 
   it("trap 14: a wiped member is not taken in under its old id", async () => {
     const world = await MembershipWorld.grown("wiped", 3);
     world.kill(3);
-    const node = world.start(3, { dataPath: "/data-2" });
-    await world.until(() => node.ended !== null);
+    const node = await world.startUntilEnded(3, { dataPath: "/data-2" });
     assert.ok(node.ended!.error instanceof DeniedError);
     assert.match(node.failure, /another data directory/);
     const fix = commandFixOf(node.ended!.error).join("\n");
@@ -377,8 +351,7 @@ describe("membership of whole nodes", () => {
     world.start(3, { dataPath: "/new" });
     await world.settled([1, 2, 3]);
     world.kill(3);
-    const replaced = world.start(3);
-    await world.until(() => replaced.ended !== null);
+    const replaced = await world.startUntilEnded(3);
     assert.ok(replaced.ended!.error instanceof DeniedError);
     assert.match(
       replaced.failure,
@@ -389,25 +362,19 @@ describe("membership of whole nodes", () => {
       /raft member replace 3 NEW HOST:PORT -e node/,
     );
     world.start(3, { dataPath: "/new" });
-    await world.settled([1, 2, 3]);
-    await world.works([1, 2, 3]);
+    await world.settledAndWorking([1, 2, 3]);
   });
 
   it("trap 28: a node that was promised to another cluster does not join", async () => {
-    const world = new MembershipWorld("wrong-cluster");
-    world.start(1, { formation: { kind: "bootstrap" }, clusterName: "blue" });
-    await world.settled([1]);
-    const node = world.start(2, { clusterName: "green" });
-    await world.until(() => node.ended !== null);
+    const world = await MembershipWorld.grown("wrong-cluster", 1, { clusterName: "blue" });
+    const node = await world.startUntilEnded(2, { clusterName: "green" });
     assert.match(node.failure, /Cannot join cluster "blue" .* for cluster "green"; no member/);
     world.start(3, { clusterName: "blue" });
     await world.settled([1, 3]);
   });
 
   it("trap 28: a node that meets another cluster at one endpoint asks the next", async () => {
-    const world = new MembershipWorld("stranger");
-    world.start(1, { formation: { kind: "bootstrap" }, clusterName: "blue" });
-    await world.settled([1]);
+    const world = await MembershipWorld.grown("stranger", 1, { clusterName: "blue" });
     world.start(9, { formation: { kind: "bootstrap" }, clusterName: "red", isForeign: true });
     await world.until(() => (world.node(9).raft?.leader ?? null) !== null);
     const formation = (ids: number[]) =>
@@ -463,8 +430,7 @@ describe("membership of whole nodes", () => {
     await world.until(() => /is registered at another address/.test(world.node(3).text));
     assert.match(world.node(3).text, /raft member set 3 --address node-3:9000/);
     await world.change(change("setAddress", 3, "node-3:9000"));
-    await world.settled([1, 2, 3]);
-    await world.works([1, 2, 3]);
+    await world.settledAndWorking([1, 2, 3]);
     const { runtime } = world.node(3).machine;
     await world.pass(1_000);
     const known = await world.result(readKnownAs(runtime!, "/data"));

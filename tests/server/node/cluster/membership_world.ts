@@ -10,6 +10,10 @@ import type { SimulatedMachine } from "../../../../src/tools/simulator/world/sim
 import type { Address, MemberAction, MemberChange, NodeId } from "../../../../src/base/types.ts";
 import { CounterMachine, decodeSum } from "../../../core/state_machine/counter_machine.ts";
 import { WaitingWorld } from "../waiting_world.ts";
+import type { RaftObserver } from "../../../../src/core/driver/observer.ts";
+import type { DiskFaults } from "../../../../src/tools/simulator/world/simulated_disk.ts";
+import type { CrashKind } from "../../../../src/tools/simulator/world/simulated_process.ts";
+import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 
 const PORT = 7238;
 
@@ -48,6 +52,12 @@ export interface MemberStart {
   readonly stateMachine?: StateMachine;
   /** A node of another cluster is not checked with those of this one. */
   readonly isForeign?: boolean;
+  /** Replaces the safety checks of a foreign node. */
+  readonly observer?: RaftObserver;
+  /** Applies only at the first start, which creates the machine. */
+  readonly disk?: Partial<DiskFaults>;
+  /** Wraps the runtime, for example to block connections. */
+  readonly wrapRuntime?: (runtime: Runtime) => Runtime;
 }
 
 /** A node of one life. */
@@ -66,6 +76,11 @@ export class MemberNode {
   constructor(id: NodeId, machine: SimulatedMachine) {
     this.id = id;
     this.machine = machine;
+  }
+
+  /** True if the node is running and has a configuration. */
+  get isBorn(): boolean {
+    return this.raft !== null && this.ended === null && this.raft.status().configurationIndex > 0;
   }
 
   /** What its log lines say, together. */
@@ -116,9 +131,9 @@ export class MembershipWorld extends WaitingWorld {
   /** Starts node `id` on what its disk holds. */
   start(id: NodeId, options: MemberStart = {}): MemberNode {
     const { dataPath = "/data", clusterName, port = PORT, ...rest } = options;
-    const { formation, isForeign = false, ...others } = rest;
+    const { formation, isForeign = false, disk, wrapRuntime, ...others } = rest;
     const node = this.nodes.get(id) ??
-      new MemberNode(id, this.world.addMachine(`node-${id}`));
+      new MemberNode(id, this.world.addMachine(`node-${id}`, disk));
     this.nodes.set(id, node);
     node.machine.crash("kill");
     const runtime = node.machine.boot();
@@ -135,7 +150,7 @@ export class MembershipWorld extends WaitingWorld {
     const end = (error: Error | null) => {
       if (node.life === life) node.ended = { error };
     };
-    Raft.start(runtime, {
+    Raft.start(wrapRuntime?.(runtime) ?? runtime, {
       nodeId: id,
       dataPath,
       listen: { host: `node-${id}`, port },
@@ -160,6 +175,13 @@ export class MembershipWorld extends WaitingWorld {
     return node;
   }
 
+  /** Starts a node that is expected to stop by itself, and waits until it has stopped. */
+  async startUntilEnded(id: NodeId, options: MemberStart = {}): Promise<MemberNode> {
+    const node = this.start(id, options);
+    await this.until(() => node.ended !== null);
+    return node;
+  }
+
   /** The node with this id. */
   node(id: NodeId): MemberNode {
     const node = this.nodes.get(id);
@@ -168,11 +190,11 @@ export class MembershipWorld extends WaitingWorld {
   }
 
   /** Ends the process of a node. */
-  kill(id: NodeId): void {
+  kill(id: NodeId, kind: CrashKind = "kill"): void {
     const node = this.node(id);
     node.life += 1;
     node.raft = null;
-    node.machine.crash("kill");
+    node.machine.crash(kind);
   }
 
   /** Cuts node `id` off from these, or mends that. */
@@ -224,6 +246,12 @@ export class MembershipWorld extends WaitingWorld {
           status.leaderId === leader.id;
       });
     });
+  }
+
+  /** Waits until exactly these nodes are the voters, then checks that all apply a command. */
+  async settledAndWorking(voters: readonly NodeId[]): Promise<void> {
+    await this.settled(voters);
+    await this.works(voters);
   }
 
   /** Proposes a command, and requires that every one of these nodes applies it. */

@@ -27,13 +27,11 @@ describe("a founder that is a member of another cluster", () => {
     await world.until(() => world.node(1).ended !== null, 5_000);
     checkStopped(world);
     const startedMs = world.world.scheduler.nowMs;
-    world.start(1, UNMOUNTED);
-    await world.until(() => world.node(1).ended !== null);
+    await world.startUntilEnded(1, UNMOUNTED);
     checkStopped(world);
     assert.ok(world.world.scheduler.nowMs - startedMs < 100, "nobody has to tell it again");
     world.start(1, { formation: ALONE });
-    await world.settled([1, 2, 3]);
-    await world.works([1, 2, 3]);
+    await world.settledAndWorking([1, 2, 3]);
   });
 
   it("stops in a cluster of two, whose other member has the data and goes on", async () => {
@@ -44,8 +42,7 @@ describe("a founder that is a member of another cluster", () => {
     await world.pass(30_000);
     assert.equal(world.node(2).ended, null);
     world.start(1, { formation: ALONE });
-    await world.settled([1, 2]);
-    await world.works([1, 2]);
+    await world.settledAndWorking([1, 2]);
   });
 
   it("is one as well that was started with a list of itself", async () => {
@@ -74,8 +71,7 @@ describe("a founder that is a member of another cluster", () => {
   it("goes on where a node that forms a cluster has it in its list", async () => {
     const world = await MembershipWorld.grown("meant", 1);
     const peers = [1, 9].map((id) => ({ id, address: addressOf(id) }));
-    world.start(9, { formation: { kind: "peers", peers }, isForeign: true });
-    await world.until(() => world.node(9).ended !== null);
+    await world.startUntilEnded(9, { formation: { kind: "peers", peers }, isForeign: true });
     await world.pass(5_000);
     assert.equal(world.node(1).ended, null);
   });

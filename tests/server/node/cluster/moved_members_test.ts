@@ -29,8 +29,7 @@ describe("members that moved", () => {
     const world = await MembershipWorld.grown("one", 3);
     world.start(3, { port: PORT });
     await world.until(() => addressesSeen(world.node(1))[2] === `node-3:${PORT}`);
-    await world.settled(IDS);
-    await world.works(IDS);
+    await world.settledAndWorking(IDS);
   });
 
   it("in a cluster of two, they find each other as well", async () => {

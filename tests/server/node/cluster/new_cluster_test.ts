@@ -9,20 +9,16 @@ import { recoverDirectory } from "../../../../src/core/storage/repair/recover_di
 import { restoreDirectory } from "../../../../src/core/storage/repair/restore_directory.ts";
 import type { SimulatedMachine } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { CountingWorld, PEERS } from "../../../client/counting_world.ts";
+import { simulatedOptions } from "../simulated_options.ts";
 
 const LEAP = 1_000_000_000_000;
 
 /** Starts the only node that is left, or one that joins it. */
 function begin(machine: SimulatedMachine, id: number): Promise<unknown> {
-  return startNode(machine.boot(), {
-    nodeId: id,
-    dataPath: id === 1 ? "/data" : "/new",
-    listen: { host: "0.0.0.0", port: 7238 },
-    advertise: `n${id}:7238`,
-    formation: id === 1
-      ? { kind: "existing" }
-      : { kind: "join", endpoints: ["n1:7238"], learner: false },
-  });
+  const existing = simulatedOptions(1, { formation: { kind: "existing" } });
+  if (id === 1) return startNode(machine.boot(), existing);
+  const formation = { kind: "join", endpoints: ["n1:7238"], learner: false } as const;
+  return startNode(machine.boot(), simulatedOptions(id, { dataPath: "/new", formation }));
 }
 
 /** Loses two of three nodes, recovers the first, and hands on what its clients knew. */
@@ -67,14 +63,8 @@ describe("a restored cluster", () => {
     it(`has the restore for its newest revision at once, from format ${formatMax}`, async () => {
       const run = new CountingWorld(22);
       const [machine, second] = run.machines as [SimulatedMachine, SimulatedMachine];
-      await run.settle(startNode(machine.boot(), {
-        nodeId: 1,
-        dataPath: "/old",
-        advertise: "n1:7238",
-        formation: { kind: "bootstrap" },
-        listen: { host: "0.0.0.0", port: 7238 },
-        formatMax,
-      }));
+      const old = simulatedOptions(1, { dataPath: "/old", formatMax });
+      await run.settle(startNode(machine.boot(), old));
       const { raft, store } = clientOf(run, "early");
       const { revision } = await run.settle(store.put("k", "saved"));
       await run.settle(raft.triggerSnapshot());

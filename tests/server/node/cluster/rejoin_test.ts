@@ -9,9 +9,9 @@ import {
 } from "../../../../src/core/storage/repair/rejoin_directory.ts";
 import type { SimulatedNode } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import type { NodeId } from "../../../../src/base/types.ts";
-import { encodeKvCommand, encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
-import { NO_CONDITION } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { ClusterWorld } from "../cluster_world.ts";
+import { encodePut } from "../../../kit/plain_put.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const GET = encodeKvQuery({ type: "get", key: bytes("k9") });
@@ -23,8 +23,7 @@ class RejoinWorld extends ClusterWorld {
 
   async write(count: number): Promise<void> {
     for (let i = 0; i < count; i += 1) {
-      const command = { key: bytes(`k${i}`), value: bytes("v"), condition: NO_CONDITION };
-      await this.propose(encodeKvCommand({ type: "put", ...command, returnPrevious: false }));
+      await this.propose(encodePut(`k${i}`, "v"));
     }
   }
 

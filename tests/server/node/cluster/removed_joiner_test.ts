@@ -53,8 +53,7 @@ describe("a node that was taken in and removed before it was reached", () => {
     await world.until(() => world.node(2).ended !== null);
     checkTold(world.node(2));
     assert.equal(await world.isRemoved(), true);
-    const again = world.start(2);
-    await world.until(() => again.ended !== null);
+    const again = await world.startUntilEnded(2);
     checkTold(again);
     assert.equal(membersSeen(world.node(1)), "[[1],[]]", "nobody has added it again");
   });
@@ -64,8 +63,7 @@ describe("a node that was taken in and removed before it was reached", () => {
     world.kill(2);
     await world.change(REMOVAL);
     world.cut(2, [1], true);
-    const node = world.start(2);
-    await world.until(() => node.ended !== null);
+    const node = await world.startUntilEnded(2);
     checkTold(node);
     assert.equal(membersSeen(world.node(1)), "[[1],[]]");
   });
@@ -81,8 +79,7 @@ describe("a node that was taken in and removed before it was reached", () => {
       await world.change(change("add", 2));
       world.cut(2, [1], true);
       if (isDown) world.start(2);
-      await world.settled([1, 2]);
-      await world.works([1, 2]);
+      await world.settledAndWorking([1, 2]);
       assert.equal(world.node(2).ended, null, "its removal is of an earlier membership");
       // Nor when it reads its log anew.
       world.start(2);
@@ -108,7 +105,6 @@ describe("a node that was taken in and removed before it was reached", () => {
       (world.node(2).text.match(/Join request accepted/g) ?? []).length === 2
     );
     assert.equal(world.leader!.raft!.status().configurationIndex, configurationIndex);
-    await world.settled([1, 2]);
-    await world.works([1, 2]);
+    await world.settledAndWorking([1, 2]);
   });
 });

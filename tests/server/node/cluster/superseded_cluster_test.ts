@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { commandFixOf } from "../../../../src/base/errors.ts";
 import { SupersededCluster } from "../../../../src/server/node/cluster/superseded_cluster.ts";
 import type { ThisNode } from "../../../../src/server/node/this_node.ts";
-import type { Configuration } from "../../../../src/base/types.ts";
+import { type Configuration, configurationOf } from "../../../../src/base/types.ts";
 import type { HelloReply } from "../../../../src/core/wire/messages/hello.ts";
 import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
@@ -23,14 +23,10 @@ const REPLACED = {
   refusal: "wrongInstance",
   reason: "Node 3 is known with another data directory",
 } as HelloReply;
-const VOTERS: Configuration = {
-  voters: [1, 2, 3].map((id) => ({ id, address: `n${id}:7238`, instanceId: String(id) })),
-  votersOld: [],
-  learners: [],
-  promotions: [],
-  drained: [],
-  format: 1,
-};
+const VOTERS: Configuration = configurationOf(
+  [1, 2, 3].map((id) => ({ id, address: `n${id}:7238`, instanceId: String(id) })),
+  1,
+);
 
 function told(isLed: () => boolean) {
   const clock = new DriverClock();

@@ -9,11 +9,8 @@ import { KeyValueClient } from "../../../../src/client/key_value/key_value_clien
 import { Raft } from "../../../../src/server/library/raft.ts";
 import { programWordOf, type RaftOptions } from "../../../../src/server/node/raft_options.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
-import {
-  type SimulatedMachine,
-  SimulatedWorld,
-} from "../../../../src/tools/simulator/world/simulated_runtime.ts";
-import { drain } from "../../../kit/microtask_drain.ts";
+import type { SimulatedMachine } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
+import { WaitingWorld } from "../waiting_world.ts";
 
 const FOLDER = /^data(\/(log|spare|snapshots))?$/;
 
@@ -26,13 +23,8 @@ export interface Host {
   error: Error | null;
 }
 
-export class CloneWorld {
-  readonly world: SimulatedWorld;
+export class CloneWorld extends WaitingWorld {
   readonly hosts: Host[] = [];
-
-  constructor(seed: number) {
-    this.world = new SimulatedWorld({ seed, drain });
-  }
 
   /** A cluster of voters that has committed a write. */
   static async form(count: number, seed: number = 1): Promise<CloneWorld> {
@@ -134,21 +126,7 @@ export class CloneWorld {
     await this.until(() => up().every(({ node }) => (node?.status().appliedIndex ?? 0) >= index));
   }
 
-  async until(until: () => boolean): Promise<void> {
-    const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + 30_000, until });
-    assert.ok(until(), `not within 30 s: ${until}`);
-  }
-
-  async pass(durationMs: number): Promise<void> {
-    const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + durationMs, until: () => false });
-  }
-
-  async result<T>(promise: Promise<T>): Promise<T> {
-    let isSettled = false;
-    promise.then(() => isSettled = true, () => isSettled = true);
-    await this.until(() => isSettled);
-    return await promise;
+  override until(condition: () => boolean): Promise<void> {
+    return super.until(condition, 30_000);
   }
 }

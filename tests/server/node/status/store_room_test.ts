@@ -4,7 +4,8 @@ import { StoreRoom } from "../../../../src/server/node/status/store_room.ts";
 import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
-import { type KvCommand, NO_CONDITION } from "../../../../src/core/wire/messages/kv_messages.ts";
+import type { KvCommand } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { plainPut } from "../../../kit/plain_put.ts";
 
 const FULL = "The store is full, and rejects writes";
 
@@ -23,8 +24,7 @@ function leader() {
     store.apply(encodeKvCommand(command), { index: ++index, term: 1, logTimeMs: 1 });
     afterApplied.forEach((tell) => tell());
   };
-  const [key, value] = [Uint8Array.of(1), new Uint8Array(2_000)];
-  apply({ type: "put", key, value, condition: NO_CONDITION, returnPrevious: false });
+  apply(plainPut(Uint8Array.of(1), new Uint8Array(2_000)));
   return { room, said, afterApplied, store, apply };
 }
 

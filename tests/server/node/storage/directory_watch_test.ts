@@ -18,6 +18,7 @@ import { SUBDIRECTORIES } from "../../../../src/core/storage/directory/directory
 import { verifyBackup } from "../../../../src/core/storage/snapshots/snapshot_file.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 import { settle } from "../../../kit/settle.ts";
+import { simulatedOptions } from "../simulated_options.ts";
 
 const SEGMENT_BYTES = 65_536;
 
@@ -52,13 +53,7 @@ class LoneNode {
 
   /** Starts it, or starts it again. */
   async begin(): Promise<void> {
-    const options = {
-      nodeId: 1,
-      dataPath: "/data",
-      segmentBytes: SEGMENT_BYTES,
-      listen: { host: "n1", port: 7238 },
-      formation: { kind: "bootstrap" },
-    } as const;
+    const options = simulatedOptions(1, { segmentBytes: SEGMENT_BYTES });
     this.#node = (await this.settle(startNode(this.runtime, options))).raft;
   }
 

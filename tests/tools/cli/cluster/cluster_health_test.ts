@@ -11,16 +11,16 @@ import { clusterOf, whole } from "../sample_cluster.ts";
 describe("raft health", () => {
   it("prints one word for a healthy cluster, and keeps the first JSON fields", async () => {
     const cluster = clusterOf(whole);
-    assert.equal((await runLine(["health"], { cluster })).output, "healthy\n");
-    const { output } = await runLine(["health", "--json"], { cluster });
+    assert.equal((await runLine("health", { cluster })).output, "healthy\n");
+    const { output } = await runLine("health --json", { cluster });
     assert.deepEqual(Object.keys(JSON.parse(output)).slice(0, 2), ["status", "reasons"]);
   });
 
   it("confirms a leader that it cannot reach with a read through a follower", async () => {
     const cluster = clusterOf(survey({ hidden: [1, 3] }));
-    assert.equal((await runLine(["health"], { cluster })).exit, 4);
+    assert.equal((await runLine("health", { cluster })).exit, 4);
     cluster.query = () => Promise.reject(new NoQuorumError("No quorum"));
-    assert.equal((await runLine(["health"], { cluster })).exit, 6);
+    assert.equal((await runLine("health", { cluster })).exit, 6);
   });
 
   it("names a node that runs another state machine than the leader", async () => {
@@ -30,7 +30,7 @@ describe("raft health", () => {
       statusOf({ nodeId: 1, role: "leader", members, version: "1.2.3+bank.0badcafe" }),
       statusOf({ nodeId: 2, role: "follower", members }),
     ];
-    const { exit, output } = await runLine(["health"], { cluster });
+    const { exit, output } = await runLine("health", { cluster });
     assert.equal(exit, 4);
     assert.match(output, /node 2 runs the key-value store, but node 1 runs bank\.0badcafe: /);
   });
@@ -38,12 +38,12 @@ describe("raft health", () => {
   it("does not trust a leader that cannot serve a linearizable read", async () => {
     const cluster = clusterOf(whole);
     cluster.query = () => Promise.reject(new NoQuorumError("No quorum"));
-    const { exit, output } = await runLine(["health", "--json"], { cluster });
+    const { exit, output } = await runLine("health --json", { cluster });
     assert.equal(exit, 6);
     assert.match(JSON.parse(output).reasons[0], /a linearizable read failed/);
     // Who may not read is judged by what a confirmed leader has applied.
     cluster.query = () => Promise.reject(new DeniedError("Cannot read every key"));
-    assert.equal((await runLine(["health"], { cluster })).exit, 0);
+    assert.equal((await runLine("health", { cluster })).exit, 0);
   });
 });
 

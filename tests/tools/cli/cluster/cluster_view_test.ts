@@ -74,7 +74,7 @@ describe("viewCluster", () => {
 
 describe("raft status", () => {
   it("has the fields of the contract", async () => {
-    const { output } = await runLine(["status", "-o", "json"], { cluster: clusterOf(whole) });
+    const { output } = await runLine("status -o json", { cluster: clusterOf(whole) });
     const document = JSON.parse(output);
     assert.deepEqual(
       Object.keys(document).slice(0, 6),
@@ -93,9 +93,9 @@ describe("raft status", () => {
   });
 
   it("shows who does not answer, and ends with 5 where nobody does", async () => {
-    const { output } = await runLine(["status"], { cluster: clusterOf(survey({ down: [3] })) });
+    const { output } = await runLine("status", { cluster: clusterOf(survey({ down: [3] })) });
     assert.match(output, /3 +127\.0\.0\.1:7258 +unknown +yes +NO/);
-    assert.equal((await runLine(["status"], { cluster: clusterOf([silentNode(1)]) })).exit, 5);
+    assert.equal((await runLine("status", { cluster: clusterOf([silentNode(1)]) })).exit, 5);
   });
 
   it("shows the age of the newest backup, and when a replacement is due", async () => {
@@ -108,10 +108,10 @@ describe("raft status", () => {
         2: { backup: { ageMs: 180_400, everyMs } },
       },
     }));
-    const { output } = await runLine(["status"], { cluster });
+    const { output } = await runLine("status", { cluster });
     assert.match(output, /^last backup: 3m ago/m);
     assert.match(output, /node 3 in 45s/);
-    const document = JSON.parse((await runLine(["status", "--json"], { cluster })).output);
+    const document = JSON.parse((await runLine("status --json", { cluster })).output);
     assert.deepEqual([document.backup.ageMs, document.replacements], [180_400, replacements]);
   });
 });

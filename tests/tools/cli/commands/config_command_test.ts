@@ -14,7 +14,7 @@ describe("config show", () => {
     const { output } = await show({ RAFT_ID: "3", RAFT_LEASE_READS: "true" }, "-o", "json");
     const host = new FakeHost();
     host.files.set("raft.json", output);
-    const checked = await runLine(["config", "check", "raft.json", "-o", "json"], { host });
+    const checked = await runLine("config check raft.json -o json", { host });
     assert.equal(checked.exit, 0, checked.errors);
     assert.ok(JSON.parse(checked.output).settings.includes("leaseReads"));
   });
@@ -42,7 +42,7 @@ describe("config show", () => {
   it("shows a value of the wrong kind as it was written", async () => {
     const host = new FakeHost();
     host.files.set("raft.json", '{"peers":{"1":"a:1"}}');
-    const { output } = await runLine(["config", "show", "--config", "raft.json"], { host });
+    const { output } = await runLine("config show --config raft.json", { host });
     assert.match(output, /^peers +\{"1":"a:1"\}$/m);
   });
 
@@ -59,7 +59,7 @@ describe("config check", () => {
     const host = new FakeHost();
     const text = '{"id":1,"bootstrap":true,"peers":"1=a:1","data":"no/such/directory"}';
     host.standardInput.bytes = new TextEncoder().encode(text);
-    const { exit, output, errors } = await runLine(["config", "check", "-"], { host });
+    const { exit, output, errors } = await runLine("config check -", { host });
     assert.equal(exit, 0);
     assert.equal(output, "standard input: 4 settings, each valid on its own\n");
     assert.match(
@@ -71,7 +71,7 @@ describe("config check", () => {
   it("says what it wants in place of another kind of value", async () => {
     const host = new FakeHost();
     host.files.set("raft.json", '{"peers":{"1":"a:1"}}');
-    const { exit, errors } = await runLine(["config", "check", "raft.json"], { host });
+    const { exit, errors } = await runLine("config check raft.json", { host });
     assert.equal(exit, 2);
     assert.match(errors, /peers: Cannot use \{"1":"a:1"\} here: expected 1=H:P,2=H:P,…/);
   });

@@ -38,15 +38,15 @@ function storyteller(): FakeCluster {
 describe("raft events", () => {
   it("prints a line for each, or a document, or one field", async () => {
     const cluster = storyteller();
-    const { output } = await runLine(["events"], { cluster });
+    const { output } = await runLine("events", { cluster });
     assert.match(output, /^\S+Z {2}node 1 started\n\S+Z {2}node 1 became leader, term 3\n$/);
-    const json = await runLine(["events", "-o", "json"], { cluster });
+    const json = await runLine("events -o json", { cluster });
     const documents = json.output.trimEnd().split("\n").map((line) => JSON.parse(line));
     const { time, ...leader } = documents[1];
     assert.ok(Date.now() - Date.parse(time) >= 3_600_000);
     const told = { event: "leader", leader: 1, term: 3, message: "node 1 became leader, term 3" };
     assert.deepEqual(leader, told);
-    const names = await runLine(["events", "--field", "event"], { cluster });
+    const names = await runLine("events --field event", { cluster });
     assert.equal(names.output, "started\nleader\n");
   });
 
@@ -61,7 +61,7 @@ describe("raft events", () => {
       stop.abort();
       return write(text);
     };
-    await runLine(["events", "--follow"], { cluster, host, signal: stop.signal });
+    await runLine("events --follow", { cluster, host, signal: stop.signal });
     assert.deepEqual(askedBefore.slice(-1), [{ name: "events", options: { after: 2 } }]);
   });
 
@@ -76,7 +76,7 @@ describe("raft events", () => {
       return write(text);
     };
     const runtime = { ...await detectRuntime(), clock: new HurriedClock() };
-    const { exit, errors } = await runLine(["events", "--follow"], { cluster, host, runtime });
+    const { exit, errors } = await runLine("events --follow", { cluster, host, runtime });
     assert.equal(exit, 8);
     assert.match(errors, /expired at noon[^]*--renew/);
   });
@@ -84,6 +84,6 @@ describe("raft events", () => {
   it("fails where nobody answers", async () => {
     const cluster = storyteller();
     cluster.statuses = [silentNode(1)];
-    assert.equal((await runLine(["events"], { cluster })).exit, 5);
+    assert.equal((await runLine("events", { cluster })).exit, 5);
   });
 });

@@ -38,7 +38,7 @@ describe("raft del --prefix ''", () => {
 
   it("speaks of one key as one", async () => {
     const cluster = new FakeCluster();
-    await runLine(["put", "a", "1"], { cluster });
+    await runLine("put a 1", { cluster });
     const { errors } = await runLine(ALL, { cluster });
     assert.match(errors, /deleted the only key\nto restore it before/);
   });
@@ -57,7 +57,7 @@ describe("raft del --prefix ''", () => {
 
   it("asks nothing with --yes, of a prefix that is none, or where nothing would go", async () => {
     const cluster = await clusterOfThree();
-    const one = await runLine(["del", "--prefix", "a"], { cluster, host: person("") });
+    const one = await runLine("del --prefix a", { cluster, host: person("") });
     assert.deepEqual([one.exit, cluster.items.size], [0, 2]);
     assert.match(
       one.errors,
@@ -75,12 +75,12 @@ describe("VALUE", () => {
   it("is taken as it stands with --literal, whatever a variable held", async () => {
     for (const value of ["-", "@", "@no-such-file", "--previous", ""]) {
       const { cluster } = await runLine(["put", "--literal", "--", "k", value]);
-      assert.equal((await runLine(["get", "k"], { cluster })).output, value);
+      assert.equal((await runLine("get k", { cluster })).output, value);
     }
   });
 
   it("says so where a file is not there that may be none", async () => {
-    const { exit, errors } = await runLine(["put", "k", "@home"]);
+    const { exit, errors } = await runLine("put k @home");
     assert.equal(exit, 3);
     assert.match(errors, /as the value and not as a file name, add --literal/);
   });

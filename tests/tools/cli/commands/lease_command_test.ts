@@ -37,10 +37,9 @@ describe("raft lease", () => {
 
   it("prints the id for scripts, and texts for people", async () => {
     const cluster = new FakeCluster();
-    const text = async (line: string): Promise<string> =>
-      (await runLine(line.split(" "), { cluster })).output;
+    const text = async (line: string): Promise<string> => (await runLine(line, { cluster })).output;
     assert.match(await text("lease grant 30s"), /^41\n?$/);
-    const quiet = await runLine(["lease", "grant", "30s", "-q"], { cluster });
+    const quiet = await runLine("lease grant 30s -q", { cluster });
     assert.deepEqual([quiet.output, quiet.errors], ["42\n", ""]);
     await text("put a b --lease 41");
     assert.equal(await text("lease show 41"), "lease 41: 30s of 30s left, 1 key\n  a\n");
@@ -50,7 +49,7 @@ describe("raft lease", () => {
 
   it("ends with 3 for a lease that does not exist", async () => {
     for (const line of ["lease keep 7", "lease show 7", "lease revoke 7", "put a b --lease 7"]) {
-      const { exit, errors } = await runLine(line.split(" "));
+      const { exit, errors } = await runLine(line);
       assert.equal(exit, 3, line);
       assert.match(errors, /lease 7 does not exist/);
     }
@@ -58,13 +57,13 @@ describe("raft lease", () => {
 
   it("put takes a time to live or a lease, not both", async () => {
     const cluster = new FakeCluster();
-    assert.equal((await runLine(["put", "a", "b", "--ttl", "90s"], { cluster })).exit, 0);
+    assert.equal((await runLine("put a b --ttl 90s", { cluster })).exit, 0);
     const [put] = cluster.asked;
     const { lifetime } = put!.options as { readonly lifetime?: unknown };
     assert.deepEqual(lifetime, { type: "ttl", ttlMs: 90_000 });
-    const both = await runLine(["put", "a", "b", "--ttl", "90s", "--lease", "7"]);
+    const both = await runLine("put a b --ttl 90s --lease 7");
     assert.equal(both.exit, 2);
     assert.match(both.errors, /--ttl and --lease/);
-    assert.equal((await runLine(["put", "a", "b", "--ttl", "0s"])).exit, 2);
+    assert.equal((await runLine("put a b --ttl 0s")).exit, 2);
   });
 });

@@ -19,30 +19,30 @@ async function clusterOf(keys: readonly string[]): Promise<FakeCluster> {
 describe("raft ls", () => {
   it("prints all there is, as text and as a document", async () => {
     const cluster = await clusterOf(KEYS);
-    assert.equal((await runLine(["ls"], { cluster })).output, "a\nb b\nc\nd\ne\n");
-    const { items, more } = JSON.parse((await runLine(["ls", "--json"], { cluster })).output);
+    assert.equal((await runLine("ls", { cluster })).output, "a\nb b\nc\nd\ne\n");
+    const { items, more } = JSON.parse((await runLine("ls --json", { cluster })).output);
     assert.deepEqual([items.length, more], [5, false]);
   });
 
   it("stops at --limit, and says how to go on in words that can be typed", async () => {
     const cluster = await clusterOf(KEYS);
-    const some = await runLine(["ls", "--limit", "2"], { cluster });
+    const some = await runLine("ls --limit 2", { cluster });
     assert.equal(some.output, "a\nb b\n");
     assert.equal(some.errors, "next page: raft ls --limit 2 --after 'b b'\n");
-    assert.equal((await runLine(["ls", "--after", "d"], { cluster })).output, "e\n");
+    assert.equal((await runLine("ls --after d", { cluster })).output, "e\n");
   });
 
   it("says which writes it has where others write between its pages", async () => {
     const cluster = await clusterOf(KEYS);
     cluster.onAsk = (count) => cluster.revision = 20 + count;
-    const text = await runLine(["ls"], { cluster });
+    const text = await runLine("ls", { cluster });
     assert.match(
       text.errors,
       /every write up to revision 20, and possibly some up to revision 22;/,
     );
     cluster.asked.length = 0;
     const { revision, revisionEnd } = JSON.parse(
-      (await runLine(["ls", "--json"], { cluster })).output,
+      (await runLine("ls --json", { cluster })).output,
     );
     assert.deepEqual([revision, revisionEnd], [20, 22]);
   });
@@ -51,7 +51,7 @@ describe("raft ls", () => {
     const cluster = await clusterOf(KEYS);
     const host = new FakeHost();
     cluster.onAsk = (count) => host.standardOutput.readerIsGone = count === 1;
-    const { errors, exit } = await runLine(["ls"], { cluster, host });
+    const { errors, exit } = await runLine("ls", { cluster, host });
     assert.deepEqual([cluster.asked.length, errors, exit], [2, "", 0]);
   });
 
@@ -64,9 +64,9 @@ describe("raft ls", () => {
         const { timeoutMs } = options as { timeoutMs: number };
         return Math.round(timeoutMs / 1000);
       });
-    await runVirtualLine(["ls"], { cluster, host });
+    await runVirtualLine("ls", { cluster, host });
     assert.deepEqual(timeouts(), [5, 5, 5]);
-    await runVirtualLine(["ls", "-t", "10s"], { cluster, host });
+    await runVirtualLine("ls -t 10s", { cluster, host });
     assert.deepEqual(timeouts(), [10, 6, 2]);
   });
 });

@@ -27,13 +27,13 @@ describe("raft propose and raft query", () => {
   it("have an answer that is no text as base64 in their document", async () => {
     const host = new FakeHost();
     host.files.contents.set("order", NO_TEXT);
-    const { output } = await runLine(["propose", "@order", "-o", "json"], { host });
+    const { output } = await runLine("propose @order -o json", { host });
     const answer = { result: "AP8KgA==", encoding: "base64", index: 10, term: 3, duplicate: false };
     assert.deepEqual(JSON.parse(output), answer);
     host.standardOutput.chunks.length = 0;
-    await runLine(["propose", "@order", "--field", "result"], { host });
+    await runLine("propose @order --field result", { host });
     assert.deepEqual(host.standardOutput.chunks, [NO_TEXT]);
-    const stale = await runLine(["query", "n", "-o", "json", "--consistency", "stale"]);
+    const stale = await runLine("query n -o json --consistency stale");
     assert.deepEqual(JSON.parse(stale.output), { result: "n", servedBy: 1, index: 10, ageMs: 7 });
   });
 
@@ -51,7 +51,7 @@ describe("raft propose and raft query", () => {
   it("say what the machine has against a command", async () => {
     const cluster = new FakeCluster();
     cluster.error = new InvalidRequestError("want: FROM TO AMOUNT");
-    const { exit, errors } = await runLine(["propose", "x"], { cluster });
+    const { exit, errors } = await runLine("propose x", { cluster });
     assert.deepEqual([exit, errors.split("  ")[0]], [2, "error: want: FROM TO AMOUNT"]);
   });
 });

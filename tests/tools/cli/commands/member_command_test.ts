@@ -63,7 +63,7 @@ describe("raft member ls", () => {
   it("tells people who becomes a voter, what is under way, and that it may be old", async () => {
     const cluster = new FakeCluster();
     cluster.statuses = [statusOf({ nodeId: 1, role: "follower", ...status, joint: true })];
-    const { output, errors } = await runVirtualLine(["member", "ls"], { cluster });
+    const { output, errors } = await runVirtualLine("member ls", { cluster });
     assert.match(output, /2 +127\.0\.0\.1:7248 +soon/);
     assert.match(errors, /no leader: this list may be out of date/);
     assert.match(errors, /a change of the voters is in progress/);
@@ -103,7 +103,7 @@ describe("raft member add", () => {
   });
 
   it("may be repeated", async () => {
-    const ran = await runVirtualLine(["member", "add", "2", "127.0.0.1:7248"]);
+    const ran = await runVirtualLine("member add 2 127.0.0.1:7248");
     assert.equal(ran.exit, 0);
     assert.match(ran.output, /is already a member/);
   });
@@ -138,7 +138,7 @@ describe("raft member add", () => {
       address: `10.0.0.${member.id}:7238`,
     }));
     cluster.membership = { ...cluster.membership, members };
-    const ran = await runVirtualLine(["member", "add", "4", "127.0.0.1:7268"], { cluster });
+    const ran = await runVirtualLine("member add 4 127.0.0.1:7268", { cluster });
     assert.equal(ran.exit, 10);
     assert.match(ran.errors, /cannot reach a loopback address[^]*node 1 is at 10\.0\.0\.1/);
   });
@@ -165,13 +165,13 @@ describe("raft member promote, demote, remove, replace and set", () => {
 
   it("promote and undrain say of a voter that it is one", async () => {
     for (const line of ["member promote 2", "undrain 2"]) {
-      const voter = await runVirtualLine(line.split(" "));
+      const voter = await runVirtualLine(line);
       assert.match(voter.output, /^node 2 is already a voter/, line);
       const cluster = new FakeCluster();
       const members = cluster.membership.members.map((member) => ({ ...member, voter: false }));
       cluster.membership = { ...cluster.membership, members };
       assert.match(
-        (await runVirtualLine(line.split(" "), { cluster })).output,
+        (await runVirtualLine(line, { cluster })).output,
         /once it has caught up/,
       );
     }
@@ -188,7 +188,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
   it("end with 3 for a node that is no member, before anything is sent", async () => {
     const lines = ["promote 9", "demote 9", "remove 9", "replace 9 4 a:1", "set 9 --address a:1"];
     for (const line of [...lines.map((words) => `member ${words}`), "drain 9", "transfer 9"]) {
-      const ran = await runVirtualLine(line.split(" "));
+      const ran = await runVirtualLine(line);
       assert.equal(ran.exit, 3, line);
       assert.match(ran.errors, /node 9 is not a member[^]*the members are 1, 2, 3/);
       assert.equal(asked(ran), undefined);
@@ -196,8 +196,8 @@ describe("raft member promote, demote, remove, replace and set", () => {
   });
 
   it("replace refuses an id that is used", async () => {
-    assert.equal((await runVirtualLine("member replace 2 2 127.0.0.1:7268".split(" "))).exit, 2);
-    assert.equal((await runVirtualLine("member replace 2 3 127.0.0.1:7268".split(" "))).exit, 10);
+    assert.equal((await runVirtualLine("member replace 2 2 127.0.0.1:7268")).exit, 2);
+    assert.equal((await runVirtualLine("member replace 2 3 127.0.0.1:7268")).exit, 10);
   });
 
   it("advises no command that ends a node which is up", async () => {
@@ -223,14 +223,14 @@ describe("raft member promote, demote, remove, replace and set", () => {
     const cluster = withoutNode2();
     const why = "of the 2 voters afterwards 1 would be up, and 2 are needed; down: node 2";
     cluster.adminError = new RefusedError(`Cannot change the voters: ${why}`, ["start it"]);
-    const { exit, errors } = await runVirtualLine(["member", "remove", "3"], { cluster });
+    const { exit, errors } = await runVirtualLine("member remove 3", { cluster });
     assert.equal(exit, 10);
     assert.match(errors, /1 would be up, and 2 are needed/);
     assert.match(errors, /the quorum would be lost: nothing was changed/);
     assert.match(errors, /start node 2 first/);
     assert.match(errors, /node 2 at 127\.0\.0\.1:7248 is not connected to the leader/);
     assert.match(errors, /raft member remove 3 --force/);
-    const forced = await runVirtualLine(["member", "remove", "3", "--force"], {
+    const forced = await runVirtualLine("member remove 3 --force", {
       cluster: withoutNode2(),
     });
     assert.equal((asked(forced) as { force: boolean }).force, true);
@@ -239,33 +239,20 @@ describe("raft member promote, demote, remove, replace and set", () => {
   it("set that is refused ends with 10, the reason and the flag", async () => {
     const cluster = new FakeCluster();
     cluster.adminError = new RefusedError("Node 2 does not answer at a:1", ["connection refused"]);
-    const { exit, errors } = await runVirtualLine([
-      "member",
-      "set",
-      "2",
-      "--address",
-      "127.0.0.1:1",
-    ], {
+    const { exit, errors } = await runVirtualLine("member set 2 --address 127.0.0.1:1", {
       cluster,
     });
     assert.equal(exit, 10);
     assert.match(errors, /Node 2 does not answer at a:1[^]*connection refused/);
     assert.match(errors, /raft member set 2 --address 127\.0\.0\.1:1 --force/);
-    const forced = await runVirtualLine([
-      "member",
-      "set",
-      "2",
-      "--address",
-      "127.0.0.1:1",
-      "--force",
-    ]);
+    const forced = await runVirtualLine("member set 2 --address 127.0.0.1:1 --force");
     assert.equal((asked(forced) as { force: boolean }).force, true);
   });
 
   it("do not offer a flag that is none", async () => {
     const cluster = withoutNode2();
     cluster.adminError = new RefusedError("Cannot change the voters", []);
-    const { exit, errors } = await runVirtualLine(["member", "demote", "3"], { cluster });
+    const { exit, errors } = await runVirtualLine("member demote 3", { cluster });
     assert.equal(exit, 10);
     assert.doesNotMatch(errors, /--force/);
   });
@@ -280,7 +267,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     for (const [error, exit, applied, message] of cases) {
       const cluster = new FakeCluster();
       cluster.adminError = error;
-      const ran = await runVirtualLine(["member", "remove", "2", "--json"], { cluster });
+      const ran = await runVirtualLine("member remove 2 --json", { cluster });
       assert.equal(ran.exit, exit, error.name);
       assert.equal(JSON.parse(ran.errors).error.applied, applied);
       assert.match(ran.errors, message);
@@ -305,10 +292,10 @@ describe("raft transfer, drain and snapshot trigger", () => {
     const [first, second] = membershipOf(1, 2).members;
     const members = [first!, { ...second!, voter: false }];
     cluster.membership = { ...cluster.membership, members };
-    const { exit, errors } = await runVirtualLine(["transfer", "2"], { cluster });
+    const { exit, errors } = await runVirtualLine("transfer 2", { cluster });
     assert.equal(exit, 10);
     assert.match(errors, /it is a learner[^]*raft member promote 2/);
-    const alone = await runVirtualLine(["drain", "1"], { cluster });
+    const alone = await runVirtualLine("drain 1", { cluster });
     assert.equal(alone.exit, 10);
     assert.match(
       alone.errors,
@@ -316,12 +303,12 @@ describe("raft transfer, drain and snapshot trigger", () => {
     );
     const refusing = new FakeCluster();
     refusing.adminError = new RefusedError("Node 2 is too far behind", ["it has 5 of 100"]);
-    const refused = await runVirtualLine(["transfer", "2"], { cluster: refusing });
+    const refused = await runVirtualLine("transfer 2", { cluster: refusing });
     assert.equal(refused.exit, 10);
     assert.match(refused.errors, /too far behind[^]*it has 5 of 100/);
     const silent = new FakeCluster();
     silent.adminError = new UnknownOutcomeError("node 1 leads");
-    assert.equal((await runVirtualLine(["transfer", "2"], { cluster: silent })).exit, 7);
+    assert.equal((await runVirtualLine("transfer 2", { cluster: silent })).exit, 7);
   });
 
   it("drain moves leadership away before it takes the vote", async () => {
@@ -335,7 +322,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
 
   it("drain leaves leadership where it is if the quorum would be lost", async () => {
     const cluster = withoutNode2();
-    const ran = await runVirtualLine(["drain", "1"], { cluster });
+    const ran = await runVirtualLine("drain 1", { cluster });
     assert.equal(ran.exit, 10);
     assert.match(ran.errors, /the quorum would be lost: nothing was changed/);
     assert.match(ran.errors, /1 of the 2 remaining voters would be up, and 2 are needed/);
@@ -350,14 +337,14 @@ describe("raft transfer, drain and snapshot trigger", () => {
     assert.equal(endpointOf(ran), "127.0.0.1:7238");
     assert.deepEqual(document, { id: 1, address: "127.0.0.1:7238", index: 100 });
     assert.equal(endpointOf((await json(["snapshot", "trigger", "3"])).ran), "127.0.0.1:7258");
-    assert.equal((await runVirtualLine(["snapshot", "trigger", "9"])).exit, 3);
+    assert.equal((await runVirtualLine("snapshot trigger 9")).exit, 3);
     const cluster = new FakeCluster();
     cluster.adminError = new UnknownOutcomeError("no answer");
-    const slow = await runVirtualLine(["snapshot", "trigger"], { cluster });
+    const slow = await runVirtualLine("snapshot trigger", { cluster });
     assert.equal(slow.exit, 7);
     assert.match(slow.errors, /--timeout 1m/);
     cluster.adminError = new UnreachableError("connection refused");
-    const silent = await runVirtualLine(["snapshot", "trigger", "3"], { cluster });
+    const silent = await runVirtualLine("snapshot trigger 3", { cluster });
     assert.equal(silent.exit, 5);
     assert.match(silent.errors, /node 3 is unreachable: no snapshot was taken/);
     assert.match(silent.errors, /start node 3 at 127\.0\.0\.1:7258/);
@@ -420,9 +407,9 @@ describe("raft wait member", () => {
     const { exit, errors } = await runVirtualLine(words, { cluster: clusterWith({}) });
     assert.equal(exit, 4);
     assert.match(errors, /node 3 has 40 of 100 entries/);
-    const absent = await runVirtualLine(["wait", "member", "9", "voter", "-t", "100ms"]);
+    const absent = await runVirtualLine("wait member 9 voter -t 100ms");
     assert.match(absent.errors, /node 9 is not a member/);
-    assert.equal((await runVirtualLine(["wait", "member", "3", "voters"])).exit, 2);
+    assert.equal((await runVirtualLine("wait member 3 voters")).exit, 2);
   });
 });
 
@@ -433,9 +420,9 @@ describe("what is under way", () => {
     const members = [memberOf(1), memberOf(4, { voter: false })];
     const more = { members, promotions: [4], joint: true, transferTarget: 2, snapshotIndex: 60 };
     cluster.statuses = [statusOf({ nodeId: 1, role: "leader", ...more })];
-    const leader = await runVirtualLine(["leader"], { cluster });
+    const leader = await runVirtualLine("leader", { cluster });
     assert.match(leader.errors, /leadership is being transferred to node 2/);
-    const { output } = await runVirtualLine(["status"], { cluster });
+    const { output } = await runVirtualLine("status", { cluster });
     assert.match(output, /note: a change of the voters is in progress/);
     assert.match(output, /note: leadership is being transferred to node 2/);
     assert.match(output, /4 +127\.0\.0\.1:7268 +unknown +soon/);
@@ -451,14 +438,14 @@ describe("what is under way", () => {
 
 describe("raft error", () => {
   it("takes a code or its name", async () => {
-    assert.match((await runVirtualLine(["error", "refused"])).output, /^10 refused[^]*--force/);
+    assert.match((await runVirtualLine("error refused")).output, /^10 refused[^]*--force/);
     assert.match(
-      (await runVirtualLine(["error", "4"])).output,
+      (await runVirtualLine("error 4")).output,
       /membership change is in progress/,
     );
     assert.equal((await json(["error", "NOT_FOUND"])).document.code, 3);
     assert.equal((await json(["error", "130"])).document.name, "killed");
-    const { exit, errors } = await runVirtualLine(["error", "refuse"]);
+    const { exit, errors } = await runVirtualLine("error refuse");
     assert.equal(exit, 2);
     assert.match(errors, /did you mean refused\?/);
   });

@@ -1,12 +1,12 @@
 /** `raft simulate` from its words to its exit code. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { seedsOf } from "../../../kit/slice.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
+import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
 /** A small cluster, for tests of the command and not of the simulation. */
 const SMALL = ["--nodes", "3", "--clients", "1"];
@@ -36,24 +36,20 @@ describe("raft simulate", () => {
   });
 
   it("traces one seed to a file, anew each time", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "raft-simulate-"));
-    try {
-      const path = join(folder, "trace.ndjson");
-      const line = ["simulate", "--seed", "1", "--for", "1s", ...SMALL, "--trace", path];
-      const traces = [];
-      for (let time = 0; time < 2; time += 1) {
-        assert.equal((await runLine(line)).exit, 0);
-        traces.push(readFileSync(path, "utf8"));
-      }
-      assert.equal(traces[0], traces[1]);
-      const [first] = traces[0]!.split("\n");
-      assert.equal(JSON.parse(first!).event.name, "InitState");
-      const several = await runLine([...line, "--seeds", "2"]);
-      assert.equal(several.exit, 2);
-      assert.match(several.errors, /Cannot trace 2 seeds into one file/);
-    } finally {
-      rmSync(folder, { recursive: true });
+    using folder = temporaryFolder();
+    const path = join(folder.path, "trace.ndjson");
+    const line = ["simulate", "--seed", "1", "--for", "1s", ...SMALL, "--trace", path];
+    const traces = [];
+    for (let time = 0; time < 2; time += 1) {
+      assert.equal((await runLine(line)).exit, 0);
+      traces.push(readFileSync(path, "utf8"));
     }
+    assert.equal(traces[0], traces[1]);
+    const [first] = traces[0]!.split("\n");
+    assert.equal(JSON.parse(first!).event.name, "InitState");
+    const several = await runLine([...line, "--seeds", "2"]);
+    assert.equal(several.exit, 2);
+    assert.match(several.errors, /Cannot trace 2 seeds into one file/);
   });
 
   for (const seed of seedsOf({ whole: 1, slice: 0 })) {
@@ -83,10 +79,10 @@ describe("raft simulate", () => {
   });
 
   it("refuses what it cannot read", async () => {
-    const { exit, errors } = await runLine(["simulate", "--faults", "3-1"]);
+    const { exit, errors } = await runLine("simulate --faults 3-1");
     assert.equal(exit, 2);
     assert.match(errors, /Cannot use "3-1" as a list of fault numbers/);
-    const unknown = await runLine(["simulate", "--kinds", "kill,locusts"]);
+    const unknown = await runLine("simulate --kinds kill,locusts");
     assert.equal(unknown.exit, 2);
     assert.match(unknown.errors, /Unknown kind of fault "locusts"/);
   });

@@ -43,7 +43,7 @@ describe("raft top", () => {
     const { output, exit } = await runVirtualLine(["top", "-o", "json", ...TWICE], { cluster });
     assert.equal(exit, 0);
     assert.equal(JSON.parse(output.trimEnd().split("\n")[1]!).error.code, "unreachable");
-    assert.equal((await runVirtualLine(["top"], { cluster })).exit, 5);
+    assert.equal((await runVirtualLine("top", { cluster })).exit, 5);
   });
 });
 

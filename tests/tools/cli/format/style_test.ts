@@ -67,9 +67,9 @@ describe("a command on a narrow terminal", () => {
       output.columns = 50;
     }
     host.environment = { NO_COLOR: "1" };
-    await runLine(["help", "leader"], { host });
+    await runLine("help leader", { host });
     const help = host.standardOutput.lines;
-    await runLine(["member", "add", "4", "127.0.0.1:7268"], { host });
+    await runLine("member add 4 127.0.0.1:7268", { host });
     const { standardError } = host;
     assert.match(
       standardError.text,
@@ -84,13 +84,13 @@ describe("a command on a narrow terminal", () => {
   it("breaks the sentences of its result, and no table", async () => {
     const host = new FakeHost();
     Object.assign(host.standardOutput, { isTerminal: true, columns: 50 });
-    await runLine(["member", "replace", "3", "4", "127.0.0.1:7268"], { host });
+    await runLine("member replace 3 4 127.0.0.1:7268", { host });
     assert.deepEqual(host.standardOutput.lines, [
       "node 3 is no longer a member; node 4 at",
       "  127.0.0.1:7268 is now a learner, and becomes a",
       "  voter once it has caught up",
     ]);
-    await runLine(["status"], { host });
+    await runLine("status", { host });
     assert.match(host.standardOutput.text, /^ID {2}ADDRESS .{50,}VERSION$/m);
   });
 });

@@ -22,7 +22,7 @@ describe("the flags of raft start", () => {
   it("are grouped by topic in help and in the man page", async () => {
     assert.match(await help("start"), /^Backup and restore\n {2}--backup /m);
     assert.match(
-      (await runLine(["man"])).output,
+      (await runLine("man")).output,
       /^\.I "Backup and restore"\n\.TP\n\.B \\-\\-backup /m,
     );
   });
@@ -50,6 +50,6 @@ describe("a comparison of similar commands", () => {
   });
 
   it("is in the man page", async () => {
-    assert.match((await runLine(["man"])).output, /WHICH COMMAND DO I USE[^]*^\.B raft drain/m);
+    assert.match((await runLine("man")).output, /WHICH COMMAND DO I USE[^]*^\.B raft drain/m);
   });
 });

@@ -45,13 +45,13 @@ describe("help", () => {
   });
 
   it("is the same by command and by flag", async () => {
-    const byCommand = (await runLine(["help", "put"])).output;
-    assert.equal((await runLine(["put", "--help"])).output, byCommand);
+    const byCommand = (await runLine("help put")).output;
+    assert.equal((await runLine("put --help")).output, byCommand);
     assert.match(byCommand, /usage: raft put KEY VALUE \[FLAG…\]/);
   });
 
   it("names the nearest topic", async () => {
-    const { exit, errors } = await runLine(["help", "exit-code"]);
+    const { exit, errors } = await runLine("help exit-code");
     assert.equal(exit, 2);
     assert.match(errors, /did you mean raft help exit-codes/);
   });
@@ -68,7 +68,7 @@ describe("completion", () => {
   });
 
   it("completes in bash", { skip: needsTool("bash") }, async () => {
-    const { output } = await runLine(["completion", "bash"]);
+    const { output } = await runLine("completion bash");
     const complete = (line: string): string[] => {
       const words = line.split(" ");
       const script = `${output}
@@ -96,7 +96,7 @@ _raft raft "${words.at(-1)}" "${words.at(-2)}"; printf '%s\\n' "\${COMPREPLY[@]}
   });
 
   it("completes values, and tells what flags do, in zsh", { skip: needsTool("zsh") }, async () => {
-    const { output } = await runLine(["completion", "zsh"]);
+    const { output } = await runLine("completion zsh");
     const complete = (word: string): string => {
       // What the completion system of an interactive shell would offer.
       const script = `compdef() {}; compset() {}; _files() { print files }

@@ -8,7 +8,7 @@ const skip = needsTool("groff");
 
 describe("raft man", () => {
   it("is a page that troff sets without a warning", { skip }, async () => {
-    const { output } = await runLine(["man"]);
+    const { output } = await runLine("man");
     const set = spawnSync("groff", ["-ww", "-man", "-Tascii", "-P-c"], {
       input: output,
       encoding: "utf8",

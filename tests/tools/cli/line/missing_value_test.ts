@@ -45,7 +45,7 @@ describe("a flag without its value", () => {
     const host = new FakeHost();
     const script = "put p/1 x\ndel --prefix p/ --request-id --dry-run\n";
     host.standardInput.bytes = new TextEncoder().encode(script);
-    const { exit, cluster } = await runLine(["shell"], { host });
+    const { exit, cluster } = await runLine("shell", { host });
     assert.deepEqual([exit, cluster.items.size], [2, 1]);
   });
 });

@@ -3,19 +3,14 @@ import { describe, it } from "node:test";
 import { catalogue } from "../../../../src/tools/cli/catalogue.ts";
 import { parseCommandLine, type ParsedLine } from "../../../../src/tools/cli/line/parser.ts";
 import { UsageError } from "../../../../src/core/config/usage_error.ts";
+import { rejectionOf } from "../../../kit/rejection_of.ts";
 
 function parse(line: string): Promise<ParsedLine> {
   return parseCommandLine(line.split(" ").filter((word) => word !== ""), catalogue);
 }
 
-async function refusal(line: string): Promise<UsageError> {
-  try {
-    await parse(line);
-  } catch (error) {
-    assert.ok(error instanceof UsageError, String(error));
-    return error;
-  }
-  throw new Error(`"${line}" was understood`);
+function refusal(line: string): Promise<UsageError> {
+  return rejectionOf(parse(line), UsageError);
 }
 
 describe("parser", () => {

@@ -104,7 +104,7 @@ describe("--data DIR instead of a DIR argument", () => {
   });
 
   it("is listed in help", async () => {
-    assert.match((await runLine(["help", "log", "info"])).output, /^ {2}--data DIR /m);
+    assert.match((await runLine("help log info")).output, /^ {2}--data DIR /m);
   });
 });
 
@@ -114,6 +114,6 @@ describe("raft help COMMAND CHOICE", () => {
       const { exit, output } = await runLine(["help", name, choice]);
       assert.deepEqual([exit, output], [0, (await runLine(["help", name])).output]);
     }
-    assert.equal((await runLine(["help", "bench", "nonsense"])).exit, 2);
+    assert.equal((await runLine("help bench nonsense")).exit, 2);
   });
 });

@@ -17,13 +17,13 @@ import {
   type KvLifetime,
   NO_CONDITION,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { plainPut } from "../../../kit/plain_put.ts";
 
 const encoder = new TextEncoder();
 const ALL = prefixRange(new Uint8Array(0));
 
 function put(key: string, value: string, lifetime?: KvLifetime): KvCommand {
-  const bytes = { key: encoder.encode(key), value: encoder.encode(value) };
-  const plain = { type: "put", ...bytes, condition: NO_CONDITION, returnPrevious: false } as const;
+  const plain = plainPut(key, value);
   return lifetime === undefined ? plain : { ...plain, lifetime };
 }
 

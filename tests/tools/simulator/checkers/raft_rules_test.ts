@@ -19,7 +19,7 @@ import {
   VoteRule,
 } from "../../../../src/tools/simulator/checkers/raft_rules.ts";
 import type { Member } from "../../../../src/base/types.ts";
-import { appendEntries } from "../../../kit/core_messages.ts";
+import { accepted, appendEntries } from "../../../kit/core_messages.ts";
 
 /** A log with entries of these terms. */
 function logOf(...terms: number[]): ObservedLog {
@@ -32,17 +32,7 @@ function vote(term: number): Message {
 }
 
 function acknowledgement(term: number, matchIndex: number): Message {
-  return {
-    type: "appendEntriesResponse",
-    accepted: true,
-    term,
-    matchIndex,
-    readSequence: 0,
-    session: 0,
-    promiseMs: 0,
-    storageFull: false,
-    ageToken: 0,
-  };
+  return accepted({ term, matchIndex });
 }
 
 function heartbeat(term: number, leaderCommit: number): AppendEntriesRequest {
@@ -112,17 +102,7 @@ describe("VoteRule", () => {
 describe("PromiseRule", () => {
   const round = 5;
   const request: Message = appendEntries({ term: 2, readSequence: round });
-  const promise: Message = {
-    type: "appendEntriesResponse",
-    accepted: true,
-    term: 2,
-    matchIndex: 0,
-    readSequence: round,
-    session: 0,
-    promiseMs: 200,
-    storageFull: false,
-    ageToken: 0,
-  };
+  const promise = accepted({ term: 2, readSequence: round, promiseMs: 200 });
   const vote: Message = {
     type: "requestVoteResponse",
     term: 3,

@@ -7,19 +7,15 @@ import { SafetyCheckers } from "../../../../src/tools/simulator/checkers/safety_
 import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { NodeRules } from "../../../../src/tools/simulator/cluster/node_rules.ts";
 import { NodeWatch } from "../../../../src/tools/simulator/cluster/node_watch.ts";
-import { EntryKind } from "../../../../src/base/types.ts";
+import { configurationOf, EntryKind } from "../../../../src/base/types.ts";
 import { encodeConfiguration } from "../../../../src/core/wire/messages/storage_codec.ts";
+import { appendEntries } from "../../../kit/core_messages.ts";
 
 /** A record with a cluster of one. */
 function formation(): RecordBatch {
-  const payload = encodeConfiguration({
-    voters: [{ id: 1, address: "node-1:7238", instanceId: "" }],
-    votersOld: [],
-    learners: [],
-    promotions: [],
-    drained: [],
-    format: 1,
-  });
+  const payload = encodeConfiguration(
+    configurationOf([{ id: 1, address: "node-1:7238", instanceId: "" }], 1),
+  );
   const bytes = new Uint8Array(recordBytes(payload.length));
   bytes.set(payload, bytes.length - payload.length);
   const kind = EntryKind.configuration;
@@ -68,18 +64,7 @@ describe("NodeRules", () => {
 
   it("lets nobody send entries under a term that it leads no longer", () => {
     const node = new Node(formation());
-    const message = {
-      type: "appendEntriesRequest" as const,
-      term: 2,
-      prevLogIndex: 1,
-      prevLogTerm: 1,
-      leaderCommit: 0,
-      readSequence: 0,
-      session: 0,
-      provenToken: 0,
-      isNotice: false,
-      entries: null,
-    };
+    const message = appendEntries({ term: 2, prevLogIndex: 1, prevLogTerm: 1 });
     // The first entries of a leader go out before it tells that it leads.
     node.rules.sentEntries(message);
     node.turns("leader", 2);

@@ -15,22 +15,13 @@ import {
 import { ClusterClient } from "../../../../../src/server/gateways/etcd/cluster/cluster_client.ts";
 import { SimulatedWorld } from "../../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { encodeKvCommand, encodeKvResult } from "../../../../../src/core/wire/messages/kv_codec.ts";
-import {
-  type KvCommand,
-  NO_CONDITION,
-  PLAIN_RANGE,
-} from "../../../../../src/core/wire/messages/kv_messages.ts";
+import { type KvCommand, PLAIN_RANGE } from "../../../../../src/core/wire/messages/kv_messages.ts";
 import { NEWER_COMMAND } from "../../../../../src/core/wire/messages/legacy_text.ts";
 import { drain } from "../../../../kit/microtask_drain.ts";
 import { ManualBackend } from "../../../node/clients/client_service_world.ts";
+import { plainPut } from "../../../../kit/plain_put.ts";
 
-const PUT: KvCommand = {
-  type: "put",
-  key: Uint8Array.of(1),
-  value: Uint8Array.of(2),
-  condition: NO_CONDITION,
-  returnPrevious: false,
-};
+const PUT: KvCommand = plainPut(Uint8Array.of(1), Uint8Array.of(2));
 const RESULT = { type: "put", revision: 8, created: true, previous: null } as const;
 
 /** A client at a node that the test plays. */

@@ -1,7 +1,6 @@
 /** The service KV of etcd's API: whether it answers what an etcd does. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { pathToFileURL } from "node:url";
@@ -20,6 +19,7 @@ import { decodeMessage, encodeMessage } from "../../../../../src/core/wire/proto
 import type { Sendable } from "../../../../../src/core/wire/protobuf/message_type.ts";
 import { readableAnswer, readStory, toGateway } from "../etcd_story.ts";
 import { JsonClient } from "../json_client.ts";
+import { temporaryFolder } from "../../../../kit/temporary_folder.ts";
 
 const PUT = { type: "put", condition: NO_CONDITION, returnPrevious: false } as const;
 const DELETE_ALL = { type: "deletePrefix", prefix: new Uint8Array(0), dryRun: false } as const;
@@ -43,13 +43,9 @@ async function serviceWithRule(): Promise<EtcdCalls> {
   const source = readFileSync(SERVICE, "utf8")
     .replace(/^(?:export )?function check(?:Put|Range)\((\w+).*\{$/gm, `$& ${rule}`)
     .replace(/(?<=from ")\.[^"]+/g, (path) => new URL(path, SERVICE).href);
-  const folder = mkdtempSync(join(tmpdir(), "raft-service-"));
-  try {
-    writeFileSync(join(folder, "service.mts"), source);
-    return (await import(pathToFileURL(join(folder, "service.mts")).href)).KEY_VALUE_CALLS;
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  using folder = temporaryFolder();
+  writeFileSync(join(folder.path, "service.mts"), source);
+  return (await import(pathToFileURL(join(folder.path, "service.mts")).href)).KEY_VALUE_CALLS;
 }
 
 describe("KV", () => {

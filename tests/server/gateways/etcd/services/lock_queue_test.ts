@@ -8,13 +8,14 @@ import { LOCK_CALLS } from "../../../../../src/server/gateways/etcd/services/loc
 import type { Index } from "../../../../../src/base/types.ts";
 import type { KeyValue } from "../../../../../src/core/wire/etcd/key_value_messages.ts";
 import type { LeaderKey } from "../../../../../src/core/wire/etcd/recipe_messages.ts";
-import { type KvCommand, NO_CONDITION } from "../../../../../src/core/wire/messages/kv_messages.ts";
+import type { KvCommand } from "../../../../../src/core/wire/messages/kv_messages.ts";
 import {
   bytes,
   deletePrefix,
   textOf,
 } from "../../../../core/state_machine/key_value/watched_replica.ts";
 import { StoreClient, TestResponses } from "../store_client.ts";
+import { plainPut } from "../../../../kit/plain_put.ts";
 
 const UNARY = { ...LOCK_CALLS.unary, ...ELECTION_CALLS.unary };
 
@@ -55,9 +56,7 @@ class TurnsWorld {
   }
 
   put(key: string, leaseId: Index, value = ""): KvCommand {
-    const lifetime = { type: "lease", leaseId } as const;
-    const put = { key: bytes(key), value: bytes(value), condition: NO_CONDITION, lifetime };
-    return { type: "put", ...put, returnPrevious: false };
+    return { ...plainPut(key, value), lifetime: { type: "lease", leaseId } };
   }
 }
 

@@ -112,7 +112,7 @@ describe("raft backup", () => {
     Object.assign(new FakeHost(), { environment: { RAFT_S3_ACCESS_KEY_ID: "hush" } });
   for (const [line, message] of refusals) {
     it(`refuses ${line}`, async () => {
-      const { exit, errors } = await runLine(line.split(" "), { host: hostWithKey() });
+      const { exit, errors } = await runLine(line, { host: hostWithKey() });
       assert.equal(exit, 2, errors);
       assert.match(errors, message);
       assert.doesNotMatch(errors, /hush|not a known setting/);
@@ -123,7 +123,7 @@ describe("raft backup", () => {
     const host = hostWithKey();
     host.environment["RAFT_BACKUP"] = "s3://id:hush/hush@bucket";
     host.environment["RAFT_S3_ENDPOINT"] = "http://id:hush@127.0.0.1:1";
-    const { output, errors } = await runLine(["config", "show"], { host });
+    const { output, errors } = await runLine("config show", { host });
     assert.match(output, /s3Credentials/);
     assert.doesNotMatch(output + errors, /hush/);
   });

@@ -19,19 +19,19 @@ describe("parseAcknowledged", () => {
 describe("raft bench --verify", () => {
   it("is content where every key has its revision or a later one", async () => {
     const cluster = new FakeCluster();
-    await runLine(["put", "a", "1"], { cluster });
+    await runLine("put a 1", { cluster });
     const host = new FakeHost();
     host.files.set("f", "a 11\n");
-    const ran = await runLine(["bench", "get", "--verify", "f", "--json"], { cluster, host });
+    const ran = await runLine("bench get --verify f --json", { cluster, host });
     assert.deepEqual(JSON.parse(ran.output), { operation: "verify", keys: 1, lost: 0 });
   });
 
   it("names what is lost", async () => {
     const cluster = new FakeCluster();
-    await runLine(["put", "a", "1"], { cluster });
+    await runLine("put a 1", { cluster });
     const host = new FakeHost();
     host.files.set("f", "a 12\nb 5\n");
-    const { exit, errors } = await runLine(["bench", "get", "--verify", "f"], { cluster, host });
+    const { exit, errors } = await runLine("bench get --verify f", { cluster, host });
     assert.equal(exit, 1);
     assert.match(errors, /2 acknowledged writes are lost/);
     assert.match(errors, /b: acknowledged at index 5, but the key has revision 0/);

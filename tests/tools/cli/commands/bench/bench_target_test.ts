@@ -9,17 +9,11 @@ import {
   keyedPuts,
   KeyedRequests,
 } from "../../../../../src/tools/cli/commands/bench/bench_target.ts";
-import { encodeKvCommand, encodeKvQuery } from "../../../../../src/core/wire/messages/kv_codec.ts";
-import { NO_CONDITION } from "../../../../../src/core/wire/messages/kv_messages.ts";
+import { encodeKvQuery } from "../../../../../src/core/wire/messages/kv_codec.ts";
+import { encodePut } from "../../../../kit/plain_put.ts";
 
 const put = (keyNumber: number, value: Uint8Array): Uint8Array =>
-  encodeKvCommand({
-    type: "put",
-    key: benchKey(keyNumber),
-    value,
-    condition: NO_CONDITION,
-    returnPrevious: false,
-  });
+  encodePut(benchKey(keyNumber), value);
 
 describe("keyedPuts", () => {
   it("gives the commands that the codec encodes", () => {

@@ -45,7 +45,7 @@ async function importText(
 }
 
 async function keysOf({ cluster }: Ran): Promise<string[]> {
-  const { output } = await runLine(["ls", "--values"], { cluster });
+  const { output } = await runLine("ls --values", { cluster });
   return output.trimEnd().split("\n").map((line) => line.trimEnd());
 }
 
@@ -69,14 +69,14 @@ describe("raft import of leases", () => {
     for (const time of ["first", "again"]) {
       const host = new FakeHost();
       host.standardInput.bytes = new TextEncoder().encode(lines);
-      const { output, errors } = await runLine(["import"], { host, cluster });
+      const { output, errors } = await runLine("import", { host, cluster });
       assert.equal(output, "imported 3 keys\n", time);
       assert.match(
         errors,
         /^1 of the keys belonged to leases, and now have a TTL equal to the remaining lease time\n$/,
       );
     }
-    const { output } = await runLine(["lease", "ls"], { cluster });
+    const { output } = await runLine("lease ls", { cluster });
     assert.match(output, /^\d+ {2}30s of 1m left {2}2 keys {2}etcd: 694d91c6ea7e0a07\n$/);
   });
 
@@ -85,7 +85,7 @@ describe("raft import of leases", () => {
     cluster.propose = () => Promise.reject(new InvalidRequestError(NEWER_COMMAND));
     const host = new FakeHost();
     host.standardInput.bytes = new TextEncoder().encode(leased("a", chosen));
-    const { output, errors } = await runLine(["import"], { host, cluster });
+    const { output, errors } = await runLine("import", { host, cluster });
     assert.equal(output, "imported 1 key\n");
     assert.match(errors, /^1 of the keys belonged to leases/);
   });
@@ -96,7 +96,7 @@ describe("raft import of leases", () => {
     const host = new FakeHost();
     const lines = '{"key":"x","value":""}\n' + leased("a", chosen) + leased("b", chosen);
     host.standardInput.bytes = new TextEncoder().encode(lines);
-    const { errors } = await runLine(["import"], { host, cluster });
+    const { errors } = await runLine("import", { host, cluster });
     assert.match(errors, /line 2 was not imported.*Nobody answers.*1 key was imported/s);
   });
 
@@ -108,7 +108,7 @@ describe("raft import of leases", () => {
     const host = new FakeHost();
     const lease = '{"id":7,"etcdId":"0000000000000007","ttlMs":60000}';
     host.standardInput.bytes = new TextEncoder().encode(leased("a", lease));
-    const { errors } = await runLine(["import"], { host, cluster });
+    const { errors } = await runLine("import", { host, cluster });
     assert.match(
       errors,
       /line 1 was not imported: cannot import etcd lease 7: .*raft lease show 7\n/s,

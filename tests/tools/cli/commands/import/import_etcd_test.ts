@@ -90,7 +90,7 @@ describe("raft import --from-etcd", () => {
       const copied = { keys: 49, leases: 1, expired: 1, etcdRevision: 77 };
       assert.deepEqual(JSON.parse(output), copied, time);
     }
-    const { output } = await runLine(["lease", "ls"], { cluster });
+    const { output } = await runLine("lease ls", { cluster });
     assert.match(output, /^\d+ {2}20s of 1m left {2}20 keys {2}etcd: 694d91c6ea7e0a07\n$/);
   });
 
@@ -116,7 +116,7 @@ describe("raft import --from-etcd", () => {
     assert.equal(history.lastRevision, 41);
     await run("--above", "0");
     assert.equal(history.lastRevision, 1_000_000_077);
-    const { output } = await runLine(["wait", "index", "1000000077"], {
+    const { output } = await runLine("wait index 1000000077", {
       cluster: Object.assign(cluster, { query: cluster.leases.query }),
     });
     assert.equal(output, "committed 1000000077\n");
@@ -173,7 +173,7 @@ describe("raft import --from-etcd", () => {
     const lastAfter = async (kvs: string): Promise<number> => {
       const [host, cluster] = [new FakeHost(), new FakeCluster()];
       host.files.set("all", `{"header":{"cluster_id":1,"revision":77},"kvs":[${kvs}]}`);
-      await runLine(["import", "all"], { host, cluster });
+      await runLine("import all", { host, cluster });
       return cluster.leases.store.history.lastRevision;
     };
     assert.equal(await lastAfter('{"key":"YQ==","value":"YQ=="}'), 1_000_000_077);

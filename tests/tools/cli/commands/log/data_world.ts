@@ -14,9 +14,8 @@ import {
 import { segmentName } from "../../../../../src/core/storage/log/segment.ts";
 import { syncLog } from "../../../../../src/tools/testing/log_contract.ts";
 import { type Configuration, EntryKind } from "../../../../../src/base/types.ts";
-import { encodeKvCommand } from "../../../../../src/core/wire/messages/kv_codec.ts";
-import { NO_CONDITION } from "../../../../../src/core/wire/messages/kv_messages.ts";
 import { encodeConfiguration } from "../../../../../src/core/wire/messages/storage_codec.ts";
+import { encodePut } from "../../../../kit/plain_put.ts";
 
 export const CLUSTER_ID = "0c".repeat(16);
 const SEGMENT_BYTES = 64 * 1024;
@@ -29,15 +28,7 @@ export interface TestEntry {
 
 /** A command of the key-value store, with its id. */
 export function putEntry(key: Uint8Array | string, value: Uint8Array | string): TestEntry {
-  const bytes = (text: Uint8Array | string) =>
-    typeof text === "string" ? new TextEncoder().encode(text) : text;
-  const command = encodeKvCommand({
-    type: "put",
-    key: bytes(key),
-    value: bytes(value),
-    condition: NO_CONDITION,
-    returnPrevious: false,
-  });
+  const command = encodePut(key, value);
   const id = makeRequestId(1000, new Uint8Array(10).fill(7));
   return { kind: EntryKind.command, payload: Uint8Array.of(...id, ...command) };
 }

@@ -34,7 +34,7 @@ async function run(line: string, noted = "old.ts"): Promise<Ran> {
     host.modules.set(path, () => Promise.resolve({ default: () => shop(release) }));
   }
   host.files.contents.set("/data/state-machine", encode(`${noted}\n`));
-  return await world.result(runLine(line.split(" "), { host, catalogue, runtime: world.runtime }));
+  return await world.result(runLine(line, { host, catalogue, runtime: world.runtime }));
 }
 
 describe("raft rehearse", () => {

@@ -61,7 +61,7 @@ describe("raft shell with piped input", () => {
     host.standardInput.bytes = new TextEncoder().encode(
       "get a --default 1\nget a --default 1 --consistency lease\n",
     );
-    await runLine(["shell", "--consistency", "stale"], { host, cluster });
+    await runLine("shell --consistency stale", { host, cluster });
     const asked = cluster.asked.map(({ options }) => (options as { consistency: string }));
     assert.deepEqual(asked.map(({ consistency }) => consistency), ["stale", "lease"]);
   });

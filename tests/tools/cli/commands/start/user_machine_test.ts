@@ -7,9 +7,8 @@ import {
 } from "../../../../../src/tools/cli/commands/start/user_machine.ts";
 import type { StateMachine } from "../../../../../src/core/state_machine/state_machine.ts";
 import type { VersionedStateMachine } from "../../../../../mod.ts";
-import { encodeKvCommand } from "../../../../../src/core/wire/messages/kv_codec.ts";
-import { NO_CONDITION } from "../../../../../src/core/wire/messages/kv_messages.ts";
 import { FakeHost } from "../../fake_host.ts";
+import { encodePut } from "../../../../kit/plain_put.ts";
 
 class Echo implements StateMachine {
   apply(command: Uint8Array): Uint8Array {
@@ -80,8 +79,7 @@ describe("a state machine of the user's own", () => {
 
   it("is spared the commands of the key-value store, as one may throw on each node", async () => {
     const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
-    const put = { type: "put", key: encode("a"), value: encode("1") } as const;
-    const command = encodeKvCommand({ ...put, condition: NO_CONDITION, returnPrevious: false });
+    const command = encodePut("a", "1");
     const { stateMachine } = await load(
       class extends Echo {
         refusal(bytes: Uint8Array): string | null {

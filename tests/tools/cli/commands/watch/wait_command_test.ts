@@ -10,7 +10,7 @@ describe("raft wait", () => {
     const cluster = new FakeCluster();
     cluster.error = new UnreachableError("Nobody is there");
     cluster.onAsk = (count) => cluster.error = count < 2 ? cluster.error : null;
-    const { exit, output } = await runVirtualLine(["wait", "leader", "--json"], { cluster });
+    const { exit, output } = await runVirtualLine("wait leader --json", { cluster });
     assert.equal(exit, 0);
     assert.equal(JSON.parse(output).id, 1);
     assert.equal(cluster.asked.length, 3);
@@ -19,7 +19,7 @@ describe("raft wait", () => {
   it("ends with 4 at the deadline and says what was missing", async () => {
     const cluster = new FakeCluster();
     cluster.error = new UnreachableError("Nobody is there");
-    const { exit, errors } = await runVirtualLine(["wait", "leader", "-t", "150ms"], { cluster });
+    const { exit, errors } = await runVirtualLine("wait leader -t 150ms", { cluster });
     assert.equal(exit, 4);
     assert.match(errors, /gave up waiting for a leader after 150ms +\[condition, exit 4\]/);
     assert.match(errors, /Nobody is there/);
@@ -33,7 +33,7 @@ describe("raft wait", () => {
       host.aheadMs = count === 0 ? 4_900 : 10_000;
       cluster.error = count === 0 ? null : new UnreachableError("Nobody is there");
     };
-    const { exit, errors } = await runVirtualLine(["wait", "key", "k"], { cluster, host });
+    const { exit, errors } = await runVirtualLine("wait key k", { cluster, host });
     assert.equal(exit, 4);
     assert.match(errors, /why: {2}the key does not exist\n/);
   });
@@ -46,7 +46,7 @@ describe("raft wait", () => {
       host.aheadMs = count === 0 ? 0 : 10_000;
       cluster.error = count === 0 ? null : new UnreachableError("Timed out");
     };
-    const { exit, errors } = await runVirtualLine(["wait", "index", "101"], { cluster, host });
+    const { exit, errors } = await runVirtualLine("wait index 101", { cluster, host });
     assert.equal(exit, 4);
     assert.match(errors, /the commit index is 100/);
   });
@@ -54,16 +54,16 @@ describe("raft wait", () => {
   it("does not go on where it is refused", async () => {
     const cluster = new FakeCluster();
     cluster.error = new DeniedError("Wrong cluster");
-    assert.equal((await runVirtualLine(["wait", "leader"], { cluster })).exit, 8);
+    assert.equal((await runVirtualLine("wait leader", { cluster })).exit, 8);
   });
 
   it("key waits for the key, and for the value behind the first =", async () => {
     const cluster = new FakeCluster();
     cluster.onAsk = (count) => count === 1 && void cluster.keyValue.put("k", "a=b");
-    const found = await runVirtualLine(["wait", "key", "k=a=b", "--json"], { cluster });
+    const found = await runVirtualLine("wait key k=a=b --json", { cluster });
     assert.equal(JSON.parse(found.output).value, "a=b");
-    assert.equal((await runVirtualLine(["wait", "key", "k"], { cluster })).exit, 0);
-    const other = await runVirtualLine(["wait", "key", "k=c", "-t", "100ms"], { cluster });
+    assert.equal((await runVirtualLine("wait key k", { cluster })).exit, 0);
+    const other = await runVirtualLine("wait key k=c -t 100ms", { cluster });
     assert.equal(other.exit, 4);
     assert.match(other.errors, /current value is a=b/);
   });
@@ -72,25 +72,18 @@ describe("raft wait", () => {
     const cluster = new FakeCluster();
     await cluster.keyValue.put("k", "v");
     cluster.onAsk = (count) => count === 2 && void cluster.keyValue.delete("k");
-    assert.equal((await runVirtualLine(["wait", "absent", "k"], { cluster })).exit, 0);
+    assert.equal((await runVirtualLine("wait absent k", { cluster })).exit, 0);
   });
 
   it("index waits for the commit index", async () => {
-    assert.equal((await runVirtualLine(["wait", "index", "100"])).exit, 0);
-    const late = await runVirtualLine(["wait", "index", "101", "-t", "100ms"]);
+    assert.equal((await runVirtualLine("wait index 100")).exit, 0);
+    const late = await runVirtualLine("wait index 101 -t 100ms");
     assert.match(late.errors, /the commit index is 100/);
   });
 
   it("healthy waits for exactly so many voters", async () => {
-    assert.equal((await runVirtualLine(["wait", "healthy", "--voters", "1"])).exit, 0);
-    const { exit, errors } = await runVirtualLine([
-      "wait",
-      "healthy",
-      "--voters",
-      "3",
-      "-t",
-      "100ms",
-    ]);
+    assert.equal((await runVirtualLine("wait healthy --voters 1")).exit, 0);
+    const { exit, errors } = await runVirtualLine("wait healthy --voters 3 -t 100ms");
     assert.equal(exit, 4);
     assert.match(errors, /has 1 voter, expected 3/);
   });

@@ -79,7 +79,7 @@ describe("raft watch", () => {
       cluster.watches.onWatch = (reader) => FakeWatches.tell(reader, 50, ...CHANGES);
       const action = { atMs: 10, act: () => isInShell ? abort.abort() : host.signal("SIGTERM") };
       const world = { cluster, host, action, ...(isInShell ? { signal: abort.signal } : {}) };
-      const { exit, output } = await runVirtualLine(["watch"], world);
+      const { exit, output } = await runVirtualLine("watch", world);
       assert.deepEqual([exit, output.split("\n").length - 1], [isInShell ? 130 : 143, 4]);
     }
   });
@@ -111,7 +111,7 @@ describe("raft wait key", () => {
       };
     };
     const action = { atMs: 200, act: () => act() };
-    const { exit } = await runVirtualLine(["wait", "key", "color"], { cluster, action });
+    const { exit } = await runVirtualLine("wait key color", { cluster, action });
     assert.equal(exit, 0);
     // At first, when the watch had begun, and when it told of the change.
     assert.equal(cluster.asked.filter(({ name }) => name === "get").length, 3);
