@@ -34,6 +34,13 @@ async function begin(world: BackupWorld, id: number, flags = AUTOMATIC): Promise
   return world.backups.at(-1)!.clusterId;
 }
 
+/** Like `begin`, then kills the node. */
+async function backUpAndStop(world: BackupWorld, id: number, flags = AUTOMATIC): Promise<string> {
+  const clusterId = await begin(world, id, flags);
+  world.stopAll();
+  return clusterId;
+}
+
 async function isHealthy(world: BackupWorld, id: number): Promise<boolean> {
   return (await world.run(`health -e ${nodeAddress(id)}`)).exit === 0;
 }
@@ -53,8 +60,7 @@ async function removeAll(world: BackupWorld, suffix: string): Promise<void> {
 /** A lost cluster, and node 2 as an empty cluster that began before the share was mounted. */
 async function accident(seed: number): Promise<[BackupWorld, real: string, empty: string]> {
   const world = await BackupWorld.create(seed);
-  const real = await begin(world, 1);
-  world.stopAll();
+  const real = await backUpAndStop(world, 1);
   const mount = await world.unmount();
   const empty = await begin(world, 2);
   await mount();
@@ -76,10 +82,8 @@ describe("membership records", () => {
 
   it("do not prevent a restore if they are damaged", async () => {
     const world = await BackupWorld.create(2);
-    await begin(world, 1);
-    world.stopAll();
-    const restored = await begin(world, 2);
-    world.stopAll();
+    await backUpAndStop(world, 1);
+    const restored = await backUpAndStop(world, 2);
     damage(
       world,
       world.names.find((name) => name.endsWith(".members") && name.includes(restored))!,
@@ -127,8 +131,7 @@ describe("histories at a backup destination", () => {
   it("keep the hold across a restart and a damaged record, and restore the real data", async () => {
     const [world, real] = await accident(5);
     world.stopAll();
-    await begin(world, 2);
-    world.stopAll();
+    await backUpAndStop(world, 2);
     assert.equal(await latestId(world), real);
     damage(world, ".members");
     assert.equal(await latestId(world), real);
@@ -138,8 +141,7 @@ describe("histories at a backup destination", () => {
 
   it("alarm both sides of a fork while both run, and wait for one to be retired", async () => {
     const world = await BackupWorld.create(6);
-    const old = await begin(world, 1);
-    world.stopAll();
+    const old = await backUpAndStop(world, 1);
     const restored = await begin(world, 2);
     world.world.network.cut({ from: ["node-1"], to: ["node-2"] });
     world.startNode(1, AUTOMATIC);
@@ -163,10 +165,8 @@ describe("histories at a backup destination", () => {
 
   it("follow a restore by a release without records", async () => {
     const world = await BackupWorld.create(21);
-    await begin(world, 1);
-    world.stopAll();
-    const second = await begin(world, 2);
-    world.stopAll();
+    await backUpAndStop(world, 1);
+    const second = await backUpAndStop(world, 2);
     for (const name of world.names.filter((one) => one.includes(second) && /members$/.test(one))) {
       await world.result(world.storeFiles.remove(`${PLACE}/${name}`));
     }
@@ -178,8 +178,7 @@ describe("histories at a backup destination", () => {
     await begin(world, 1);
     const file = `${PLACE}/${world.backups[0]!.file}`;
     world.stopAll();
-    await begin(world, 2);
-    world.stopAll();
+    await backUpAndStop(world, 2);
     await world.document(`snapshot restore ${file} --data ${PLACE}-data --id 3`);
     const third = await begin(world, 3, `${BACKUP} --data ${PLACE}-data`);
     assert.equal(await latestId(world), third);
@@ -187,10 +186,8 @@ describe("histories at a backup destination", () => {
 
   it("continue after an upgrade from a release without records", async () => {
     const world = await BackupWorld.create(8);
-    await begin(world, 1);
-    world.stopAll();
-    const second = await begin(world, 2, `--bootstrap ${BACKUP} --new`);
-    world.stopAll();
+    await backUpAndStop(world, 1);
+    const second = await backUpAndStop(world, 2, `--bootstrap ${BACKUP} --new`);
     await removeAll(world, ".members");
     assert.equal(await latestId(world), second);
     world.startNode(2, BACKUP);
@@ -218,8 +215,7 @@ describe("snapshots without a .verified file", () => {
 
   it("are unusable if damaged", async () => {
     const world = await BackupWorld.create(10);
-    await begin(world, 1);
-    world.stopAll();
+    await backUpAndStop(world, 1);
     await removeAll(world, ".verified");
     damage(world, ".snapshot");
     assert.equal(await latestId(world), "unusable");
@@ -229,8 +225,7 @@ describe("snapshots without a .verified file", () => {
 describe("a retention span that is shorter than the backup interval", () => {
   it("deletes nothing, and is reported", async () => {
     const world = await BackupWorld.create(11);
-    await begin(world, 1);
-    world.stopAll();
+    await backUpAndStop(world, 1);
     const [first] = world.backups;
     for (let number = 2; number <= 40; number += 1) {
       const name = { ...first!, number, timeMs: first!.timeMs - (41 - number) * 86_400_000 };

@@ -21,6 +21,8 @@ import {
 import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import { drain } from "../../kit/microtask_drain.ts";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
 
 const PATIENCE_MS = 30_000;
 
@@ -41,6 +43,26 @@ export class ClusterWorld {
     const node = this.cluster.nodes.find((one) => one.id === id);
     assert.ok(node !== undefined, `there is no node ${id}`);
     return node;
+  }
+
+  /** Virtual time. */
+  get nowMs(): number {
+    return this.world.scheduler.nowMs;
+  }
+
+  /** All nodes except these. */
+  others(...nodes: (SimulatedNode | null)[]): SimulatedNode[] {
+    return this.cluster.nodes.filter((node) => !nodes.includes(node));
+  }
+
+  /** A client on a new machine that can reach only this node. */
+  storeAt(node: SimulatedNode): KeyValueClient {
+    const name = `client of ${node.id}`;
+    const runtime = this.world.addMachine(name).boot();
+    const to = this.others(node).map(({ machine }) => machine.name);
+    this.world.network.cut({ from: [name], to });
+    const endpoints = [this.cluster.addressOf(node.id)];
+    return new KeyValueClient(new RaftClient(runtime, { endpoints, timeoutMs: 60_000 }));
   }
 
   /** Runs until the condition holds, which it must. */

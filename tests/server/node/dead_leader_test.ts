@@ -42,10 +42,6 @@ class DeathWorld extends ClusterWorld {
     return world;
   }
 
-  get nowMs(): number {
-    return this.world.scheduler.nowMs;
-  }
-
   get leader(): SimulatedNode {
     return this.cluster.leader!;
   }

@@ -2,8 +2,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AssertionError } from "../../../src/base/assert.ts";
-import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
-import { RaftClient } from "../../../src/client/raft_client.ts";
 import { SEGMENT_BYTES_MIN } from "../../../src/base/limits.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
@@ -45,21 +43,12 @@ class BehindWorld extends ClusterWorld {
     return node;
   }
 
-  /** A client that reaches this node only. */
-  storeAt(node: SimulatedNode): KeyValueClient {
-    const runtime = this.world.addMachine("client").boot();
-    this.world.network.cut({ from: ["client"], to: this.#othersOf(node) });
-    const endpoints = [this.cluster.addressOf(node.id)];
-    return new KeyValueClient(new RaftClient(runtime, { endpoints, timeoutMs: 60_000 }));
-  }
-
-  #othersOf(node: SimulatedNode): string[] {
-    return this.cluster.nodes.filter((one) => one !== node).map(({ machine }) => machine.name);
-  }
-
   /** Writes so much without a node that it gets a snapshot next. */
   async leaveBehind(node: SimulatedNode): Promise<void> {
-    const [own, others] = [[node.machine.name], this.#othersOf(node)];
+    const [own, others] = [
+      [node.machine.name],
+      this.others(node).map(({ machine }) => machine.name),
+    ];
     const ways = [{ from: own, to: others }, { from: others, to: own }];
     for (const way of ways) this.world.network.cut(way);
     const { raft } = this.cluster.leader!.running!;

@@ -11,6 +11,7 @@ import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_run
 import { drain } from "../../kit/microtask_drain.ts";
 import { settle } from "../../kit/settle.ts";
 import { countedRuntime, countingCopies, noWork, type Work } from "./counted_work.ts";
+import { simulatedOptions } from "./simulated_options.ts";
 
 const PEERS = [1, 2, 3].map((id) => ({ id, address: `n${id}:7238` }));
 const VALUE = new Uint8Array(128).fill(118);
@@ -63,17 +64,13 @@ async function putSteadily(stores: readonly KeyValueClient[], load: Load): Promi
 async function measure(load: Load, seed = 1): Promise<Work> {
   const world = new SimulatedWorld({ seed, drain });
   const work = noWork();
-  const nodes = PEERS.map(({ id, address }) =>
-    startNode(countedRuntime(world.addMachine(`n${id}`).boot(), work), {
-      nodeId: id,
-      dataPath: "/data",
-      listen: { host: "0.0.0.0", port: 7238 },
-      advertise: address,
-      formation: { kind: "peers", peers: PEERS },
-      // The first file then has 16 MiB, as all have in a log that has grown.
-      segmentBytes: 256 * 1024 * 1024,
-    })
-  );
+  const formation = { kind: "peers", peers: PEERS } as const;
+  // The first file then has 16 MiB, as all have in a log that has grown.
+  const options = { formation, segmentBytes: 256 * 1024 * 1024 };
+  const nodes = PEERS.map(({ id }) => {
+    const runtime = countedRuntime(world.addMachine(`n${id}`).boot(), work);
+    return startNode(runtime, simulatedOptions(id, options));
+  });
   await settle(world, Promise.all(nodes));
   const runtime = countedRuntime(world.addMachine("client").boot(), work);
   const clients = Array.from(

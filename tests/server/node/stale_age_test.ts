@@ -25,10 +25,6 @@ class AgeWorld extends ClusterWorld {
     return this.cluster.leader;
   }
 
-  others(...nodes: SimulatedNode[]): SimulatedNode[] {
-    return this.cluster.nodes.filter((node) => !nodes.includes(node));
-  }
-
   /** Writes at a leader; returns the index once it is acknowledged. */
   async put(leader: SimulatedNode): Promise<number> {
     const command = encodePut(KEY, KEY);

@@ -33,15 +33,6 @@ class WatchWorld extends ClusterWorld {
     return new RaftClient({ runtime, endpoints, timeoutMs: 60_000 });
   }
 
-  /** A client that reaches this node only. */
-  storeAt(node: SimulatedNode): KeyValueClient {
-    const name = `client of ${node.id}`;
-    const others = this.cluster.nodes.filter((other) => other !== node);
-    const client = this.clientOf(name, [node]);
-    this.world.network.cut({ from: [name], to: others.map(({ machine }) => machine.name) });
-    return new KeyValueClient(client);
-  }
-
   async put(count: number, bytes = 0): Promise<void> {
     for (let i = 0; i < count; i += 1) {
       const value = `${this.#written.length} `;
@@ -71,11 +62,9 @@ class WatchWorld extends ClusterWorld {
   }
 
   /** Cuts a node off from the others; its clients still reach it. */
-  isolate({ machine }: SimulatedNode): void {
-    const others = this.cluster.nodes.map((node) => node.machine.name);
-    const to = others.filter((name) => name !== machine.name);
-    this.world.network.cut({ from: [machine.name], to });
-    this.world.network.cut({ from: to, to: [machine.name] });
+  isolate(node: SimulatedNode): void {
+    const to = this.others(node).map(({ machine }) => machine.name);
+    this.world.network.cut({ from: [node.machine.name], to, bothWays: true });
   }
 }
 

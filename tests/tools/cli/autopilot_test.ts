@@ -12,11 +12,11 @@ import { RaftClient } from "../../../src/client/raft_client.ts";
 import { BadDataError } from "../../../src/base/errors.ts";
 import { ClusterWatcher } from "../../../src/server/pages/feeds/cluster_watcher.ts";
 import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
-import { sliceOf } from "../../kit/slice.ts";
 import { FakeHost } from "./fake_host.ts";
-import { LineWorld, type RanLine, type RunningLine } from "./line_world.ts";
+import { LineWorld, type RunningLine, textOf } from "./line_world.ts";
 import { nodeAddress, NodeLines } from "./node_lines.ts";
 import { runLine } from "./run_line.ts";
+import { slicedIt } from "../../kit/sliced_it.ts";
 
 await loadAutopilot();
 
@@ -67,29 +67,13 @@ class Fleet extends LineWorld {
     return [...this.lines.values()].map(({ host }) => host.standardError.text).join("");
   }
 
-  /** All that a line prints, which ends with this code. */
-  async says(line: string, wanted = 0): Promise<string> {
-    return textOf(await this.run(line), wanted);
-  }
-
   async voters(): Promise<number[]> {
     const { members } = JSON.parse((await this.run("member ls -o json")).output);
     return members.flatMap(({ id, voter }: { id: number; voter: boolean }) => voter ? id : []);
   }
 }
 
-function textOf({ exit, output, errors }: RanLine, wanted: number): string {
-  assert.equal(exit, wanted, output + errors);
-  return output + errors;
-}
-
-const TRIED = sliceOf([0, 1, 2, 3, 4], { oneIn: 5 });
-let storyCount = 0;
-
-/** A test with a whole cluster: a slice has every fifth. */
-function story(name: string, test: () => Promise<void>): void {
-  if (TRIED.includes(storyCount++ % 5)) it(name, test);
-}
+const story = slicedIt({ oneIn: 5 });
 
 describe("raft leave", () => {
   story("has the leader hand over, and a spare take its vote in the same change", async () => {

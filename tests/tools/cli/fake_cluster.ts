@@ -159,6 +159,12 @@ export class FakeCluster implements Cluster {
     },
   };
 
+  constructor(
+    state: Partial<Pick<FakeCluster, "statuses" | "error" | "adminError" | "onAsk">> = {},
+  ) {
+    Object.assign(this, state);
+  }
+
   /** A state machine that answers with what it is given. */
   propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
     if (tagOfKvCommand(command) === Command_Which.RAISE_REVISION) {

@@ -188,8 +188,7 @@ describe("LineSession", () => {
   });
 
   it("reports the errors of the client with their exit codes", async () => {
-    const cluster = new FakeCluster();
-    cluster.error = new NoQuorumError("No leader");
+    const cluster = new FakeCluster({ error: new NoQuorumError("No leader") });
     const { exit, errors } = await runLine("put k v --json", { cluster });
     assert.equal(exit, 6);
     assert.equal(JSON.parse(errors).error.applied, "no");

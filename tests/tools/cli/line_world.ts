@@ -12,6 +12,7 @@
  *
  * @module
  */
+import assert from "node:assert/strict";
 import { doubtClock } from "../../../src/tools/cli/certificate_dates.ts";
 import { runGuardPartner } from "../../../src/tools/cli/child/guard_partner.ts";
 import { connectCluster } from "../../../src/tools/cli/cluster_client.ts";
@@ -153,6 +154,12 @@ export interface RanLine {
   readonly tookMs: number;
 }
 
+/** Asserts the exit code, and returns standard output followed by standard error. */
+export function textOf({ exit, output, errors }: RanLine, expectedExit: number): string {
+  assert.equal(exit, expectedExit, output + errors);
+  return output + errors;
+}
+
 /** A command line on a machine of its own. */
 export interface RunningLine {
   readonly host: FakeHost;
@@ -174,11 +181,6 @@ export class LineWorld extends ClusterWorld {
 
   constructor(seed: number, options: Partial<SimulatedClusterOptions> = {}) {
     super(seed, { nodeCount: 3, ...options });
-  }
-
-  /** Virtual time. */
-  get nowMs(): number {
-    return this.world.scheduler.nowMs;
   }
 
   /** Resolves once every node has met the others, and one leads. */
@@ -224,6 +226,19 @@ export class LineWorld extends ClusterWorld {
   /** Runs a command line to its end. */
   run(line: string | readonly string[]): Promise<RanLine> {
     return this.outcome(this.start(line));
+  }
+
+  /** Runs a line, asserts its exit code, and returns everything that it printed. */
+  async says(line: string, exit = 0): Promise<string> {
+    return textOf(await this.run(line), exit);
+  }
+
+  /** Runs a line that must succeed, and parses its JSON output. */
+  // deno-lint-ignore no-explicit-any
+  async document(line: string): Promise<any> {
+    const { exit, output, errors } = await this.run(`${line} -o json`);
+    assert.equal(exit, 0, `raft ${line}: ${errors}`);
+    return JSON.parse(output);
   }
 
   /** Has nothing pass between a line and the cluster any more. */

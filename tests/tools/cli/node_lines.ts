@@ -1,4 +1,3 @@
-import assert from "node:assert/strict";
 import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { LineWorld, type RunningLine } from "./line_world.ts";
 
@@ -39,13 +38,5 @@ export class NodeLines extends LineWorld {
   /** Whether a node runs. */
   isUp(id: number): boolean {
     return (this.#machines.get(id)?.runtime ?? null) !== null;
-  }
-
-  /** The document of a line that has to succeed. */
-  // deno-lint-ignore no-explicit-any
-  async document(line: string): Promise<any> {
-    const { exit, output, errors } = await this.run(`${line} -o json`);
-    assert.equal(exit, 0, `raft ${line}: ${errors}`);
-    return JSON.parse(output);
   }
 }

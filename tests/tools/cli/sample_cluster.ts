@@ -25,7 +25,5 @@ export const whole = [
 
 /** A cluster whose members say this. */
 export function clusterOf(statuses: FakeCluster["statuses"]): FakeCluster {
-  const cluster = new FakeCluster();
-  cluster.statuses = statuses;
-  return cluster;
+  return new FakeCluster({ statuses });
 }

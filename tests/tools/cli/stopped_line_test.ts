@@ -9,8 +9,7 @@ import { runVirtualLine } from "./virtual_line.ts";
 describe("a stopped command line", () => {
   it("ends a wait at once, and says nothing of it", async () => {
     const stop = new AbortController();
-    const cluster = new FakeCluster();
-    cluster.onAsk = () => stop.abort();
+    const cluster = new FakeCluster({ onAsk: () => stop.abort() });
     const ran = await runLine("wait key never -t 1h", {
       cluster,
       signal: stop.signal,

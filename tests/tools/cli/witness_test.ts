@@ -11,9 +11,9 @@ import {
   readSurvivor,
   type Survivor,
 } from "../../../src/core/storage/repair/survivors.ts";
-import { sliceOf } from "../../kit/slice.ts";
-import type { RanLine } from "./line_world.ts";
 import { nodeAddress, NodeLines } from "./node_lines.ts";
+import { textOf } from "./line_world.ts";
+import { slicedIt } from "../../kit/sliced_it.ts";
 
 const JOIN = `--join ${nodeAddress(1)}`;
 const ONE_COPY = /one copy: only node 1 has all the data: .* all writes since \S+ \d\d:\d\d UTC/;
@@ -32,11 +32,6 @@ class Pair extends NodeLines {
 
   whole(): Promise<string> {
     return this.says("wait healthy --voters 3 -t 20s");
-  }
-
-  /** All that a line prints, which ends with this code. */
-  async says(line: string, exit = 0): Promise<string> {
-    return textOf(await this.run(line), exit);
   }
 
   /** The same on the machine of a node that is stopped. */
@@ -58,18 +53,7 @@ class Pair extends NodeLines {
   }
 }
 
-const TRIED = sliceOf([0, 1, 2], { oneIn: 3 });
-let storyCount = 0;
-
-/** A test with a whole cluster: a slice has every third. */
-function story(name: string, test: () => Promise<void>): void {
-  if (TRIED.includes(storyCount++ % 3)) it(name, test);
-}
-
-function textOf({ exit, output, errors }: RanLine, wanted: number): string {
-  assert.equal(exit, wanted, output + errors);
-  return output + errors;
-}
+const story = slicedIt({ oneIn: 3 });
 
 describe("a cluster with a witness", () => {
   story("is healthy while the witness rests, and says what its loss would cost", async () => {

@@ -27,8 +27,7 @@ const PUT = encodePut(Uint8Array.of(1), VALUE);
 async function connect(world: ClusterWorld, node: SimulatedNode): Promise<ByteStream> {
   const { network } = world.world.addMachine(`client-${world.world.scheduler.nowMs}`).boot();
   const address = { host: node.machine.name, port: ETCD_PORT, timeoutMs: 1_000 };
-  const stream = await world.settle(network.connect(address));
-  assert.ok(!(stream instanceof Error), String(stream));
+  const stream = await world.result(network.connect(address));
   return stream;
 }
 

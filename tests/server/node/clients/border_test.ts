@@ -16,6 +16,7 @@ import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_
 import { drain } from "../../../kit/microtask_drain.ts";
 import { settle } from "../../../kit/settle.ts";
 import { rejectionOf } from "../../../kit/rejection_of.ts";
+import { simulatedOptions } from "../simulated_options.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (content: Uint8Array): string => new TextDecoder().decode(content);
@@ -68,16 +69,11 @@ class World {
 
   async start(): Promise<this> {
     const peers = [1, 2, 3].map((id) => ({ id, address: `n${id}:7238` }));
-    const starts = peers.map(({ id }) =>
-      startNode(this.world.addMachine(`n${id}`).boot(), {
-        nodeId: id,
-        dataPath: "/data",
-        listen: { host: "0.0.0.0", port: 7238 },
-        advertise: `n${id}:7238`,
-        formation: { kind: "peers", peers },
-        stateMachine: new Careless(),
-      })
-    );
+    const formation = { kind: "peers", peers } as const;
+    const starts = peers.map(({ id }) => {
+      const options = simulatedOptions(id, { formation, stateMachine: new Careless() });
+      return startNode(this.world.addMachine(`n${id}`).boot(), options);
+    });
     this.nodes.push(...await this.settle(Promise.all(starts)));
     await this.settle(Promise.all(this.nodes.map((node) => node.ready("leader"))));
     return this;

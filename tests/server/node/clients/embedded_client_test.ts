@@ -134,8 +134,7 @@ describe("KeyValueClient in the process of a node", () => {
     const store = new KeyValueClient(follower.running!.raft);
     const counted = Promise.all(Array.from({ length: 20 }, () => store.increment("a")));
     cluster.crash(leader, "kill");
-    const outcome = await world.settle(counted);
-    assert.ok(!(outcome instanceof Error), String(outcome));
+    const outcome = await world.result(counted);
     assert.deepEqual(outcome.map(({ value }) => value).toSorted((a, b) => a - b).at(-1), 20);
     const condition = { type: "absent" as const };
     const refused = await world.settle(store.put("a", "1", { condition }));

@@ -99,9 +99,7 @@ describe("a node with a damaged directory", () => {
     world.cluster.crash(world.node(2), "kill");
     assert.ok(!(await world.rejoin(node) instanceof Error));
     world.startAnew(node);
-    const { scheduler } = world.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + 10_000 });
-    assert.deepEqual(world.cluster.defects, []);
+    await world.pass(10_000);
     assert.equal(node.running?.raft.leader ?? null, null, "it takes part in nothing");
     world.cluster.start(world.node(2));
     await world.until(() => node.watch.lastApplied >= 4 && world.isVoter(3), "node 3 is back");

@@ -28,9 +28,7 @@ class WatchedWorld extends ClusterWorld {
     watcher: ClusterWatcher,
     { isTrusted = false, seen = 0 } = {},
   ): Promise<LiveView> {
-    const view = await this.settle(watcher.view(isTrusted, seen));
-    assert.ok(!(view instanceof Error), String(view));
-    return view;
+    return await this.result(watcher.view(isTrusted, seen));
   }
 }
 

@@ -49,8 +49,7 @@ describe("raft propose and raft query", () => {
   });
 
   it("say what the machine has against a command", async () => {
-    const cluster = new FakeCluster();
-    cluster.error = new InvalidRequestError("want: FROM TO AMOUNT");
+    const cluster = new FakeCluster({ error: new InvalidRequestError("want: FROM TO AMOUNT") });
     const { exit, errors } = await runLine("propose x", { cluster });
     assert.deepEqual([exit, errors.split("  ")[0]], [2, "error: want: FROM TO AMOUNT"]);
   });

@@ -265,8 +265,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
       [new UnknownOutcomeError("the members are 1, 2"), 7, "unknown", /the members are 1, 2/],
     ];
     for (const [error, exit, applied, message] of cases) {
-      const cluster = new FakeCluster();
-      cluster.adminError = error;
+      const cluster = new FakeCluster({ adminError: error });
       const ran = await runVirtualLine("member remove 2 --json", { cluster });
       assert.equal(ran.exit, exit, error.name);
       assert.equal(JSON.parse(ran.errors).error.applied, applied);
@@ -306,8 +305,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
     const refused = await runVirtualLine("transfer 2", { cluster: refusing });
     assert.equal(refused.exit, 10);
     assert.match(refused.errors, /too far behind[^]*it has 5 of 100/);
-    const silent = new FakeCluster();
-    silent.adminError = new UnknownOutcomeError("node 1 leads");
+    const silent = new FakeCluster({ adminError: new UnknownOutcomeError("node 1 leads") });
     assert.equal((await runVirtualLine("transfer 2", { cluster: silent })).exit, 7);
   });
 
@@ -338,8 +336,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
     assert.deepEqual(document, { id: 1, address: "127.0.0.1:7238", index: 100 });
     assert.equal(endpointOf((await json(["snapshot", "trigger", "3"])).ran), "127.0.0.1:7258");
     assert.equal((await runVirtualLine("snapshot trigger 9")).exit, 3);
-    const cluster = new FakeCluster();
-    cluster.adminError = new UnknownOutcomeError("no answer");
+    const cluster = new FakeCluster({ adminError: new UnknownOutcomeError("no answer") });
     const slow = await runVirtualLine("snapshot trigger", { cluster });
     assert.equal(slow.exit, 7);
     assert.match(slow.errors, /--timeout 1m/);

@@ -28,9 +28,25 @@ class Readers {
   mostHeld = 0;
   answered = 0;
 
-  async fill(): Promise<void> {
+  static async filled(): Promise<Readers> {
+    const readers = new Readers();
     const value = "x".repeat(VALUE_BYTES);
-    for (let i = 0; i < KEYS; i += 1) await this.store.command(put(`a${100 + i}`, value));
+    for (let i = 0; i < KEYS; i += 1) await readers.store.command(put(`a${100 + i}`, value));
+    return readers;
+  }
+
+  /** Reads the whole range, and calls `onTurn` whenever the read yields to other work. */
+  async readWithTurns(onTurn: () => void): Promise<void> {
+    const { clock } = this.store;
+    const { defer } = clock;
+    clock.defer = (callback) =>
+      defer(() => {
+        onTurn();
+        callback();
+      });
+    const reading = this.read();
+    await clock.settle();
+    await reading;
   }
 
   /** Reads everything from a key on, as one more client. */
@@ -60,8 +76,7 @@ class Readers {
 
 describe("large ranges", () => {
   it("are put together a few at a time, and all are answered", async () => {
-    const readers = new Readers();
-    await readers.fill();
+    const readers = await Readers.filled();
     // Each asks for something else.
     const all = Promise.all(Array.from({ length: CLIENTS }, (_, i) => readers.read("0".repeat(i))));
     while (readers.answered < CLIENTS) await readers.store.clock.settle();
@@ -72,8 +87,7 @@ describe("large ranges", () => {
   });
 
   it("are read once for all who ask for the same", async () => {
-    const readers = new Readers();
-    await readers.fill();
+    const readers = await Readers.filled();
     const all = Promise.all(Array.from({ length: CLIENTS }, () => readers.read()));
     while (readers.answered < CLIENTS) await readers.store.clock.settle();
     const responses = await all;
@@ -82,8 +96,7 @@ describe("large ranges", () => {
   });
 
   it("are not taken for those that are sorted otherwise", async () => {
-    const readers = new Readers();
-    await readers.fill();
+    const readers = await Readers.filled();
     const requests: readonly Partial<RangeRequest>[] = [
       {},
       { sortTarget: "MOD", sortOrder: "DESCEND" },
@@ -99,8 +112,7 @@ describe("large ranges", () => {
   });
 
   it("leave everybody else their turn behind each page", async () => {
-    const readers = new Readers();
-    await readers.fill();
+    const readers = await Readers.filled();
     const { store } = readers;
     const seen: string[] = [];
     const query = store.query.bind(store);
@@ -108,40 +120,24 @@ describe("large ranges", () => {
       seen.push("page");
       return query(asked);
     };
-    const { defer } = store.clock;
-    store.clock.defer = (callback) =>
-      defer(() => {
-        seen.push("turn");
-        callback();
-      });
-    const reading = readers.read();
-    await store.clock.settle();
-    await reading;
+    await readers.readWithTurns(() => seen.push("turn"));
     assert.equal(seen.join(" "), "page turn page turn page turn page turn page");
   });
 
   it("are complete where each change has the one before it forgotten", async () => {
-    const readers = new Readers();
-    await readers.fill();
+    const readers = await Readers.filled();
     const { store } = readers;
     await store.command({ type: "keepHistory", changesMax: 0, bytesMax: 0 });
     let changes = 0;
-    const { defer } = store.clock;
-    store.clock.defer = (callback) =>
-      defer(() => {
-        changes += 1;
-        void store.command(put("b", `${changes}`));
-        callback();
-      });
-    const reading = readers.read();
-    await store.clock.settle();
-    await reading;
+    await readers.readWithTurns(() => {
+      changes += 1;
+      void store.command(put("b", `${changes}`));
+    });
     assert.ok(changes > 1, "nothing was forgotten");
   });
 
   it("are not searched from the start for each page where the last key comes first", async () => {
-    const readers = new Readers();
-    await readers.fill();
+    const readers = await Readers.filled();
     const { store } = readers;
     let backwards = 0;
     const query = store.query.bind(store);
@@ -176,8 +172,7 @@ describe("large ranges", () => {
   });
 
   it("wait until clients have read, but not for those who do not", async () => {
-    const readers = new Readers();
-    await readers.fill();
+    const readers = await Readers.filled();
     const { clock } = readers.store;
     const node = readers.store.node as { heldBytes: number };
     node.heldBytes = 2 * RANGES_HELD_BYTES_MAX;

@@ -19,6 +19,11 @@ interface Load {
   readonly respond: (clock: Clock, done: Done) => void;
 }
 
+/** Makes every operation succeed after `delayMs`. */
+function after(delayMs: number): Load["respond"] {
+  return (clock, done) => clock.setTimer(() => done(null), delayMs);
+}
+
 async function measure({ respond, ...load }: Load): Promise<LoadReport & { peak: number }> {
   const clock = new HandClock();
   let underWay = 0;
@@ -46,11 +51,7 @@ async function measure({ respond, ...load }: Load): Promise<LoadReport & { peak:
 
 describe("generateLoad", () => {
   it("keeps exactly so many operations under way in a closed loop", async () => {
-    const report = await measure({
-      inFlight: 5,
-      rate: null,
-      respond: (clock, done) => clock.setTimer(() => done(null), 10),
-    });
+    const report = await measure({ inFlight: 5, rate: null, respond: after(10) });
     assert.equal(report.peak, 5);
     assert.equal(report.seconds, 1);
     // The last five end with the measurement itself: they may be counted or not.
@@ -60,11 +61,7 @@ describe("generateLoad", () => {
   });
 
   it("starts at a fixed rate in an open loop", async () => {
-    const report = await measure({
-      inFlight: 50,
-      rate: 200,
-      respond: (clock, done) => clock.setTimer(() => done(null), 1),
-    });
+    const report = await measure({ inFlight: 50, rate: 200, respond: after(1) });
     assert.ok(Math.abs(report.operations - 200) <= 2, `${report.operations}`);
   });
 
@@ -95,20 +92,12 @@ describe("generateLoad", () => {
   });
 
   it("waits for what is under way at the end and does not count it in a closed loop", async () => {
-    const report = await measure({
-      inFlight: 3,
-      rate: null,
-      respond: (clock, done) => clock.setTimer(() => done(null), 5000),
-    });
+    const report = await measure({ inFlight: 3, rate: null, respond: after(5000) });
     assert.deepEqual([report.operations, report.errors], [0, 0]);
   });
 
   it("counts what an open loop was to start in its time, also what was never started", async () => {
-    const report = await measure({
-      inFlight: 10,
-      rate: 100,
-      respond: (clock, done) => clock.setTimer(() => done(null), 5000),
-    });
+    const report = await measure({ inFlight: 10, rate: 100, respond: after(5000) });
     assert.equal(report.operations, 10);
     assert.equal(report.unstarted, 90);
     // Those that were never started have waited from their intended starts to the end.
@@ -139,7 +128,7 @@ describe("generateLoad", () => {
       inFlight: 4,
       rate: null,
       operationsMax: 40,
-      respond: (clock, done) => clock.setTimer(() => done(null), 10),
+      respond: after(10),
     });
     assert.equal(report.operations, 40);
     assert.ok(Math.abs(report.seconds - 0.1) < 0.001, `${report.seconds}`);

@@ -34,8 +34,7 @@ async function examine(
 }
 
 function clusterOf(...statuses: FakeCluster["statuses"]): FakeCluster {
-  const cluster = new FakeCluster();
-  cluster.statuses = statuses;
+  const cluster = new FakeCluster({ statuses: statuses });
   return cluster;
 }
 
@@ -73,9 +72,8 @@ describe("raft doctor", () => {
       [[raise(2), put], /requires version 2 of the state machine"/],
     ] as const;
     for (const [entries, says] of cases) {
-      const world = await DataWorld.create([entries]);
+      await using world = await DataWorld.create([entries]);
       assert.match((await examine(["--data", world.path])).text, says);
-      await world.dispose();
     }
   });
 
@@ -108,14 +106,13 @@ describe("raft doctor", () => {
   });
 
   it("reads the snapshots of a data directory from end to end", async () => {
-    const world = await DataWorld.create([[putEntry("key", "value")]]);
+    await using world = await DataWorld.create([[putEntry("key", "value")]]);
     const snapshot = await world.writeSnapshot(2, [new Uint8Array(700_000)]);
     const cluster = clusterOf(statusOf({ nodeId: 1, role: "leader", clusterId: CLUSTER_ID }));
     assert.equal((await examine(["--data", world.path], { cluster })).exit, 0);
     await world.flip(snapshot, 600_000);
     const { exit, statuses } = await examine(["--data", world.path], { cluster });
     assert.deepEqual([exit, statuses["stored data"]], [9, "problem"]);
-    await world.dispose();
   });
 
   it("warns of a machine that gives too little", async () => {
@@ -129,7 +126,7 @@ describe("raft doctor", () => {
       });
       return host;
     };
-    const world = await DataWorld.create();
+    await using world = await DataWorld.create();
     const { exit, statuses } = await examine(["--data", world.path], { host: hostWith(2e9) });
     const named = ["open files", "owner", "disk space"].map((name) => statuses[name]);
     assert.deepEqual(named, ["warning", "warning", "warning"]);
@@ -139,7 +136,6 @@ describe("raft doctor", () => {
     const noInodes = await examine(["--data", world.path], { host: hostWith(50e9, 0) });
     assert.equal(noInodes.statuses["disk space"], "problem");
     assert.match(noInodes.text, /0 of 1000000 inodes are free/);
-    await world.dispose();
   });
 
   it("tells clusters, versions, clocks and silence apart", async () => {

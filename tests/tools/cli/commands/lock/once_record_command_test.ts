@@ -23,24 +23,18 @@ class JobWorld extends LineWorld {
     this.programs.at(-1)!.end(code);
     assert.equal((await this.outcome(line)).exit, code);
   }
-
-  async json(line: string) {
-    const { exit, output, errors } = await this.run(`${line} -o json`);
-    assert.equal(exit, 0, errors);
-    return JSON.parse(output);
-  }
 }
 
 describe("raft once ls, show and reset", () => {
   it("show a failed run, and let the job run again", async () => {
     const world = await JobWorld.started(1);
     await world.runJob("job", 3);
-    const { state, attempts, failures, isWithin } = await world.json("once show job");
+    const { state, attempts, failures, isWithin } = await world.document("once show job");
     assert.deepEqual([state, attempts, failures, isWithin], ["failed", 1, 1, true]);
-    assert.deepEqual(await world.json("once reset job"), { name: "job", reset: true });
-    assert.deepEqual((await world.json("ls")).items, []);
+    assert.deepEqual(await world.document("once reset job"), { name: "job", reset: true });
+    assert.deepEqual((await world.document("ls")).items, []);
     assert.equal((await world.run("once show job")).exit, 3);
-    assert.deepEqual(await world.json("once reset job"), { name: "job", reset: false });
+    assert.deepEqual(await world.document("once reset job"), { name: "job", reset: false });
     await world.runJob("job", 0);
     assert.equal(world.programs[1]!.environment["RAFT_ONCE_ATTEMPT"], "1");
   });
@@ -48,19 +42,19 @@ describe("raft once ls, show and reset", () => {
   it("do not reset a running job, but reset an interrupted one", async () => {
     const world = await JobWorld.started(2);
     const line = await world.startJob("job");
-    assert.equal((await world.json("once show job")).state, "running");
+    assert.equal((await world.document("once show job")).state, "running");
     assert.equal((await world.run("once reset job")).exit, 4);
     line.machine.crash("kill");
     await world.pass(3_000);
-    assert.equal((await world.json("once show job")).state, "interrupted");
-    assert.equal((await world.json("once reset job")).reset, true);
+    assert.equal((await world.document("once show job")).state, "interrupted");
+    assert.equal((await world.document("once reset job")).reset, true);
   });
 
   it("do not fill the list of raft undelete with the ends of runs", async () => {
     const world = await JobWorld.started(5);
     await world.runJob("good", 0);
     await world.runJob("bad", 3);
-    assert.deepEqual((await world.json("undelete")).deletions, []);
+    assert.deepEqual((await world.document("undelete")).deletions, []);
   });
 
   it("do not hide jobs with the same names", async () => {
@@ -68,10 +62,10 @@ describe("raft once ls, show and reset", () => {
     const names = ["ls", "reset", "show"];
     for (const name of names) await world.runJob(name, 0);
     const namesOf = async (line: string): Promise<string[]> =>
-      (await world.json(line)).jobs.map(({ name }: { name: string }) => name);
+      (await world.document(line)).jobs.map(({ name }: { name: string }) => name);
     assert.deepEqual(await namesOf("once ls"), names);
     assert.deepEqual(await namesOf("once ls re"), ["reset"]);
-    assert.equal((await world.json("once reset reset")).reset, true);
+    assert.equal((await world.document("once reset reset")).reset, true);
   });
 
   it("read the record of an older version, and leave other keys alone", async () => {
@@ -81,7 +75,7 @@ describe("raft once ls, show and reset", () => {
     const record = { state: "done", by, attempts: 1, failures: 0, startedAt: 1 };
     await world.run(["put", "old.once", JSON.stringify(record)]);
     await world.run("put other.once text");
-    const { jobs } = await world.json("once ls");
+    const { jobs } = await world.document("once ls");
     assert.deepEqual([jobs.length, jobs[0].state, jobs[0].started], [1, "done", since]);
     assert.equal((await world.run("once reset other")).exit, 10);
     assert.equal((await world.run("get other.once")).output, "text");

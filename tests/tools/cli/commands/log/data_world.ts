@@ -156,4 +156,8 @@ export class DataWorld {
   dispose(): Promise<void> {
     return rm(this.path, { recursive: true, force: true });
   }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.dispose();
+  }
 }

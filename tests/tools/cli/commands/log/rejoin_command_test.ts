@@ -49,17 +49,16 @@ async function assertRefused(world: DataWorld, code: number, ...flags: string[])
 
 describe("raft recover rejoin", () => {
   const templates = new Map<number, DataWorld>();
-  let world: DataWorld;
   before(async () => {
     for (const count of [1, 2, 3]) templates.set(count, await DataWorld.create(UNITS, count));
   });
   after(async () => {
     for (const template of templates.values()) await template.dispose();
   });
-  const fresh = async (voters: number) => void (world = await templates.get(voters)!.copy());
+  const fresh = (voters: number) => templates.get(voters)!.copy();
 
   it("is refused to the only voter of a cluster, always, with a way out", async () => {
-    await fresh(1);
+    await using world = await fresh(1);
     await damage(world);
     for (const flags of [[], ["--force"]]) {
       const errors = await assertRefused(world, 10, ...flags);
@@ -73,43 +72,39 @@ describe("raft recover rejoin", () => {
     assert.equal(verified.exit, 9);
     assert.doesNotMatch(verified.errors, /recover rejoin/);
     assert.match(verified.errors, /raft snapshot restore/);
-    await world.dispose();
   });
 
   it("is refused where the others are no majority, unless it is forced", async () => {
-    await fresh(2);
+    await using world = await fresh(2);
     await damage(world);
     const errors = await assertRefused(world, 10);
     assert.match(errors, /1 of 2 voters would be left, and 2 must agree/);
     assert.match(errors, /raft recover plan/);
     assert.match(errors, /--force/);
     assert.equal((await rejoin(world, "--force")).exit, 0);
-    await world.dispose();
   });
 
   it("is refused where nothing tells of other members, unless it is forced", async () => {
-    await fresh(3);
+    await using world = await fresh(3);
     await world.flip(world.segment(), CONFIGURATION);
     assert.match(await assertRefused(world, 10), /no readable membership configuration/);
     assert.equal((await rejoin(world, "--force")).exit, 0);
     const again = await rejoin(world);
     assert.deepEqual([again.exit, /nothing was changed/.test(again.output)], [0, true]);
-    await world.dispose();
   });
 
   it("is refused where a node starts with what is wrong", async () => {
-    await fresh(3);
+    await using world = await fresh(3);
     await world.flip(`${world.path}/hard_state`, 1_000);
     const verified = await runLine(["log", "verify", world.path]);
     assert.equal(verified.exit, 9);
     assert.match(verified.errors, /fix: .*the node can start with this directory/);
     assert.doesNotMatch(verified.errors, /recover rejoin/);
     assert.match(await assertRefused(world, 10), /the directory is not damaged/);
-    await world.dispose();
   });
 
   it("keeps what it replaces as a data directory that can be read", async () => {
-    await fresh(3);
+    await using world = await fresh(3);
     const instanceId = await instanceOf(world.path);
     assert.equal((await rejoin(world, "--force")).exit, 0);
     const aside = `${world.path}/replaced-${instanceId}`;
@@ -119,11 +114,10 @@ describe("raft recover rejoin", () => {
     const { keep, survivors } = JSON.parse(plan.output);
     assert.deepEqual([keep, survivors[0].state, survivors[0].lastIndex], [1, "keep", 3]);
     assert.equal((await runLine(["log", "verify", aside])).exit, 0);
-    await world.dispose();
   });
 
   it("takes nothing of a newer format for damage, whatever follows from it", async () => {
-    await fresh(3);
+    await using world = await fresh(3);
     const snapshot = await world.writeSnapshot(2, [Uint8Array.of(1, 2, 3)]);
     await world.change(snapshot, (bytes) => {
       const view = new DataView(bytes.buffer);
@@ -140,11 +134,10 @@ describe("raft recover rejoin", () => {
     assert.match(verified.output, /uses a newer format/);
     assert.match(verified.errors, /use the newer raft version/);
     assert.doesNotMatch(verified.errors, /recover rejoin/);
-    await world.dispose();
   });
 
   it("takes nothing for damage that the system does not let it read", async () => {
-    await fresh(3);
+    await using world = await fresh(3);
     const files = await filesIn(world.path);
     for (const [code, exit] of [["EACCES", 8], ["EIO", 9], ["EMFILE", 1]] as const) {
       const runtime = withoutReading(world.runtime, code);
@@ -161,12 +154,11 @@ describe("raft recover rejoin", () => {
       assert.doesNotMatch(verified.output, /damage/);
     }
     assert.equal(await filesIn(world.path), files);
-    await world.dispose();
   });
 
   it("is not recommended for a damaged or missing identity, which it cannot mend", async () => {
     for (const harm of ["damaged", "missing"] as const) {
-      await fresh(3);
+      await using world = await fresh(3);
       if (harm === "damaged") await world.flip(`${world.path}/identity`, 40);
       else await rm(`${world.path}/identity`);
       const verified = await runLine(["log", "verify", world.path]);
@@ -177,12 +169,11 @@ describe("raft recover rejoin", () => {
         assert.match(text, /raft recover plan[^]*only if no other data directory is left/);
         assert.doesNotMatch(text, /recover rejoin --data/);
       }
-      await world.dispose();
     }
   });
 
   it("mends a member whose log has lost all that it held, zeros to the end", async () => {
-    await fresh(3);
+    await using world = await fresh(3);
     await makeFounder(world);
     await world.change(world.segment(), (bytes) => void bytes.fill(0, 512));
     const verified = await runLine(["log", "verify", world.path]);
@@ -194,13 +185,12 @@ describe("raft recover rejoin", () => {
     const { exit, output, errors } = await rejoin(world);
     assert.equal(exit, 0, errors);
     assert.match(output, /reused from the old files: nothing/);
-    await world.dispose();
   });
 
   it("keeps nothing of a log of another directory, and verify tells of it", async () => {
-    await fresh(3);
+    await using world = await fresh(3);
     await makeFounder(world);
-    const other = await DataWorld.create(UNITS, 3);
+    await using other = await DataWorld.create(UNITS, 3);
     await cp(other.segment(), world.segment());
     const verified = await runLine(["log", "verify", world.path]);
     assert.equal(verified.exit, 9);
@@ -213,16 +203,13 @@ describe("raft recover rejoin", () => {
       output,
       /reused from the old files: nothing; the configuration at index 1 in its log records another/,
     );
-    await other.dispose();
-    await world.dispose();
   });
 
   it("names the way out of a refusal as a fix", async () => {
-    await fresh(3);
+    await using world = await fresh(3);
     const errors = await assertRefused(world, 10);
     assert.match(lines(errors, "fix"), /start the node without a repair/);
     assert.doesNotMatch(lines(errors, "why"), /start the node/);
-    await world.dispose();
   });
 });
 

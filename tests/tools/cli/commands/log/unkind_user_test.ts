@@ -152,14 +152,10 @@ describe("an unkind user", () => {
 
 describe("--field, of results that come line by line", () => {
   it("prints it of every item that has it", async () => {
-    const world = await DataWorld.create([[putEntry("key", "value")]]);
-    try {
-      const dump = await runLine(["log", "dump", world.path, "--field", "index"]);
-      assert.equal(dump.output, "1\n2\n");
-      assert.equal(dump.exit, 0);
-    } finally {
-      await world.dispose();
-    }
+    await using world = await DataWorld.create([[putEntry("key", "value")]]);
+    const dump = await runLine(["log", "dump", world.path, "--field", "index"]);
+    assert.equal(dump.output, "1\n2\n");
+    assert.equal(dump.exit, 0);
     const folder = new URL("../../../../testdata/formats/v1/data/snapshots/", import.meta.url);
     const [name] = await readdir(folder);
     const snapshot = fileURLToPath(new URL(name!, folder));

@@ -22,24 +22,20 @@ describe("the newest revision that is told after a far raise", () => {
     it(`is that of the new cluster: ${way}`, async () => {
       const id = putEntry("k", "v").payload.subarray(0, COMMAND_ID_BYTES);
       const payload = Uint8Array.of(...id, ...encodeKvCommand(RAISE));
-      const world = await DataWorld.create([[{ kind: EntryKind.command, payload }]], 3);
-      try {
-        const replica = new Replica();
-        replica.index = 1;
-        replica.apply(RAISE);
-        const file = way.endsWith("log") ? "" : await world.writeSnapshot(2, chunksOf(replica));
-        const words = way === "restore"
-          ? ["snapshot", "restore", file, "--data", `${world.path}/new`]
-          : ["recover", "apply", "--confirm", "test", "--data", world.path];
-        const { exit, output, errors } = await runLine([...words, "--id", "1", "-o", "json"]);
-        assert.equal(exit, 0, errors);
-        const { revision } = JSON.parse(output);
-        replica.store.renumber(revision);
-        assert.equal(replica.store.history.lastRevision, revision);
-        assert.equal(revision, 4 * INDEX_LEAP + 2);
-      } finally {
-        await world.dispose();
-      }
+      await using world = await DataWorld.create([[{ kind: EntryKind.command, payload }]], 3);
+      const replica = new Replica();
+      replica.index = 1;
+      replica.apply(RAISE);
+      const file = way.endsWith("log") ? "" : await world.writeSnapshot(2, chunksOf(replica));
+      const words = way === "restore"
+        ? ["snapshot", "restore", file, "--data", `${world.path}/new`]
+        : ["recover", "apply", "--confirm", "test", "--data", world.path];
+      const { exit, output, errors } = await runLine([...words, "--id", "1", "-o", "json"]);
+      assert.equal(exit, 0, errors);
+      const { revision } = JSON.parse(output);
+      replica.store.renumber(revision);
+      assert.equal(replica.store.history.lastRevision, revision);
+      assert.equal(revision, 4 * INDEX_LEAP + 2);
     });
   }
 });

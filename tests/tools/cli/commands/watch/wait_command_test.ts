@@ -7,8 +7,7 @@ import { runVirtualLine } from "../../virtual_line.ts";
 
 describe("raft wait", () => {
   it("leader goes on although nobody can be reached at first", async () => {
-    const cluster = new FakeCluster();
-    cluster.error = new UnreachableError("Nobody is there");
+    const cluster = new FakeCluster({ error: new UnreachableError("Nobody is there") });
     cluster.onAsk = (count) => cluster.error = count < 2 ? cluster.error : null;
     const { exit, output } = await runVirtualLine("wait leader --json", { cluster });
     assert.equal(exit, 0);
@@ -17,8 +16,7 @@ describe("raft wait", () => {
   });
 
   it("ends with 4 at the deadline and says what was missing", async () => {
-    const cluster = new FakeCluster();
-    cluster.error = new UnreachableError("Nobody is there");
+    const cluster = new FakeCluster({ error: new UnreachableError("Nobody is there") });
     const { exit, errors } = await runVirtualLine("wait leader -t 150ms", { cluster });
     assert.equal(exit, 4);
     assert.match(errors, /gave up waiting for a leader after 150ms +\[condition, exit 4\]/);
