@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
 import type { PlaceVisit } from "../../../src/server/backup/backup_place.ts";
 import { s3Place } from "../../../src/server/backup/s3_place.ts";
-import type { RaftError } from "../../../src/base/errors.ts";
+import { RaftError } from "../../../src/base/errors.ts";
 import { S3_PART_BYTES, S3_THROTTLED_MS_MAX, S3_TIMEOUT_MS } from "../../../src/base/limits.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import {
@@ -13,6 +13,7 @@ import {
 } from "../../../src/base/runtime/fetch_behavior.ts";
 import { HandClock } from "../../kit/hand_clock.ts";
 import { type Reply, S3Mock } from "./s3_mock.ts";
+import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const CREDENTIALS = { accessKeyId: "KEY-ID", secretAccessKey: "very/secret=" };
 const PREFIX = "a b&c's+/";
@@ -240,20 +241,16 @@ describe("the first fix of an S3 error", () => {
   for (const [reply, code, fix, proxy = null] of cases) {
     itWithStore(`names the cause of ${reply.join(" ")}`, async ({ mock, place }) => {
       mock.fault = () => reply;
-      await assert.rejects(place.write("file", SMALL), (error: RaftError) => {
-        assert.equal(error.code, code);
-        assert.match(error.fix[0]!, fix);
-        return true;
-      });
+      const error = await rejectionOf(place.write("file", SMALL), RaftError);
+      assert.equal(error.code, code);
+      assert.match(error.fix[0]!, fix);
     }, { proxy });
   }
 
   itWithStore("names the proxy if the connection fails", async ({ mock, place }) => {
     mock.fault = (_, { socket }) => (socket.destroy(), "silent");
-    await assert.rejects(place.list(""), (error: RaftError) => {
-      assert.ok(error.message.includes(proxy.host));
-      assert.match(error.fix[0]!, /NO_PROXY/);
-      return true;
-    });
+    const error = await rejectionOf(place.list(""), RaftError);
+    assert.ok(error.message.includes(proxy.host));
+    assert.match(error.fix[0]!, /NO_PROXY/);
   }, { proxy });
 });

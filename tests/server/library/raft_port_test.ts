@@ -21,6 +21,7 @@ import {
   replyOf,
   TransportWorld,
 } from "../../core/transport/transport_world.ts";
+import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const IDS = [1, 2, 3];
 const PEERS = IDS.map((id) => ({ id, address: `node-${id}:${PORT}` }));
@@ -125,16 +126,11 @@ describe("RaftPort", () => {
     await world.result(world.store("").put("whose", "nobody's"));
     assert.equal(await world.result(world.store("orders").getText("whose")), "orders");
     assert.equal(await world.result(world.store("").getText("whose")), "nobody's");
-    await assert.rejects(
-      world.result(world.store("order").put("whose", "?")),
-      (error: Error) => {
-        assert.match(error.message, /"order" was requested, but node \d currently serves/);
-        const { failure } = requestReportOf(error)!.observations[0]!;
-        assert.equal(failure?.code, "cluster_not_on_port");
-        assert.equal(legacyHandshakeCode(failure.detail), "cluster_not_on_port");
-        return true;
-      },
-    );
+    const error = await rejectionOf(world.result(world.store("order").put("whose", "?")), Error);
+    assert.match(error.message, /"order" was requested, but node \d currently serves/);
+    const { failure } = requestReportOf(error)!.observations[0]!;
+    assert.equal(failure?.code, "cluster_not_on_port");
+    assert.equal(legacyHandshakeCode(failure.detail), "cluster_not_on_port");
     await assert.rejects(
       world.result(world.start(first!, "orders", BOOTSTRAP, "/another")),
       /second node of cluster "orders"/,

@@ -10,6 +10,7 @@ import {
   type SimulationOptions,
 } from "../../../src/tools/simulator/simulation_report.ts";
 import { shrinkFailure } from "../../../src/tools/simulator/simulation_series.ts";
+import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const FAULT_COUNT = 40;
 const KINDS = ["kill", "pause", "partition"] as const;
@@ -46,13 +47,7 @@ function artificialRun(needed: readonly number[], clientsNeeded = 1) {
 }
 
 async function firstFailure(run: (options: SimulationOptions) => Promise<void>) {
-  try {
-    await run({ seed: 1, durationMs: 10_000, clientCount: 7 });
-  } catch (error) {
-    assert.ok(error instanceof SimulationFailure);
-    return error;
-  }
-  throw new Error("the run does not fail");
+  return await rejectionOf(run({ seed: 1, durationMs: 10_000, clientCount: 7 }), SimulationFailure);
 }
 
 describe("shrinkFailure", () => {

@@ -3,7 +3,8 @@ import { describe, it } from "node:test";
 import { type Catalogue, declareCommand } from "../../../../src/tools/cli/command.ts";
 import { parseCommandLine, type ParsedLine } from "../../../../src/tools/cli/line/parser.ts";
 import { program, settings, text, toggle } from "../../../../src/core/config/settings.ts";
-import type { UsageError } from "../../../../src/core/config/usage_error.ts";
+import { UsageError } from "../../../../src/core/config/usage_error.ts";
+import { rejectionOf } from "../../../kit/rejection_of.ts";
 
 /** One that runs a program, and one whose name goes on. */
 const commands = ["hold", "hold ls"].map((name) =>
@@ -42,11 +43,9 @@ describe("parser of a command that runs a program", () => {
   });
 
   it("refuses one without --, or nothing behind it", async () => {
-    await assert.rejects(parse("hold a rm b"), (error: UsageError) => {
-      assert.match(error.message, /Unexpected argument "rm"/);
-      assert.match(error.fix.join(), /raft hold … -- rm/);
-      return true;
-    });
+    const error = await rejectionOf(parse("hold a rm b"), UsageError);
+    assert.match(error.message, /Unexpected argument "rm"/);
+    assert.match(error.fix.join(), /raft hold … -- rm/);
     await assert.rejects(parse("hold a --"), /Missing command after --/);
     // A variable that nobody has set.
     await assert.rejects(parseCommandLine(["hold", "a", "--", ""], catalogue), /Missing command/);

@@ -88,19 +88,15 @@ describe("--data DIR instead of a DIR argument", () => {
   });
 
   it("ignores RAFT_DATA", async () => {
-    const world = await DataWorld.create([[putEntry("k", "v")]]);
+    await using world = await DataWorld.create([[putEntry("k", "v")]]);
     const exitOf = async (words: string[], variable: string): Promise<number> => {
       const host = new FakeHost();
       host.environment = { RAFT_DATA: variable };
       return (await runLine(["log", "info", ...words], { host })).exit;
     };
-    try {
-      assert.equal(await exitOf([], world.path), 2);
-      assert.equal(await exitOf([world.path], `${world.path}/missing`), 0);
-      assert.equal(await exitOf(["--data", world.path], `${world.path}/missing`), 0);
-    } finally {
-      await world.dispose();
-    }
+    assert.equal(await exitOf([], world.path), 2);
+    assert.equal(await exitOf([world.path], `${world.path}/missing`), 0);
+    assert.equal(await exitOf(["--data", world.path], `${world.path}/missing`), 0);
   });
 
   it("is listed in help", async () => {

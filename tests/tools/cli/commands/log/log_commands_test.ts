@@ -159,7 +159,6 @@ describe("raft log, of a path that is no data directory", () => {
 });
 
 describe("raft log, of a damaged directory", () => {
-  let world: DataWorld;
   let template: DataWorld;
   const segment = segmentName(1);
   /** Where the units start: 64 bytes of header, records, and the rest up to a multiple of 64. */
@@ -177,10 +176,9 @@ describe("raft log, of a damaged directory", () => {
   });
   before(async () => void (template = await DataWorld.create(UNITS, 3)));
   after(() => template.dispose());
-  const fresh = async () => void (world = await template.copy());
 
   it("names segment, offset and index of a flipped byte, and what is good behind it", async () => {
-    await fresh();
+    await using world = await template.copy();
     const record = starts[2]! + 64;
     await world.flip(world.segment(), record + 45);
     const { exit, output, errors } = await runLine(["log", "verify", world.path, "-o", "json"]);
@@ -199,11 +197,10 @@ describe("raft log, of a damaged directory", () => {
     const repair = await runLine(["log", "repair", world.path, "--truncate-tail", "--yes"]);
     assert.equal(repair.exit, 9);
     assert.match(repair.errors, /not at the tail/);
-    await world.dispose();
   });
 
   it("calls no torn tail damage, and cuts it where that is asked for", async () => {
-    await fresh();
+    await using world = await template.copy();
     const start = starts[3]!;
     // The sector of the header of the last unit was not written.
     await world.change(world.segment(), (bytes) => void bytes.fill(0, start, start + 64));
@@ -226,11 +223,10 @@ describe("raft log, of a damaged directory", () => {
     assert.ok(torn.subarray(kept.length).every((byte) => byte === 0));
     const again = await runLine(["log", "verify", world.path, "--field", "tornTail"]);
     assert.deepEqual([again.exit, again.output], [0, "false\n"]);
-    await world.dispose();
   });
 
   it("cuts a damaged tail only where the first index that is lost is confirmed", async () => {
-    await fresh();
+    await using world = await template.copy();
     const start = starts[3]!;
     await world.flip(world.segment(), start + 64 + 50);
     const words = ["log", "repair", world.path, "--truncate-tail"];
@@ -250,11 +246,10 @@ describe("raft log, of a damaged directory", () => {
     assert.match(done.errors, /raft recover rejoin/);
     const verify = await runLine(["log", "verify", world.path, "--field", "lastIndex"]);
     assert.deepEqual([verify.exit, verify.output], [0, "5\n"]);
-    await world.dispose();
   });
 
   it("gives a segment that was cut short its size back, and keeps what was behind", async () => {
-    await fresh();
+    await using world = await template.copy();
     const whole = await readFile(world.segment());
     const words = ["log", "repair", world.path, "--truncate-tail", "-o", "json"];
     // In the middle of the last unit; then behind it, where no entry is touched.
@@ -278,30 +273,27 @@ describe("raft log, of a damaged directory", () => {
       const again = await runLine(["log", "verify", world.path, "--field", "lastIndex"]);
       assert.deepEqual([again.exit, again.output], [0, `${lastIndex}\n`]);
     }
-    await world.dispose();
   });
 
   it("cuts nothing off a log whose segment is missing or without a header", async () => {
     for (const harm of ["missing", "headless"] as const) {
-      await fresh();
+      await using world = await template.copy();
       if (harm === "missing") await rm(world.segment());
       else await world.flip(world.segment(), 40);
       const files = await contents(world.path);
-      const { exit, errors } = await runLine([
-        ...["log", "repair", world.path, "--truncate-tail", "--yes", "--confirm", "1"],
-      ]);
+      const words = ["log", "repair", world.path, "--truncate-tail", "--yes", "--confirm", "1"];
+      const { exit, errors } = await runLine(words);
       assert.equal(exit, 9, harm);
       assert.match(errors, /not at the tail of the log/);
       assert.match(errors, /raft recover rejoin --data/);
       files.delete(`${world.path}/lock.1`);
       const after = await contents(world.path);
       for (const [path, bytes] of files) assert.equal(after.get(path), bytes, path);
-      await world.dispose();
     }
   });
 
   it("finds a flipped byte in identity, hard state and snapshot", async () => {
-    await fresh();
+    await using world = await template.copy();
     const snapshot = await world.writeSnapshot(4, [Uint8Array.of(1, 2, 3), new Uint8Array(700)]);
     assert.equal((await runLine(["log", "verify", world.path])).exit, 0);
     const inspected = await runLine(["snapshot", "inspect", snapshot, "-o", "json"]);
@@ -340,29 +332,22 @@ describe("raft log, of a damaged directory", () => {
     }
     assert.equal((await runLine(["snapshot", "verify", snapshot])).exit, 0);
     assert.equal((await runLine(["snapshot", "verify", `${snapshot}x`])).exit, 3);
-    await world.dispose();
   });
 
   it("says which files and entries are missing, and that a term was forgotten", async () => {
-    const kinds = async (): Promise<string[]> => {
+    const kinds = async (world: DataWorld): Promise<string[]> => {
       const { output } = await runLine(["log", "verify", world.path, "-o", "json"]);
       return JSON.parse(output).problems.map(({ kind }: { kind: string }) => kind);
     };
-    for (const name of ["identity", "hard_state"]) {
-      await fresh();
-      await rm(`${world.path}/${name}`);
-      assert.deepEqual(await kinds(), ["missing_file"], name);
-      await world.dispose();
+    for (const name of ["identity", "hard_state", "log"]) {
+      await using world = await template.copy();
+      await rm(`${world.path}/${name}`, { recursive: true });
+      assert.deepEqual(await kinds(world), ["missing_file"], name);
     }
-    await fresh();
-    await rm(`${world.path}/log`, { recursive: true });
-    assert.deepEqual(await kinds(), ["missing_file"]);
-    await world.dispose();
-    await fresh();
+    await using world = await template.copy();
     await world.change(`${world.path}/hard_state`, () => new Uint8Array(8192));
-    assert.deepEqual(await kinds(), ["bad_hard_state", "bad_hard_state"]);
+    assert.deepEqual(await kinds(world), ["bad_hard_state", "bad_hard_state"]);
     await HardStateFile.create(world.runtime, `${world.path}/hard_state`);
-    assert.deepEqual(await kinds(), ["stale_hard_state"]);
-    await world.dispose();
+    assert.deepEqual(await kinds(world), ["stale_hard_state"]);
   });
 });

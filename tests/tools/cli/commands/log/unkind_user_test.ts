@@ -105,25 +105,20 @@ describe("an unkind user", () => {
   });
 
   it("puts a directory where a file must be, or a file where a directory must be", async () => {
-    const locked = await world.copy();
-    const cut = await world.copy();
-    try {
-      await mkdir(join(locked.path, "lock.7"));
-      await rm(join(cut.path, "log"), { recursive: true });
-      await writeFile(join(cut.path, "log"), "");
-      await assertMistakes([
-        [["log", "verify", locked.path], 9, /lock\.7": it is a directory/],
-        [["log", "info", locked.path], 9, /lock\.7": it is a directory/],
-        [["recover", "plan", locked.path], 9, /lock\.7": it is a directory/],
-        [["doctor", "--data", locked.path], 9, /lock\.7": it is a directory/],
-        [["log", "verify", cut.path], 9, /log, offset 0: .*not a directory/],
-        [["log", "dump", cut.path], 9, /directory ".*log" does not exist/],
-        [["doctor", "--data", cut.path], 9, /log, offset 0: .*not a directory/],
-      ]);
-    } finally {
-      await locked.dispose();
-      await cut.dispose();
-    }
+    await using locked = await world.copy();
+    await using cut = await world.copy();
+    await mkdir(join(locked.path, "lock.7"));
+    await rm(join(cut.path, "log"), { recursive: true });
+    await writeFile(join(cut.path, "log"), "");
+    await assertMistakes([
+      [["log", "verify", locked.path], 9, /lock\.7": it is a directory/],
+      [["log", "info", locked.path], 9, /lock\.7": it is a directory/],
+      [["recover", "plan", locked.path], 9, /lock\.7": it is a directory/],
+      [["doctor", "--data", locked.path], 9, /lock\.7": it is a directory/],
+      [["log", "verify", cut.path], 9, /log, offset 0: .*not a directory/],
+      [["log", "dump", cut.path], 9, /directory ".*log" does not exist/],
+      [["doctor", "--data", cut.path], 9, /log, offset 0: .*not a directory/],
+    ]);
   });
 
   it("interrupts a backup while a node is looked for: nothing is left", async () => {
