@@ -133,7 +133,7 @@ export type {
   NodeOptions,
   RaftOptions,
   StartOptions,
-} from "./src/server/node/raft_options.ts";
+} from "./src/server/node/options/node_options.ts";
 export { RaftPort } from "./src/server/library/raft_port.ts";
 export type { GroupOptions, RaftPortOptions } from "./src/server/library/raft_port.ts";
 export { startNode } from "./src/server/library/start_node.ts";

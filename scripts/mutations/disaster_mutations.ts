@@ -75,7 +75,7 @@ const mutations: readonly Mutation[] = [
   {
     name: "automatic_restore_retires_original",
     fault: "an automatically restored cluster declares that it has replaced the original",
-    file: "src/server/node/port/hello_policy.ts",
+    file: "src/server/node/cluster/hello_policy.ts",
     find: " && hello.clusterId !== policy.automaticOriginId",
     replace: "",
   },
@@ -96,7 +96,7 @@ const mutations: readonly Mutation[] = [
   {
     name: "clone_not_detected",
     fault: "two processes run as one member, and neither stops",
-    file: "src/server/node/port/peer_service.ts",
+    file: "src/server/node/peers/peer_service.ts",
     find: "      process: this.ownProcess.current,\n",
     replace: "",
     also: [{

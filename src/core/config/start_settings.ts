@@ -64,7 +64,7 @@ function clientBound(summary: string): Setting<number | undefined> {
 }
 
 /**
- * What the node is told word by word: each is the option of that name in node/raft_options.ts, and
+ * What the node is told word by word: each is the option of that name in options/node_options.ts, and
  * a new one needs no more than to stand in both places.
  */
 export const nodeSettings = configurable({

@@ -5,7 +5,7 @@
  * @module
  */
 import { restoreBackup } from "../backup/restore_backup.ts";
-import type { ClusterFormation } from "../node/raft_options.ts";
+import type { ClusterFormation } from "../node/options/node_options.ts";
 import { clusterIdOf, deriveClusterId } from "../startup/cluster_id.ts";
 import {
   inspectDirectory,

@@ -15,7 +15,7 @@ import { claimRevision } from "../backup/restore_backup.ts";
 import { DeniedError, InvalidRequestError } from "../../base/errors.ts";
 import { NEWCOMER_LOOK_MS } from "../../base/limits.ts";
 import { RemovedError, removedError } from "../node/cluster/removed_error.ts";
-import type { ClusterFormation } from "../node/raft_options.ts";
+import type { ClusterFormation } from "../node/options/node_options.ts";
 import type { LogFields } from "../../core/observability/logger.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import { identityPath, readIdentity } from "../../core/storage/directory/identity_file.ts";

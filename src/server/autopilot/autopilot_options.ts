@@ -5,7 +5,7 @@
  */
 import type { ScheduleOptions } from "../backup/node_backups.ts";
 import type { RaftStatus } from "../../core/driver/requests/requests.ts";
-import type { NodeOptions } from "../node/raft_options.ts";
+import type { NodeOptions } from "../node/options/node_options.ts";
 import type { Logger } from "../../core/observability/logger.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { StartupReason } from "../startup/startup_decision.ts";

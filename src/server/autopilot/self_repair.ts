@@ -14,7 +14,7 @@
 import { forgottenNameFix } from "./autopilot_advice.ts";
 import { BadDataError, DeniedError } from "../../base/errors.ts";
 import { LOOK_AROUND_MS, SELF_REPAIR_PAUSE_MS } from "../../base/limits.ts";
-import { ClonedNodeError } from "../node/port/clone_mark.ts";
+import { ClonedNodeError } from "../node/peers/clone_mark.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import { randomHexId } from "../../base/runtime/runtime.ts";
 import { NEW_IDENTITY, REJOINING_MARK } from "../../core/storage/directory/directory_steps.ts";

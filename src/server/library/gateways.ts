@@ -6,7 +6,7 @@
 import type { EtcdPort } from "../gateways/etcd/etcd_port.ts";
 import type { Gateway } from "../node/gateway.ts";
 import type { Port } from "../node/port/port.ts";
-import type { EtcdOptions } from "../node/raft_options.ts";
+import type { EtcdOptions } from "../node/options/node_options.ts";
 
 /** What a port for etcd's clients takes, once somebody has asked for one. */
 let etcdPort: typeof EtcdPort | null = null;

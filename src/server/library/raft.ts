@@ -55,7 +55,7 @@ import {
   type RaftOptions,
   type StartOptions,
   withListen,
-} from "../node/raft_options.ts";
+} from "../node/options/node_options.ts";
 import { openEtcdPort } from "./gateways.ts";
 import { type GroupOptions, sharedPortOf, withPort } from "./raft_port.ts";
 import {

@@ -15,7 +15,7 @@ import {
   type NodeOptions,
   type StartOptions,
   withListen,
-} from "../node/raft_options.ts";
+} from "../node/options/node_options.ts";
 
 /** What all nodes on a port have in common: the options of {@linkcode RaftPort.open}. */
 export interface RaftPortOptions extends

@@ -9,7 +9,7 @@ import type { Address, NodeId } from "../../base/types.ts";
 import type { NodeStatus } from "../../core/wire/messages/node_status.ts";
 import { Raft } from "./raft.ts";
 import type { StopReason } from "../node/raft_node.ts";
-import type { NodeOptions, RaftOptions } from "../node/raft_options.ts";
+import type { NodeOptions, RaftOptions } from "../node/options/node_options.ts";
 import type { Readiness } from "../node/status/readiness.ts";
 
 /**

@@ -11,7 +11,7 @@ import type { Address, NodeId } from "../../base/types.ts";
 import type { AccessControl } from "./clients/access_control.ts";
 import type { Neighbours } from "./port/named_listener.ts";
 import type { Port, Service } from "./port/port.ts";
-import type { EtcdOptions } from "./raft_options.ts";
+import type { EtcdOptions } from "./options/node_options.ts";
 import type { ThisNode } from "./this_node.ts";
 
 /** What operators ask of a node through a gateway. */

@@ -89,7 +89,7 @@ import { retireNode } from "./cluster/retire_node.ts";
 import { optionsFor, witnessHasNoState } from "./cluster/witness_node.ts";
 import type { Gateway, OpenGateway } from "./gateway.ts";
 import { Patience, type WaitOptions } from "./patience.ts";
-import { PeerService } from "./port/peer_service.ts";
+import { PeerService } from "./peers/peer_service.ts";
 import { clientService, type Port, type Service } from "./port/port.ts";
 import {
   checkNodeOptions,
@@ -97,7 +97,7 @@ import {
   type NodeBackups,
   type NodeOptions,
   programWordOf,
-} from "./raft_options.ts";
+} from "./options/node_options.ts";
 import { CatchUp } from "./status/catch_up.ts";
 import type { NodeNews } from "./status/node_events.ts";
 import { backupStatus, formingStatus, readRaft, runningStatus } from "./status/raft_status.ts";

@@ -17,7 +17,7 @@ import type { TcpTransport } from "../../core/transport/tcp_transport.ts";
 import type { Address, LogTimeMs } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import type { Port } from "./port/port.ts";
-import { type NodeOptions, type RaftTiming, timingOf } from "./raft_options.ts";
+import { type NodeOptions, type RaftTiming, timingOf } from "./options/node_options.ts";
 
 /** What follows the changes of a node. */
 export interface NodeOwner {

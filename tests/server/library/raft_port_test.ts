@@ -8,7 +8,7 @@ import { InvalidRequestError } from "../../../src/base/errors.ts";
 import { clientService } from "../../../src/server/node/port/port.ts";
 import { RaftPort, sharedPortOf } from "../../../src/server/library/raft_port.ts";
 import { Raft } from "../../../src/server/library/raft.ts";
-import type { ClusterFormation } from "../../../src/server/node/raft_options.ts";
+import type { ClusterFormation } from "../../../src/server/node/options/node_options.ts";
 import { silentLogger } from "../../../src/core/observability/logger.ts";
 import type { SimulatedRuntime } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import type { Hello } from "../../../src/core/wire/messages/hello.ts";

@@ -10,7 +10,7 @@ import {
 } from "../../../src/base/errors.ts";
 import { SESSION_ANSWERS_MAX } from "../../../src/base/limits.ts";
 import { Raft } from "../../../src/server/library/raft.ts";
-import type { NodeOptions } from "../../../src/server/node/raft_options.ts";
+import type { NodeOptions } from "../../../src/server/node/options/node_options.ts";
 import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import type { ApplyContext } from "../../../src/core/state_machine/state_machine.ts";
 import { CounterMachine, decodeSum } from "../../core/state_machine/counter_machine.ts";

@@ -21,7 +21,7 @@ import {
   type MachineWord,
   STUCK_PROTOCOL,
 } from "../../../core/wire/messages/hello.ts";
-import type { NodeOptions } from "../raft_options.ts";
+import type { NodeOptions } from "../options/node_options.ts";
 import type { ThisNode } from "../this_node.ts";
 
 /** The code of a node with these options; undefined for the key-value store, or where unknown. */

@@ -19,7 +19,7 @@ import type { Address, ClusterId } from "../../../base/types.ts";
 import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
 import { isOfWitness } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
-import type { ClusterAtDestination } from "../raft_options.ts";
+import type { ClusterAtDestination } from "../options/node_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import { forkAlarmText, type ForkSide } from "../../../client/administration/fork_advice.ts";
 import { askStatus } from "./new_start.ts";

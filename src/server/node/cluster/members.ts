@@ -34,7 +34,7 @@ import {
 import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { EarlierCluster, Identity } from "../../../core/wire/messages/storage_codec.ts";
-import { olderProgramMessage, type Standing } from "../port/hello_policy.ts";
+import { olderProgramMessage, type Standing } from "./hello_policy.ts";
 import type { ThisNode } from "../this_node.ts";
 import type { Formation } from "./formation.ts";
 import { IdentityWriter } from "./identity_writer.ts";

@@ -30,7 +30,7 @@ import type { Address, ClusterId, NodeId } from "../../../base/types.ts";
 import type { HelloReply } from "../../../core/wire/messages/hello.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { prefixedNote } from "../../../core/wire/messages/status_notes.ts";
-import type { NodeOptions } from "../raft_options.ts";
+import type { NodeOptions } from "../options/node_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
 import { askAnybody, askStatus, holderOf, newStart } from "./new_start.ts";

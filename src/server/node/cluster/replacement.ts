@@ -18,7 +18,7 @@ import {
 } from "../../../base/types.ts";
 import type { PendingReplacement } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
-import { programWordOf } from "../raft_options.ts";
+import { programWordOf } from "../options/node_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { waitingWitnessMessage } from "./replacement_advice.ts";
 import {

@@ -13,7 +13,7 @@ import { askNode } from "../../../core/transport/ask_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address } from "../../../base/types.ts";
 import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
-import type { ClusterFormation } from "../raft_options.ts";
+import type { ClusterFormation } from "../options/node_options.ts";
 import type { ThisNode } from "../this_node.ts";
 
 /** What a node with this identity does. `probes` are those of the endpoints of a join. */

@@ -9,7 +9,7 @@ import { InvalidRequestError, RefusedError } from "../../../base/errors.ts";
 import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type { NodeOptions } from "../raft_options.ts";
+import type { NodeOptions } from "../options/node_options.ts";
 
 /**
  * Refuses to make a witness of what cannot be one, before a data directory is made for it.

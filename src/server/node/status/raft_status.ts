@@ -15,7 +15,7 @@ import { noteFields } from "../../../core/wire/messages/status_notes.ts";
 import type { Birth } from "../cluster/birth.ts";
 import { codeOf } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";
-import type { NodeBackups } from "../raft_options.ts";
+import type { NodeBackups } from "../options/node_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
 

@@ -35,8 +35,8 @@ import { deriveClusterId } from "../../startup/cluster_id.ts";
 import { removedError } from "../cluster/removed_error.ts";
 import { startupAction } from "../cluster/startup_action.ts";
 import { checkWitnessOptions, optionsFor } from "../cluster/witness_node.ts";
-import { checkNotClone } from "../port/clone_mark.ts";
-import { formatMaxOf, type NodeOptions, timingOf } from "../raft_options.ts";
+import { checkNotClone } from "../peers/clone_mark.ts";
+import { formatMaxOf, type NodeOptions, timingOf } from "../options/node_options.ts";
 import { allowPromises } from "./remembered_promises.ts";
 
 /**

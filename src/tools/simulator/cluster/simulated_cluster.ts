@@ -18,7 +18,7 @@ import type {
   ClusterFormation,
   EtcdOptions,
   NodeOptions,
-} from "../../../server/node/raft_options.ts";
+} from "../../../server/node/options/node_options.ts";
 import { type RunningNode, startNode } from "../../../server/library/start_node.ts";
 import { silentLogger } from "../../../core/observability/logger.ts";
 import { hasReasonCode } from "../../../base/reason_codes.ts";

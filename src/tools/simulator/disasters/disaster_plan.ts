@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ClusterFormation } from "../../../server/node/raft_options.ts";
+import type { ClusterFormation } from "../../../server/node/options/node_options.ts";
 import type { Address } from "../../../base/types.ts";
 import type { FleetCommand } from "../fleet/fleet_machine.ts";
 import { Prng } from "../prng.ts";

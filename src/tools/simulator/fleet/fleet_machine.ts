@@ -13,7 +13,7 @@ import {
   type NodeOptions,
   programWordOf,
   type RaftOptions,
-} from "../../../server/node/raft_options.ts";
+} from "../../../server/node/options/node_options.ts";
 import type { LogFields, Logger, LogLevel } from "../../../core/observability/logger.ts";
 import { decodeChecked } from "../../../core/storage/checked_message.ts";
 import { identityPath, readIdentity } from "../../../core/storage/directory/identity_file.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../../src/base/errors.ts";
 import { Raft } from "../../../../src/server/library/raft.ts";
-import type { RaftOptions } from "../../../../src/server/node/raft_options.ts";
+import type { RaftOptions } from "../../../../src/server/node/options/node_options.ts";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { makeRequestId } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";

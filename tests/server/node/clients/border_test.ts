@@ -10,7 +10,7 @@ import {
 } from "../../../../src/base/errors.ts";
 import { ENTRY_BYTES_MAX, FRAME_BYTES_MAX } from "../../../../src/base/limits.ts";
 import { type RunningNode, startNode } from "../../../../src/server/library/start_node.ts";
-import type { NodeOptions } from "../../../../src/server/node/raft_options.ts";
+import type { NodeOptions } from "../../../../src/server/node/options/node_options.ts";
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
 import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";

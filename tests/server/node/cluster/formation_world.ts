@@ -1,7 +1,7 @@
 /** Nodes that form a cluster from a list, each on a simulated machine. */
 import assert from "node:assert/strict";
 import type { RaftObserver } from "../../../../src/core/driver/observer.ts";
-import type { ClusterFormation } from "../../../../src/server/node/raft_options.ts";
+import type { ClusterFormation } from "../../../../src/server/node/options/node_options.ts";
 import type { NodeId } from "../../../../src/base/types.ts";
 import {
   addressOf,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ChangeInProgressError } from "../../../../src/base/errors.ts";
 import { Raft } from "../../../../src/server/library/raft.ts";
-import type { ClusterFormation } from "../../../../src/server/node/raft_options.ts";
+import type { ClusterFormation } from "../../../../src/server/node/options/node_options.ts";
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
 import { SafetyCheckers } from "../../../../src/tools/simulator/checkers/safety_checkers.ts";
 import { NodeWatch } from "../../../../src/tools/simulator/cluster/node_watch.ts";

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { DeniedError } from "../../../../src/base/errors.ts";
 import { FOUNDED_LATELY_MS } from "../../../../src/server/node/cluster/mistaken_founder.ts";
-import type { ClusterFormation } from "../../../../src/server/node/raft_options.ts";
+import type { ClusterFormation } from "../../../../src/server/node/options/node_options.ts";
 import { addressOf, change, MembershipWorld, type MemberStart } from "./membership_world.ts";
 
 const ALONE: ClusterFormation = { kind: "bootstrap" };

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandFixOf } from "../../../../src/base/errors.ts";
 import { Raft } from "../../../../src/server/library/raft.ts";
-import type { ClusterFormation } from "../../../../src/server/node/raft_options.ts";
+import type { ClusterFormation } from "../../../../src/server/node/options/node_options.ts";
 import { addressOf, MembershipWorld } from "./membership_world.ts";
 
 const JOIN: ClusterFormation = { kind: "join", endpoints: [addressOf(1)], learner: false };

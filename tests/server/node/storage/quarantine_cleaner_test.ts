@@ -6,7 +6,7 @@ import {
 } from "../../../../src/core/storage/directory/identity_file.ts";
 import { beginAside } from "../../../../src/core/storage/repair/old_files.ts";
 import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
-import { CloneWorld, type Host } from "../port/clone_world.ts";
+import { CloneWorld, type Host } from "../peers/clone_world.ts";
 
 const MIB = 1024 * 1024;
 const FOLDER = `data/replaced-${"a".repeat(32)}`;

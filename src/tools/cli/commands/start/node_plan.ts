@@ -18,7 +18,7 @@ import { CLUSTER_DEFAULT, startSettings } from "../../../../core/config/start_se
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { WITNESS_STORE_BYTES_DEFAULT } from "../../../../base/limits.ts";
 import { deriveClusterId } from "../../../../server/startup/cluster_id.ts";
-import type { NodeOptions } from "../../../../server/node/raft_options.ts";
+import type { NodeOptions } from "../../../../server/node/options/node_options.ts";
 import type { Routes } from "../../../../base/runtime/runtime.ts";
 import { type KnownAs, readKnownAs } from "../../../../core/storage/directory/identity_file.ts";
 import type { Address, NodeId } from "../../../../base/types.ts";

@@ -11,7 +11,7 @@ import type { HttpPages } from "../../../../server/pages/http_pages.ts";
 import { leaveOnStop } from "../../../../server/library/leave_on_stop.ts";
 import { Raft } from "../../../../server/library/raft.ts";
 import { RemovedError } from "../../../../server/node/cluster/removed_error.ts";
-import type { NodeOptions } from "../../../../server/node/raft_options.ts";
+import type { NodeOptions } from "../../../../server/node/options/node_options.ts";
 import type { LogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
 import { TraceWriter } from "../../../../core/observability/trace_writer.ts";
 import { sleep } from "../../../../base/runtime/next_turn.ts";

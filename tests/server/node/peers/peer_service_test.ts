@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { MEMBERS_MAX } from "../../../../src/base/limits.ts";
 import type { Birth } from "../../../../src/server/node/cluster/birth.ts";
 import type { Members } from "../../../../src/server/node/cluster/members.ts";
-import { PeerService } from "../../../../src/server/node/port/peer_service.ts";
+import { PeerService } from "../../../../src/server/node/peers/peer_service.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
 import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 import type { LogFields, Logger } from "../../../../src/core/observability/logger.ts";

@@ -4,7 +4,7 @@ import {
   heartbeatsPerAnswerOf,
   type StartOptions,
   withListen,
-} from "../../../src/server/node/raft_options.ts";
+} from "../../../../src/server/node/options/node_options.ts";
 
 it("followers answer by turns where a leader still hears them three times in a timeout", () => {
   const perAnswer = (heartbeatMs: number, electionTimeoutMs: number): number =>

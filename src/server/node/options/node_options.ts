@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { splitAtPort } from "../../base/address.ts";
+import { splitAtPort } from "../../../base/address.ts";
 import {
   checkAddress,
   checkList,
@@ -18,11 +18,11 @@ import {
   invalid,
   type KnownOptions,
   type NumberRange,
-} from "../../base/checks.ts";
-import { knownOptions, tellOfTls } from "../../client/known_options.ts";
-import type { Tracer } from "../../core/consensus/tracing.ts";
-import type { NodeSettings } from "../../core/driver/driver_options.ts";
-import { InvalidRequestError } from "../../base/errors.ts";
+} from "../../../base/checks.ts";
+import { knownOptions, tellOfTls } from "../../../client/known_options.ts";
+import type { Tracer } from "../../../core/consensus/tracing.ts";
+import type { NodeSettings } from "../../../core/driver/driver_options.ts";
+import { InvalidRequestError } from "../../../base/errors.ts";
 import {
   BLACK_BOX_BYTES_MAX,
   BLACK_BOX_BYTES_MIN,
@@ -36,21 +36,21 @@ import {
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
   SEGMENT_BYTES_STEP,
-} from "../../base/limits.ts";
-import type { LogFields, Logger } from "../../core/observability/logger.ts";
-import type { BackupReadings } from "../../core/observability/node_readings.ts";
-import type { ProcessUsage } from "../../base/runtime/process.ts";
-import type { Runtime } from "../../base/runtime/runtime.ts";
-import { KeyValueStore } from "../../core/state_machine/key_value/key_value_store.ts";
-import type { StateMachine } from "../../core/state_machine/state_machine.ts";
-import { versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
-import type { DataDirectory } from "../../core/storage/directory/data_directory.ts";
-import type { HardStateStore } from "../../core/storage/directory/hard_state_store.ts";
-import type { Log } from "../../core/storage/log/log.ts";
-import type { ObjectStore } from "../../core/storage/snapshots/object_store.ts";
-import type { SnapshotReader } from "../../core/storage/snapshots/snapshot_store.ts";
-import { checkTlsSource, type TlsSource } from "../../core/transport/credentials.ts";
-import type { GreetedConnection } from "../../core/transport/transport.ts";
+} from "../../../base/limits.ts";
+import type { LogFields, Logger } from "../../../core/observability/logger.ts";
+import type { BackupReadings } from "../../../core/observability/node_readings.ts";
+import type { ProcessUsage } from "../../../base/runtime/process.ts";
+import type { Runtime } from "../../../base/runtime/runtime.ts";
+import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
+import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
+import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
+import type { HardStateStore } from "../../../core/storage/directory/hard_state_store.ts";
+import type { Log } from "../../../core/storage/log/log.ts";
+import type { ObjectStore } from "../../../core/storage/snapshots/object_store.ts";
+import type { SnapshotReader } from "../../../core/storage/snapshots/snapshot_store.ts";
+import { checkTlsSource, type TlsSource } from "../../../core/transport/credentials.ts";
+import type { GreetedConnection } from "../../../core/transport/transport.ts";
 import {
   type Address,
   type Code,
@@ -60,10 +60,10 @@ import {
   FORMAT_MIN,
   MACHINE_VERSION_MIN,
   type NodeId,
-} from "../../base/types.ts";
-import type { Hello, MachineWord } from "../../core/wire/messages/hello.ts";
-import type { Note } from "../../core/wire/messages/note_codes.ts";
-import type { ConnectionBounds } from "./port/connection_limits.ts";
+} from "../../../base/types.ts";
+import type { Hello, MachineWord } from "../../../core/wire/messages/hello.ts";
+import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { ConnectionBounds } from "../port/connection_limits.ts";
 
 /**
  * How a node without identity gets one. A node that has one keeps its cluster, and starts at once;

@@ -5,7 +5,7 @@ import {
   commonProtocol,
   type HelloPolicy,
   judgeHello,
-} from "../../../../src/server/node/port/hello_policy.ts";
+} from "../../../../src/server/node/cluster/hello_policy.ts";
 import type { Hello } from "../../../../src/core/wire/messages/hello.ts";
 import { plainHello } from "../../../kit/plain_messages.ts";
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
-import { ClonedNodeError } from "../../../../src/server/node/port/clone_mark.ts";
-import { confirmPair, proposePair } from "../../../../src/server/node/port/clone_pair.ts";
+import { ClonedNodeError } from "../../../../src/server/node/peers/clone_mark.ts";
+import { confirmPair, proposePair } from "../../../../src/server/node/peers/clone_pair.ts";
 import { CloneWorld, type Host } from "./clone_world.ts";
 
 /** Leaves the detection to the peers. */

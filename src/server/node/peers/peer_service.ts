@@ -30,13 +30,13 @@ import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
 import type { Birth } from "../cluster/birth.ts";
 import type { Members } from "../cluster/members.ts";
 import { MistakenFounder } from "../cluster/mistaken_founder.ts";
-import { programWordOf } from "../raft_options.ts";
+import { programWordOf } from "../options/node_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { OwnProcess } from "./own_process.ts";
 import { PeerProcesses } from "./peer_processes.ts";
 import { CloneAlarm } from "./clone_alarm.ts";
-import { commonProtocol, judgeHello } from "./hello_policy.ts";
-import type { ForeignConnection, Service } from "./port.ts";
+import { commonProtocol, judgeHello } from "../cluster/hello_policy.ts";
+import type { ForeignConnection, Service } from "../port/port.ts";
 import { codeOf, CodeWarnings } from "../cluster/code_warnings.ts";
 
 /** Takes the connections of peers, and tells what comes on them to the parts that it concerns. */
