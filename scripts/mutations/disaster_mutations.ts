@@ -101,7 +101,7 @@ const mutations: readonly Mutation[] = [
     replace: "",
     also: [{
       file: "src/server/node/raft_node.ts",
-      find: "await node.#peers.ownProcess.checkRecordedAddress();",
+      find: "await parts.peers.ownProcess.checkRecordedAddress();",
       replace: "",
     }],
   },

@@ -8,7 +8,7 @@
  * @module
  */
 import { BACKUP_LOOK_MS } from "../../base/limits.ts";
-import type { BackedUpNode, ClusterAtDestination } from "../node/options/node_options.ts";
+import type { BackedUpNode, ClusterAtDestination } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { ClusterId } from "../../base/types.ts";

@@ -5,7 +5,7 @@
  */
 import type { KeepRule } from "../../core/config/keep_rule.ts";
 import { SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
-import type { BackedUpNode, NodeBackups } from "../node/options/node_options.ts";
+import type { BackedUpNode, NodeBackups } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import { BackupKeeper } from "./backup_keeper.ts";

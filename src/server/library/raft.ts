@@ -49,13 +49,8 @@ import { awaitAnswer, awaitProposal } from "../node/awaited_requests.ts";
 import type { WaitOptions } from "../node/patience.ts";
 import { Port } from "../node/port/port.ts";
 import { RaftNode, type StopOptions, type StopReason } from "../node/raft_node.ts";
-import {
-  checkStartNames,
-  type NodeOptions,
-  type RaftOptions,
-  type StartOptions,
-  withListen,
-} from "../node/options/node_options.ts";
+import { checkStartNames, withListen } from "../node/options/check_options.ts";
+import type { NodeOptions, RaftOptions, StartOptions } from "../node/options/node_options.ts";
 import { openEtcdPort } from "./gateways.ts";
 import { type GroupOptions, sharedPortOf, withPort } from "./raft_port.ts";
 import {

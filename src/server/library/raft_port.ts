@@ -10,12 +10,8 @@ import { type Logger, loggerWith } from "../../core/observability/logger.ts";
 import { detectRuntime } from "../../base/runtime/detect.ts";
 import type { Address } from "../../base/types.ts";
 import { SharedPort } from "../node/port/shared_port.ts";
-import {
-  checkNodeOptions,
-  type NodeOptions,
-  type StartOptions,
-  withListen,
-} from "../node/options/node_options.ts";
+import { checkNodeOptions, withListen } from "../node/options/check_options.ts";
+import type { NodeOptions, StartOptions } from "../node/options/node_options.ts";
 
 /** What all nodes on a port have in common: the options of {@linkcode RaftPort.open}. */
 export interface RaftPortOptions extends

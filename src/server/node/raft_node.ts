@@ -1,13 +1,10 @@
 /**
- * A running node, as the parts of this system see it: the service for clients, the command line and
- * {@linkcode Raft}, which is what a program is given. It opens what the node keeps, puts its parts
- * together, answers for it by {@linkcode Requests}, and ends it.
+ * The life of a node: it opens its storage, starts its parts, serves requests, and closes.
+ * node_parts.ts creates and connects the parts. Applications use the node through {@linkcode Raft}.
  *
  * @module
  */
 import { AssertionError } from "../../base/assert.ts";
-import type { BlackBox } from "../../core/black_box/black_box.ts";
-import type { PagesRead } from "../../core/black_box/pages.ts";
 import {
   checkFreshness,
   checkMemberChanges,
@@ -15,15 +12,21 @@ import {
   checkObject,
   checkTarget,
 } from "../../base/checks.ts";
+import { NoQuorumError, ShutdownError } from "../../base/errors.ts";
+import { STOP_PATIENCE_MS } from "../../base/limits.ts";
+import type { PeerCertificate } from "../../base/runtime/runtime.ts";
+import {
+  type Address,
+  ANY_ID,
+  type Index,
+  type LogTimeMs,
+  type MemberChangeRequest,
+  type NodeId,
+} from "../../base/types.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
-import { Consensus } from "../../core/consensus/consensus.ts";
-import { allMembers, isVoter } from "../../core/consensus/quorum.ts";
-import type { ConsensusOptions } from "../../core/consensus/state.ts";
+import type { PagesRead } from "../../core/black_box/pages.ts";
 import { NO_ACTIVITY } from "../../core/driver/activity.ts";
-import { NOTHING_APPLIED } from "../../core/driver/apply/apply_loop.ts";
 import { restoreState } from "../../core/driver/apply/restore_state.ts";
-import { DriverLoop } from "../../core/driver/driver_loop.ts";
-import type { AppliedPosition } from "../../core/driver/inbox.ts";
 import { nodeStart } from "../../core/driver/observer.ts";
 import { LINEARIZABLE, READ_POINT } from "../../core/driver/requests/reads.ts";
 import type {
@@ -37,34 +40,17 @@ import type {
   TransferResult,
   WatchSink,
 } from "../../core/driver/requests/requests.ts";
-import { NoQuorumError, ShutdownError } from "../../base/errors.ts";
-import { STOP_PATIENCE_MS } from "../../base/limits.ts";
 import type { NodeReadings } from "../../core/observability/node_readings.ts";
-import type { PeerCertificate, TimerHandle } from "../../base/runtime/runtime.ts";
-import { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
 import {
   makeRequestId,
   REQUEST_ID_RANDOM_BYTES,
 } from "../../core/state_machine/exactly_once/command_id.ts";
-import { KeyValueStore } from "../../core/state_machine/key_value/key_value_store.ts";
 import { beginService } from "../../core/state_machine/machine_service.ts";
-import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import type {
   SnapshotReader,
   StoredSnapshot,
 } from "../../core/storage/snapshots/snapshot_store.ts";
 import type { RaftStorage } from "../../core/storage/stores.ts";
-import type { GreetedConnection } from "../../core/transport/transport.ts";
-import {
-  type Address,
-  ANY_ID,
-  type Index,
-  type LogTimeMs,
-  MACHINE_VERSION_MIN,
-  machineVersionOf,
-  type MemberChangeRequest,
-  type NodeId,
-} from "../../base/types.ts";
 import type {
   Consistency,
   QueryFreshness,
@@ -73,50 +59,27 @@ import type {
 import type { Hello, HelloReply } from "../../core/wire/messages/hello.ts";
 import type { NodeActivity } from "../../core/wire/messages/node_activity.ts";
 import { awaitAnswer } from "./awaited_requests.ts";
-import { AccessControl } from "./clients/access_control.ts";
-import { ClientService, type ServedNode } from "./clients/client_service.ts";
+import type { ServedNode } from "./clients/client_service.ts";
 import { createEmbeddedClient } from "./clients/embedded_client.ts";
-import { Birth } from "./cluster/birth.ts";
-import { ForkWatch } from "./cluster/fork_watch.ts";
 import { checkJoiner } from "./cluster/machine_versions.ts";
-import { Members } from "./cluster/members.ts";
-import { NamedNodes } from "./cluster/named_nodes.ts";
-import { checkAdvertised, chooseAddress, OwnAddress } from "./cluster/own_address.ts";
+import { chooseAddress } from "./cluster/own_address.ts";
 import { RemovedError } from "./cluster/removed_error.ts";
-import { Replacement } from "./cluster/replacement.ts";
-import { isHoldingUpgrade, warnOfIdleHolds } from "./cluster/upgrade_holds.ts";
-import { retireNode } from "./cluster/retire_node.ts";
+import { isHoldingUpgrade } from "./cluster/upgrade_holds.ts";
 import { optionsFor, witnessHasNoState } from "./cluster/witness_node.ts";
 import type { Gateway, OpenGateway } from "./gateway.ts";
+import { handOverAndDrain } from "./hand_over.ts";
+import { NodeParts } from "./node_parts.ts";
+import { nodeReadings, nodeStatus } from "./node_report.ts";
+import { checkNodeOptions } from "./options/check_options.ts";
+import type { NodeOptions } from "./options/node_options.ts";
 import { Patience, type WaitOptions } from "./patience.ts";
-import { PeerService } from "./peers/peer_service.ts";
-import { clientService, type Port, type Service } from "./port/port.ts";
-import {
-  checkNodeOptions,
-  heartbeatsPerAnswerOf,
-  type NodeBackups,
-  type NodeOptions,
-  programWordOf,
-} from "./options/node_options.ts";
-import { CatchUp } from "./status/catch_up.ts";
+import type { Port } from "./port/port.ts";
 import type { NodeNews } from "./status/node_events.ts";
-import { backupStatus, formingStatus, readRaft, runningStatus } from "./status/raft_status.ts";
-import { type Readiness, ReadinessWaiters } from "./status/readiness.ts";
-import { StoreRoom } from "./status/store_room.ts";
-import { WitnessWatch } from "./status/witness_watch.ts";
-import { watchDirectory } from "./storage/directory_watch.ts";
+import type { Readiness } from "./status/readiness.ts";
 import { openKeptRecording } from "./storage/kept_recording.ts";
 import { openBlackBox } from "./storage/open_black_box.ts";
 import { closeStorage, openStorage } from "./storage/open_storage.ts";
-import { cleanQuarantine } from "./storage/quarantine_cleaner.ts";
-import {
-  isAloneFromBirth,
-  notePromises,
-  owedMsOf,
-  promiseMsOf,
-} from "./storage/remembered_promises.ts";
-import { watchWitnessDisk } from "./storage/witness_disk_watch.ts";
-import { type NodeOwner, type Running, ThisNode } from "./this_node.ts";
+import { type Running, ThisNode } from "./this_node.ts";
 
 /** Why a node stopped: null where it was asked to. */
 export interface StopReason {
@@ -144,24 +107,7 @@ export class RaftNode implements ServedNode {
   /** Tells the program what changes; null for nobody. */
   news: NodeNews | null = null;
   readonly #node: ThisNode;
-  readonly #stateMachine: StateMachine;
-  readonly #gate: CommandGate;
-  readonly #access: AccessControl;
-  readonly #clients: ClientService;
-  readonly #peers: PeerService;
-  readonly #waiters: ReadinessWaiters;
-  /** Where the state machine stands when the node begins to take part. */
-  #startPosition: AppliedPosition = NOTHING_APPLIED;
-  readonly #members: Members;
-  readonly #birth: Birth;
-  readonly #catchUp: CatchUp;
-  readonly #named: NamedNodes;
-  readonly #forks: ForkWatch;
-  /** Null where the state machine is another one than the key-value store. */
-  readonly #storeRoom: StoreRoom | null;
-  readonly #ownAddress: OwnAddress;
-  readonly #witnessWatch: WitnessWatch;
-  readonly #replacement: Replacement;
+  readonly #parts: NodeParts;
   /** Resolves when leadership is handed over, and what was taken is answered. */
   #leaving: Promise<void> | null = null;
   #ending: Promise<void> | null = null;
@@ -172,71 +118,29 @@ export class RaftNode implements ServedNode {
   #endNote = "";
   #client: RaftClient | null = null;
   #resolveStopped: (reason: StopReason) => void = () => {};
-  /** The journal lacks the latest members. */
-  #areMembersUntold = true;
-  /** The version of the state machine that is no news. */
-  #toldVersion = MACHINE_VERSION_MIN;
-  /** Answers clients of etcd; null where nobody is to. */
-  #etcd: Gateway | null = null;
-  /** Null where nobody takes any here. */
-  #backups: NodeBackups | null = null;
-  /** Null where it keeps none. */
-  #blackBox: BlackBox | null = null;
   /** Lets another node have the state machine. */
   #endService: () => void = () => {};
 
   private constructor(port: Port, options: NodeOptions, storage: RaftStorage) {
-    const node = new ThisNode({ options, storage, port, owner: this.#owner });
-    this.#node = node;
-    this.#stateMachine = options.stateMachine ??
-      Object.assign(new KeyValueStore(), { dropsState: true });
-    this.#gate = new CommandGate(this.#stateMachine);
-    const machine = this.#stateMachine;
-    this.#storeRoom = machine instanceof KeyValueStore ? new StoreRoom(node, machine) : null;
-    this.#access = new AccessControl({
-      clock: node.clock,
-      logger: node.logger,
-      machine: this.#gate.access,
-      members: () => this.#members.all,
-      hasTls: port.certificate !== null,
-      sessionOwner: (session) => this.#gate.sessionOwner(session),
-    });
-    this.#clients = new ClientService(port.runtime, {
-      node: this,
-      limitReports: port.limitReports,
-      memory: port.memory,
-      access: this.#access,
-      retire: (request) =>
-        retireNode(node, { request, members: this.#members, backups: this.#backups }),
-      warn: (text) => node.logger.warn(text),
-    });
-    this.patience = new Patience(node.clock);
-    this.#waiters = new ReadinessWaiters((readiness) => this.#isReady(readiness));
     this.stopped = new Promise((resolve) => this.#resolveStopped = resolve);
-    this.#members = new Members(node);
-    this.#ownAddress = new OwnAddress(node, this.#members);
-    this.#witnessWatch = new WitnessWatch(node, {
-      status: () => this.status(),
-      peers: () => this.#peers.readings,
+    this.#node = new ThisNode({
+      options,
+      storage,
+      port,
+      stopping: this.#stopping.signal,
+      stopped: this.stopped,
+      owner: {
+        membersChanged: () => {
+          this.#parts.waiters.check();
+          // The transport counts a connection as established only after it has reported it.
+          this.#node.clock.defer(() => this.#parts.ownAddress.check());
+        },
+        fail: (error) => void this.#end(error),
+      },
     });
-    this.#replacement = new Replacement(node);
-    this.#birth = new Birth(node, this.#members, () => {
-      this.#run();
-      this.#beginBackups();
-    });
-    this.#catchUp = new CatchUp(node, this.#birth);
-    this.#named = new NamedNodes(node, { members: this.#members, isBlank: () => this.#isBlank });
-    this.#peers = new PeerService(node, this.#members, this.#birth);
-    this.#forks = new ForkWatch(node, {
-      succeededBy: (clusterId) => this.#members.succeededBy(clusterId),
-      atDestination: () => this.#backups?.otherClusters ?? [],
-      signal: this.#stopping.signal,
-    });
-    this.#peers.answered = (peer, reply) => {
-      this.#named.memberAnswered(peer, reply);
-      this.#forks.met(reply);
-    };
-    port.offer(this.#peers);
+    this.#parts = new NodeParts(this.#node, this);
+    this.patience = new Patience(this.#node.clock);
+    port.offer(this.#parts.peers);
   }
 
   /** Starts a node on a port where others may offer services too; see `Raft.start`. */
@@ -254,40 +158,49 @@ export class RaftNode implements ServedNode {
       etcd?.stop();
       throw error;
     });
-    const node = new RaftNode(port, optionsFor(storage.directory, options), storage);
+    const raft = new RaftNode(port, optionsFor(storage.directory, options), storage);
+    const node = raft.#node;
+    const parts = raft.#parts;
     if (etcd !== null) {
       port.offer(etcd);
-      node.#node.etcdAddress = etcd.address;
+      node.etcdAddress = etcd.address;
     }
     try {
-      node.#endService = await beginService(node.#stateMachine);
-      const parts = { gate: node.#gate, logger: node.#node.logger };
-      node.#startPosition = await restoreState(runtime, storage, parts);
-      await node.#peers.code.begin();
-      node.#blackBox = await openBlackBox(node.#node);
+      raft.#endService = await beginService(parts.stateMachine);
+      const { logger } = node;
+      parts.startPosition = await restoreState(runtime, storage, { gate: parts.gate, logger });
+      await parts.peers.code.begin();
+      parts.blackBox = await openBlackBox(node);
       await options.observer?.opened(nodeStart(storage));
-      await port.listen((hello) => node.helloReply(hello));
-      await chooseAddress(node.#node);
-      await node.#peers.ownProcess.checkRecordedAddress();
-      const neighbours = { own: node.address, all: () => node.#nodeAddresses() };
+      await port.listen((hello) => raft.helloReply(hello));
+      await chooseAddress(node);
+      await parts.peers.ownProcess.checkRecordedAddress();
+      const neighbours = { own: node.address, all: () => parts.nodeAddresses() };
       await Promise.all([port.follow(neighbours), etcd?.follow(neighbours)]);
-      port.certificate?.reachedAt(node.address);
-      port.offer(node.#clientService());
-      node.#answerEtcd(etcd);
-      const { version = "" } = options;
-      node.#node.logger.note("started", "Started", { version, address: node.address });
-      for (const { name, message, fields } of options.earlierEvents ?? []) {
-        node.#node.logger.note(name, message, fields);
-      }
-      node.#birth.begin();
-      node.#named.begin();
-      void cleanQuarantine(node.#node, node.#stopping.signal);
-      void checkAdvertised(node.#node, node.#stopping.signal);
+      raft.#serve(etcd);
     } catch (error) {
-      await node.#end(null);
+      await raft.#end(null);
       throw error;
     }
-    return node;
+    return raft;
+  }
+
+  /** Accepts clients, and then bootstraps, joins or resumes the cluster. */
+  #serve(etcd: Gateway | null): void {
+    const { address, logger, options, port } = this.#node;
+    const { access, birth, services, store } = this.#parts;
+    port.certificate?.reachedAt(address);
+    port.offer(this.#parts.clientService());
+    if (etcd !== null && store !== null) {
+      this.#parts.etcd = etcd;
+      etcd.serve({ node: this.#node, requests: this, store, access });
+      logger.info("etcd v3 API listening", { etcd: etcd.address });
+    }
+    const { version = "", earlierEvents = [] } = options;
+    logger.note("started", "Started", { version, address });
+    for (const { name, message, fields } of earlierEvents) logger.note(name, message, fields);
+    birth.begin();
+    for (const service of services) service.onListening?.();
   }
 
   /** The id of this node. */
@@ -340,7 +253,7 @@ export class RaftNode implements ServedNode {
   ready(readiness: Readiness, options: WaitOptions = {}): Promise<void> {
     const waiter = {};
     return this.patience.within(options, {
-      begin: () => this.#waiters.wait(readiness, waiter),
+      begin: () => this.#parts.waiters.wait(readiness, waiter),
       applied: "no",
       expired: (timeoutMs) => {
         const why = this.status().notes.join("; ") || "no leader is known";
@@ -348,7 +261,7 @@ export class RaftNode implements ServedNode {
           `Not ready after ${timeoutMs} ms, waiting for "${readiness}": ${why}`,
         );
       },
-      end: () => this.#waiters.forget(waiter),
+      end: () => this.#parts.waiters.forget(waiter),
     });
   }
 
@@ -362,7 +275,7 @@ export class RaftNode implements ServedNode {
     sink: ProposalSink,
     requestId: number,
   ): void {
-    if (this.#running === null) sink.proposalFailed(requestId, this.#birth.notFormed());
+    if (this.#running === null) sink.proposalFailed(requestId, this.#parts.birth.notFormed());
     else this.#running.driver.propose({ commandId, command, sink, requestId });
   }
 
@@ -374,7 +287,7 @@ export class RaftNode implements ServedNode {
     requestId: number,
   ): void {
     if (this.#running === null) {
-      sink.queryFailed(requestId, this.#birth.notFormed());
+      sink.queryFailed(requestId, this.#parts.birth.notFormed());
       return;
     }
     const askedAtMs = this.#node.clock.nowMs();
@@ -388,7 +301,7 @@ export class RaftNode implements ServedNode {
     sink: WatchSink,
     requestId: number,
   ): void {
-    if (this.#running === null) sink.watchFailed(requestId, this.#birth.notFormed());
+    if (this.#running === null) sink.watchFailed(requestId, this.#parts.birth.notFormed());
     else this.#running.driver.watch(watch, freshness, sink, requestId);
   }
 
@@ -414,17 +327,19 @@ export class RaftNode implements ServedNode {
   ): Promise<MembershipOutcome> {
     checkObject("the request", request, "an object with changes");
     const changes = checkMemberChanges(request.changes);
-    if (this.#running === null) throw this.#birth.notFormed();
+    if (this.#running === null) throw this.#parts.birth.notFormed();
     const { consensus, driver } = this.#running;
     if (!request.force && consensus.isLeader) {
-      this.#replacement.checkHeir(this.#running, changes);
-      this.#replacement.checkNewWitness(this.#running, changes);
-      await this.#ownAddress.checkNew(changes);
+      this.#parts.replacement.checkHeir(this.#running, changes);
+      this.#parts.replacement.checkNewWitness(this.#running, changes);
+      await this.#parts.ownAddress.checkNew(changes);
     }
     checkJoiner(this.#node, this.#running, { ...request, changes });
     const configurationIndex = await driver.changeMembership({ ...request, changes });
     const asking = changes.find(({ id }) => id === ANY_ID);
-    const given = this.#members.all.find(({ instanceId }) => instanceId === asking?.instanceId);
+    const given = this.#parts.members.all.find(({ instanceId }) =>
+      instanceId === asking?.instanceId
+    );
     return { configurationIndex, ...(given !== undefined && { givenId: given.id }) };
   }
 
@@ -460,7 +375,7 @@ export class RaftNode implements ServedNode {
 
   /** Pages of its black box, from a stretch on; see {@linkcode Requests}. */
   readBlackBox(fromStretch: number): PagesRead {
-    return this.#blackBox?.read(fromStretch) ?? { bytes: new Uint8Array(0), nextStretch: 0 };
+    return this.#parts.blackBox?.read(fromStretch) ?? { bytes: new Uint8Array(0), nextStretch: 0 };
   }
 
   /** What has happened; see {@linkcode Requests}. */
@@ -470,33 +385,12 @@ export class RaftNode implements ServedNode {
 
   /** Whether one who shows this certificate may read all that there is. */
   mayReadEverything(certificate: PeerCertificate): boolean {
-    return this.#access.mayReadEverything(certificate);
+    return this.#parts.access.mayReadEverything(certificate);
   }
 
   /** How things stand, as this node sees them. */
   status(): RaftStatus {
-    if (this.#running === null) return formingStatus(this.#node, this.#birth);
-    const status = runningStatus(this.#node, this.#running, {
-      notes: [
-        ...this.#forks.notes,
-        ...this.#peers.cloneAlarm.notes,
-        ...this.#members.notes,
-        ...this.#named.notes,
-        ...this.#storeRoom?.notes ?? [],
-        ...this.#replacement.notes,
-        ...this.#backups?.notes ?? [],
-      ],
-      warnings: this.#peers.code.notes,
-      watch: this.#witnessWatch,
-    });
-    const forkedClusterIds = this.#forks.clusterIds;
-    const replacements = this.#replacement.pending;
-    return {
-      ...status,
-      ...(forkedClusterIds.length > 0 && { forkedClusterIds }),
-      ...(replacements.length > 0 && { replacements }),
-      ...(this.#backups && { backup: backupStatus(this.#backups) }),
-    };
+    return nodeStatus(this.#parts);
   }
 
   /**
@@ -509,27 +403,7 @@ export class RaftNode implements ServedNode {
 
   /** What it has counted since its start, for metrics. */
   readings(): NodeReadings {
-    const { log, snapshots } = this.#node.storage;
-    const running = this.#running;
-    const store = this.#stateMachine instanceof KeyValueStore ? this.#stateMachine : null;
-    return {
-      status: this.status(),
-      raft: running && readRaft(running),
-      ...(this.#catchUp.lacksData && { lacksData: true }),
-      log: log.usage ?? null,
-      snapshotBytes: snapshots.latest?.totalBytes ?? 0,
-      clientConnections: this.#clients.connectionCount + (this.#etcd?.connectionCount ?? 0),
-      limitRefusals: this.#node.port.limitReports.counts,
-      quota: store && store.quota,
-      deniedRequests: this.#access.deniedCount,
-      keys: store && store.keyCount,
-      leases: store && store.leaseCount,
-      watches: this.#gate.watches,
-      peers: this.#peers.readings,
-      etcdCalls: this.#etcd?.calls ?? [],
-      certificate: this.#node.port.certificate?.readings ?? null,
-      ...(this.#backups && { backups: this.#backups.readings }),
-    };
+    return nodeReadings(this.#parts);
   }
 
   /** Reads the certificate again; see `Raft`. */
@@ -540,7 +414,7 @@ export class RaftNode implements ServedNode {
   /** A client of the cluster in this process; see `Raft`. It is closed with the node. */
   get client(): RaftClient {
     if (this.#client?.isClosed === false) return this.#client;
-    const gate = this.#gate;
+    const { gate } = this.#parts;
     const { patience } = this;
     const versioned = gate.inForce.isTold ? { gate, node: this.#node, patience } : undefined;
     this.#client = createEmbeddedClient(this.#node.runtime, this, { versioned });
@@ -551,8 +425,8 @@ export class RaftNode implements ServedNode {
 
   /** Judges the hello of a client, for the part that serves clients. */
   helloReply(hello: Hello): HelloReply {
-    this.#forks.met(hello);
-    return this.#peers.reply(hello);
+    this.#parts.forks.met(hello);
+    return this.#parts.peers.reply(hello);
   }
 
   /**
@@ -566,7 +440,7 @@ export class RaftNode implements ServedNode {
    */
   async transferLeadership(target: NodeId | null = null): Promise<TransferResult> {
     checkTarget(target);
-    if (this.#running === null) throw this.#birth.notFormed();
+    if (this.#running === null) throw this.#parts.birth.notFormed();
     return await this.#running.driver.transferLeadership(target);
   }
 
@@ -598,77 +472,9 @@ export class RaftNode implements ServedNode {
     let expire: () => void = () => {};
     const patience = new Promise<void>((resolve) => expire = resolve);
     const timer = clock.setTimer(expire, timeoutMs);
-    this.#leaving ??= this.#leaveOffice(this.#running);
+    this.#leaving ??= handOverAndDrain(this.#parts, this.#running, this.#client);
     await Promise.race([this.#leaving, patience, this.stopped]);
     clock.clearTimer(timer);
-  }
-
-  /**
-   * Finishes and hands over, unless nobody is there any more to lead or to confirm: nodes of one
-   * program are often stopped together.
-   */
-  #leaveOffice(running: Running): Promise<void> {
-    const { clock, timing, transport } = this.#node;
-    const { voters } = running.consensus.configuration;
-    const others = voters.filter(({ id }) => id !== this.nodeId);
-    return new Promise((resolve) => {
-      let timer: TimerHandle | null = null;
-      const look = (): void => {
-        timer = null;
-        if (others.some(({ id }) => transport.isConnected(id))) {
-          timer = clock.setTimer(look, timing.heartbeatMs);
-        } else resolve();
-      };
-      if (others.length > 0) look();
-      this.#finishAndHandOver(running).then(() => {
-        if (timer !== null) clock.clearTimer(timer);
-        resolve();
-      });
-    });
-  }
-
-  /**
-   * Answers what its program asked, has another node lead, and answers everything it took. Clients
-   * of etcd take a refusal for the last word, so the driver serves until they have left; the others
-   * are sent away once there is a leader to find.
-   */
-  async #finishAndHandOver({ consensus, driver }: Running): Promise<void> {
-    const etcdLeft = this.#etcd?.leave();
-    await this.#client?.settled();
-    if (consensus.isLeader) await driver.transferLeadership(null).catch(() => {});
-    const clientsLeft = this.#clients.leave().then((streams) => this.#node.port.linger(streams));
-    await etcdLeft;
-    await Promise.all([driver.drain(), clientsLeft]);
-  }
-
-  /** Serves clients, unless the program has a service of its own. */
-  #clientService(): Service {
-    const { serveClient } = this.#node.options;
-    if (serveClient !== undefined) return clientService(serveClient);
-    const clients = this.#clients;
-    const serve = ({ stream, hello, decoder, handOver }: GreetedConnection): void =>
-      handOver(clients.accept({ stream, hello, bufferedBytes: decoder.takeRest() }));
-    return { ...clientService(serve), stop: () => clients.close() };
-  }
-
-  /** Wherever nodes of its cluster are, or were said to be. */
-  #nodeAddresses(): Address[] {
-    const { formation, otherAddresses = [] } = this.#node.options;
-    const members = this.#members.all;
-    const first = members.length === 0
-      ? [...this.#birth.members, ...this.#node.identity.members]
-      : [];
-    const known = [...members, ...first, ...otherAddresses];
-    const asked = formation.kind === "join" && !this.#members.isMember ? formation.endpoints : [];
-    return [...known.map(({ address }) => address), ...asked].filter((address) => address !== "");
-  }
-
-  #answerEtcd(etcd: Gateway | null): void {
-    const store = this.#stateMachine;
-    if (etcd === null || !(store instanceof KeyValueStore)) return;
-    this.#etcd = etcd;
-    etcd.serve({ node: this.#node, requests: this, store, access: this.#access });
-    this.#node.logger.info("etcd v3 API listening", { etcd: etcd.address });
   }
 
   get #running(): ThisNode["running"] {
@@ -678,177 +484,8 @@ export class RaftNode implements ServedNode {
   /** What runs, for a request that takes a state; throws where there is none. */
   #withState(): Running {
     if (this.#node.identity.isWitness === true) throw witnessHasNoState(this.nodeId);
-    if (this.#running === null) throw this.#birth.notFormed();
+    if (this.#running === null) throw this.#parts.birth.notFormed();
     return this.#running;
-  }
-
-  /** Whether what is applied has never held a key; of another state machine: anything. */
-  get #isBlank(): boolean {
-    const machine = this.#stateMachine;
-    if (machine instanceof KeyValueStore && machine.hasNeverHadKey) return true;
-    return this.#startPosition.index === 0 &&
-      this.#running?.driver.applyLoop.hasFedMachine === false;
-  }
-
-  get #owner(): NodeOwner {
-    return {
-      membersChanged: () => {
-        this.#waiters.check();
-        // A connection stands only once it was told.
-        this.#node.clock.defer(() => this.#ownAddress.check());
-      },
-      fail: (error) => void this.#end(error),
-    };
-  }
-
-  #run(): void {
-    const { clock, identity, logger, options, runtime, storage, timing, transport } = this.#node;
-    const contents = this.#birth.contents();
-    const owesNothing = this.#birth.hasFormed || isAloneFromBirth(this.nodeId, contents);
-    const owedMs = owesNothing ? 0 : owedMsOf(identity, timing);
-    const consensus = this.#createCore({
-      nodeId: this.nodeId,
-      instanceId: identity.instanceId,
-      isWitness: identity.isWitness,
-      hasJoined: identity.born,
-      joinIndex: identity.joinIndex,
-      ...storage.hardState.state,
-      ...contents,
-      ...(options.tracer === undefined ? {} : { tracer: options.tracer }),
-      promiseMs: promiseMsOf(timing),
-      mayHavePromised: owedMs > 0,
-      heartbeatsPerAnswer: heartbeatsPerAnswerOf(timing),
-      ...programWordOf(options),
-    });
-    const driver = new DriverLoop({
-      // What may be chosen of a driver, with the defaults of its times; and the stores.
-      ...options,
-      ...timing,
-      ...storage,
-      clock,
-      random: runtime.random,
-      logger,
-      limitReports: this.#node.port.limitReports,
-      consensus,
-      transport,
-      owedMs,
-      gate: this.#gate,
-      clusterId: this.clusterId,
-      lastTimestampMs: contents.lastTimestampMs,
-      appliedPosition: this.#startPosition,
-      deviatesSince: identity.deviatesSince,
-      node: {
-        roleChanged: () => {
-          this.#ownAddress.check();
-          this.#waiters.check();
-          this.news?.changed("leader");
-        },
-        membersChanged: () => this.#followMembers(),
-        applied: () => {
-          for (const tell of this.#node.afterApplied) tell();
-          if (this.#areMembersUntold) this.#tellMembers();
-        },
-        saveFormat: (format) => this.#members.saveFormat(format),
-        deviates: (index) => this.#members.deviates(index),
-        alarmed: () => this.news?.changed("alarm"),
-        failed: (error) => void this.#end(error),
-      },
-    });
-    this.#node.running = { consensus, driver, gate: this.#gate };
-    this.#toldVersion = this.#members.inForce.machineVersion;
-    this.#members.follow();
-    this.#witnessWatch.follow();
-    this.#replacement.begin();
-    warnOfIdleHolds(this.#node, this.#node.running);
-    this.#catchUp.begin();
-    driver.start();
-    const { stopped } = this;
-    notePromises({ ...timing, clock, identity, members: this.#members, stopped });
-    const { directory } = storage;
-    watchDirectory({ clock, directory, stopped, changed: (loss) => driver.placeChanged(loss) });
-    const { witness } = driver;
-    if (witness !== null) {
-      const { signal } = this.#stopping;
-      watchWitnessDisk({ clock, directory, signal, report: (fault) => witness.diskChecked(fault) });
-    }
-    this.#peers.begin(this.#node.running);
-    this.#waiters.check();
-    this.news?.changed("members");
-  }
-
-  #createCore(options: ConsensusOptions): Consensus {
-    const { clusterId, instanceId } = this.#node.identity;
-    const { timing: { heartbeatMs, electionTimeoutMs }, options: { version = "" } } = this.#node;
-    const { nodeId } = this;
-    const owner = { nodeId, clusterId, instanceId, version, heartbeatMs, electionTimeoutMs };
-    return this.#blackBox?.createCore(options, owner) ?? new Consensus(options);
-  }
-
-  #beginBackups(): void {
-    const { identity, logger, options } = this.#node;
-    if (options.backups === undefined || identity.isWitness === true) return;
-    this.#backups = options.backups({
-      cluster: { clusterName: identity.clusterName, clusterId: identity.clusterId },
-      logger,
-      stopping: this.#stopping.signal,
-      leads: () => this.leader?.id === this.nodeId,
-      formerClusterIds: identity.formerClusterIds,
-      membership: () => {
-        const { index, configuration } = this.#running!.consensus.membership.latest;
-        const members = allMembers(configuration)
-          .map(({ id, address }) => ({ id, address, isWitness: id === configuration.witness }));
-        return { index, members };
-      },
-      confirmedMembership: () => {
-        const { configuration } = this.#running!.consensus.membership.latest;
-        const { instanceId, joinIndex } = this.#node.identity;
-        const isMember = allMembers(configuration).some((one) => one.instanceId === instanceId);
-        return isMember && this.leader !== null ? { configuration, sinceIndex: joinIndex } : null;
-      },
-      openSnapshot: () => this.openSnapshot(),
-    });
-    void this.#forks.watch();
-  }
-
-  /** The configuration has changed. */
-  #followMembers(): void {
-    this.#members.follow();
-    this.#witnessWatch.follow();
-    this.#areMembersUntold = true;
-    this.#tellMembers();
-    this.news?.changed("members");
-    // Format or version may have risen since they answered.
-    this.#node.transport.recheck((id, reply) => this.#members.checkProgram(id, reply));
-  }
-
-  /** Remembers who belongs to the cluster, once that is for good. */
-  #tellMembers(): void {
-    const { latest, committed } = this.#running!.consensus.membership;
-    const { index, configuration } = latest;
-    if (index !== committed?.index || configuration.votersOld.length > 0) return;
-    this.#areMembersUntold = false;
-    const { drained, format } = configuration;
-    const members = allMembers(configuration).map(({ id, address }) => {
-      const kind = id === configuration.witness && { witness: true };
-      const spare = configuration.spares?.includes(id) === true && { spare: true };
-      return { id, address, voter: isVoter(configuration, id), ...kind, ...spare };
-    });
-    this.#node.logger.note("members", "Cluster membership updated", {
-      index,
-      members,
-      drained,
-      format,
-    });
-    const machineVersion = machineVersionOf(configuration);
-    if (machineVersion <= this.#toldVersion) return;
-    this.#toldVersion = machineVersion;
-    const fields = { event: "machine_version", machineVersion, index };
-    this.#node.logger.info("State machine version upgraded", fields);
-  }
-
-  #isReady(readiness: Readiness): boolean {
-    if (readiness === "listening") return true;
-    return readiness === "joined" ? this.#members.isMember : this.leader !== null;
   }
 
   #end(error: Error | null): Promise<void> {
@@ -864,10 +501,8 @@ export class RaftNode implements ServedNode {
       });
     }
     this.#stopping.abort();
-    this.#birth.close();
-    this.#named.close();
-    this.#witnessWatch.close();
-    this.#replacement.close();
+    this.#parts.birth.close();
+    for (const service of this.#parts.services) service.close?.();
     this.#running?.driver.stop(error);
     this.news?.changed("leader");
     const { options, port, storage, transport } = this.#node;
@@ -876,14 +511,14 @@ export class RaftNode implements ServedNode {
     // Whoever waits for events here would keep the process alive.
     this.#node.logger.close();
     this.#client?.close(this.#endNote);
-    await this.#members.settled();
+    await this.#parts.members.settled();
     transport.close();
-    if (this.#blackBox !== null) await this.#blackBox.close(error);
+    if (this.#parts.blackBox !== null) await this.#parts.blackBox.close(error);
     const failure = await closeStorage(storage, port);
     this.#endService();
     const reason = error ?? failure;
     this.#resolveStopped({ error: reason });
-    this.#waiters.fail(reason ?? new ShutdownError("The node was stopped"));
+    this.#parts.waiters.fail(reason ?? new ShutdownError("The node was stopped"));
   }
 }
 

@@ -17,7 +17,8 @@ import type { TcpTransport } from "../../core/transport/tcp_transport.ts";
 import type { Address, LogTimeMs } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import type { Port } from "./port/port.ts";
-import { type NodeOptions, type RaftTiming, timingOf } from "./options/node_options.ts";
+import { type RaftTiming, timingOf } from "./options/derived_options.ts";
+import type { NodeOptions } from "./options/node_options.ts";
 
 /** What follows the changes of a node. */
 export interface NodeOwner {
@@ -40,6 +41,10 @@ export class ThisNode {
   readonly storage: RaftStorage;
   readonly port: Port;
   readonly owner: NodeOwner;
+  /** Aborted as soon as the node begins to close. */
+  readonly stopping: AbortSignal;
+  /** Resolves after the node has closed its storage. */
+  readonly stopped: Promise<unknown>;
   readonly logger: Journal;
   readonly timing: RaftTiming;
   /** Called when entries were applied. A part is in here for as long as that matters to it. */
@@ -55,11 +60,15 @@ export class ThisNode {
   running: Running | null = null;
 
   /** Notes what the node stands on. */
-  constructor(parts: Pick<ThisNode, "options" | "storage" | "port" | "owner">) {
+  constructor(
+    parts: Pick<ThisNode, "options" | "storage" | "port" | "owner" | "stopping" | "stopped">,
+  ) {
     this.options = parts.options;
     this.storage = parts.storage;
     this.port = parts.port;
     this.owner = parts.owner;
+    this.stopping = parts.stopping;
+    this.stopped = parts.stopped;
     this.logger = new Journal(parts.options.logger, this.clock);
     this.port.limitReports.logger = this.logger;
     this.timing = timingOf(parts.options);

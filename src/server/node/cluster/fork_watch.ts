@@ -19,10 +19,12 @@ import type { Address, ClusterId } from "../../../base/types.ts";
 import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
 import { isOfWitness } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
-import type { ClusterAtDestination } from "../options/node_options.ts";
+import type { ClusterAtDestination } from "../options/node_wiring.ts";
 import type { ThisNode } from "../this_node.ts";
 import { forkAlarmText, type ForkSide } from "../../../client/administration/fork_advice.ts";
 import { askStatus } from "./new_start.ts";
+import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
+import type { NodeService } from "../node_service.ts";
 
 /** A link is renewed every few seconds, and has ended if it is older than this. */
 const LINK_MEMORY_MS = 10_000;
@@ -32,11 +34,10 @@ interface ForkWatchParts {
   readonly atDestination: () => readonly ClusterAtDestination[];
   /** Called with a cluster that an operator has recovered or restored from this one. */
   readonly succeededBy: (clusterId: ClusterId) => void;
-  readonly signal: AbortSignal;
 }
 
 /** The forks that one node sees. */
-export class ForkWatch {
+export class ForkWatch implements NodeService {
   readonly #node: ThisNode;
   readonly #parts: ForkWatchParts;
   /** The addresses for the next round of probes. */
@@ -55,16 +56,16 @@ export class ForkWatch {
   }
 
   /** The ids of the other running clusters with this name. */
-  get clusterIds(): ClusterId[] {
-    return [...this.#forks.keys()];
+  get statusFields(): Partial<RaftStatus> {
+    return this.#forks.size === 0 ? {} : { forkedClusterIds: [...this.#forks.keys()] };
   }
 
   /**
-   * One status note for each fork, in the order of `clusterIds`. A note makes the cluster unhealthy,
-   * also for older clients.
+   * One status note for each fork, in the order of `forkedClusterIds`. A note makes the cluster
+   * unhealthy, also for older clients.
    */
   get notes(): Note[] {
-    return this.clusterIds.map((id) => ({
+    return [...this.#forks.keys()].map((id) => ({
       code: "forked_cluster",
       message: `ALARM: ${this.#describe(id)}`,
     }));
@@ -83,7 +84,7 @@ export class ForkWatch {
   async watch(): Promise<void> {
     if (this.#isWatching) return;
     this.#isWatching = true;
-    const { signal } = this.#parts;
+    const signal = this.#node.stopping;
     while (!signal.aborted) {
       await this.#look();
       if (!signal.aborted) await pause(NAMED_NODE_PAUSE_MS, { clock: this.#node.clock, signal });
@@ -117,7 +118,7 @@ export class ForkWatch {
     this.#suspects.clear();
     const forks = new Map<ClusterId, ForkSide>();
     await Promise.all([...addresses].map((address) => this.#probe(address, forks)));
-    if (this.#parts.signal.aborted) return;
+    if (this.#node.stopping.aborted) return;
     for (const { clusterId, isWriting, addresses, lastBackup } of recorded) {
       if (!isWriting || forks.has(clusterId)) continue;
       forks.set(clusterId, { clusterId, addresses, seen: "backup", last: lastBackup ?? undefined });
@@ -147,7 +148,7 @@ export class ForkWatch {
   }
 
   async #probe(address: Address, forks: Map<ClusterId, ForkSide>): Promise<void> {
-    const { signal } = this.#parts;
+    const signal = this.#node.stopping;
     const node = this.#node;
     const status = await askStatus(node, { address, signal });
     if (status === null || !this.#isRival(status) || signal.aborted) return;

@@ -38,7 +38,7 @@ import {
   VERSIONED_FORMAT,
 } from "../../../base/types.ts";
 import { encodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
-import { programWordOf } from "../options/node_options.ts";
+import { programWordOf } from "../options/derived_options.ts";
 import type { ThisNode } from "../this_node.ts";
 
 /** The log time of the first entry. */

@@ -40,7 +40,8 @@ import {
   WITNESS_PROTOCOL,
 } from "../../../core/wire/messages/hello.ts";
 import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
-import { type ClusterFormation, programWordOf } from "../options/node_options.ts";
+import { programWordOf } from "../options/derived_options.ts";
+import type { ClusterFormation } from "../options/node_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import { idInUseError } from "./new_start.ts";
 import { RemovedError } from "./removed_error.ts";

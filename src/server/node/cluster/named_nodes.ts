@@ -34,6 +34,7 @@ import type { NodeOptions } from "../options/node_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
 import { askAnybody, askStatus, holderOf, newStart } from "./new_start.ts";
+import type { NodeService } from "../node_service.ts";
 
 /** What has answered at an address for another cluster. */
 interface Sighting {
@@ -55,7 +56,7 @@ export function namedNodes(
 }
 
 /** Those of one node. */
-export class NamedNodes {
+export class NamedNodes implements NodeService {
   readonly #node: ThisNode;
   readonly #members: Members;
   readonly #isBlank: () => boolean;
@@ -86,7 +87,7 @@ export class NamedNodes {
   }
 
   /** Begins to ask, and returns at once. */
-  begin(): void {
+  onListening(): void {
     const { identity, address: own } = this.#node;
     const known = [...identity.members, ...this.#members.all];
     this.#isAlone = known.every(({ id }) => id === identity.nodeId);

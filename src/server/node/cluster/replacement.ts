@@ -18,7 +18,7 @@ import {
 } from "../../../base/types.ts";
 import type { PendingReplacement } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
-import { programWordOf } from "../options/node_options.ts";
+import { programWordOf } from "../options/derived_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { waitingWitnessMessage } from "./replacement_advice.ts";
 import {
@@ -29,6 +29,8 @@ import {
   type ReplacementStep,
 } from "./replacement_plan.ts";
 import { type HoldFacts, mayBeLastHolder } from "./upgrade_holds.ts";
+import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
+import type { NodeService } from "../node_service.ts";
 
 /** A look that comes so many election timeouts after the last was held up. */
 const LOOKS_MISSED_MAX = 2;
@@ -43,7 +45,7 @@ interface Silence {
   readonly sinceMs: number;
 }
 
-export class Replacement {
+export class Replacement implements NodeService {
   readonly #node: ThisNode;
   /** Since when members are silent, as far as this node has seen that in `#term`. */
   #silences = new Map<NodeId, Silence>();
@@ -82,8 +84,13 @@ export class Replacement {
     return [{ code: "voters_missing", message }, ...this.#holderNotes];
   }
 
+  get statusFields(): Partial<RaftStatus> {
+    const replacements = this.#pending;
+    return replacements.length === 0 ? {} : { replacements };
+  }
+
   /** The unreachable voters that this leader will replace, including those not yet checked. */
-  get pending(): PendingReplacement[] {
+  get #pending(): PendingReplacement[] {
     const { clock, options: { found }, running, timing: { electionTimeoutMs } } = this.#node;
     const replaceAfterMs = found?.replaceAfterMs ?? null;
     if (replaceAfterMs === null || !running?.consensus.isLeader) return [];
@@ -103,13 +110,15 @@ export class Replacement {
     });
   }
 
-  /** The node takes part from now on. */
-  begin(): void {
-    const { clock, options, running, timing } = this.#node;
-    if (options.found === undefined || running === null) return;
+  onCoreCreated(running: Running): void {
+    if (this.#node.options.found !== undefined) this.#scheduleCheck(running);
+  }
+
+  #scheduleCheck(running: Running): void {
+    const { clock, timing } = this.#node;
     this.#nextLookMs = clock.nowMs() + timing.electionTimeoutMs;
     this.#timer = clock.setTimer(() => {
-      this.begin();
+      this.#scheduleCheck(running);
       if (running.consensus.isLeader) this.#look(running);
     }, timing.electionTimeoutMs);
   }

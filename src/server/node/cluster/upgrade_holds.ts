@@ -7,7 +7,7 @@
  */
 import type { FormatWord } from "../../../core/consensus/input.ts";
 import { type Configuration, MACHINE_VERSION_MIN, machineVersionOf } from "../../../base/types.ts";
-import { programWordOf } from "../options/node_options.ts";
+import { programWordOf } from "../options/derived_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { idleFormatHold, idleVersionHold, WITNESS_VERSION_HOLD } from "./hold_advice.ts";
 

@@ -30,7 +30,7 @@ import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
 import type { Birth } from "../cluster/birth.ts";
 import type { Members } from "../cluster/members.ts";
 import { MistakenFounder } from "../cluster/mistaken_founder.ts";
-import { programWordOf } from "../options/node_options.ts";
+import { programWordOf } from "../options/derived_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { OwnProcess } from "./own_process.ts";
 import { PeerProcesses } from "./peer_processes.ts";
@@ -38,9 +38,10 @@ import { CloneAlarm } from "./clone_alarm.ts";
 import { commonProtocol, judgeHello } from "../cluster/hello_policy.ts";
 import type { ForeignConnection, Service } from "../port/port.ts";
 import { codeOf, CodeWarnings } from "../cluster/code_warnings.ts";
+import type { NodeService } from "../node_service.ts";
 
 /** Takes the connections of peers, and tells what comes on them to the parts that it concerns. */
-export class PeerService implements Service, TransportHandler {
+export class PeerService implements NodeService, Service, TransportHandler {
   /** Hears what is answered where a peer is dialed, be it a refusal. */
   answered: (peer: NodeId, reply: HelloReply) => void = () => {};
   /** Knows whether peers run other code. */
@@ -137,7 +138,7 @@ export class PeerService implements Service, TransportHandler {
    * connections stand before this node takes part, so the core is told of them here: whoever forms
    * last finds all the others able to vote.
    */
-  begin({ consensus, driver }: Running): void {
+  onDriverStarted({ consensus, driver }: Running): void {
     const { clock, transport } = this.#node;
     const { voters } = consensus.configuration;
     const others = voters.filter(({ id }) => id !== consensus.nodeId);

@@ -15,6 +15,7 @@
 import { isVoter } from "../../../core/consensus/quorum.ts";
 import type { Birth } from "../cluster/birth.ts";
 import type { Running, ThisNode } from "../this_node.ts";
+import type { NodeService } from "../node_service.ts";
 
 /** The state counts as current if it lags the leader by at most this many election timeouts. */
 const LAG_ELECTION_TIMEOUTS = 3;
@@ -22,7 +23,7 @@ const LAG_ELECTION_TIMEOUTS = 3;
 /** A restarted node waits this many election timeouts for a leader to report its lag. */
 const LEADER_WAIT_ELECTION_TIMEOUTS = 3;
 
-export class CatchUp {
+export class CatchUp implements NodeService {
   readonly #node: ThisNode;
   readonly #birth: Pick<Birth, "isJoining">;
   #startedAtMs = 0;
@@ -36,8 +37,7 @@ export class CatchUp {
     this.#birth = birth;
   }
 
-  /** Call when the node has read its disk and starts to exchange Raft messages. */
-  begin(): void {
+  onCoreCreated(): void {
     this.#startedAtMs = this.#node.clock.nowMs();
   }
 

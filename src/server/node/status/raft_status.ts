@@ -9,13 +9,12 @@ import { allMembers, isVoter } from "../../../core/consensus/quorum.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { RaftReadings } from "../../../core/observability/node_readings.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type { BackupStatus, StatusMember } from "../../../core/wire/messages/node_status.ts";
+import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { noteFields } from "../../../core/wire/messages/status_notes.ts";
 import type { Birth } from "../cluster/birth.ts";
 import { codeOf } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";
-import type { NodeBackups } from "../options/node_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
 
@@ -135,11 +134,6 @@ export function formingStatus(
       ...reach(node, id, null),
     })),
   };
-}
-
-/** The scheduled backups, from the same readings as the metrics. */
-export function backupStatus({ readings: { ageMs }, everyMs }: NodeBackups): BackupStatus {
-  return { ageMs: ageMs === null ? null : Math.floor(ageMs), everyMs };
 }
 
 /** A stuck node has an alarm instead. A node that only lacks entries shows that as its lag. */

@@ -16,6 +16,7 @@ import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Index, NodeId } from "../../../base/types.ts";
 import { hasOneCopy, type WitnessStatus } from "../../../core/wire/messages/node_status.ts";
 import type { ThisNode } from "../this_node.ts";
+import type { NodeService } from "../node_service.ts";
 
 /** What a node says of the witness where it knows nothing. */
 export const UNKNOWN_WITNESS: Omit<WitnessStatus, "id"> = {
@@ -42,7 +43,7 @@ interface WitnessWatchParts {
   readonly peers: () => readonly PeerReadings[];
 }
 
-export class WitnessWatch {
+export class WitnessWatch implements NodeService {
   readonly #node: ThisNode;
   readonly #parts: WitnessWatchParts;
   #timer: TimerHandle | null = null;

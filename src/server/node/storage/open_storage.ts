@@ -36,7 +36,8 @@ import { removedError } from "../cluster/removed_error.ts";
 import { startupAction } from "../cluster/startup_action.ts";
 import { checkWitnessOptions, optionsFor } from "../cluster/witness_node.ts";
 import { checkNotClone } from "../peers/clone_mark.ts";
-import { formatMaxOf, type NodeOptions, timingOf } from "../options/node_options.ts";
+import { formatMaxOf, timingOf } from "../options/derived_options.ts";
+import type { NodeOptions } from "../options/node_options.ts";
 import { allowPromises } from "./remembered_promises.ts";
 
 /**

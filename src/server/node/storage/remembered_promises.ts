@@ -20,7 +20,7 @@ import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { Members } from "../cluster/members.ts";
-import type { RaftTiming } from "../options/node_options.ts";
+import type { RaftTiming } from "../options/derived_options.ts";
 
 /** What a node with lease reads promises: it grants nothing for an election timeout. Else 0. */
 export function promiseMsOf({ leaseReads, electionTimeoutMs }: RaftTiming): number {

@@ -9,11 +9,8 @@ import type { Finding, PilotedNode, Place } from "../../../server/autopilot/auto
 import type { KeepRule } from "../../../core/config/keep_rule.ts";
 import type { Message } from "../../../core/consensus/messages.ts";
 import { Raft } from "../../../server/library/raft.ts";
-import {
-  type NodeOptions,
-  programWordOf,
-  type RaftOptions,
-} from "../../../server/node/options/node_options.ts";
+import { programWordOf } from "../../../server/node/options/derived_options.ts";
+import type { NodeOptions, RaftOptions } from "../../../server/node/options/node_options.ts";
 import type { LogFields, Logger, LogLevel } from "../../../core/observability/logger.ts";
 import { decodeChecked } from "../../../core/storage/checked_message.ts";
 import { identityPath, readIdentity } from "../../../core/storage/directory/identity_file.ts";

@@ -1,10 +1,8 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import {
-  heartbeatsPerAnswerOf,
-  type StartOptions,
-  withListen,
-} from "../../../../src/server/node/options/node_options.ts";
+import { withListen } from "../../../../src/server/node/options/check_options.ts";
+import { heartbeatsPerAnswerOf } from "../../../../src/server/node/options/derived_options.ts";
+import type { StartOptions } from "../../../../src/server/node/options/node_options.ts";
 
 it("followers answer by turns where a leader still hears them three times in a timeout", () => {
   const perAnswer = (heartbeatMs: number, electionTimeoutMs: number): number =>

@@ -7,10 +7,8 @@ import assert from "node:assert/strict";
 import { runAutopilot } from "../../../../src/server/autopilot/autopilot.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { Raft } from "../../../../src/server/library/raft.ts";
-import {
-  programWordOf,
-  type RaftOptions,
-} from "../../../../src/server/node/options/node_options.ts";
+import { programWordOf } from "../../../../src/server/node/options/derived_options.ts";
+import type { RaftOptions } from "../../../../src/server/node/options/node_options.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import type { SimulatedMachine } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { WaitingWorld } from "../waiting_world.ts";

@@ -5,7 +5,7 @@ import { runAutopilot } from "../../../../src/server/autopilot/autopilot.ts";
 import { discoverBy } from "../../../../src/server/autopilot/discovery.ts";
 import { ROUTE_KEPT_MS, ROUTE_RETRY_MS } from "../../../../src/base/limits.ts";
 import { Ipv6Listener } from "../../../../src/server/node/port/ipv6_listener.ts";
-import { programWordOf } from "../../../../src/server/node/options/node_options.ts";
+import { programWordOf } from "../../../../src/server/node/options/derived_options.ts";
 import { WaitingWorld } from "../waiting_world.ts";
 import { FakeMachine } from "./fake_machine.ts";
 

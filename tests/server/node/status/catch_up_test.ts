@@ -25,7 +25,7 @@ function restartedVoter() {
     running: { driver, consensus },
   };
   const catchUp = new CatchUp(node as unknown as ThisNode, { isJoining: false });
-  catchUp.begin();
+  catchUp.onCoreCreated();
   return { catchUp, driver, time };
 }
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RaftError } from "../../../../src/base/errors.ts";
-import type { RaftTiming } from "../../../../src/server/node/options/node_options.ts";
+import type { RaftTiming } from "../../../../src/server/node/options/derived_options.ts";
 import {
   allowPromises,
   notePromises,

@@ -6,7 +6,7 @@
 import { withAbsoluteNames } from "../../../../server/autopilot/absolute_names.ts";
 import { parseAddress } from "../../../../core/config/address.ts";
 import { AbortedError } from "../../../../base/errors.ts";
-import { programWordOf } from "../../../../server/node/options/node_options.ts";
+import { programWordOf } from "../../../../server/node/options/derived_options.ts";
 import { readKnownAs } from "../../../../core/storage/directory/identity_file.ts";
 import { ANY_ID, type NodeId } from "../../../../base/types.ts";
 import { awaitValidCertificate } from "../../certificate_dates.ts";

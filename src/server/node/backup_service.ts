@@ -1,0 +1,64 @@
+/**
+ * Connects a node to the backup schedule in its options.
+ *
+ * @module
+ */
+import { allMembers } from "../../core/consensus/quorum.ts";
+import type { RaftStatus, Requests } from "../../core/driver/requests/requests.ts";
+import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { ForkWatch } from "./cluster/fork_watch.ts";
+import type { NodeService } from "./node_service.ts";
+import type { NodeBackups } from "./options/node_wiring.ts";
+import type { Running, ThisNode } from "./this_node.ts";
+
+/** Starts the scheduled backups of a server. A witness takes none. */
+export class BackupService implements NodeService {
+  /** Null before the driver starts, and on a node that takes no backups. */
+  schedule: NodeBackups | null = null;
+  readonly #node: ThisNode;
+  readonly #requests: Requests;
+  readonly #forks: ForkWatch;
+
+  constructor(node: ThisNode, requests: Requests, forks: ForkWatch) {
+    this.#node = node;
+    this.#requests = requests;
+    this.#forks = forks;
+  }
+
+  onDriverStarted({ consensus }: Running): void {
+    const { identity, logger, options, stopping } = this.#node;
+    if (options.backups === undefined || identity.isWitness === true) return;
+    const requests = this.#requests;
+    this.schedule = options.backups({
+      cluster: { clusterName: identity.clusterName, clusterId: identity.clusterId },
+      logger,
+      stopping,
+      leads: () => requests.leader?.id === options.nodeId,
+      formerClusterIds: identity.formerClusterIds,
+      membership: () => {
+        const { index, configuration } = consensus.membership.latest;
+        const members = allMembers(configuration)
+          .map(({ id, address }) => ({ id, address, isWitness: id === configuration.witness }));
+        return { index, members };
+      },
+      confirmedMembership: () => {
+        const { configuration } = consensus.membership.latest;
+        const { instanceId, joinIndex: sinceIndex } = this.#node.identity;
+        const isMember = allMembers(configuration).some((one) => one.instanceId === instanceId);
+        return isMember && requests.leader !== null ? { configuration, sinceIndex } : null;
+      },
+      openSnapshot: () => requests.openSnapshot("linearizable"),
+    });
+    void this.#forks.watch();
+  }
+
+  get notes(): readonly Note[] {
+    return this.schedule?.notes ?? [];
+  }
+
+  get statusFields(): Partial<RaftStatus> {
+    if (this.schedule === null) return {};
+    const { readings: { ageMs }, everyMs } = this.schedule;
+    return { backup: { ageMs: ageMs === null ? null : Math.floor(ageMs), everyMs } };
+  }
+}

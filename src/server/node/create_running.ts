@@ -1,0 +1,75 @@
+/**
+ * Creates the consensus core and its driver from the storage of a node.
+ *
+ * @module
+ */
+import type { BlackBox } from "../../core/black_box/black_box.ts";
+import { Consensus } from "../../core/consensus/consensus.ts";
+import type { ConsensusOptions } from "../../core/consensus/state.ts";
+import { DriverLoop } from "../../core/driver/driver_loop.ts";
+import type { DriverNode } from "../../core/driver/driver_options.ts";
+import type { AppliedPosition } from "../../core/driver/inbox.ts";
+import type { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
+import type { Birth } from "./cluster/birth.ts";
+import { heartbeatsPerAnswerOf, programWordOf } from "./options/derived_options.ts";
+import { isAloneFromBirth, owedMsOf, promiseMsOf } from "./storage/remembered_promises.ts";
+import type { Running, ThisNode } from "./this_node.ts";
+
+interface RunningParts {
+  readonly birth: Birth;
+  readonly gate: CommandGate;
+  readonly blackBox: BlackBox | null;
+  /** The position up to which the state machine was restored. */
+  readonly appliedPosition: AppliedPosition;
+  readonly callbacks: DriverNode;
+}
+
+/** The caller starts the driver. */
+export function createRunning(
+  node: ThisNode,
+  { birth, gate, blackBox, appliedPosition, callbacks }: RunningParts,
+): Running {
+  const { clock, identity, logger, options, runtime, storage, timing, transport } = node;
+  const { nodeId, version = "" } = options;
+  const { clusterId, instanceId } = identity;
+  const { heartbeatMs, electionTimeoutMs } = timing;
+  const contents = birth.contents();
+  const owesNothing = birth.hasFormed || isAloneFromBirth(nodeId, contents);
+  const owedMs = owesNothing ? 0 : owedMsOf(identity, timing);
+  const coreOptions: ConsensusOptions = {
+    nodeId,
+    instanceId,
+    isWitness: identity.isWitness,
+    hasJoined: identity.born,
+    joinIndex: identity.joinIndex,
+    ...storage.hardState.state,
+    ...contents,
+    ...(options.tracer === undefined ? {} : { tracer: options.tracer }),
+    promiseMs: promiseMsOf(timing),
+    mayHavePromised: owedMs > 0,
+    heartbeatsPerAnswer: heartbeatsPerAnswerOf(timing),
+    ...programWordOf(options),
+  };
+  const owner = { nodeId, clusterId, instanceId, version, heartbeatMs, electionTimeoutMs };
+  const consensus = blackBox?.createCore(coreOptions, owner) ?? new Consensus(coreOptions);
+  const driver = new DriverLoop({
+    // The driver picks its settings and its stores from these three.
+    ...options,
+    ...timing,
+    ...storage,
+    clock,
+    random: runtime.random,
+    logger,
+    limitReports: node.port.limitReports,
+    consensus,
+    transport,
+    owedMs,
+    gate,
+    clusterId,
+    lastTimestampMs: contents.lastTimestampMs,
+    appliedPosition,
+    deviatesSince: identity.deviatesSince,
+    node: callbacks,
+  });
+  return { consensus, driver, gate };
+}

@@ -1,0 +1,55 @@
+/**
+ * The first phase of a graceful stop: transfer leadership and finish the accepted requests.
+ *
+ * @module
+ */
+import type { TimerHandle } from "../../base/runtime/runtime.ts";
+import type { RaftClient } from "../../client/raft_client.ts";
+import type { NodeParts } from "./node_parts.ts";
+import type { Running } from "./this_node.ts";
+
+/**
+ * Resolves early if no other voter is connected, because nothing can be committed then. That is
+ * common: a program often stops all its nodes together.
+ *
+ * @param client The node's embedded client, if the application has used it.
+ */
+export function handOverAndDrain(
+  parts: NodeParts,
+  running: Running,
+  client: RaftClient | null,
+): Promise<void> {
+  const { clock, options, timing, transport } = parts.node;
+  const others = running.consensus.configuration.voters.filter(({ id }) => id !== options.nodeId);
+  return new Promise((resolve) => {
+    let timer: TimerHandle | null = null;
+    const checkVoters = (): void => {
+      timer = null;
+      if (others.some(({ id }) => transport.isConnected(id))) {
+        timer = clock.setTimer(checkVoters, timing.heartbeatMs);
+      } else resolve();
+    };
+    if (others.length > 0) checkVoters();
+    drain(parts, running, client).then(() => {
+      if (timer !== null) clock.clearTimer(timer);
+      resolve();
+    });
+  });
+}
+
+/**
+ * etcd clients do not retry a rejected request, so the driver serves until they have disconnected.
+ * Other clients are disconnected after the transfer, when they can find the new leader.
+ */
+async function drain(
+  { node, clients, etcd }: NodeParts,
+  { consensus, driver }: Running,
+  client: RaftClient | null,
+): Promise<void> {
+  const etcdLeft = etcd?.leave();
+  await client?.settled();
+  if (consensus.isLeader) await driver.transferLeadership(null).catch(() => {});
+  const clientsLeft = clients.leave().then((streams) => node.port.linger(streams));
+  await etcdLeft;
+  await Promise.all([driver.drain(), clientsLeft]);
+}

@@ -1,0 +1,218 @@
+/**
+ * Creates the parts of a node and connects them. raft_node.ts decides when they start and stop.
+ *
+ * @module
+ */
+import type { Address } from "../../base/types.ts";
+import type { BlackBox } from "../../core/black_box/black_box.ts";
+import { NOTHING_APPLIED } from "../../core/driver/apply/apply_loop.ts";
+import type { AppliedPosition } from "../../core/driver/inbox.ts";
+import { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
+import { KeyValueStore } from "../../core/state_machine/key_value/key_value_store.ts";
+import type { StateMachine } from "../../core/state_machine/state_machine.ts";
+import type { GreetedConnection } from "../../core/transport/transport.ts";
+import { BackupService } from "./backup_service.ts";
+import { AccessControl } from "./clients/access_control.ts";
+import { ClientService, type ServedNode } from "./clients/client_service.ts";
+import { Birth } from "./cluster/birth.ts";
+import { ForkWatch } from "./cluster/fork_watch.ts";
+import { Members } from "./cluster/members.ts";
+import { NamedNodes } from "./cluster/named_nodes.ts";
+import { checkAdvertised, OwnAddress } from "./cluster/own_address.ts";
+import { Replacement } from "./cluster/replacement.ts";
+import { retireNode } from "./cluster/retire_node.ts";
+import { warnOfIdleHolds } from "./cluster/upgrade_holds.ts";
+import { createRunning } from "./create_running.ts";
+import type { Gateway } from "./gateway.ts";
+import type { NodeService } from "./node_service.ts";
+import { PeerService } from "./peers/peer_service.ts";
+import { clientService, type Service } from "./port/port.ts";
+import { CatchUp } from "./status/catch_up.ts";
+import { MembershipEvents } from "./status/membership_events.ts";
+import type { NodeNews } from "./status/node_events.ts";
+import { ReadinessWaiters } from "./status/readiness.ts";
+import { StoreRoom } from "./status/store_room.ts";
+import { WitnessWatch } from "./status/witness_watch.ts";
+import { storageService } from "./storage/storage_service.ts";
+import type { ThisNode } from "./this_node.ts";
+
+/** The node that owns the parts. */
+interface PartsOwner extends ServedNode {
+  readonly news: NodeNews | null;
+}
+
+/** The parts of one node. */
+export class NodeParts {
+  readonly node: ThisNode;
+  readonly stateMachine: StateMachine;
+  /** The state machine if it is the key-value store, otherwise null. */
+  readonly store: KeyValueStore | null;
+  readonly gate: CommandGate;
+  readonly access: AccessControl;
+  readonly clients: ClientService;
+  readonly waiters: ReadinessWaiters;
+  readonly members: Members;
+  readonly ownAddress: OwnAddress;
+  readonly witnessWatch: WitnessWatch;
+  readonly replacement: Replacement;
+  readonly birth: Birth;
+  readonly catchUp: CatchUp;
+  readonly peers: PeerService;
+  readonly forks: ForkWatch;
+  readonly backups: BackupService;
+  /** In the order of their hooks and of their status notes. */
+  readonly services: readonly NodeService[];
+  /** The position up to which the state machine was restored at startup. */
+  startPosition: AppliedPosition = NOTHING_APPLIED;
+  /** Null if the flight recorder is disabled. */
+  blackBox: BlackBox | null = null;
+  /** Null unless the node serves etcd's API. */
+  etcd: Gateway | null = null;
+  readonly #owner: PartsOwner;
+  readonly #membershipEvents: MembershipEvents;
+
+  constructor(node: ThisNode, owner: PartsOwner) {
+    const { clock, logger, options, port } = node;
+    this.node = node;
+    this.#owner = owner;
+    this.stateMachine = options.stateMachine ??
+      Object.assign(new KeyValueStore(), { dropsState: true });
+    this.store = this.stateMachine instanceof KeyValueStore ? this.stateMachine : null;
+    this.gate = new CommandGate(this.stateMachine);
+    const storeRoom = this.store && new StoreRoom(node, this.store);
+    const members = new Members(node);
+    this.members = members;
+    this.access = new AccessControl({
+      clock,
+      logger,
+      machine: this.gate.access,
+      members: () => members.all,
+      hasTls: port.certificate !== null,
+      sessionOwner: (session) => this.gate.sessionOwner(session),
+    });
+    this.clients = new ClientService(port.runtime, {
+      node: owner,
+      limitReports: port.limitReports,
+      memory: port.memory,
+      access: this.access,
+      retire: (request) => retireNode(node, { request, members, backups: this.backups.schedule }),
+      warn: (text) => logger.warn(text),
+    });
+    this.waiters = new ReadinessWaiters((readiness) => {
+      if (readiness === "listening") return true;
+      return readiness === "joined" ? members.isMember : owner.leader !== null;
+    });
+    this.ownAddress = new OwnAddress(node, members);
+    this.witnessWatch = new WitnessWatch(node, {
+      status: () => owner.status(),
+      peers: () => this.peers.readings,
+    });
+    this.replacement = new Replacement(node);
+    this.birth = new Birth(node, members, () => this.#startDriver());
+    this.catchUp = new CatchUp(node, this.birth);
+    const named = new NamedNodes(node, { members, isBlank: () => this.#isBlank });
+    this.peers = new PeerService(node, members, this.birth);
+    this.forks = new ForkWatch(node, {
+      succeededBy: (clusterId) => members.succeededBy(clusterId),
+      atDestination: () => this.backups.schedule?.otherClusters ?? [],
+    });
+    this.peers.answered = (peer, reply) => {
+      named.memberAnswered(peer, reply);
+      this.forks.met(reply);
+    };
+    this.backups = new BackupService(node, owner, this.forks);
+    this.#membershipEvents = new MembershipEvents(node, members);
+    this.services = [
+      this.forks,
+      this.peers.cloneAlarm,
+      this.#membershipEvents,
+      members,
+      { onCoreCreated: () => this.#followConfiguration() },
+      named,
+      storeRoom ?? {},
+      this.witnessWatch,
+      this.replacement,
+      { onCoreCreated: (running) => warnOfIdleHolds(node, running) },
+      this.catchUp,
+      storageService(node, members),
+      { onListening: () => void checkAdvertised(node, node.stopping) },
+      this.peers,
+      { onDriverStarted: () => this.#notifyApplication("members") },
+      this.backups,
+    ];
+  }
+
+  /** The service for client connections, unless the options replace it. */
+  clientService(): Service {
+    const { serveClient } = this.node.options;
+    if (serveClient !== undefined) return clientService(serveClient);
+    const serve = ({ stream, hello, decoder, handOver }: GreetedConnection): void =>
+      handOver(this.clients.accept({ stream, hello, bufferedBytes: decoder.takeRest() }));
+    return { ...clientService(serve), stop: () => this.clients.close() };
+  }
+
+  /** The known and the configured addresses of the cluster's nodes. */
+  nodeAddresses(): Address[] {
+    const { formation, otherAddresses = [] } = this.node.options;
+    const members = this.members.all;
+    const first = members.length === 0
+      ? [...this.birth.members, ...this.node.identity.members]
+      : [];
+    const known = [...members, ...first, ...otherAddresses];
+    const asked = formation.kind === "join" && !this.members.isMember ? formation.endpoints : [];
+    return [...known.map(({ address }) => address), ...asked].filter((address) => address !== "");
+  }
+
+  /** True if the store has never held a key, or another state machine has never had a command. */
+  get #isBlank(): boolean {
+    if (this.store?.hasNeverHadKey) return true;
+    return this.startPosition.index === 0 &&
+      this.node.running?.driver.applyLoop.hasFedMachine === false;
+  }
+
+  /** Called once the node belongs to a cluster. */
+  #startDriver(): void {
+    const { node, members } = this;
+    const running = createRunning(node, {
+      birth: this.birth,
+      gate: this.gate,
+      blackBox: this.blackBox,
+      appliedPosition: this.startPosition,
+      callbacks: {
+        roleChanged: () => {
+          this.ownAddress.check();
+          this.#notifyApplication("leader");
+        },
+        membersChanged: () => {
+          this.#followConfiguration();
+          this.#membershipEvents.configurationChanged();
+          this.#owner.news?.changed("members");
+          // The format or the version may have been upgraded since the handshakes.
+          node.transport.recheck((id, reply) => members.checkProgram(id, reply));
+        },
+        applied: () => {
+          for (const listener of node.afterApplied) listener();
+          this.#membershipEvents.logIfCommitted();
+        },
+        saveFormat: (format) => members.saveFormat(format),
+        deviates: (index) => members.deviates(index),
+        alarmed: () => this.#owner.news?.changed("alarm"),
+        failed: (error) => node.owner.fail(error),
+      },
+    });
+    node.running = running;
+    for (const service of this.services) service.onCoreCreated?.(running);
+    running.driver.start();
+    for (const service of this.services) service.onDriverStarted?.(running);
+  }
+
+  #followConfiguration(): void {
+    this.members.follow();
+    this.witnessWatch.follow();
+  }
+
+  #notifyApplication(change: "leader" | "members"): void {
+    this.waiters.check();
+    this.#owner.news?.changed(change);
+  }
+}

@@ -1,0 +1,268 @@
+/**
+ * Validates the options of a node before anything is opened. Otherwise a typo in `formation.kind`
+ * would bootstrap a separate cluster on each node, and a timeout that is not a number would never
+ * expire.
+ *
+ * @module
+ */
+import { splitAtPort } from "../../../base/address.ts";
+import {
+  checkAddress,
+  checkList,
+  checkMethods,
+  checkNames,
+  checkNumber,
+  checkObject,
+  checkText,
+  checkWord,
+  invalid,
+  type KnownOptions,
+  type NumberRange,
+} from "../../../base/checks.ts";
+import { InvalidRequestError } from "../../../base/errors.ts";
+import {
+  BLACK_BOX_BYTES_MAX,
+  BLACK_BOX_BYTES_MIN,
+  ELECTION_TIMEOUT_MS_MAX,
+  ENTRY_BYTES_MAX,
+  ETCD_WATCH_PROGRESS_MS,
+  ETCD_WATCH_PROGRESS_MS_MIN,
+  SEGMENT_BYTES_MAX,
+  SEGMENT_BYTES_MIN,
+  SEGMENT_BYTES_STEP,
+} from "../../../base/limits.ts";
+import { FORMAT_MIN } from "../../../base/types.ts";
+import { knownOptions, tellOfTls } from "../../../client/known_options.ts";
+import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
+import { checkTlsSource } from "../../../core/transport/credentials.ts";
+import { timingOf } from "./derived_options.ts";
+import type { ClusterFormation, EtcdOptions, NodeOptions, StartOptions } from "./node_options.ts";
+
+const PORT_MAX = 65_535;
+const MACHINE_METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"];
+const LOGGER_METHODS = ["debug", "info", "warn", "error"];
+const OPENERS = ["openLog", "openHardState", "openSnapshots"] as const;
+
+/** The options that are numbers and may be left out. */
+type NumberOption = {
+  [Name in keyof NodeOptions]-?: NonNullable<NodeOptions[Name]> extends number ? Name : never;
+}[Exclude<keyof NodeOptions, "nodeId">];
+
+const COUNT: NumberRange = { min: 1, isInteger: true };
+
+/** What each of them may be: the compiler asks for that of a new one. */
+const RANGES: Readonly<Record<NumberOption, NumberRange>> = {
+  heartbeatMs: { min: 1, max: ELECTION_TIMEOUT_MS_MAX },
+  electionTimeoutMs: { min: 1, max: ELECTION_TIMEOUT_MS_MAX },
+  segmentBytes: { min: SEGMENT_BYTES_MIN, max: SEGMENT_BYTES_MAX, isInteger: true },
+  connectionsMax: COUNT,
+  connectionsPerAddress: COUNT,
+  watchesPerClient: COUNT,
+  sessionsPerClient: COUNT,
+  leasesPerClient: COUNT,
+  snapshotEvery: { min: 1 },
+  snapshotBytes: { min: 1 },
+  trailingEntries: { min: 0 },
+  trailingBytes: { min: 0 },
+  rehearsalBytes: { min: 0 },
+  witnessStoreBytes: { min: 1 },
+  appendBytesMax: { min: 1 },
+  tailCacheBytesMax: { min: 0 },
+  unreceivedBytesMax: { min: 0 },
+  blackBoxBytes: { min: 0, max: BLACK_BOX_BYTES_MAX, isInteger: true },
+  formatMax: { min: FORMAT_MIN, isInteger: true },
+};
+
+/** The other options: the compiler asks for a new one. */
+const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> = {
+  runtime: true,
+  usage: true,
+  nodeId: true,
+  dataPath: true,
+  listen: true,
+  advertise: true,
+  knownAs: true,
+  otherAddresses: true,
+  tls: true,
+  tlsOptional: true,
+  insecure: true,
+  etcd: true,
+  clusterName: true,
+  formation: true,
+  witness: true,
+  stateMachine: true,
+  leaseReads: true,
+  holdFormat: true,
+  holdVersion: true,
+  savesBlackBox: true,
+  openLog: true,
+  openHardState: true,
+  openSnapshots: true,
+  logger: true,
+  version: true,
+  code: true,
+  commandLine: true,
+  found: true,
+  isLeaving: true,
+  earlierEvents: true,
+  backups: true,
+  serveClient: true,
+  tracer: true,
+  stopping: true,
+  observer: true,
+};
+
+const START = knownOptions("Raft.start", {
+  names: [...Object.keys(OTHERS), ...Object.keys(RANGES), "port"],
+});
+const ETCD = knownOptions("etcd", {
+  names: [
+    "host",
+    "port",
+    "watchProgressMs",
+    "maxRequestBytes",
+    "missedBytesMax",
+    "usage",
+  ] satisfies (keyof EtcdOptions)[],
+});
+const LISTEN = knownOptions("listen", { names: ["host", "port"] });
+const PEER = knownOptions("a peer", { names: ["id", "address"] });
+const FORMATIONS: Readonly<Record<ClusterFormation["kind"], KnownOptions>> = {
+  bootstrap: knownOptions('formation "bootstrap"', { names: ["kind"] }),
+  peers: knownOptions('formation "peers"', { names: ["kind", "peers"] }),
+  join: knownOptions('formation "join"', { names: ["kind", "endpoints", "learner"] }),
+  existing: knownOptions('formation "existing"', { names: ["kind"] }),
+};
+
+/**
+ * The options with the address to listen on in its parts.
+ *
+ * @throws {InvalidRequestError} If there is none, or it cannot be meant.
+ */
+export function withListen(options: StartOptions): NodeOptions {
+  checkObject("the options", options);
+  const { listen, formation, nodeId } = options;
+  if (typeof listen === "object") return options as NodeOptions;
+  checkNumber("nodeId", nodeId, { min: 1, isInteger: true });
+  checkFormation(formation);
+  const peers = formation.kind === "peers" ? formation.peers : [];
+  const address = listen ?? peers.find(({ id }) => id === nodeId)?.address;
+  const parts = typeof address === "string" ? splitAtPort(address) : null;
+  if (parts !== null) return { ...options, listen: { host: parts.host, port: parts.port } };
+  throw invalid("listen", address, `HOST:PORT, or node ${nodeId} in formation.peers`);
+}
+
+/**
+ * Warns of options that a program gives and no node takes.
+ *
+ * @throws {InvalidRequestError} If they are no object.
+ */
+export function checkStartNames(options: Pick<NodeOptions, "etcd">): void {
+  checkNames(options, START);
+  if (typeof options.etcd === "object") checkNames(options.etcd ?? {}, ETCD);
+}
+
+/**
+ * Refuses options that cannot be meant.
+ *
+ * @throws {InvalidRequestError} If there is one; the message names it.
+ */
+export function checkNodeOptions(options: NodeOptions): void {
+  const { nodeId, dataPath, listen, advertise, clusterName, version } = options;
+  checkNumber("nodeId", nodeId, { min: 1, isInteger: true });
+  checkText("dataPath", dataPath);
+  if (dataPath === "") throw invalid("dataPath", dataPath, "the path of a directory");
+  checkText("listen.host", listen?.host);
+  checkNumber("listen.port", listen.port, { min: 0, max: PORT_MAX, isInteger: true });
+  // Who lets the system choose the port, for a node that nobody else dials, may say so here too.
+  const isChosen = listen.port === 0 && String(advertise).endsWith(":0");
+  if (advertise !== undefined && !isChosen) checkAddress("advertise", advertise);
+  if (clusterName !== undefined) checkText("clusterName", clusterName);
+  if (version !== undefined) checkText("version", version);
+  checkNames(listen, LISTEN);
+  if (options.tls !== undefined) {
+    checkTlsSource(options.tls);
+    tellOfTls(options.tls);
+  }
+  if (options.etcd !== undefined) checkEtcd(options);
+  checkFormation(options.formation);
+  checkNumbers(options);
+  for (const other of options.otherAddresses ?? []) {
+    checkObject("otherAddresses", other, 'objects such as { address: "10.0.0.1:7238" }');
+    checkNames(other, PEER);
+    const { id = 1, address } = other;
+    checkNumber("an id of otherAddresses", id, { min: 1, isInteger: true });
+    checkAddress("an address of otherAddresses", address);
+  }
+  const { stateMachine, logger } = options;
+  if (stateMachine !== undefined) checkMethods("stateMachine", stateMachine, MACHINE_METHODS);
+  versionsOf(stateMachine);
+  if (logger !== undefined) checkMethods("logger", logger, LOGGER_METHODS);
+  const given = OPENERS.filter((name) => options[name] !== undefined);
+  checkMethods("the options", options, given);
+}
+
+function checkEtcd({ etcd, stateMachine }: NodeOptions): void {
+  checkObject("etcd", etcd, 'an object such as { host: "127.0.0.1", port: 2379 }');
+  checkText("etcd.host", etcd?.host);
+  checkNumber("etcd.port", etcd?.port, { min: 0, max: PORT_MAX, isInteger: true });
+  const { watchProgressMs = ETCD_WATCH_PROGRESS_MS, maxRequestBytes = ENTRY_BYTES_MAX } = etcd!;
+  checkNumber("etcd.watchProgressMs", watchProgressMs, { min: ETCD_WATCH_PROGRESS_MS_MIN });
+  checkNumber("etcd.maxRequestBytes", maxRequestBytes, { min: 1, max: ENTRY_BYTES_MAX });
+  if (stateMachine === undefined || stateMachine instanceof KeyValueStore) return;
+  throw new InvalidRequestError(
+    "Cannot serve etcd's API with this state machine: the API requires the built-in " +
+      "key-value store",
+  );
+}
+
+function checkFormation(formation: ClusterFormation): void {
+  checkObject("formation", formation, 'an object such as { kind: "bootstrap" }');
+  checkWord("formation.kind", formation.kind, ["bootstrap", "peers", "join", "existing"]);
+  checkNames(formation, FORMATIONS[formation.kind]);
+  if (formation.kind === "join") {
+    checkList("formation.endpoints", formation.endpoints);
+    for (const endpoint of formation.endpoints) checkAddress("formation.endpoints", endpoint);
+  }
+  if (formation.kind !== "peers") return;
+  const { peers } = formation;
+  checkList("formation.peers", peers);
+  for (const peer of peers) {
+    checkObject("a peer", peer, 'an object such as { id: 1, address: "10.0.0.1:7238" }');
+    checkNames(peer, PEER);
+    const { id, address } = peer;
+    checkNumber("the id of a peer", id, { min: 1, isInteger: true });
+    checkAddress("the address of a peer", address);
+  }
+  const twice = peers.find(({ id }, at) => peers.findIndex((peer) => peer.id === id) !== at);
+  if (twice === undefined) return;
+  throw new InvalidRequestError(`Cannot use formation.peers: node ${twice.id} is listed twice`);
+}
+
+function checkNumbers(options: NodeOptions): void {
+  const numbers = { ...options, ...timingOf(options) };
+  for (const [name, range] of Object.entries(RANGES)) {
+    const value = numbers[name as NumberOption];
+    if (value !== undefined) checkNumber(name, value, range);
+  }
+  const { segmentBytes = SEGMENT_BYTES_STEP, heartbeatMs, electionTimeoutMs } = numbers;
+  if (segmentBytes % SEGMENT_BYTES_STEP !== 0) {
+    throw new InvalidRequestError(
+      `Cannot use segmentBytes ${segmentBytes}: expected a multiple of ${SEGMENT_BYTES_STEP}`,
+    );
+  }
+  const { blackBoxBytes = 0 } = options;
+  if (blackBoxBytes > 0 && blackBoxBytes < BLACK_BOX_BYTES_MIN) {
+    throw invalid(
+      "blackBoxBytes",
+      blackBoxBytes,
+      `at least ${BLACK_BOX_BYTES_MIN}, or 0 to disable the flight recorder`,
+    );
+  }
+  if (electionTimeoutMs > heartbeatMs) return;
+  throw new InvalidRequestError(
+    `Cannot use electionTimeoutMs ${electionTimeoutMs} with heartbeatMs ${heartbeatMs}: the ` +
+      "election timeout must be several times the heartbeat interval",
+  );
+}

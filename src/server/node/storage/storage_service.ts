@@ -1,0 +1,27 @@
+/**
+ * The background tasks that look after the data directory of a node.
+ *
+ * @module
+ */
+import type { Members } from "../cluster/members.ts";
+import type { NodeService } from "../node_service.ts";
+import type { ThisNode } from "../this_node.ts";
+import { watchDirectory } from "./directory_watch.ts";
+import { cleanQuarantine } from "./quarantine_cleaner.ts";
+import { notePromises } from "./remembered_promises.ts";
+import { watchWitnessDisk } from "./witness_disk_watch.ts";
+
+/** The tasks end when `node.stopping` is aborted or `node.stopped` resolves. */
+export function storageService(node: ThisNode, members: Members): NodeService {
+  const { clock, directory, stopped, stopping: signal, timing } = node;
+  return {
+    onListening: () => void cleanQuarantine(node, signal),
+    onDriverStarted: ({ driver }) => {
+      notePromises({ ...timing, clock, identity: node.identity, members, stopped });
+      watchDirectory({ clock, directory, stopped, changed: (loss) => driver.placeChanged(loss) });
+      const { witness } = driver;
+      if (witness === null) return;
+      watchWitnessDisk({ clock, directory, signal, report: (fault) => witness.diskChecked(fault) });
+    },
+  };
+}
