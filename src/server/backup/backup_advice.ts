@@ -17,24 +17,18 @@ export function shortRetentionAdvice(spanMs: number, everyMs: number): string {
 
 /** A cluster began empty, and the destination has the backups of other clusters. */
 export function heldAdvice(place: string, otherIds: readonly ClusterId[]): string {
-  const commands = otherIds.map((id) => `raft backup retire ${shellText(place)} ${id}`).join(
-    " && ",
-  );
   return `this cluster was not restored from the backups of cluster ${otherIds.join(", ")} at ` +
     `${place}, and may have started empty by accident. --restore latest will not use this ` +
     "cluster's backups. To get the earlier data back, stop all nodes, move their data " +
     "directories away, and start them with --restore latest. To keep this cluster instead, " +
-    `run: ${commands}`;
+    `run: ${retireCommands(place, otherIds)}`;
 }
 
 /** The backups of a manually restored cluster will not become the latest. */
 export function rivalsAdvice(place: string, rivalIds: readonly ClusterId[]): string {
-  const commands = rivalIds.map((id) => `raft backup retire ${shellText(place)} ${id}`).join(
-    " && ",
-  );
   return `the restored cluster does not replace cluster ${rivalIds.join(", ")} at ${place}, so ` +
     "--restore latest will not use the restored cluster's backups. To make them the latest, " +
-    `run: ${commands}`;
+    `run: ${retireCommands(place, rivalIds)}`;
 }
 
 /** The destination has a backup of another cluster with the same id. */
@@ -63,4 +57,8 @@ export function ambiguityAdvice(place: string, clusterIds: readonly ClusterId[])
     "--restore latest restores none of them. Retire each cluster that you do not want, so that " +
     "its backups are ignored: " +
     `raft backup retire ${shellText(place)} CLUSTER_ID`;
+}
+
+function retireCommands(place: string, clusterIds: readonly ClusterId[]): string {
+  return clusterIds.map((id) => `raft backup retire ${shellText(place)} ${id}`).join(" && ");
 }

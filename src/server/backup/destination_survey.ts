@@ -20,11 +20,6 @@ import {
 } from "./membership_record.ts";
 import { isIntact } from "./take_backup.ts";
 
-export type { LatestBackup };
-
-/** A member of a cluster, as the destination records it. */
-export type SurveyedMember = RecordedMember;
-
 /** How often a survey starts again because a listed file was removed meanwhile. */
 const RELISTINGS_MAX = 3;
 
@@ -37,7 +32,7 @@ export interface SurveyedCluster {
    */
   readonly isCurrent: boolean;
   /** From the newest membership record, or from the newest snapshot if that is newer. */
-  readonly members: readonly SurveyedMember[];
+  readonly members: readonly RecordedMember[];
 }
 
 /** The result of {@linkcode surveyDestination}. */
@@ -50,7 +45,7 @@ export interface DestinationSurvey {
 
 /** What earlier surveys of one destination have read from files that never change. */
 export class SurveyCache {
-  readonly members: Map<string, readonly SurveyedMember[]> = new Map();
+  readonly members: Map<string, readonly RecordedMember[]> = new Map();
   readonly headers: Map<string, SnapshotMeta> = new Map();
   readonly records: Map<string, MembershipRecord> = new Map();
   /** The snapshots without a mark that were read. A file that is still being copied grows. */
@@ -118,7 +113,7 @@ export async function membersOf(
   visit: PlaceVisit,
   { record, backups }: History,
   cache: SurveyCache,
-): Promise<readonly SurveyedMember[]> {
+): Promise<readonly RecordedMember[]> {
   const newer = backups.filter(({ index }) => index > (record?.index ?? -1));
   for (const backup of newer.sort((a, b) => b.index - a.index)) {
     const members = cache.members.get(backup.file) ?? await membersIn(visit, backup);
@@ -193,7 +188,7 @@ async function historiesIn(
   return histories;
 }
 
-async function membersIn(visit: PlaceVisit, backup: Backup): Promise<SurveyedMember[]> {
+async function membersIn(visit: PlaceVisit, backup: Backup): Promise<RecordedMember[]> {
   const header = await readHeader(visit, backup);
   if (header === null) return [];
   const { voters, votersOld, learners, witness } = header.configuration;

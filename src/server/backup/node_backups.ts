@@ -40,17 +40,14 @@ export class BackupSchedule {
 
   /** Runs the schedule beside a node until that node stops. */
   keep(node: BackedUpNode): NodeBackups {
-    const { runtime, place, everyMs, keep } = this.#options;
+    const { place, everyMs } = this.#options;
     const watch = new DestinationWatch(node, this.#options);
     const openSnapshot = async (): Promise<OpenedSnapshot> => {
       await watch.beforeBackup();
       return await snapshotOf(node);
     };
     const keeper = new BackupKeeper({
-      runtime,
-      place,
-      everyMs,
-      keep,
+      ...this.#options,
       logger: node.logger,
       writes: node.leads,
       source: () => Promise.resolve({ ...node.cluster, openSnapshot }),

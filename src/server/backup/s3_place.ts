@@ -30,7 +30,7 @@ export interface S3PlaceOptions extends S3Options {
 /** The place; nothing is asked before it is visited. */
 export function s3Place(options: S3PlaceOptions): BackupPlace {
   const client = new S3Client(options);
-  return { name: options.name, visit: (signal) => new S3Visit(client, { ...options, signal }) };
+  return { name: options.name, visit: (signal) => new S3Visit(client, options, signal) };
 }
 
 /** A listing that comes in pages. */
@@ -45,22 +45,18 @@ interface Listing {
 
 class S3Visit implements PlaceVisit {
   readonly #client: S3Client;
-  readonly #name: string;
-  readonly #prefix: string;
-  readonly #proxy: S3Options["proxy"];
+  readonly #options: S3PlaceOptions;
   readonly #signal: AbortSignal;
 
-  constructor(client: S3Client, options: S3PlaceOptions & { readonly signal: AbortSignal }) {
+  constructor(client: S3Client, options: S3PlaceOptions, signal: AbortSignal) {
     this.#client = client;
-    this.#name = options.name;
-    this.#prefix = options.prefix;
-    this.#proxy = options.proxy;
-    this.#signal = options.signal;
+    this.#options = options;
+    this.#signal = signal;
   }
 
   async list(prefix: string): Promise<PlacedFile[]> {
     const items = await this.#items({
-      query: { "list-type": "2", prefix: this.#prefix + prefix, delimiter: "/" },
+      query: { "list-type": "2", prefix: this.#options.prefix + prefix, delimiter: "/" },
       root: "ListBucketResult",
       item: "Contents",
       next: { "continuation-token": "NextContinuationToken" },
@@ -70,7 +66,7 @@ class S3Visit implements PlaceVisit {
 
   async listUnfinished(prefix: string): Promise<UnfinishedFile[]> {
     const items = await this.#items({
-      query: { uploads: "", prefix: this.#prefix + prefix },
+      query: { uploads: "", prefix: this.#options.prefix + prefix },
       root: "ListMultipartUploadsResult",
       item: "Upload",
       next: { "key-marker": "NextKeyMarker", "upload-id-marker": "NextUploadIdMarker" },
@@ -111,7 +107,7 @@ class S3Visit implements PlaceVisit {
       });
     } catch (error) {
       // Parts cost money, and no listing of files shows them. If this fails, a later run does it.
-      const key = this.#prefix + name;
+      const key = this.#options.prefix + name;
       await this.#client.call({ method: "DELETE", key, query: { uploadId }, signal: null })
         .catch(() => {});
       throw error;
@@ -130,7 +126,7 @@ class S3Visit implements PlaceVisit {
       const hasMore = fileBytes !== null && at + chunk.length < fileBytes;
       if (start > at || (hasMore && chunk.length === 0)) {
         throw new RefusedError(
-          `Cannot read ${this.#name}/${name}: the response does not contain the bytes at ` +
+          `Cannot read ${this.#options.name}/${name}: the response does not contain the bytes at ` +
             `offset ${at}`,
           [],
           { fix: [RANGE_FIX] },
@@ -154,11 +150,11 @@ class S3Visit implements PlaceVisit {
   }
 
   #call(name: string, call: Omit<S3Call, "key" | "signal">): ReturnType<S3Client["call"]> {
-    return this.#client.call({ ...call, key: this.#prefix + name, signal: this.#signal });
+    return this.#client.call({ ...call, key: this.#options.prefix + name, signal: this.#signal });
   }
 
   #nameIn(item: string): string {
-    return valueOf(item, "Key").slice(this.#prefix.length);
+    return valueOf(item, "Key").slice(this.#options.prefix.length);
   }
 
   async #items({ query, root, item, next }: Listing): Promise<string[]> {
@@ -180,11 +176,11 @@ class S3Visit implements PlaceVisit {
 
   #strange(what: string): RefusedError {
     return new RefusedError(
-      `Cannot use ${this.#name}: the server did not return a valid S3 ${what}`,
+      `Cannot use ${this.#options.name}: the server did not return a valid S3 ${what}`,
       [],
       {
         fix: [
-          ...this.#proxy === null ? [] : [proxyFix(this.#proxy)],
+          ...this.#options.proxy === null ? [] : [proxyFix(this.#options.proxy)],
           "check --s3-endpoint: it must be the address of the S3 API, not of a web console",
         ],
       },

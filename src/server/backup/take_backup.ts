@@ -24,7 +24,7 @@ import { type Backup, backupsOf, fileOf, parseBackupName, prefixOf } from "./bac
 import type { PlaceVisit } from "./backup_place.ts";
 import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import { expiredBackups, expiredUnmarked, longestSpanMs, usualIntervalMs } from "./retention.ts";
-import { verifySnapshot } from "./verified_state.ts";
+import { checkComplete, verifySnapshot } from "./verified_state.ts";
 
 /** Whose backups are meant. */
 export interface BackedUpCluster {
@@ -224,12 +224,7 @@ export async function readBack(
         await nextTurn(clock);
       }
     }
-    if (!scanner.isComplete) {
-      throw new SnapshotFault(
-        scanner.verifiedBytes,
-        "the file is truncated (its trailer is missing)",
-      );
-    }
+    checkComplete(scanner);
     const checksum = sum.digest();
     if (backup.checksum !== undefined && checksum !== backup.checksum) {
       throw new SnapshotFault(0, "the checksum differs from that of the snapshot that was written");

@@ -31,12 +31,7 @@ export async function* verifySnapshot(
     for await (const piece of bytes) {
       yield { bytes: piece, state: scanner.push(piece), meta: scanner.meta };
     }
-    if (!scanner.isComplete) {
-      throw new SnapshotFault(
-        scanner.verifiedBytes,
-        "the file is truncated (its trailer is missing)",
-      );
-    }
+    checkComplete(scanner);
   } catch (error) {
     if (!(error instanceof SnapshotFault)) throw error;
     throw new BadDataError(
@@ -48,4 +43,10 @@ export async function* verifySnapshot(
       { cause: error },
     );
   }
+}
+
+/** @throws {SnapshotFault} If the scanner has not reached the end of the snapshot. */
+export function checkComplete({ isComplete, verifiedBytes }: SnapshotScanner): void {
+  if (isComplete) return;
+  throw new SnapshotFault(verifiedBytes, "the file is truncated (its trailer is missing)");
 }

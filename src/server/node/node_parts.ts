@@ -135,7 +135,7 @@ export class NodeParts {
       { onCoreCreated: (running) => warnOfIdleHolds(node, running) },
       this.catchUp,
       storageService(node, members),
-      { onListening: () => void checkAdvertised(node, node.stopping) },
+      { onListening: () => void checkAdvertised(node) },
       this.peers,
       { onDriverStarted: () => this.#notifyApplication("members") },
       this.backups,

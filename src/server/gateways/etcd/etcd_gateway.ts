@@ -66,7 +66,8 @@ export class EtcdGateway {
     const client = new ClusterClient({
       node: this.#node,
       administration: new NodeAdministration(node, requests, judge),
-      requests: way.node,
+      requests,
+      forwarder: way.node,
       random: node.runtime.random,
       judge,
       line,
@@ -94,20 +95,25 @@ export class EtcdGateway {
 /** See {@linkcode EtcdNode}. */
 class SeenNode implements EtcdNode {
   readonly clock: Clock;
+  readonly nodeId: EtcdNode["nodeId"];
+  readonly missedBytesMax: number | undefined;
+  readonly watchProgressMs: number;
+  readonly maxRequestBytes: number;
   readonly #node: ThisNode;
   readonly #requests: Requests;
   readonly #store: KeyValueStore;
   #clusterId = 0n;
 
   constructor({ node, requests, store }: AnsweringNode) {
+    const { nodeId, etcd } = node.options;
     this.clock = node.clock;
+    this.nodeId = nodeId;
+    this.missedBytesMax = etcd?.missedBytesMax;
+    this.watchProgressMs = etcd?.watchProgressMs ?? ETCD_WATCH_PROGRESS_MS;
+    this.maxRequestBytes = etcd?.maxRequestBytes ?? ENTRY_BYTES_MAX;
     this.#node = node;
     this.#requests = requests;
     this.#store = store;
-  }
-
-  get nodeId(): EtcdNode["nodeId"] {
-    return this.#requests.nodeId;
   }
 
   /** The first half of the cluster's own, which is random: nothing before the node knows it. */
@@ -144,20 +150,8 @@ class SeenNode implements EtcdNode {
     return this.#store.leaseOf(key);
   }
 
-  get missedBytesMax(): number | undefined {
-    return this.#node.options.etcd?.missedBytesMax;
-  }
-
-  get watchProgressMs(): number {
-    return this.#node.options.etcd?.watchProgressMs ?? ETCD_WATCH_PROGRESS_MS;
-  }
-
   get heldBytes(): number {
     return this.#node.port.memory.heldBytes;
-  }
-
-  get maxRequestBytes(): number {
-    return this.#node.options.etcd?.maxRequestBytes ?? ENTRY_BYTES_MAX;
   }
 
   get leaseIds(): EtcdNode["leaseIds"] {

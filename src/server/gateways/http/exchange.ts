@@ -7,10 +7,15 @@
 import { toBytes } from "../../../base/checks.ts";
 import { FRAME_BYTES_MAX } from "../../../base/limits.ts";
 import { ByteBuilder } from "../../../core/wire/format/byte_builder.ts";
-import type { AnswerBody, ExchangeListener } from "./calls.ts";
+import type { AnswerBody, GrpcListener } from "./calls.ts";
 
 /** Who hears of a request before somebody listens. */
-export const NOBODY: ExchangeListener = { cancelled: () => {}, drained: () => {} };
+export const NOBODY: GrpcListener = {
+  message: () => {},
+  ended: () => {},
+  cancelled: () => {},
+  drained: () => {},
+};
 
 /** What is sent with a request, put together as it comes. */
 export class RequestBody {

@@ -95,7 +95,7 @@ import type { Holder } from "../port/memory_limit.ts";
 import type { ClientJudge } from "./access_control.ts";
 import { BackupSession } from "./backup_session.ts";
 import { errorCodeOf, snapshotError } from "./error_code.ts";
-import { ForwardedError } from "./forwarder.ts";
+import { ForwardedError, type LeaderRequests } from "./forwarder.ts";
 
 /** Above this many bytes of answers that wait to be sent, no requests are read. */
 export const PAUSE_BYTES: number = WRITE_BUFFER_BYTES_MAX / 4;
@@ -138,6 +138,8 @@ export interface ClientServiceConnectionOptions {
   readonly stream: ByteStream;
   readonly clock: Clock;
   readonly node: Requests;
+  /** The node itself, or its forwarder if the client asked for forwarding. */
+  readonly leaderRequests: LeaderRequests;
   /** Takes what the client is refused as it meets a limit. */
   readonly limitReports: LimitReports;
   /** The name in the client's certificate; null for none. */
@@ -168,6 +170,7 @@ export class ClientServiceConnection
   readonly #options: ClientServiceConnectionOptions;
   readonly #stream: ByteStream;
   readonly #node: Requests;
+  readonly #leader: LeaderRequests;
   readonly #decoder = new FrameDecoder();
   readonly #builder = new ByteBuilder();
   readonly #backup: BackupSession;
@@ -217,6 +220,7 @@ export class ClientServiceConnection
     this.#options = options;
     this.#stream = options.stream;
     this.#node = options.node;
+    this.#leader = options.leaderRequests;
     // A program that asks its own node has no address.
     this.clientName = options.callerName || splitAtPort(options.stream.remoteAddress)?.host;
     this.#backup = new BackupSession(options.node);
@@ -499,28 +503,13 @@ export class ClientServiceConnection
       case "retire":
         return this.#retire(message);
       case "openSnapshot":
-        return this.#administer(
-          message.requestId,
-          () => this.#backup.open(message),
-          this.judge?.snapshotError(),
-        );
+        return this.#serveBackup(message, () => this.#backup.open(message));
       case "openRecording":
-        return this.#administer(
-          message.requestId,
-          () => this.#backup.openRecording(message),
-          this.judge?.snapshotError(),
-        );
+        return this.#serveBackup(message, () => this.#backup.openRecording(message));
       case "readEntries":
+        return this.#serveBackup(message, () => this.#backup.readEntries(message));
       case "readSnapshot":
-        // Again, as the rules may have changed since it was asked for.
-        return this.#administer(
-          message.requestId,
-          () =>
-            message.type === "readEntries"
-              ? this.#backup.readEntries(message)
-              : this.#backup.read(message),
-          this.judge?.snapshotError(),
-        );
+        return this.#serveBackup(message, () => this.#backup.read(message));
       default:
         throw new ProtocolError(
           `Unexpected "${message.type}" message from a client: expected a request`,
@@ -532,7 +521,7 @@ export class ClientServiceConnection
     const { requestId, commandId, command } = request;
     if (!this.#admit(requestId)) return;
     if (command.length >= HEAVY_COMMAND_BYTES && !this.#admitHeavy(requestId, command)) return;
-    this.#node.proposeTo(this.judge?.ownId(commandId) ?? commandId, command, this, requestId);
+    this.#leader.proposeTo(this.judge?.ownId(commandId) ?? commandId, command, this, requestId);
   }
 
   #admitHeavy(requestId: number, { length }: Uint8Array): boolean {
@@ -588,6 +577,11 @@ export class ClientServiceConnection
     });
   }
 
+  /** Each request checks the access rules again, because they may change during a download. */
+  #serveBackup(request: { requestId: number }, perform: () => Promise<BackupAnswer>): void {
+    this.#administer(request.requestId, perform, this.judge?.snapshotError());
+  }
+
   #retire(request: RetireRequest): void {
     const { requestId } = request;
     const { retire } = this.#options;
@@ -627,14 +621,14 @@ export class ClientServiceConnection
         // Only a node that joins names its data directory: the leader must know what it can read.
         const isJoining = request.changes.some(({ instanceId }) => instanceId !== "");
         const { formatMax, machineVersions } = this.#options.program;
-        const outcome = await this.#node.changeMembership(
+        const outcome = await this.#leader.changeMembership(
           isJoining ? { ...request, formatMax, machineVersions } : request,
         );
         return { type: "membershipAnswer", requestId, ...outcome };
       }
       case "transferLeadership": {
         const target = request.target === 0 ? null : request.target;
-        const { leaderId, term } = await this.#node.transferLeadership(target);
+        const { leaderId, term } = await this.#leader.transferLeadership(target);
         return { type: "transferAnswer", requestId, leaderId, term };
       }
       case "triggerSnapshot": {

@@ -24,16 +24,11 @@ import {
 } from "../../../client/connections/client_connection.ts";
 import { EarliestTimer } from "../../../client/pending/earliest_timer.ts";
 import type {
-  LeaderHint,
   MembershipOutcome,
   MembershipRequest,
   ProposalSink,
-  QuerySink,
-  RaftStatus,
-  RecordingReader,
   Requests,
   TransferResult,
-  WatchSink,
 } from "../../../core/driver/requests/requests.ts";
 import {
   type Applied,
@@ -45,20 +40,9 @@ import {
 } from "../../../base/errors.ts";
 import { PROPOSALS_WAITING_BYTES_MAX } from "../../../base/limits.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
-import type {
-  SnapshotReader,
-  StoredSnapshot,
-} from "../../../core/storage/snapshots/snapshot_store.ts";
-import type { Address, LogTimeMs, NodeId } from "../../../base/types.ts";
-import type {
-  ClientAnswer,
-  Consistency,
-  ErrorAnswer,
-  QueryFreshness,
-  ToldEvent,
-} from "../../../core/wire/messages/client_messages.ts";
+import type { Address, NodeId } from "../../../base/types.ts";
+import type { ClientAnswer, ErrorAnswer } from "../../../core/wire/messages/client_messages.ts";
 import type { Caller } from "../../../core/wire/messages/hello.ts";
-import type { NodeActivity } from "../../../core/wire/messages/node_activity.ts";
 
 /** How long a leader that refuses such connections is not asked again, in milliseconds. */
 const REFUSED_MS = 10_000;
@@ -96,8 +80,14 @@ interface Line {
   waitingCount: number;
 }
 
-/** A node that has the leader answer what it cannot. */
-class Forwarder implements Requests {
+/** The requests that only the leader can serve. */
+export type LeaderRequests = Pick<
+  Requests,
+  "proposeTo" | "changeMembership" | "transferLeadership"
+>;
+
+/** Sends requests to the leader, or to this node if no other node is known to lead. */
+class Forwarder implements LeaderRequests {
   readonly #runtime: Runtime;
   readonly #node: Requests;
   readonly #caller: Caller | null;
@@ -115,21 +105,6 @@ class Forwarder implements Requests {
     this.#caller = caller;
   }
 
-  /** The id of this node. */
-  get nodeId(): NodeId {
-    return this.#node.nodeId;
-  }
-
-  /** Who leads, as this node knows it. */
-  get leader(): LeaderHint | null {
-    return this.#node.leader;
-  }
-
-  /** The log time of this node. */
-  get logTimeMs(): LogTimeMs {
-    return this.#node.logTimeMs;
-  }
-
   /** Takes a command here, or hands it on. */
   proposeTo(
     commandId: Uint8Array,
@@ -145,31 +120,6 @@ class Forwarder implements Requests {
       else if (answer.type === "proposeAnswer") sink.proposalApplied(requestId, answer);
       else sink.proposalFailed(requestId, foreign(answer));
     });
-  }
-
-  /** Takes a query: every node answers those. */
-  queryTo(query: Uint8Array, freshness: QueryFreshness, sink: QuerySink, requestId: number): void {
-    this.#node.queryTo(query, freshness, sink, requestId);
-  }
-
-  /** Takes a watch: every node serves those. */
-  watchTo(
-    watch: Uint8Array,
-    freshness: QueryFreshness,
-    sink: WatchSink,
-    requestId: number,
-  ): void {
-    this.#node.watchTo(watch, freshness, sink, requestId);
-  }
-
-  /** Ends a watch, or all. */
-  cancelWatch(sink: WatchSink, requestId: number | null): void {
-    this.#node.cancelWatch(sink, requestId);
-  }
-
-  /** Has watches be told how far they are. */
-  askProgress(sink: WatchSink): void {
-    this.#node.askProgress(sink);
   }
 
   /** Changes the members, here or at the leader. */
@@ -192,41 +142,6 @@ class Forwarder implements Requests {
     const answer = await this.#ask(line, message);
     if (answer.type !== "transferAnswer") throw foreign(answer);
     return { leaderId: answer.leaderId, term: answer.term };
-  }
-
-  /** Takes a snapshot of this node. */
-  triggerSnapshot(): Promise<StoredSnapshot> {
-    return this.#node.triggerSnapshot();
-  }
-
-  /** Opens a snapshot of this node. */
-  openSnapshot(consistency: Consistency): Promise<SnapshotReader> {
-    return this.#node.openSnapshot(consistency);
-  }
-
-  /** Opens what this node keeps. */
-  openRecording(version: number): Promise<RecordingReader> {
-    return this.#node.openRecording(version);
-  }
-
-  /** What this node knows. */
-  status(): RaftStatus {
-    return this.#node.status();
-  }
-
-  /** What this node is doing. */
-  activity(): NodeActivity {
-    return this.#node.activity();
-  }
-
-  /** What has happened to this node. */
-  eventsSince(after: number, waitMs: number): Promise<readonly ToldEvent[]> {
-    return this.#node.eventsSince(after, waitMs);
-  }
-
-  /** The black box of this node. */
-  readBlackBox(fromStretch: number): ReturnType<Requests["readBlackBox"]> {
-    return this.#node.readBlackBox(fromStretch);
   }
 
   /**
@@ -343,7 +258,7 @@ export class Forwarders {
   }
 
   /** That of a client, which calls `release` when it is gone. */
-  take(caller: Caller | null): { readonly node: Requests; readonly release: () => void } {
+  take(caller: Caller | null): { readonly node: LeaderRequests; readonly release: () => void } {
     const key = JSON.stringify(caller);
     const used = this.#inUse.get(key) ??
       { forwarder: new Forwarder(this.#runtime, this.#node, caller), count: 0 };

@@ -40,6 +40,7 @@ import {
 import { encodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
 import { programWordOf } from "../options/derived_options.ts";
 import type { ThisNode } from "../this_node.ts";
+import { syncLog } from "../../../core/storage/log/log.ts";
 
 /** The log time of the first entry. */
 const FIRST_LOG_TIME_MS = 1;
@@ -145,9 +146,7 @@ export class Formation {
       term: FIRST_TERM,
       timestampMs: FIRST_LOG_TIME_MS,
     }));
-    await new Promise<void>((resolve, reject) => {
-      log.sync((error) => error === null ? resolve() : reject(error));
-    });
+    await syncLog(log);
     if (hardState.state.currentTerm < FIRST_TERM) {
       await hardState.save({ currentTerm: FIRST_TERM, votedFor: 0 });
     }

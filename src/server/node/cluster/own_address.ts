@@ -167,8 +167,8 @@ export async function chooseAddress(node: ThisNode): Promise<void> {
  *
  * @param stopping Ends the look: a node that stops answers nowhere, and does not wait for it.
  */
-export async function checkAdvertised(node: ThisNode, stopping: AbortSignal): Promise<void> {
-  const { address, port: { address: listens }, logger } = node;
+export async function checkAdvertised(node: ThisNode): Promise<void> {
+  const { address, port: { address: listens }, logger, stopping } = node;
   if (stopping.aborted || splitAddress(address)?.port === splitAddress(listens)?.port) return;
   if (await isReachedAt(node, address, { signal: stopping }) || stopping.aborted) return;
   logger.warn("This node is unreachable at its advertised address", {

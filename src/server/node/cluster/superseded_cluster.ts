@@ -113,25 +113,15 @@ export class SupersededCluster {
     const { nodeId } = this.#node.identity;
     return new DeniedError(
       `Node ${nodeId} belongs to a former cluster that has been replaced: ${reason}`,
-      {
-        fix: keepingKind(
-          this.#node.identity,
-          joinSuccessorFix(
-            nodeId,
-            address,
-            "it may hold writes that the new cluster does not have",
-          ),
-        ),
-      },
+      { fix: this.#joinFix(address, "it may hold writes that the new cluster does not have") },
     );
   }
 
   /** With discovery, this error makes the node quarantine its files and join again. */
   #abandoned({ clusterId, address }: HelloReply): RemovedError {
     const { identity } = this.#node;
-    const why = "it may hold the last writes of the old cluster";
     return new RemovedError(abandonedWitnessText(identity, clusterId), {
-      fix: keepingKind(identity, joinSuccessorFix(identity.nodeId, address, why)),
+      fix: this.#joinFix(address, "it may hold the last writes of the old cluster"),
     });
   }
 
@@ -168,18 +158,17 @@ export class SupersededCluster {
         "without them",
       {
         fix: [
-          ...keepingKind(
-            this.#node.identity,
-            joinSuccessorFix(
-              nodeId,
-              address,
-              "its data is not merged into a restored cluster",
-            ),
-          ),
+          ...this.#joinFix(address, "its data is not merged into a restored cluster"),
           `otherwise restart nodes ${ids} with their original data directories, and start ` +
           "this node again",
         ],
       },
     );
+  }
+
+  /** The steps to join the cluster at `address`; `why` is the reason to keep the old directory. */
+  #joinFix(address: HelloReply["address"], why: string): ReturnType<typeof keepingKind> {
+    const { identity } = this.#node;
+    return keepingKind(identity, joinSuccessorFix(identity.nodeId, address, why));
   }
 }

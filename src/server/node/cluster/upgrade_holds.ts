@@ -10,6 +10,7 @@ import { type Configuration, MACHINE_VERSION_MIN, machineVersionOf } from "../..
 import { programWordOf } from "../options/derived_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { idleFormatHold, idleVersionHold, WITNESS_VERSION_HOLD } from "./hold_advice.ts";
+import type { LogFields } from "../../../core/observability/logger.ts";
 
 /** What a member declares about formats and versions. */
 type Declaration = Omit<FormatWord, "instanceId">;
@@ -74,12 +75,11 @@ export function warnOfIdleHolds(node: ThisNode, { consensus }: Running): void {
   const { options, logger, afterApplied } = node;
   const declared = programWordOf(options);
   const pending = new Set([FORMAT, VERSION].filter((upgrade) => upgrade.isHeld(declared)));
-  if (options.witness === true && options.holdVersion === true) {
-    logger.warn("A flag that should block an upgrade has no effect", {
-      event: "hold_ignored",
-      ...WITNESS_VERSION_HOLD,
-    });
-  }
+  const warn = (advice: LogFields): void => {
+    const fields = { event: "hold_ignored", ...advice };
+    logger.warn("A flag that should block an upgrade has no effect", fields);
+  };
+  if (options.witness === true && options.holdVersion === true) warn({ ...WITNESS_VERSION_HOLD });
   // A node that joins or catches up learns the current format and version from later entries.
   const check = (): void => {
     const { configuration } = consensus;
@@ -89,10 +89,7 @@ export function warnOfIdleHolds(node: ThisNode, { consensus }: Running): void {
       const advice = upgrade === FORMAT
         ? idleFormatHold(configuration.format)
         : idleVersionHold(declared.machineVersions?.newest ?? null);
-      logger.warn("A flag that should block an upgrade has no effect", {
-        event: "hold_ignored",
-        ...advice,
-      });
+      warn({ ...advice });
     }
     if (pending.size === 0) afterApplied.delete(check);
   };

@@ -32,19 +32,15 @@ export function programWordOf(
     "witness" | "formatMax" | "holdFormat" | "holdVersion" | "stateMachine"
   >,
 ): Pick<Hello, "formatMax" | "holdsFormat"> & MachineWord {
+  const formats = { formatMax: formatMaxOf(options), holdsFormat: options.holdFormat ?? false };
   if (options.witness === true) {
     // It stores the entries of any version.
     const machineVersions = { oldest: MACHINE_VERSION_MIN, newest: MACHINE_VERSION_MAX };
-    return {
-      formatMax: formatMaxOf(options),
-      holdsFormat: options.holdFormat ?? false,
-      machineVersions,
-    };
+    return { ...formats, machineVersions };
   }
   const machineVersions = versionsOf(options.stateMachine);
   return {
-    formatMax: formatMaxOf(options),
-    holdsFormat: options.holdFormat ?? false,
+    ...formats,
     ...(machineVersions && { machineVersions }),
     ...(options.holdVersion === true && { holdsVersion: true }),
   };

@@ -41,14 +41,10 @@ export class StoreRoom {
     const before = this.#told;
     if (fullness === before) return;
     this.#told = fullness;
-    if (!this.#isLeader) return;
+    if (!this.#node.running?.consensus.isLeader) return;
     const { logger } = this.#node;
     const fields = { event: "quota", reason: quotaUse(usedBytes, quotaBytes) };
     if (fullness > before) logger.warn(STATES[fullness], fields);
     else logger.info("Store usage has dropped relative to its quota", fields);
   };
-
-  get #isLeader(): boolean {
-    return this.#node.running?.consensus.isLeader ?? false;
-  }
 }

@@ -6,26 +6,15 @@
  *
  * @module
  */
-import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
-import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
+import type { TimerHandle } from "../../../base/runtime/runtime.ts";
+import type { Running, ThisNode } from "../this_node.ts";
 
 /** How often it looks, in milliseconds. */
 const LOOK_MS = 1_000;
 
-/** What is watched, and who hears of it. */
-export interface DirectoryWatchOptions {
-  readonly clock: Clock;
-  readonly directory: Pick<DataDirectory, "watchPlace">;
-  /** Ends the watch. */
-  readonly stopped: Promise<unknown>;
-  /** Called with what became of the directory, and with null when it is back. */
-  readonly changed: (loss: string | null) => void;
-}
-
-/** Watches until the node has stopped. */
-export function watchDirectory(options: DirectoryWatchOptions): void {
-  const { clock, directory, stopped, changed } = options;
-  const place = directory.watchPlace(changed);
+/** Reports each change to the driver, until the node has stopped. */
+export function watchDirectory({ clock, directory, stopped }: ThisNode, { driver }: Running): void {
+  const place = directory.watchPlace((loss) => driver.placeChanged(loss));
   let hasStopped = false;
   let timer: TimerHandle;
   const lookLater = (): void => {

@@ -25,7 +25,6 @@ import { checkFormatVersion, NoRoomError } from "../../../core/storage/storage_e
 import { checkNoGap, checkTerm, type RaftStorage } from "../../../core/storage/stores.ts";
 import {
   type Configuration,
-  type Format,
   FORMAT_MIN,
   MACHINE_VERSION_MIN,
   ONE_MACHINE_VERSION,
@@ -56,7 +55,8 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
   });
   const opened: { close(): Promise<void> }[] = [directory];
   try {
-    checkFormat(directory, formatMaxOf(options));
+    // With a lowered `formatMax`, this rejects the directory as an older release would.
+    checkFormatVersion(directory.path, directory.identity.formatVersion, formatMaxOf(options));
     await checkNotClone(runtime.files, directory);
     const { witness = false } = optionsFor(directory, options);
     await chooseCluster(runtime, directory, options);
@@ -136,11 +136,6 @@ export async function closeStorage(
   ends.push(...await Promise.allSettled([directory.close()]));
   const failed = ends.find((step) => step.status === "rejected");
   return (failed?.reason as Error | undefined) ?? null;
-}
-
-/** Refuses a directory as an older program would, where this one is to act like one. */
-function checkFormat({ path, identity }: DataDirectory, formatMax: Format): void {
-  checkFormatVersion(path, identity.formatVersion, formatMax);
 }
 
 /** Refuses a state machine that lacks a version which the log or the snapshot needs. */

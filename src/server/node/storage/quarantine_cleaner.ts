@@ -19,8 +19,8 @@ import type { Running, ThisNode } from "../this_node.ts";
 const CHECK_INTERVAL_MS = 500;
 
 /** Checks the free space until no quarantined data is left, or until `signal` aborts. */
-export async function cleanQuarantine(node: ThisNode, signal: AbortSignal): Promise<void> {
-  const { clock, directory, logger, runtime, timing } = node;
+export async function cleanQuarantine(node: ThisNode): Promise<void> {
+  const { clock, directory, logger, runtime, stopping: signal, timing } = node;
   // Files are quarantined only while no node runs, so a node without any needs no timer.
   let hasMore = true;
   let lastFailure = "";
@@ -32,7 +32,7 @@ export async function cleanQuarantine(node: ThisNode, signal: AbortSignal): Prom
       const { running, leader } = node;
       const isLed = running !== null && leader !== null &&
         running.driver.contact.ageMs < timing.electionTimeoutMs;
-      if (hasMore && isLed && await deleteOne(node, { running, folders, signal })) folders = null;
+      if (hasMore && isLed && await deleteOne(node, running, folders)) folders = null;
     } catch (error) {
       const reason = (error as Error).message;
       if (reason !== lastFailure && !signal.aborted) {
@@ -50,11 +50,8 @@ export async function cleanQuarantine(node: ThisNode, signal: AbortSignal): Prom
 /** Empties one folder if space is short, redundant data first. Returns whether it did. */
 async function deleteOne(
   node: ThisNode,
-  { running: { driver }, folders, signal }: {
-    readonly running: Running;
-    readonly folders: readonly Quarantined[];
-    readonly signal: AbortSignal;
-  },
+  { driver }: Running,
+  folders: readonly Quarantined[],
 ): Promise<boolean> {
   const { identity, logger, options, runtime: { files }, storage: { log, snapshots } } = node;
   const { segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
@@ -63,7 +60,7 @@ async function deleteOne(
   const redundant = folders.find(isRedundant);
   const { path, bytes, clusterId } = redundant ?? folders[0]!;
   const freeBytes = await files.freeBytes(node.directory.path) ?? Infinity;
-  if (signal.aborted || driver.writer.isDirectoryGone) return false;
+  if (node.stopping.aborted || driver.writer.isDirectoryGone) return false;
   const snapshotBytes = snapshots.latest?.totalBytes ?? 0;
   const isCatchUpFailing = driver.trouble.readings.notReceived;
   const isBlocked = driver.writer.isFull || freeBytes < snapshotBytes + segmentBytes ||

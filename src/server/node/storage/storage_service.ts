@@ -15,11 +15,11 @@ import { watchWitnessDisk } from "./witness_disk_watch.ts";
 export function storageService(node: ThisNode, members: Members): NodeService {
   const { clock, directory, stopped, stopping: signal, timing } = node;
   return {
-    onListening: () => void cleanQuarantine(node, signal),
-    onDriverStarted: ({ driver }) => {
+    onListening: () => void cleanQuarantine(node),
+    onDriverStarted: (running) => {
       notePromises({ ...timing, clock, identity: node.identity, members, stopped });
-      watchDirectory({ clock, directory, stopped, changed: (loss) => driver.placeChanged(loss) });
-      const { witness } = driver;
+      watchDirectory(node, running);
+      const { witness } = running.driver;
       if (witness === null) return;
       watchWitnessDisk({ clock, directory, signal, report: (fault) => witness.diskChecked(fault) });
     },

@@ -148,7 +148,7 @@ describe("checkAdvertised", () => {
         port: { address: listens },
         logger: { warn: (text: string) => void warnings.push(text) },
       };
-      await checkAdvertised(node as unknown as ThisNode, new AbortController().signal);
+      await checkAdvertised({ ...node, stopping: new AbortController().signal } as never);
     };
     // The port is the same: nobody is asked.
     await check("0.0.0.0:1");

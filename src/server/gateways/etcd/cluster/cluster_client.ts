@@ -82,8 +82,9 @@ export interface ClusterClientOptions {
   readonly node: EtcdNode;
   /** See {@linkcode EtcdClient}. */
   readonly administration?: NodeAdministration | undefined;
-  /** Answers, and has the leader answer what this node cannot. */
   readonly requests: Requests;
+  /** Sends commands to the leader. Without it, commands go to `requests`. */
+  readonly forwarder?: Pick<Requests, "proposeTo">;
   readonly random: Random;
   /** Says what the client may not do; null for one who may do everything. */
   readonly judge: RequestJudge | null;
@@ -120,6 +121,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   /** See {@linkcode ClusterClientOptions}. */
   readonly clientName: string | undefined;
   readonly #requests: Requests;
+  readonly #proposer: Pick<Requests, "proposeTo">;
   readonly #commandIds: RequestIds;
   readonly #commandBytesMax: number;
   readonly #line: WatchLine | undefined;
@@ -146,6 +148,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     this.judge = judge;
     this.clientName = clientName;
     this.#requests = requests;
+    this.#proposer = options.forwarder ?? requests;
     this.#commandIds = new RequestIds(random);
     this.#commandBytesMax = node.maxRequestBytes;
   }
@@ -278,7 +281,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     asked.refusal = null;
     const { bytes, commandId, freshness } = asked;
     if (commandId === null) this.#requests.queryTo(bytes, freshness, this, requestId);
-    else this.#requests.proposeTo(commandId, bytes, this, requestId);
+    else this.#proposer.proposeTo(commandId, bytes, this, requestId);
   }
 
   /** A late answer finds nobody who waits for it. */

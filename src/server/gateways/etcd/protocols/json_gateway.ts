@@ -11,7 +11,7 @@ import { nextTurn } from "../../../../base/runtime/next_turn.ts";
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 import { fromJson, jsonPieces, parseJson, toJson } from "../../../../core/wire/protobuf/json.ts";
 import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
-import type { HttpAnswer, HttpExchange, Tally } from "../../http/calls.ts";
+import { type HttpAnswer, type HttpExchange, type Tally, TEXT_TYPE } from "../../http/calls.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import type {
   Answering,
@@ -30,7 +30,6 @@ import { etcdErrorOf } from "../cluster/refusal.ts";
 /** Clients that were written for etcd 3.3 know the second. */
 const PREFIXES = ["/v3/", "/v3beta/"];
 const JSON_TYPE = "application/json";
-const TEXT_TYPE = "text/plain; charset=utf-8";
 
 /** The status of HTTP for each of gRPC; 500 for all others. */
 const HTTP_STATUS: Readonly<Partial<Record<GrpcStatus, number>>> = {

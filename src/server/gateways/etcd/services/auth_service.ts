@@ -29,8 +29,8 @@ const LEFT_OUT = {
   RoleRevokePermission: "auth/role/revoke",
 };
 
-/** Asks for all of a kind, as some clients do to see whether a server is there. */
-function listOfNone(path: string): UnaryCall {
+/** A call that succeeds with only a header, which is also how an empty list is encoded. */
+function headerOnly(path: string): UnaryCall {
   return unary({
     request: Empty,
     response: HeaderResponse,
@@ -61,14 +61,9 @@ export const AUTH_CALLS: EtcdCalls = {
       json: ["auth/status"],
       answer: (client) => Promise.resolve({ header: client.header() }),
     }),
-    "etcdserverpb.Auth/AuthDisable": unary({
-      request: Empty,
-      response: HeaderResponse,
-      json: ["auth/disable"],
-      answer: (client) => Promise.resolve({ header: client.header() }),
-    }),
-    "etcdserverpb.Auth/UserList": listOfNone("auth/user/list"),
-    "etcdserverpb.Auth/RoleList": listOfNone("auth/role/list"),
+    "etcdserverpb.Auth/AuthDisable": headerOnly("auth/disable"),
+    "etcdserverpb.Auth/UserList": headerOnly("auth/user/list"),
+    "etcdserverpb.Auth/RoleList": headerOnly("auth/role/list"),
     "etcdserverpb.Auth/UserGet": noneOf("userNotFound", "auth/user/get"),
     "etcdserverpb.Auth/RoleGet": noneOf("roleNotFound", "auth/role/get"),
     ...Object.fromEntries(

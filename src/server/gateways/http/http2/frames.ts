@@ -13,7 +13,7 @@
  */
 import { getUint32BigEndian } from "../../../../base/bytes.ts";
 import { counted } from "../../../../base/counted.ts";
-import { ErrorCode, Http2Error } from "./http2_error.ts";
+import { ErrorCode, Http2Error, protocolError } from "./http2_error.ts";
 
 /** What a frame is about. */
 export const FrameType = {
@@ -168,15 +168,12 @@ const rules: Readonly<Record<number, Rule>> = {
 /** Throws an {@linkcode Http2Error} where a frame cannot be right. Unknown types always are. */
 export function checkFrame({ type, streamId, start, end }: Frame): void {
   if (type === FrameType.pushPromise) {
-    throw new Http2Error(ErrorCode.protocol, "A client must not send PUSH_PROMISE");
+    throw protocolError("A client must not send PUSH_PROMISE");
   }
   const rule = rules[type];
   if (rule === undefined) return;
   if (rule.isOfStream !== null && rule.isOfStream !== (streamId !== 0)) {
-    throw new Http2Error(
-      ErrorCode.protocol,
-      `A frame of type ${type} is not allowed on stream ${streamId}`,
-    );
+    throw protocolError(`A frame of type ${type} is not allowed on stream ${streamId}`);
   }
   if (!rule.fits(end - start)) {
     const size = counted(end - start, "byte");
@@ -196,5 +193,5 @@ export function unpad(frame: Frame): void {
   }
   if ((flags & Flag.priority) !== 0 && frame.type === FrameType.headers) frame.start += 5;
   if (frame.start <= frame.end) return;
-  throw new Http2Error(ErrorCode.protocol, "A frame is shorter than its padding");
+  throw protocolError("A frame is shorter than its padding");
 }

@@ -9,16 +9,10 @@ import type { GrpcCall, GrpcListener } from "../calls.ts";
 import { GRPC_STATUS, type GrpcStatus } from "../grpc_status.ts";
 import { Http2Stream } from "./http2_stream.ts";
 import { MESSAGE_HEADER_BYTES, MessageReader, UnreadableMessage } from "./message_reader.ts";
+import { NOBODY } from "../exchange.ts";
 
 /** So much of a text goes with a status: every client takes headers of that size. */
 const STATUS_CHARACTERS_MAX = 1024;
-
-const NOBODY: GrpcListener = {
-  message: () => {},
-  ended: () => {},
-  cancelled: () => {},
-  drained: () => {},
-};
 
 /** The first answer of this size is always sent: it may say that something was changed. */
 const SMALL_BYTES = 1024;

@@ -31,7 +31,7 @@ import { GRPC_STATUS } from "../grpc_status.ts";
 import { ExchangeStream } from "./exchange_stream.ts";
 import { checkFrame, Flag, type Frame, FrameReader, FrameType, PREFACE, unpad } from "./frames.ts";
 import { GrpcStream } from "./grpc_stream.ts";
-import { ErrorCode, Http2Error } from "./http2_error.ts";
+import { ErrorCode, Http2Error, protocolError } from "./http2_error.ts";
 import { Http2Sender, WINDOW_BYTES_FIRST, WINDOW_BYTES_MAX } from "./http2_sender.ts";
 import {
   type Http2Stream,
@@ -258,12 +258,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
 
   #checkGreeted(): void {
     if (!this.#hasSettings) {
-      this.#fail(
-        new Http2Error(
-          ErrorCode.protocol,
-          "The client did not complete the HTTP/2 handshake in time",
-        ),
-      );
+      this.#fail(protocolError("The client did not complete the HTTP/2 handshake in time"));
     }
   }
 
@@ -272,7 +267,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     const count = Math.min(chunk.length, PREFACE.length - this.#prefaceBytes);
     for (let i = 0; i < count; i += 1) {
       if (chunk[i] === PREFACE[this.#prefaceBytes + i]) continue;
-      throw new Http2Error(ErrorCode.protocol, "Invalid HTTP/2 connection preface");
+      throw protocolError("Invalid HTTP/2 connection preface");
     }
     this.#prefaceBytes += count;
     return chunk.subarray(count);
@@ -282,18 +277,15 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     const { type, flags, streamId } = frame;
     checkFrame(frame);
     if ((this.#partialHeaders !== null) !== (type === FrameType.continuation)) {
-      throw new Http2Error(
-        ErrorCode.protocol,
-        `A frame of type ${type} is not allowed inside a header block`,
-      );
+      throw protocolError(`A frame of type ${type} is not allowed inside a header block`);
     }
     if (!this.#hasSettings && (type !== FrameType.settings || (flags & Flag.ack) !== 0)) {
-      throw new Http2Error(ErrorCode.protocol, "The first frame is not a SETTINGS frame");
+      throw protocolError("The first frame is not a SETTINGS frame");
     }
     const mayBegin = type === FrameType.headers || type === FrameType.priority;
     const isIdle = streamId > this.#lastStreamId && !this.#isStopping;
     if (isIdle && !mayBegin && type < FrameType.continuation) {
-      throw new Http2Error(ErrorCode.protocol, `Stream ${streamId} is not open yet`);
+      throw protocolError(`Stream ${streamId} is not open yet`);
     }
     switch (type) {
       case FrameType.data:
@@ -351,8 +343,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #takeContinuation({ flags, streamId, bytes, start, end }: Frame): void {
     const partial = this.#partialHeaders!;
     if (partial.streamId !== streamId) {
-      throw new Http2Error(
-        ErrorCode.protocol,
+      throw protocolError(
         `The header block of stream ${partial.streamId} continues on stream ${streamId}`,
       );
     }
@@ -377,10 +368,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       // Under way when the stream ended, or a request whose number was passed over.
       this.#countIdle();
       if (areTrailers(block.headers)) return;
-      throw new Http2Error(
-        ErrorCode.protocol,
-        `Stream id ${id} is not higher than the earlier stream ids`,
-      );
+      throw protocolError(`Stream id ${id} is not higher than the earlier stream ids`);
     }
     if (stream.hasEnded) return this.#reset(id, ErrorCode.streamClosed);
     if (!isEnd || !areTrailers(block.headers)) return this.#reset(id, ErrorCode.protocol);
@@ -390,10 +378,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
 
   #begin(id: number, isEnd: boolean, { headers, head }: ReadBlock): void {
     if (id % 2 === 0) {
-      throw new Http2Error(
-        ErrorCode.protocol,
-        `A client must not open the even-numbered stream ${id}`,
-      );
+      throw protocolError(`A client must not open the even-numbered stream ${id}`);
     }
     // Whoever has heard that the node goes away sends it elsewhere.
     if (this.#isStopping) return;
@@ -402,23 +387,13 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     if (head === null) return this.#reset(id, ErrorCode.protocol);
     if (this.#streams.size >= CLIENT_REQUESTS_MAX) return this.#reset(id, ErrorCode.refusedStream);
     const start = { id, head, headers };
-    if (head.isGrpc) {
-      const call = new GrpcStream(this, start);
-      this.#open(call, isEnd, headers.bytes);
-      this.#options.handler.grpc(call);
-      if (isEnd) this.#requestEnded(call);
-    } else {
-      const exchange = new ExchangeStream(this, start);
-      this.#open(exchange, isEnd, headers.bytes);
-      this.#options.handler.http(exchange);
-      if (isEnd) this.#requestEnded(exchange);
-    }
-  }
-
-  #open(stream: Http2Stream, hasEnded: boolean, headerBytes: number): void {
-    stream.hasEnded = hasEnded;
+    const stream = head.isGrpc ? new GrpcStream(this, start) : new ExchangeStream(this, start);
+    stream.hasEnded = isEnd;
     this.#streams.add(stream);
-    this.#room.hold(stream, headerBytes);
+    this.#room.hold(stream, headers.bytes);
+    if (stream instanceof GrpcStream) this.#options.handler.grpc(stream);
+    else this.#options.handler.http(stream);
+    if (isEnd) this.#requestEnded(stream);
   }
 
   #requestEnded(stream: Http2Stream): void {
@@ -476,13 +451,10 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
         return this.sender.headers.limitTable(value);
       case Setting.enablePush:
         if (value <= 1) return;
-        throw new Http2Error(
-          ErrorCode.protocol,
-          `SETTINGS_ENABLE_PUSH is ${value}, expected 0 or 1`,
-        );
+        throw protocolError(`SETTINGS_ENABLE_PUSH is ${value}, expected 0 or 1`);
       case Setting.maxFrameSize:
         if (value >= 2 ** 14 && value < 2 ** 24) return;
-        throw new Http2Error(ErrorCode.protocol, `Invalid maximum frame size of ${value} bytes`);
+        throw protocolError(`Invalid maximum frame size of ${value} bytes`);
       case Setting.initialWindowSize:
         return this.#setWindows(value);
     }

@@ -38,3 +38,8 @@ export class Http2Error extends Error {
     this.limit = limit;
   }
 }
+
+/** A connection error of type PROTOCOL_ERROR. */
+export function protocolError(message: string): Http2Error {
+  return new Http2Error(ErrorCode.protocol, message);
+}
