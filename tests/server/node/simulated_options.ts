@@ -1,4 +1,4 @@
-import type { NodeOptions } from "../../../src/server/node/raft_options.ts";
+import type { NodeOptions } from "../../../src/server/node/options/node_options.ts";
 
 /** Options for a node on the simulated machine `n<id>`. By default it bootstraps a cluster. */
 export function simulatedOptions(nodeId: number, more: Partial<NodeOptions> = {}): NodeOptions {
